@@ -105,16 +105,39 @@ describe('[CLI-10] import', () => {
     expect(Math.abs(session.expiresAt - inMinutes(10))).toBeLessThan(MINUTE_MS)
   })
 
-  it('reads gzip, a byte-order mark, and the line ends of Windows', async () => {
+  it('reads gzip, UTF-16, a byte-order mark, and any line ends', async () => {
     const text = 'é'.repeat(15_000) // characters that lie across the chunks of a file
     const line = (id: number) => JSON.stringify({ id: `${id}`, data: { text } })
     const lines = `\ufeff${[1, 2, 3, 4, 5].map(line).join('\r\n\r\n')}\r\n`
-    for (const bytes of [lines, gzipSync(lines)]) {
+    for (const bytes of [lines, gzipSync(lines), Buffer.from(lines, 'utf16le'), lines.replaceAll('\n', '')]) {
       await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
       expect(await importing(bytes, eu)).toMatchObject({ code: 0, imported: 5 })
       for await (const { data } of eu.sessions()) expect(data.text === text).toBe(true)
     }
   })
+
+  it('refuses text in another encoding instead of storing it damaged', async () => {
+    const line = Buffer.from(JSON.stringify({ id: 'a', data: { user: 'Zoë' } }), 'latin1')
+    await expect(importing(line)).rejects.toThrow(/cannot be read after line 0 .*utf-8/)
+  })
+
+  it.each([
+    ['{"id":"a","data":{}},', 'not a complete JSON object'],
+    ['[{"id":"a","data":{}}]', "jq -c '.[]'"],
+    ['{"data":{}}', 'no id'],
+    ['{"id":7,"data":{}}', 'id is not a string'],
+    ['{"id":"a","data":{},"expiresAt":"01/02/2099"}', 'expiry is not a time'],
+    ['{"id":"a","data":{},"expiresAt":true}', 'expiry is not a time'],
+  ])('names the fault of %s', async (line, fault) => {
+    expect(await importing(line)).toMatchObject({ code: 1, problems: [expect.stringContaining(fault)] })
+  })
+
+  it.each(['', '2099-01-02 10:00:00+01', 'Fri, 02 Jan 2099 10:00:00 GMT'])(
+    'takes the expiry "%s"',
+    async (expiresAt) => {
+      expect(await importing(JSON.stringify({ id: 'a', data: {}, expiresAt }))).toMatchObject({ code: 0, imported: 1 })
+    },
+  )
 
   it('counts and names what it cannot import, without ids and data, and a dry run writes nothing', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })

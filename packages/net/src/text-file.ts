@@ -53,8 +53,9 @@ const decodeText = (bytes: Uint8Array): string => new TextDecoder(encodingOf(byt
 /**
  * In UTF-16, every other byte of most text is 0. UTF-8 text has no such bytes, and a secret of random bytes has
  * few.
+ * @example new TextDecoder(encodingOf(firstBytes))
  */
-const encodingOf = (bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' => {
+export const encodingOf = (bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' => {
   const beginning = bytes.subarray(0, 512)
   const zeros = [0, 0]
   for (const [index, byte] of beginning.entries()) if (byte === 0) zeros[index % 2]!++

@@ -1,8 +1,9 @@
 /** Sessions in a file with one JSON object a line, which any database can write. */
 import { pipeline, Readable } from 'node:stream'
+import { TextDecoder } from 'node:util'
 import { createGunzip } from 'node:zlib'
 import { isPlainObject, SojournError } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
+import { encodingOf, jsonIn } from '@sojourn/net'
 import { failed, readCounted } from '../counted.js'
 import { STANDARD_INPUT } from '../flags.js'
 import type { Foreign, Source } from './source.js'
@@ -47,23 +48,35 @@ const unzipped = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenera
   yield* first.value[0] === GZIP ? pipeline(Readable.from(all()), createGunzip(), () => {}) : all()
 }
 
-/** Lines without their ends. The decoder drops a byte-order mark. */
+/** Lines without their ends. The decoder drops a byte-order mark, and refuses bytes that it would have to replace. */
 const linesOf = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  const decoder = new TextDecoder()
+  let decoder: TextDecoder | undefined
   let rest = ''
+  let isAfterReturn = false
   for await (const chunk of bytes) {
-    const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n')
+    decoder ??= new TextDecoder(encodingOf(chunk), { fatal: true })
+    const text = decoder.decode(chunk, { stream: true })
+    const lines = (isAfterReturn ? text.replace(/^\n/, '') : text).split(/\r\n?|\n/)
+    isAfterReturn = text.endsWith('\r')
+    lines[0] = rest + lines[0]
     rest = lines.pop()!
     yield* lines
     if (rest.length > MAX_LINE_CHARS)
       throw new SojournError('INVALID_DATA', `the next line has more than ${MAX_LINE_CHARS} characters`)
   }
-  yield rest + decoder.decode()
+  yield rest + (decoder?.decode() ?? '')
 }
 
 const foreignIn = (line: string, place: string): Foreign => {
   const value = jsonIn(line)
   const fields = isPlainObject(value) ? value : {}
   const find = (names: readonly string[]) => fields[names.find((name) => fields[name] !== undefined) ?? '']
-  return { id: find(NAMES.id), data: find(NAMES.data), expiresAt: find(NAMES.expiresAt), place }
+  const fault = fields === value ? undefined : faultOf(line)
+  return { id: find(NAMES.id), data: find(NAMES.data), expiresAt: find(NAMES.expiresAt), place, fault }
 }
+
+/** Without the parser's message, which quotes the line. */
+const faultOf = (line: string): string =>
+  line.trimStart().startsWith('[')
+    ? "it begins an array; give one JSON object a line, as jq -c '.[]' writes them"
+    : 'it is not a complete JSON object; give one a line, with nothing after it'

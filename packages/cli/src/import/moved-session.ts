@@ -1,5 +1,13 @@
 /** Gives a session of another store the form in which Sojourn keeps it. */
-import { boundedId, isDate, isPlainObject, keysOf, SojournError, SUBJECT_RULE } from '@sojourn/core/internal'
+import {
+  boundedId,
+  isDate,
+  isPlainObject,
+  keysOf,
+  MAX_ID_CHARS,
+  SojournError,
+  SUBJECT_RULE,
+} from '@sojourn/core/internal'
 import { toPlain } from '@sojourn/middleware'
 import { jsonIn } from '@sojourn/net'
 import type { Foreign } from './source.js'
@@ -14,6 +22,7 @@ export interface MovedSession {
 
 /** Milliseconds since the epoch. Lower values are in seconds. */
 const EARLIEST_MS = 1e11
+const MAX_DATE_CHARS = 100
 
 const refuse = (why: string): never => {
   throw new SojournError('INVALID_DATA', why)
@@ -24,10 +33,13 @@ const refuse = (why: string): never => {
  * @throws INVALID_DATA, without the id and the data
  */
 export const movedSession = (foreign: Foreign, subject: string | undefined, now: number): MovedSession => {
-  const { id } = foreign
+  const { id, fault } = foreign
+  if (fault !== undefined) return refuse(fault)
   // MongoDB has values of its own, such as ObjectId.
   const data = toPlain(typeof foreign.data === 'string' ? jsonIn(foreign.data) : foreign.data)
-  if (typeof id !== 'string' || boundedId(id) !== id) return refuse('it has no id')
+  if (id === undefined) return refuse('it has no id')
+  if (typeof id !== 'string' || boundedId(id) !== id)
+    return refuse(`its id is not a string of 1 to ${MAX_ID_CHARS} characters`)
   if (!isPlainObject(data)) return refuse('its data is not a JSON object')
   const { expires, ...cookie } = isPlainObject(data.cookie) ? data.cookie : {}
   const idleMs = typeof cookie.originalMaxAge === 'number' ? cookie.originalMaxAge : undefined
@@ -51,12 +63,19 @@ const subjectAt = (data: unknown, pointer: string): string | undefined => {
     : refuse(`${pointer} is not the id of a user`)
 }
 
+/** Begins with its year, or names its month. `Date.parse` would also take 01/02/2027, as the second of January. */
+const CLEAR_DATE = /^\s*\d{4}[-/]\d|[a-z]{3}.*\b\d{4}\b/i
+
 /** Reads a date in any usual form, also those of `mongoexport`. @throws INVALID_DATA */
 const timeOf = (value: unknown): number | undefined => {
-  if (value === undefined || value === null) return undefined
+  if (value === undefined || value === null || value === '') return undefined
   if (isDate(value)) return value.getTime()
   if (isPlainObject(value)) return timeOf(value.$date ?? value.$numberLong)
-  const number = Number(value)
-  const time = Number.isNaN(number) ? Date.parse(String(value)) : number < EARLIEST_MS ? number * 1_000 : number
-  return Number.isNaN(time) ? refuse('its expiry is not a time') : time
+  const text = String(value)
+  const number = Number(text)
+  if (!Number.isNaN(number)) return number < EARLIEST_MS ? number * 1_000 : number
+  const time = text.length <= MAX_DATE_CHARS && CLEAR_DATE.test(text) ? Date.parse(text) : Number.NaN
+  return Number.isNaN(time)
+    ? refuse('its expiry is not a time; give one such as 2027-01-31T18:00:00Z, or seconds since the epoch')
+    : time
 }

@@ -10,6 +10,8 @@ export interface Foreign {
   readonly expiresAt: unknown
   /** Where it stands, for errors. Default: its handle. */
   readonly place?: string
+  /** The reason why it could not be read. */
+  readonly fault?: string | undefined
 }
 
 export interface Source {
