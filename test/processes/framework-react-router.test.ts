@@ -1,12 +1,15 @@
-/** React Router 7 in framework mode, from the first version with middleware. React Router 8 needs Node.js 22. */
+/** React Router in framework mode, from the first version with middleware. */
 import { describeExample } from '../support/framework-example.js'
-import { describeProject } from '../support/framework-project.js'
+import { describeProject, NODE_24 } from '../support/framework-project.js'
 
 const versions = (version: string) =>
   Object.fromEntries(
     ['react-router', '@react-router/dev', '@react-router/node', '@react-router/serve'].map((name) => [name, version]),
   )
 
-await describeProject('React Router 7.9', 'react-router', versions('7.9.0'))
-await describeProject('React Router 7', 'react-router', versions('7.18.7'))
+const FLAG_OF_7 = { 'react-router.config.js': 'export default { future: { v8_middleware: true } }' }
+
+await describeProject('React Router 7.9', 'react-router', versions('7.9.0'), FLAG_OF_7)
+await describeProject('React Router 7', 'react-router', versions('7.18.7'), FLAG_OF_7)
+await describeProject('React Router 8', 'react-router', { ...versions('8.5.5'), ...NODE_24 })
 await describeExample('react-router', versions('7.18.7'))

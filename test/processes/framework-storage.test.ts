@@ -1,18 +1,30 @@
-/** The real unstorage and Better Auth, with their sessions in two regions. */
+/** The real unstorage, Astro and Better Auth. */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { secondaryStorage } from 'sojourn/better-auth'
 import { sojournDriver } from 'sojourn/unstorage'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { install } from '../support/framework-project.js'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { describeExample } from '../support/framework-example.js'
+import { buildProject, install, NODE_24, startProject } from '../support/framework-project.js'
 import { openRegions } from '../support/region.js'
 import { until } from '../support/until.js'
 
-const installed = await install('storage', { 'better-auth': '1.7.30', unstorage: '1.17.6' })
+const BETTER_AUTH = { 'better-auth': '1.7.30' }
+const installed = await install('storage', { ...BETTER_AUTH, unstorage: '1.17.6' })
 
 /** Imports an installed package, which this repository does not have and whose types it does not know. */
 const load = (name: string) => import(pathToFileURL(createRequire(join(installed!, 'package.json')).resolve(name)).href)
+
+const ADA = { name: 'Ada', email: 'ada@example.net', password: 'a password of the tests' }
+
+const headersOf = (response: Response) =>
+  new Headers({
+    cookie: response.headers
+      .getSetCookie()
+      .map((cookie) => cookie.split(';')[0])
+      .join('; '),
+  })
 
 describe.skipIf(!installed)('frameworks that choose the keys of their sessions', () => {
   let regions: Awaited<ReturnType<typeof openRegions<'eu' | 'us'>>>
@@ -44,20 +56,12 @@ describe.skipIf(!installed)('frameworks that choose the keys of their sessions',
         secondaryStorage: secondaryStorage({ sessions }),
       }),
     )
-    const body = { name: 'Ada', email: 'ada@example.net', password: 'a password of the tests' }
-    const headersOf = (response: Response) =>
-      new Headers({
-        cookie: response.headers
-          .getSetCookie()
-          .map((cookie) => cookie.split(';')[0])
-          .join('; '),
-      })
-    const phone = headersOf(await eu.api.signUpEmail({ body, asResponse: true }))
+    const phone = headersOf(await eu.api.signUpEmail({ body: ADA, asResponse: true }))
     await until(() => us.api.getSession({ headers: phone }), 'the session in the other region')
 
     await regions.cut('eu', 'us')
     const [laptop, tablet] = (
-      await Promise.all([eu, us, us].map((auth) => auth.api.signInEmail({ body, asResponse: true })))
+      await Promise.all([eu, us, us].map((auth) => auth.api.signInEmail({ body: ADA, asResponse: true })))
     ).map(headersOf)
     regions.heal('eu', 'us')
     for (const { api } of [eu, us])
@@ -71,6 +75,26 @@ describe.skipIf(!installed)('frameworks that choose the keys of their sessions',
     for (const { api } of [eu, us])
       for (const headers of [phone, laptop, tablet])
         await until(async () => (await api.getSession({ headers })) === null, 'the end of all sessions')
-    expect(await us.api.signInEmail({ body })).toMatchObject({ user: { email: body.email } })
+    expect(await us.api.signInEmail({ body: ADA })).toMatchObject({ user: { email: ADA.email } })
   })
+})
+
+await describeExample('astro', { astro: '7.5.1', ...NODE_24 })
+
+const example = await buildProject('examples/better-auth', BETTER_AUTH)
+
+it.skipIf(!example)('[EXAMPLE-1] examples/better-auth signs a user up and out', async () => {
+  const { url, stop } = await startProject(example!)
+  onTestFinished(stop)
+  const post = (path: string, body: object, cookie = '') =>
+    fetch(`${url}/api/auth/${path}`, {
+      method: 'POST',
+      headers: { origin: url, cookie, 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    })
+  const { cookie } = Object.fromEntries(headersOf(await post('sign-up/email', ADA)))
+  const session = async () => (await fetch(`${url}/api/auth/get-session`, { headers: { cookie: cookie! } })).json()
+  expect(await session()).toMatchObject({ user: { email: ADA.email } })
+  await post('sign-out', {}, cookie)
+  expect(await session()).toBeNull()
 })

@@ -1,6 +1,6 @@
-/** SvelteKit 2, in its oldest and newest version. SvelteKit 3 needs Node.js 22. */
+/** SvelteKit, in its oldest version and the newest of each major version. */
 import { describeExample } from '../support/framework-example.js'
-import { describeProject } from '../support/framework-project.js'
+import { describeProject, NODE_24 } from '../support/framework-project.js'
 
 const OLDEST = {
   '@sveltejs/kit': '2.0.0',
@@ -9,8 +9,13 @@ const OLDEST = {
   svelte: '4.2.8',
   vite: '5.0.12',
 }
-const NEWEST = { '@sveltejs/kit': '2.70.4' }
+const OLDEST_FILES = {
+  'svelte.config.js': "import adapter from '@sveltejs/adapter-node'\nexport default { kit: { adapter: adapter() } }",
+}
+const LAST_2 = { '@sveltejs/kit': '2.70.4' }
+const NEWEST = { '@sveltejs/kit': '3.5.3', '@sveltejs/adapter-node': '6.0.6', ...NODE_24 }
 
-await describeProject('SvelteKit 2.0', 'sveltekit', OLDEST)
-await describeProject('SvelteKit 2', 'sveltekit', NEWEST)
-await describeExample('sveltekit', NEWEST)
+await describeProject('SvelteKit 2.0', 'sveltekit', OLDEST, OLDEST_FILES)
+await describeProject('SvelteKit 2', 'sveltekit', LAST_2)
+await describeProject('SvelteKit 3', 'sveltekit', NEWEST)
+await describeExample('sveltekit', LAST_2)

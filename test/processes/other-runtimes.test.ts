@@ -1,9 +1,12 @@
-/** The client over `fetch` in Bun and Deno. Skipped where they are not installed. */
-import { spawnSync } from 'node:child_process'
+/** The client over `fetch` in Bun and Deno, as their makers publish them on npm. */
+import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
+import { install } from '../support/framework-project.js'
 import { output } from '../support/program.js'
 import { Opened } from '../support/serve.js'
 import { ROOT } from '../support/sources.js'
+
+const installed = await install('runtimes', { bun: '1.5.0', deno: '2.9.6' })
 
 const opened = new Opened()
 afterEach(() => opened.close())
@@ -16,11 +19,14 @@ await sessions.update(id, (draft) => { draft.cart.tea += 1 })
 console.log(JSON.stringify((await sessions.get(id)).data))
 await sessions.close()`
 
-for (const [runtime, ...args] of [['bun'], ['deno', '--allow-all']] as const) {
-  const isInstalled = spawnSync(runtime, ['--version']).status === 0
-  it.skipIf(!isInstalled)(`[EDGE-4] runs in ${runtime}${isInstalled ? '' : ' (skipped: not installed)'}`, async () => {
-    const { listener } = await opened.serve()
-    const input = programFor(`http://127.0.0.1:${listener.address.port}`)
-    expect(JSON.parse(await output(runtime, ['run', ...args, '-'], { cwd: ROOT, input }))).toEqual({ cart: { tea: 2 } })
+it.skipIf(!installed).each([['bun'], ['deno', '--allow-all']])('[EDGE-4] runs in %s', async (runtime, ...args) => {
+  const { listener } = await opened.serve()
+  const input = programFor(`http://127.0.0.1:${listener.address.port}`)
+  const env = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
+  const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, '-'], {
+    cwd: ROOT,
+    input,
+    env,
   })
-}
+  expect(JSON.parse(printed)).toEqual({ cart: { tea: 2 } })
+})

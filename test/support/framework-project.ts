@@ -20,10 +20,18 @@ import { until } from './until.js'
 /** Exact versions or ranges, by package. */
 export type Versions = { readonly [name: string]: string }
 
+/** Texts by file name, for settings that only some versions of a framework accept. */
+type Files = { readonly [name: string]: string }
+
 interface Manifest {
   readonly name: string
   readonly private?: boolean
   readonly dependencies?: Versions
+}
+
+/** For frameworks that refuse Node.js 20. The scripts of a project find the commands of its packages first. */
+export const NODE_24: Versions = {
+  [`node-${process.platform === 'darwin' ? 'bin-darwin' : 'linux'}-${process.arch}`]: '24',
 }
 
 /** Installed frameworks, kept between runs. */
@@ -75,7 +83,11 @@ const installOurs = async (project: string): Promise<void> => {
  * longer than a hook may.
  * @returns its place, or undefined if the registry cannot be reached
  */
-export const buildProject = async (folder: string, versions: Versions): Promise<string | undefined> => {
+export const buildProject = async (
+  folder: string,
+  versions: Versions,
+  files: Files = {},
+): Promise<string | undefined> => {
   const name = basename(folder)
   const { sojourn: _, ...dependencies } = { ...manifestOf(join(ROOT, folder)).dependencies, ...versions }
   // The package at the top depends on what `sojourn` needs.
@@ -88,6 +100,7 @@ export const buildProject = async (folder: string, versions: Versions): Promise<
   await installOurs(project)
   await cp(join(ROOT, folder), project, { recursive: true })
   await cp(join(ROOT, 'test/frameworks/routes.mjs'), join(project, 'routes.mjs'))
+  for (const [file, text] of Object.entries(files)) await writeFile(join(project, file), text)
   await output('npm', ['run', 'build', '--if-present'], { cwd: project, env: NPM })
   return project
 }
@@ -95,7 +108,8 @@ export const buildProject = async (folder: string, versions: Versions): Promise<
 /** Runs the script `start` of a project, which listens on PORT. */
 export const startProject = async (project: string, more: NodeJS.ProcessEnv = {}) => {
   const port = await freePort()
-  const env = { ...process.env, ...NPM, PORT: String(port), ...more }
+  // Astro serves no pages if it finds VITEST.
+  const env = { ...process.env, VITEST: undefined, ...NPM, PORT: String(port), ...more }
   // In a group of its own, because npm and frameworks start further processes.
   const child = spawn('npm', ['start'], { cwd: project, env, detached: true, stdio: ['ignore', 'pipe', 'pipe'] })
   const said = outputOf(child)
@@ -124,8 +138,13 @@ export const startProject = async (project: string, more: NodeJS.ProcessEnv = {}
  * Tests the contract of frameworks with an app of `test/frameworks`, which reaches the test's region at SOJOURN_URL.
  * @param versions those of the framework
  */
-export const describeProject = async (name: string, folder: string, versions: Versions): Promise<void> => {
-  const project = await buildProject(`test/frameworks/${folder}`, versions)
+export const describeProject = async (
+  name: string,
+  folder: string,
+  versions: Versions,
+  files?: Files,
+): Promise<void> => {
+  const project = await buildProject(`test/frameworks/${folder}`, versions, files)
   if (project === undefined) describe.skip(name, () => it('keeps the contract', () => {}))
   else
     describeFramework(name, async (sessions) => {

@@ -1,0 +1,15 @@
+/** A Hono app for the contract of frameworks, with the sessions of a test. */
+import { serve } from '@hono/node-server'
+import { Hono } from 'hono'
+import { connect } from 'sojourn/client'
+import { session } from 'sojourn/hono'
+import { answer } from './routes.mjs'
+
+const options = {
+  sessions: () => connect({ url: process.env.SOJOURN_URL }),
+  subject: (data) => data.user,
+  counters: ['/views'],
+  cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
+}
+const app = new Hono().use(session(options)).all('*', async (c) => c.json(await answer(c.req.url, c.var.session)))
+serve({ fetch: app.fetch, port: Number(process.env.PORT) })
