@@ -8,6 +8,7 @@ import { endAll, lonelyRegion, openAll } from './regions.js'
 import { speedOf, takeTurns } from './turns.js'
 
 const TARGET = 0.9
+const ROUNDS_FACTOR = 25
 const WRITES_A_SECOND = 2_000
 const DEAD_SECONDS = Number(process.env.SOJOURN_DEAD_SECONDS ?? 15)
 const SAMPLES = 5
@@ -17,8 +18,11 @@ type Region = ReturnType<typeof lonelyRegion>
 
 const cost = async (run: Run, regions: readonly Region[], concurrency: number): Promise<ComparedRow> => {
   run.say(`outbox: update, c=${concurrency}`)
-  const players = regions.map((region) => playerOf(regionContestant(region), 'update', concurrency, run.plan))
-  const speeds = (await takeTurns(run, players, 5 * run.plan.rounds)).map(({ rounds }) => speedOf(rounds))
+  const { warmUpMs, roundMs, rounds } = run.plan
+  // Many short rounds, because the speed of a machine drifts by more than a sink costs.
+  const times = { warmUpMs, roundMs: roundMs / 2 }
+  const players = regions.map((region) => playerOf(regionContestant(region), 'update', concurrency, times))
+  const speeds = (await takeTurns(run, players, ROUNDS_FACTOR * rounds)).map(({ rounds }) => speedOf(rounds))
   return { name: `update, c=${concurrency}`, speeds, wanted: TARGET }
 }
 

@@ -168,6 +168,15 @@ export class ByteWriter {
     return out
   }
 
+  /** Moves the content into other memory, and returns a view of it there. */
+  moveTo(target: Uint8Array, at: number): Uint8Array {
+    const length = this.#length
+    this.#length = 0
+    if (length > FEW_BYTES) this.#bytes.copy(target, at, 0, length)
+    else for (let index = 0; index < length; index++) target[at + index] = this.#memory[index]!
+    return target.subarray(at, at + length)
+  }
+
   /**
    * A copy in pooled memory, which is cheaper, for short use only: keeping it would keep the whole pool. Clears the
    * writer.
@@ -180,8 +189,8 @@ export class ByteWriter {
   }
 }
 
-/** The value of a lower-case hex digit. */
-export const nibble = (code: number): number => code - (code < 0x3a ? 0x30 : 0x57)
+/** The value of a lower-case hex digit. It has no branch, which the digits of a hash would mispredict. */
+export const nibble = (code: number): number => (code & 0x0f) + 9 * (code >> 6)
 
 /** Up to this length, a loop is faster than creating a view to copy. */
 const FEW_BYTES = 96

@@ -1,5 +1,6 @@
 /** The hash of a record's version, whose sums regions compare. */
 import { hash } from 'node:crypto'
+import { nibble } from './bytes.js'
 import { cutoffText } from './cutoff.js'
 import { eachHeadWord } from './document-codec.js'
 import type { Identity } from './identity.js'
@@ -66,10 +67,7 @@ const WORD_DIGITS = 8
 /** Parses eight lower-case hex digits. */
 const wordOf = (hex: string, at: number): number => {
   let word = 0
-  for (let digit = at; digit < at + WORD_DIGITS; digit++) {
-    const code = hex.charCodeAt(digit)
-    word = (word << 4) | (code < 0x3a ? code - 0x30 : code - 0x57)
-  }
+  for (let digit = at; digit < at + WORD_DIGITS; digit++) word = (word << 4) | nibble(hex.charCodeAt(digit))
   return word
 }
 

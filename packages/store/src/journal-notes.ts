@@ -56,19 +56,19 @@ export class JournalNotes<Annotator = unknown> {
     return {
       time: this.#options.clock.now(),
       sequence: commits.at(-1)?.sequence ?? 0,
-      bytes: this.#kept(this.out.borrow()),
+      bytes: this.#kept(),
     }
   }
 
-  /** Copies notes next to the previous ones. In pooled memory, each of them could keep a whole pool alive. */
-  #kept(notes: Uint8Array): Uint8Array {
-    if (this.#used + notes.length > this.#slab.length) {
-      this.#slab = new Uint8Array(Math.max(SLAB_BYTES, notes.length))
+  /** Moves the notes next to the previous ones. In pooled memory, each of them could keep a whole pool alive. */
+  #kept(): Uint8Array {
+    const { length } = this.out
+    if (this.#used + length > this.#slab.length) {
+      this.#slab = new Uint8Array(Math.max(SLAB_BYTES, length))
       this.#used = 0
     }
-    this.#slab.set(notes, this.#used)
-    this.#used += notes.length
-    return this.#slab.subarray(this.#used - notes.length, this.#used)
+    this.#used += length
+    return this.out.moveTo(this.#slab, this.#used - length)
   }
 
   /** @internal Called when the journal has an entry. */

@@ -14,9 +14,15 @@ export interface EventPosition {
   readonly places: { readonly [shard: number]: EventPlace }
 }
 
+/** Many entries share a millisecond, and printing a time is slow. */
+let last = { region: '', time: 0, text: '' }
+
 /** The position of an event, without the index at its end. */
-export const positionsIn = (region: string, time: number, shard: number, entry: number): string =>
-  `${encodeURIComponent(region)}:${Math.floor(time)}:${shard}.${entry}.`
+export const positionsIn = (region: string, time: number, shard: number, entry: number): string => {
+  if (time !== last.time || region !== last.region)
+    last = { region, time, text: `${positionText(region, { time, places: {} })}:` }
+  return `${last.text}${shard}.${entry}.`
+}
 
 export const positionText = (region: string, { time, places }: EventPosition): string =>
   [

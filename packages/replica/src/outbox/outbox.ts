@@ -17,8 +17,8 @@ import { wants } from './selection.js'
 import { within } from './sink-line.js'
 import { TransitionDelivery } from './transition-delivery.js'
 
-/** Commits of this time share a batch. */
-const LINGER_MS = 10
+/** Commits of this time share a batch, because each batch has a fixed cost in the process and in the broker. */
+const LINGER_MS = 50
 /** How often positions are stored and reported. A crash repeats the events of this time. */
 const TICK_MS = 1_000
 /** How long closing waits for sinks that work. */
