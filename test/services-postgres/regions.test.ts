@@ -56,6 +56,23 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
     )
   })
 
+  it('[EVENT-6] replays from before its first start without a gap, also after a checkpoint', async () => {
+    const options = {
+      region: 'eu',
+      location: location('replay'),
+      secret: SECRET,
+      shards: 1,
+      events: { retainFor: '1h' },
+    }
+    const open = () => openRegion({ ...options, processes: { host: '127.0.0.1', lease: '1m' } } as RegionOptions)
+    await using first = await open()
+    await first.create({})
+    await first.close()
+    await using next = await open()
+    const { events } = await next.replicas.get(0)!.outbox.read({ time: 1 })
+    expect(events.map(({ event }) => event.type)).toEqual(['sojourn.session.created'])
+  })
+
   it('[TLS-1] encrypts the calls between its processes with the certificate of links', async () => {
     await using certificates = await CertificateDirectory.open()
     const tls = await certificates.issue('eu', { hosts: ['eu.sessions.example.net'] })

@@ -56,7 +56,8 @@ export class History {
         const skipped = next.index
         next = { entry: entry.number + 1, index: 0 }
         if (entry.notes) for (const each of this.#eventsOf(entry, skipped, filter)) events.push(each)
-        else if (!isBeforeOldest && events.at(-1)?.event.data.since === undefined) {
+        // The first entry only opens the store. A database drops it at the first checkpoint.
+        else if (!isBeforeOldest && entry.number > 1 && events.at(-1)?.event.data.since === undefined) {
           const since = events.at(-1)?.time ?? time ?? 0
           events.push({ event: envelopes.gap(entry.number, since, clock.now()), next, time: since })
         }
