@@ -51,6 +51,22 @@ tests:
           - exp_labels: { severity: page, region: us }
             exp_annotations: { summary: 10% of the calls in us fail }
 
+  - interval: 15s
+    name: A region that only has Redis clients fails like any other
+    input_series:
+      - series: 'sojourn_protocol_commands_total{region="eu", listener="redis", command="set"}'
+        values: '0+150x80'
+      - series: 'sojourn_protocol_errors_total{region="eu", listener="redis", code="COMMAND_REFUSED"}'
+        values: '0+30x80'
+      - series: 'sojourn_protocol_errors_total{region="eu", listener="redis", code="STORE_FAILED"}'
+        values: '0+15x80'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: SojournErrors
+        exp_alerts:
+          - exp_labels: { severity: page, region: eu }
+            exp_annotations: { summary: 10% of the calls in eu fail }
+
   - interval: 1h
     name: A certificate that expires in three days
     input_series:

@@ -2,12 +2,14 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
+import type { Activity } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import type { Caller } from '../../packages/protocols/src/dialogue.js'
 import { Input } from '../../packages/protocols/src/input.js'
 import { COMMANDS as MEMCACHED } from '../../packages/protocols/src/memcached/dialogue.js'
 import { COMMANDS as REDIS } from '../../packages/protocols/src/redis/commands.js'
 import { Parser } from '../../packages/protocols/src/redis/parser.js'
+import { addUp } from '../../packages/server/src/shards/joined-status.js'
 import { CertificateDirectory } from '../support/certificates.js'
 import { encoded, memcachedOf, portOf, RawClient, redisOf, serveProtocols, serveRegions } from '../support/protocols.js'
 import { steppedClock } from '../support/regions.js'
@@ -206,6 +208,22 @@ it('[KEYS-4] a write that waits for a quorum holds up no other key, and is answe
   await idle.closed
   for (const link of links) link.flow()
   expect(await replies).toEqual(['+OK', '+OK'])
+})
+
+it('[KEYS-6] the console and `sojourn activity` show commands, with their failures and durations', async () => {
+  const server = await serveProtocols()
+  const [redis, memcached] = [await redisOf(server), await memcachedOf(server)]
+  await redis.call('SET', 'k', 'text')
+  expect(await redis.call('SET', 'k', 'x'.repeat(70_000))).toMatch(/^-/)
+  expect(await redis.call('INCR', 'k')).toMatch(/^-ERR/)
+  await memcached.say('version')
+  const calls = await until(async () => {
+    const { samples } = (await (await server.ask('/activity')).json()) as Activity
+    const sum = addUp([{}, ...samples.map((sample) => sample.calls)])
+    return 'memcached version' in sum && sum
+  }, 'a sample with the last command')
+  expect(calls).toMatchObject({ 'redis set': { count: 2, errors: 1 }, 'redis incr': { count: 1, errors: 0 } })
+  expect(Object.values(calls['redis set']!.seconds).reduce((sum, count) => sum + count)).toBe(2)
 })
 
 it('[KEYS-6] commands are counted, and the manual lists each', async () => {

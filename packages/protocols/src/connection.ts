@@ -26,7 +26,8 @@ export interface Host {
   admit(socket: Socket): void
   /** Reports a change of the memory that a connection holds. */
   hold(bytes: number): void
-  ran(command: string, ms: number): void
+  /** @param error set if the command was accepted, and then failed */
+  ran(command: string, ms: number, error?: unknown): void
   failed(error: unknown): void
 }
 
@@ -214,8 +215,8 @@ export class Connection implements Caller {
       return
     }
     const slot = { reply: undefined as Bytes | undefined, bytes: REQUEST_BYTES + bytes, isBarrier }
-    const settle = (reply: Bytes) => {
-      this.#host.ran(name, clock.monotonic() - start)
+    const settle = (reply: Bytes, error?: unknown) => {
+      this.#host.ran(name, clock.monotonic() - start, error)
       slot.reply = reply
       slot.bytes += reply.length
       this.#pendingBytes += reply.length
@@ -224,7 +225,7 @@ export class Connection implements Caller {
     this.#pending.push(slot)
     this.#pendingBytes += slot.bytes
     if (typeof result === 'string') settle(result)
-    else result.then(settle, (error: unknown) => settle(this.failed(error)))
+    else result.then(settle, (error: unknown) => settle(this.failed(error), error))
   }
 
   /** Pending commands count until they finish, even if the client is gone. */

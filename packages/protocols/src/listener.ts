@@ -12,8 +12,8 @@ export interface ListenerOptions extends Pick<Host, 'keyspace' | 'tokens' | 'dia
   readonly name: string
   readonly limits?: ProtocolLimits
   readonly tls?: TlsFiles
-  /** Called with the duration of each command. */
-  readonly ran?: (ms: number) => void
+  /** Called after each command. */
+  readonly ran?: Host['ran']
   /** Called for each refused command or connection, and for bugs. */
   readonly failed?: (error: unknown) => void
 }
@@ -54,9 +54,9 @@ export class ProtocolListener {
       }),
       admit: (socket) => this.#admit(socket),
       hold: (bytes) => this.#hold(bytes),
-      ran: (command, ms) => {
+      ran: (command, ms, error) => {
         count(this.#commands, command)
-        ran?.(ms)
+        ran?.(command, ms, error)
       },
       failed: (error) => {
         count(this.#errors, isSojournError(error) ? error.code : 'BUG')

@@ -29,7 +29,7 @@ export interface MetricsOptions {
 }
 
 /** Seconds: from a read in memory (microseconds) to a quorum between continents (tenths of a second). */
-const REQUEST_BUCKETS = [
+export const REQUEST_BUCKETS = [
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5,
 ]
 const DISK_BUCKETS = [0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.1, 0.5, 2]

@@ -338,9 +338,12 @@ class Server {
   }
 
   #makeActivity(): ActivityPart {
-    const { registry } = this.#metrics
-    const opened = () => this.#opened
-    return new ActivityPart({ registry, clock: this.#clock, places: this.#places, throttle: this.#throttle, opened })
+    const sampled = {
+      registry: this.#metrics.registry,
+      clock: this.#clock,
+      takeCommands: () => this.#protocols.takeCommands(),
+    }
+    return new ActivityPart({ ...sampled, places: this.#places, throttle: this.#throttle, opened: () => this.#opened })
   }
 
   #makeMetrics(): Metrics {

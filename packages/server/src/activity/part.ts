@@ -1,8 +1,7 @@
 /** Records the activity and the history of a region, together with its other servers. */
-import { type Clock, isSojournError, type Timer } from '@sojourn/core/internal'
+import { isSojournError, type Timer } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import type { Activity, AdminAnswer } from '@sojourn/wire'
-import type { Registry } from 'prom-client'
 import { diskUsage, readIfThere, writeUnsynced } from '../files.js'
 import { givenMemory } from '../given-memory.js'
 import type { LogThrottle } from '../log-throttle.js'
@@ -12,16 +11,14 @@ import { addUp } from '../shards/joined-status.js'
 import type { OpenedRegion } from '../shards/open-region.js'
 import { processName, type ServerCalls } from '../shards/server-calls.js'
 import { History, STEP_MS, stepBefore } from './history.js'
-import { ActivityRecorder, joinActivities, SAMPLE_MS } from './recorder.js'
+import { ActivityRecorder, joinActivities, type RecorderOptions, SAMPLE_MS } from './recorder.js'
 
 /** A step is recorded this long after its end, when every server has its last sample. */
 const SETTLE_MS = 3_000
 /** Measuring the disk reads every directory of the store, so the result is reused for this long. */
 const DISK_MS = 10_000
 
-export interface ActivityOptions {
-  readonly registry: Registry
-  readonly clock: Clock
+export interface ActivityOptions extends RecorderOptions {
   readonly places: Places
   readonly throttle: LogThrottle
   /** Called after the start. */
@@ -38,7 +35,7 @@ export class ActivityPart implements Part {
 
   constructor(options: ActivityOptions) {
     this.#options = options
-    this.#recorder = new ActivityRecorder(options.registry, options.clock)
+    this.#recorder = new ActivityRecorder(options)
   }
 
   /** The answers to the other servers of the region. */

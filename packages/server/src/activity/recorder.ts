@@ -13,15 +13,24 @@ interface Series {
   readonly labels: { readonly [name: string]: string | number | undefined }
 }
 
+export interface RecorderOptions {
+  readonly registry: Registry
+  readonly clock: Clock
+  /** The Redis and Memcached commands since the previous call. */
+  readonly takeCommands: () => ActivitySample['calls']
+}
+
 export class ActivityRecorder {
   readonly #registry: Registry
   readonly #clock: Clock
+  readonly #takeCommands: RecorderOptions['takeCommands']
   /** The previous value of each series. Callers cannot create series, so their number is bounded. */
   readonly #previous = new Map<string, number>()
   #samples: readonly ActivitySample[] = []
   #timer: Timer | undefined
 
-  constructor(registry: Registry, clock: Clock) {
+  constructor({ registry, clock, takeCommands }: RecorderOptions) {
+    this.#takeCommands = takeCommands
     this.#registry = registry
     this.#clock = clock
   }
@@ -50,7 +59,7 @@ export class ActivityRecorder {
       (await this.#increases(`sojourn_sessions_${what}_total`)).reduce((sum, { value }) => sum + value, 0)
     const sample = {
       at,
-      calls: callsIn(await this.#increases('sojourn_request_seconds')),
+      calls: { ...this.#takeCommands(), ...callsIn(await this.#increases('sojourn_request_seconds')) },
       lag: Object.fromEntries(Object.entries(links).map(([peer, { lag }]) => [peer, Math.round(lag)])),
       created: await sessions('created'),
       ended: await sessions('ended'),

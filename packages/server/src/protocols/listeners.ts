@@ -3,7 +3,8 @@ import { type Clock, isSojournError } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { Keyspace, MemcachedDialogue, ProtocolListener, RedisDialogue } from '@sojourn/protocols'
 import type { TokenBook } from '@sojourn/region/clients'
-import type { AdminStatus } from '@sojourn/wire'
+import type { ActivitySample, AdminStatus } from '@sojourn/wire'
+import { CommandTally } from '../activity/command-tally.js'
 import { drainMsOf, tokensFor } from '../client-door.js'
 import type { Settings } from '../config/schema.js'
 import type { LogThrottle } from '../log-throttle.js'
@@ -18,6 +19,9 @@ type Protocol = keyof typeof DIALOGUES
 /** Session libraries often hide errors, so these are logged. Their messages contain nothing that a client has sent. */
 const LOGGED = ['TOKEN_REFUSED', 'SCOPE_REFUSED', 'FRAME_INVALID', 'FRAME_TOO_LARGE', 'OVERLOADED', 'SESSION_TOO_LARGE']
 
+/** Clients try optional commands whenever they connect. */
+const isFailure = (error: unknown): boolean => !isSojournError(error, 'COMMAND_REFUSED')
+
 export interface ProtocolsOptions {
   readonly settings: Settings
   readonly clock: Clock
@@ -30,6 +34,7 @@ export interface ProtocolsOptions {
 export class ProtocolListeners {
   readonly #options: ProtocolsOptions
   readonly #listeners = new Map<Protocol, ProtocolListener>()
+  readonly #tallies = { redis: new CommandTally('redis'), memcached: new CommandTally('memcached') }
   #keyspace: Keyspace | undefined
   #lateWrites = 0
 
@@ -52,6 +57,7 @@ export class ProtocolListeners {
         settings: settings.keyspace,
         clock,
       })
+      const tally = this.#tallies[name]
       const listener = new ProtocolListener({
         name,
         dialogue: DIALOGUES[name],
@@ -59,7 +65,8 @@ export class ProtocolListeners {
         tokens: tokensFor(settings[name], tokens),
         limits,
         tls: tls[name],
-        ran: (ms) => {
+        ran: (command, ms, error) => {
+          tally.add(command, ms / 1_000, error !== undefined && isFailure(error))
           metrics.totals.requests++
           metrics.totals.seconds += ms / 1_000
         },
@@ -88,6 +95,11 @@ export class ProtocolListeners {
     return this.#keyspace && { ...this.#keyspace.reads.status, lateWrites: this.#lateWrites, listeners }
   }
 
+  /** The commands since the previous call. */
+  takeCommands(): ActivitySample['calls'] {
+    return { ...this.#tallies.redis.take(), ...this.#tallies.memcached.take() }
+  }
+
   #dropped(): void {
     this.#lateWrites++
     const message = 'dropped a write that would have brought back a deleted key'
@@ -96,8 +108,7 @@ export class ProtocolListeners {
 
   #failed(listener: Protocol, error: unknown): void {
     const { throttle, metrics } = this.#options
-    // Clients try optional commands whenever they connect.
-    if (!isSojournError(error, 'COMMAND_REFUSED')) metrics.totals.errors++
+    if (isFailure(error)) metrics.totals.errors++
     if (!isSojournError(error)) throttle.unexpected(error)
     else if (LOGGED.includes(error.code)) {
       const body = { listener, why: error.path === undefined ? error.message : error.code }
