@@ -2,7 +2,9 @@
  * One directory, opened by a replica in the application and then by a server, or the reverse: the second finds the
  * users of the first.
  */
+import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { afterEach, expect, it } from 'vitest'
 import { closeOpened, open, temporary } from '../support/replica.js'
@@ -49,4 +51,28 @@ it('a region that was named with the quotes of an env file goes on without them'
   await quoted.close()
   const replica = await open({ region: 'eu', location })
   expect((await replica.get(id))?.data).toEqual({ user: 'ada' })
+})
+
+it.each([
+  '"postgres://app:hunter2@db.test/shop"',
+  'jdbc:postgresql://db.test/shop?password=hunter2',
+  'REDIS_URL=redis://:hunter2@db.test',
+  'host=db.test password=hunter2',
+])('the address %s becomes no directory', async (address) => {
+  const parent = await temporary()
+  const location = `${parent}/${address}`
+  const options = { region: 'eu', location }
+  for (const start of [() => openRegion(options), () => openReplica(options), () => startServer('eu', location)]) {
+    const refusal = await start().then(String, String)
+    expect(refusal).toContain('looks like the address of a database')
+    expect(refusal).not.toContain('hunter2')
+  }
+  expect(await readdir(parent)).toEqual([])
+})
+
+it('a directory that is named like an address opens if it exists', async () => {
+  const location = `${await temporary()}/host=a user=b`
+  await mkdir(location)
+  await using region = await openRegion({ region: 'eu', location })
+  expect(await region.count()).toBe(0)
 })

@@ -43,6 +43,9 @@ describe('[SINK-4] the settings of sinks', () => {
     ['events: { sinks: [{ url: stdout, typs: [ended] }] }', 'Did you mean types'],
     ['events: { sinks: [stdout, stdout] }', 'two sinks'],
     ['archive: { to: "mysql://u:hunter2@a.test" }', 'postgres://'],
+    ['archive: { to: "file:archive", keep: 90 }', "such as '90d'"],
+    ['events: { sinks: ["nats://a.test/s?retention=7"] }', "such as '90d'"],
+    ['events: { sinks: [{ url: "kafka://a.test/t", saslPassword: hunter2 }] }', 'a string of 7 characters'],
     ['archive: { keep: 90d }', 'archive.to: is not set'],
   ])('%s is refused', async (yaml, cause) => {
     await expect(load(yaml)).rejects.toThrow(cause)

@@ -121,12 +121,15 @@ const notOptions = (given: unknown, { rules }: OptionTable, owner: string): Sojo
     { option: 'options' },
   )
 
+/** Names under which other libraries take secrets. */
+const SECRET_NAME = /secret|pass(word|wd|phrase|$)|token|keys?$/i
+
 const unknownName = (name: string, value: unknown, table: OptionTable, owner: string, at: string): SojournError => {
   const prefix = at === '' ? '' : `${at}.`
   const names = [...table.rules.keys()]
   const hint = table.elsewhere.get(name)
   const near = hint === undefined ? (nearestName(name, names) ?? nameBelow(name, table)) : undefined
-  const isSecret = near !== undefined && table.rules.get(near)?.isSecret
+  const isSecret = SECRET_NAME.test(name) || (near !== undefined && table.rules.get(near)?.isSecret)
   const option = `${prefix}${name}`
   return new SojournError(
     'INVALID_OPTION',

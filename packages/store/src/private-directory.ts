@@ -1,19 +1,36 @@
 /** Restricts a store's directory to its owner, because it contains sessions. */
-import { chmodSync, type Dirent, mkdirSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
-import { SojournError } from '@sojourn/core/internal'
+import { chmodSync, type Dirent, existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { refuseOption, SojournError } from '@sojourn/core/internal'
 
 const DIRECTORY_MODE = 0o700
 const FILE_MODE = 0o600
+
+/** A URL, also after `path.join` has dropped one of its slashes, or the `host=… dbname=…` of PostgreSQL. */
+const ADDRESS =
+  /:\/\/|\b(postgres(ql)?|rediss?|valkeys?|mongodb(\+srv)?|ignites?):\/|\b(host|dbname|user|password)=\S+ +\w+=/i
+
+/** The part of a path that does not exist yet. */
+const newPartOf = (path: string): string => {
+  let known = path
+  while (!existsSync(known) && dirname(known) !== known) known = dirname(known)
+  return known === '.' ? path : path.slice(known.length)
+}
 
 /**
  * Creates a directory that only its owner can enter, or restricts an existing one. This protects its files, whose modes
  * depend on the process's umask.
  * @example
  * makePrivateDirectory('/var/lib/sojourn') // mode 0700
- * @throws STORE_FAILED if it cannot be created
+ * @throws STORE_FAILED if it cannot be created; INVALID_OPTION for the address of a database
  */
 export const makePrivateDirectory = (path: string): void => {
+  // Each machine would have its own sessions, in a directory that is named after the password.
+  if (ADDRESS.test(newPartOf(path)))
+    refuseOption(
+      'location',
+      'is taken for a directory, but looks like the address of a database. Give an address to openRegion, or to a server as SOJOURN_LOCATION. It begins with postgres://, redis://, mongodb:// or ignite://, without quotes or a prefix',
+    )
   try {
     mkdirSync(path, { recursive: true, mode: DIRECTORY_MODE })
   } catch (cause) {

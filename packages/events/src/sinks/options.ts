@@ -22,6 +22,13 @@ import {
   wholeRule,
 } from '@sojourn/core/internal'
 
+/** Refuses a small number, which was meant as days and would delete everything at once. */
+const RETENTION_RULE: typeof DURATION_RULE = {
+  ...DURATION_RULE,
+  allowed: "a number with a unit, such as '90d', or 1000 milliseconds or more",
+  takes: (value, ...place) => !(typeof value === 'number' && value < 1_000) && DURATION_RULE.takes(value, ...place),
+}
+
 const POINTERS = pointersRule('/user')
 const DATA_RULE = typedOption<NonNullable<EventSink['data']>>("readonly string[] | 'all' | 'none'", {
   allowed: `'all', 'none', or ${POINTERS.allowed}`,
@@ -92,7 +99,7 @@ export const KAFKA_OPTIONS = {
     'Write whole sessions to a compacted topic instead of transitions, for `sojourn restore`',
   ),
   recordRetention: option(
-    DURATION_RULE,
+    RETENTION_RULE,
     '90d',
     'The retention of a compacted topic that the sink creates. It must exceed `session.maxLifetime`',
   ),
@@ -106,7 +113,7 @@ export const NATS_OPTIONS = {
   ...BROKER_OPTIONS,
   credentialsFile: optional(FILE, 'A `.creds` file, instead of a user or token in `url`'),
   replicas: limit(1, 'Copies of a stream that the sink creates', 5),
-  retention: option(DURATION_RULE, '7d', 'How long such a stream keeps events'),
+  retention: option(RETENTION_RULE, '7d', 'How long such a stream keeps events'),
 }
 
 const AMQP_NAME = textRule('a name of 1 to 255 bytes', (name) => name !== '' && Buffer.byteLength(name) < 256)
@@ -165,7 +172,7 @@ export const ARCHIVE_OPTIONS = {
     ),
     'The database or directory of the archive',
   ),
-  keep: optional(DURATION_RULE, 'How long after its end a session is deleted from the archive', 'for ever'),
+  keep: optional(RETENTION_RULE, 'How long after its end a session is deleted from the archive', 'for ever'),
   data: option(DATA_RULE, 'none', 'JSON pointers to the session data to archive'),
 }
 
