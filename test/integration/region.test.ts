@@ -91,6 +91,11 @@ describe('[SUBJ-2] the limit of sessions per subject holds over all shards', () 
   })
 })
 
+it('a lease of a few milliseconds, within which no shard could open, is refused', async () => {
+  const opening = openRegion({ region: 'eu', location: ':memory:', processes: { lease: 3 } })
+  await expect(opening).rejects.toThrow("processes.lease is 3; give a number with a unit, such as '3s'")
+})
+
 describe('[PROC-2] a shard moves without a failed call', () => {
   it.each(COUNTS)('when a process closes, with %i shards', async (shards) => {
     const join = newRegion(shards)

@@ -151,7 +151,15 @@ export {
   MAX_SUBJECT_CHARS,
 } from './login-limits.js'
 export { isTaken, type Merge, type MergeContext, mergeItem, mergeRecord } from './merge.js'
-export { DURATION_OR_ZERO_RULE, FLAG_RULE, LEVEL_RULE, pointersRule, tableRule, wholeRule } from './option-rules.js'
+export {
+  DURATION_OR_ZERO_RULE,
+  FLAG_RULE,
+  LEVEL_RULE,
+  longDurationRule,
+  pointersRule,
+  tableRule,
+  wholeRule,
+} from './option-rules.js'
 export {
   defaultsOf,
   type GivenOf,

@@ -50,6 +50,13 @@ export const DURATION_RULE: OptionRule<Duration, number> = {
   read: (given) => durationMs(given)!,
 }
 
+/** Like {@link DURATION_RULE}, but refuses a small number without a unit, which was meant as seconds or days. */
+export const longDurationRule = (leastMs: number, example: string): OptionRule<Duration, number> => ({
+  ...DURATION_RULE,
+  allowed: `a number with a unit, such as '${example}', or ${leastMs} milliseconds or more`,
+  takes: (value) => durationMs(value) !== undefined && (typeof value !== 'number' || value >= leastMs),
+})
+
 /** Like {@link DURATION_RULE}, with 0 for none. */
 export const DURATION_OR_ZERO_RULE: OptionRule<Duration, number> = {
   ...DURATION_RULE,

@@ -3,6 +3,7 @@ import {
   DURATION_RULE,
   group,
   limit,
+  longDurationRule,
   type OptionRule,
   option,
   optional,
@@ -56,7 +57,7 @@ export const REGION_OPTIONS = {
       ),
       port: option(wholeRule(0, 65_535), 0, 'The port; 0 picks a free one'),
       lease: option(
-        DURATION_RULE,
+        longDurationRule(100, '3s'),
         '3s',
         'With a database: how long a process may be silent before others take over its shards. Set the same in all processes',
       ),

@@ -10,6 +10,7 @@ import {
   isAddress,
   limit,
   listRule,
+  longDurationRule,
   type OptionRule,
   option,
   optional,
@@ -22,12 +23,7 @@ import {
   wholeRule,
 } from '@sojourn/core/internal'
 
-/** Refuses a small number, which was meant as days and would delete everything at once. */
-const RETENTION_RULE: typeof DURATION_RULE = {
-  ...DURATION_RULE,
-  allowed: "a number with a unit, such as '90d', or 1000 milliseconds or more",
-  takes: (value, ...place) => !(typeof value === 'number' && value < 1_000) && DURATION_RULE.takes(value, ...place),
-}
+const RETENTION_RULE = longDurationRule(1_000, '90d')
 
 const POINTERS = pointersRule('/user')
 const DATA_RULE = typedOption<NonNullable<EventSink['data']>>("readonly string[] | 'all' | 'none'", {
