@@ -36,6 +36,7 @@ const CLIENTS: readonly (readonly [seed: number, found: string])[] = [
   [463, 'an end that one server had done was refused by the next one, and reported as not done'],
   [991_479, 'rounding had a frame of a connection overtake the one before it'],
   [550_879, 'an answer to an app was judged by what its server might show when it arrived'],
+  [9_300_799, 'a call that waited for a server was expected to show what the server lost meanwhile'],
 ]
 
 describe('worlds that found a bug', () => {

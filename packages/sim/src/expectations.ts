@@ -77,8 +77,8 @@ export const observerOf = (op: Operation): Observer => ({
   need: op.need,
   members: op.members,
   at: op.asOf ?? op.invokedAt,
-  // A region of several processes may lose data and answer the call nevertheless.
-  lossesUntil: (op.process === undefined ? op.asOf : op.returnedAt) ?? op.invokedAt,
+  // The call of a client, or in a region of several processes, can outlast a restart that loses data.
+  lossesUntil: op.process === undefined && op.connection === undefined ? op.invokedAt : (op.returnedAt ?? op.invokedAt),
   connection: op.connection,
   askedAt: op.invokedAt,
   wall: op.wallHigh,
