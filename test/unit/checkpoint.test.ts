@@ -1,8 +1,10 @@
 /** Checkpoints on request, together with automatic ones. */
 import { DEFAULT_LIMITS, type Journal, type Rows } from '@sojourn/core/internal'
-import { expect, it } from 'vitest'
+import { RegionWorld } from '@sojourn/sim'
+import { expect, it, onTestFinished } from 'vitest'
 import { WorldTime } from '../../packages/sim/src/time.js'
 import { Checkpoint } from '../../packages/store/src/checkpoint.js'
+import { calmPlan } from '../support/calm-plan.js'
 
 const MINUTE = 60_000
 const MAX_BYTES = 10_000
@@ -46,7 +48,7 @@ const slow = () => {
     checkpoint.put(key.toString(16).padStart(32, '0'), undefined)
     checkpoint.poll()
   }
-  return { time, writes, checkpoint, change }
+  return { time, writes, journal, checkpoint, change }
 }
 
 it('[KEEP-1] none begins by itself while one that was asked for is under way', async () => {
@@ -69,4 +71,32 @@ it('[BOUND-2] what came during one that was asked for is written, though nothing
   await asked
   await time.advance(10 * MINUTE)
   expect(checkpoint.count).toBe(0)
+})
+
+it('[PROC-2] one comes early if many commits have changed few records, so that a takeover has little to replay', () => {
+  const { journal, checkpoint, change } = slow()
+  Object.assign(journal, { bytes: 1_000_000 })
+  change(1)
+  expect(checkpoint.running).toBeUndefined()
+  Object.assign(journal, { bytes: 3_000_000 })
+  change(1)
+  expect(checkpoint.running).toBeDefined()
+})
+
+it('[PROC-2] commits from before a crash count toward the next one, so that crashes do not lengthen the replay', async () => {
+  const world = new RegionWorld({ ...calmPlan(['eu'], {}), options: { eu: { limits: { checkpointBytes: 30_000 } } } })
+  onTestFinished(() => world.kill())
+  world.start()
+  const eu = world.regions.get('eu')!
+  const replayed: number[] = []
+  for (let crash = 0; crash < 6; crash++) {
+    await world.time.advance(2_000)
+    replayed.push(eu.replica!.status().store.uncheckpointed.records)
+    await world.during(eu.replica!.create({ text: 'x'.repeat(20_000) }))
+    await world.time.advance(2_000)
+    eu.kill(true)
+    await world.time.advance(2_000)
+    eu.start()
+  }
+  expect(Math.max(...replayed)).toBe(1)
 })

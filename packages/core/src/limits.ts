@@ -24,7 +24,7 @@ export const LIMITS = {
   maxPendingBytes: limit(8 * MB, 'Bytes of those commits. Beyond it: `OVERLOADED`'),
   checkpointBytes: limit(
     16 * MB,
-    'Bytes that the journal grows by before a checkpoint, and that opening replays at most',
+    'Bytes that the journal grows by at most before a checkpoint, and that opening replays at most',
   ),
   checkpointRows: limit(512, 'Records that a checkpoint writes in one batch; under load, eight times as many'),
   maxUncheckpointedBytes: limit(64 * MB, 'Bytes of changed records waiting for a checkpoint. Beyond it: `OVERLOADED`'),

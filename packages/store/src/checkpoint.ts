@@ -10,6 +10,13 @@ import { encodeState, type StoreState } from './store-state.js'
 /** The longest time until changed records are in the rows, however few there are. Milliseconds. */
 const MAX_AGE_MS = 300_000
 
+/**
+ * After a crash, calls wait while the journal is replayed. So a checkpoint comes early, after this many bytes, if it
+ * writes at most this share of them.
+ */
+const EARLY_BYTES = 2 * 1024 * 1024
+const EARLY_SHARE = 0.25
+
 /** The delay after a failed checkpoint; it doubles with each further failure. */
 const MIN_RETRY_MS = 500
 const MAX_RETRY_MS = 10_000
@@ -48,6 +55,7 @@ export class Checkpoint {
   #roomless: (() => void)[] = []
   /** Entries after this one are still needed. */
   #through: number
+  /** The size of the journal without the entries after {@link #through}. */
   #journalBytes: number
   #closed = false
   readonly totals = { checkpoints: 0, rows: 0, failed: 0 }
@@ -115,12 +123,18 @@ export class Checkpoint {
     this.#bytes += bytes
   }
 
+  /** Counts a recovered entry toward the next checkpoint. Otherwise, each crash would lengthen the next replay. */
+  replayed(bytes: number): void {
+    this.#journalBytes -= bytes
+  }
+
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
     const { journal, limits } = this.#options
     if (this.#running || this.#isWaiting || this.#closed) return
-    const isDue =
-      journal.bytes - this.#journalBytes >= limits.checkpointBytes || this.#bytes * 4 >= limits.maxUncheckpointedBytes
+    const grown = journal.bytes - this.#journalBytes
+    const isCheap = grown >= EARLY_BYTES && this.#bytes <= grown * EARLY_SHARE
+    const isDue = isCheap || grown >= limits.checkpointBytes || this.#bytes * 4 >= limits.maxUncheckpointedBytes
     if (isDue) this.#start()
     else if (this.#timer === undefined) this.#startIn(MAX_AGE_MS)
   }

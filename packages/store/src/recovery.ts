@@ -227,7 +227,8 @@ class Recovery {
       for (const some of partsOf(entries)) {
         const contents = some.map(({ bytes }) => bytes && this.#decoded(bytes))
         this.#readAhead(contents.flatMap((content) => content?.commits ?? []))
-        for (const [at, { number }] of some.entries()) {
+        for (const [at, { number, bytes }] of some.entries()) {
+          this.#options.checkpoint.replayed(bytes?.length ?? 0)
           // Without a state, it is unknown which entries were dropped.
           if (expected === undefined && number > 1) this.#loseState()
           this.#loseEntries(number - (expected ?? number))
