@@ -326,7 +326,7 @@ const FIRST_OF_RETURNS = 30_001
  * the session, and closes before the answer arrives. Random faults rarely hit either moment.
  */
 const drawReturns = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps']): Step[] => {
-  if (!random.chance(0.15)) return []
+  if (!random.chance(0.4)) return []
   const out: Step[] = []
   for (const [app, { regions }] of Object.entries(apps)) {
     const start = random.between(500, Math.max(500, endsAt - 8_000))

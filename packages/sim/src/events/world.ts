@@ -16,6 +16,8 @@ const CALLS = ['created', 'created', 'updated', 'updated', 'updated', 'elevated'
 const FAULTS = ['kill', 'crash-in-call', 'restart', 'pause', 'disk-full', 'cut', 'cut', 'heal', 'sink', 'sink'] as const
 const LOSSES = ['power', 'wipe', 'restore', 'gone', 'removed'] as const
 
+const hasRepaired = (replica: Replica): boolean => Object.values(replica.status().totals.repaired).some(Boolean)
+
 /** Plays the world of a seed and checks it. */
 export const runEvents = (seed: number): Promise<LoginsResult> => new EventWorld(seed).play()
 
@@ -24,6 +26,8 @@ class EventWorld {
   readonly #world: RegionWorld
   readonly #isCalm: boolean
   readonly #victim: string | undefined
+  /** True if the victim loses nothing until the end, and then stops answering. */
+  readonly #fallsSilent: boolean
   readonly #sessions: { id: string; readonly handle: string }[] = []
   readonly #attempts: Attempt[] = []
   readonly #received: Received[] = []
@@ -36,6 +40,7 @@ class EventWorld {
     this.#random = random
     this.#isCalm = seed % 8 === 0
     this.#victim = seed % 4 === 0 ? undefined : random.pick(REGIONS)
+    this.#fallsSilent = seed % 8 === 1
     const disk = { writeMs: 1, syncMs: 2, appendMs: random.pick([0, 2]) }
     this.#world = new RegionWorld({
       ...planOfLogins(seed, random),
@@ -94,9 +99,12 @@ class EventWorld {
       await world.time.advance(this.#random.pick([2, 5, 50, 400, 3_000]))
     }
     const survivors = await this.#heal()
+    if (this.#fallsSilent) await this.#silenceVictim()
     // A region that has lost its peers distrusts its clock for a minute.
     await world.time.advance(IDLE_MS + TAKEOVER_MS + 70_000)
-    const history = { attempts: this.#attempts, received: this.#received, victim: this.#victim, isCalm: this.#isCalm }
+    // A record that arrives by repair counts as the receiver's own, so its event is repeated (ADR 30).
+    const isCalm = this.#isCalm && world.open.every(({ replica }) => !hasRepaired(replica!))
+    const history = { attempts: this.#attempts, received: this.#received, victim: this.#victim, isCalm }
     // A disk may have room again by the time that a failed start has cleaned up.
     const complaints = world.complaints
       .filter((what) => !/cannot open: .*no space left/.test(what))
@@ -104,6 +112,17 @@ class EventWorld {
     const violations = [...complaints, ...judgeEvents({ ...history, survivors })]
     world.kill()
     return { seed: world.plan.seed, violations, transcript: world.trace.lines }
+  }
+
+  /** Leaves the expiry of a session to a silent region. After a random loss, the next restart removes that region. */
+  async #silenceVictim(): Promise<void> {
+    const { regions, members, time, trace } = this.#world
+    const victim = regions.get(this.#victim!)!
+    victim.call(() => void this.#call(this.#victim!, STEPS, 'created'))
+    await time.advance(2_000)
+    members.delete(this.#victim!)
+    victim.kill(false)
+    trace.report(this.#victim!, '*** gone')
   }
 
   /** Returns the deadlines of the sessions that live afterwards. */
@@ -124,7 +143,7 @@ class EventWorld {
 
   #disturb(region: string): void {
     const { network, time, trace, faults, members, regions } = this.#world
-    const fault = this.#random.pick(region === this.#victim ? [...FAULTS, ...LOSSES] : FAULTS)
+    const fault = this.#random.pick(region === this.#victim && !this.#fallsSilent ? [...FAULTS, ...LOSSES] : FAULTS)
     const ms = this.#random.pick([100, 2_000, 15_000])
     if (fault === 'cut') network.cut(waysBetween([region], this.#random.pick([REGIONS, REGIONS.slice(1)])), true)
     else if (fault === 'heal') network.unblockAll()
@@ -147,11 +166,11 @@ class EventWorld {
     trace.report(region, `*** ${fault}`)
   }
 
-  async #call(region: string, step: number): Promise<void> {
+  async #call(region: string, step: number, wanted?: string): Promise<void> {
     const { regions, trace } = this.#world
     const { replica } = regions.get(region)!
     if (replica === undefined) return
-    const kind = this.#sessions.length === 0 ? 'created' : this.#random.pick(CALLS)
+    const kind = wanted ?? (this.#sessions.length === 0 ? 'created' : this.#random.pick(CALLS))
     const session = kind === 'created' ? undefined : this.#random.pick(this.#sessions.slice(-8))
     const attempt: Attempt = { kind, region, handle: session?.handle, step, isAcknowledged: false }
     this.#attempts.push(attempt)
