@@ -88,8 +88,20 @@ hosts_of() {
   for node in "$@"; do echo "127.0.0.1:$(port_of "$node")"; done | paste -sd,
 }
 
-# The id of a process may be used again, so its working directory must fit, too.
-is_up() { [[ -f $dir/$1.pid && /proc/$(<"$dir/$1.pid")/cwd -ef $dir/data/$1 ]]; }
+# start_time_of <pid>: in clock ticks since boot. Fails if the process has ended.
+start_time_of() {
+  local stat fields
+  read -r stat 2>/dev/null <"/proc/$1/stat" || return 1
+  read -ra fields <<<"${stat##*) }"
+  [[ ${fields[0]} != [ZX] ]] && echo "${fields[19]}"
+}
+
+# The id of a process may be used again, so its start time must fit, too.
+# Its working directory would not do: Java leaves it for a moment while it starts.
+is_up() {
+  local started
+  [[ -f $dir/$1.pid ]] && started=$(start_time_of "$(<"$dir/$1.pid")") && [[ $started == "$(<"$dir/$1.started")" ]]
+}
 
 # start_node <node> <command>…: unless it is running.
 start_node() {
@@ -99,6 +111,7 @@ start_node() {
     cd "$dir/data/$1"
     : >"$dir/$1.log"
     setsid "${@:2}" >>"$dir/$1.log" 2>&1 </dev/null &
+    start_time_of $! >"$dir/$1.started" || true
     echo $! >"$dir/$1.pid"
   )
 }
