@@ -34,3 +34,16 @@ it('so is whoever opens a replica with it', async () => {
     expect.objectContaining({ code: 'SOJOURN_SHORT_TIMEOUT' }),
   )
 })
+
+it.each([
+  ['erasureInterval', { erasureInterval: 600 }],
+  ['events.retainFor', { events: { retainFor: 600 } }],
+  ['events.takeoverAfter', { events: { takeoverAfter: 600 } }],
+])('so is whoever gives %s without a unit', async (name, options) => {
+  const { openRegion } = await import('@sojourn/region')
+  await (await openRegion({ region: 'eu', location: ':memory:', ...options })).close()
+  expect(warnings).toHaveBeenCalledExactlyOnceWith(
+    `${name}: 600 is 600 milliseconds; for 600 minutes write '600m'`,
+    expect.objectContaining({ code: 'SOJOURN_SHORT_TIMEOUT' }),
+  )
+})

@@ -1,5 +1,12 @@
 /** `sojourn config check` lists errors in a server's settings, or the effective settings with their sources. */
-import { isSojournError, messageOf, nearestName, type SojournError, shortTimeout } from '@sojourn/core/internal'
+import {
+  isSojournError,
+  messageOf,
+  nearestName,
+  type SojournError,
+  shortPeriod,
+  shortTimeout,
+} from '@sojourn/core/internal'
 import {
   type Config,
   type ConfigInput,
@@ -87,6 +94,8 @@ const startWarnings = (config: Config): string[] => {
   warnOf(config, { info: () => {}, warn }, false)
   const short = shortTimeout(config.settings.session)
   if (short !== undefined) warnings.push(`session.${short}`)
+  const period = shortPeriod(config.settings)
+  if (period !== undefined) warnings.push(period)
   return [...warnings, ...LISTENERS.flatMap((name) => certificatesOf(config.settings, name).warning ?? [])]
 }
 

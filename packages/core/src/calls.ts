@@ -1,6 +1,6 @@
 /** Declares each call of the session API once. Clients, servers, budgets and metrics look up its properties here. */
 import { CALL_OPTIONS } from './call-options.js'
-import { warnOfShort } from './duration.js'
+import { shortTimeout, warnOfShort } from './duration.js'
 import type { Options } from './option-table.js'
 import { checkOptions, type OptionTable, optionTable } from './options.js'
 import type { SessionApi } from './session.js'
@@ -91,7 +91,7 @@ export const checkCall = (name: CallName, options: object | undefined): void => 
   if (options !== undefined) {
     checkOptions(options, table, name)
     // A client has warned its caller already.
-    if (callerOf(options) === undefined) warnOfShort(options)
+    if (callerOf(options) === undefined) warnOfShort(shortTimeout(options))
   } else if (table.required.length > 0) checkOptions({}, table, name)
 }
 

@@ -87,9 +87,21 @@ export const shortTimeout = ({ idleTimeout, maxLifetime }: Timeouts): string | u
   return isShort(maxLifetime) ? shortText('maxLifetime', maxLifetime) : undefined
 }
 
-/** Prints the warning of {@link shortTimeout} once per process. */
-export const warnOfShort = (timeouts: Timeouts): void => {
-  const warning = shortTimeout(timeouts)
+interface Periods {
+  readonly events?: unknown
+  readonly erasureInterval?: unknown
+}
+
+/** Like {@link shortTimeout}, for the options of a region that would drop events or rewrite files all the time. */
+export const shortPeriod = ({ events, erasureInterval }: Periods): string | undefined => {
+  const { retainFor, takeoverAfter } = Object(events)
+  const periods = { erasureInterval, 'events.retainFor': retainFor, 'events.takeoverAfter': takeoverAfter }
+  const short = Object.entries(periods).find(([, value]) => isShort(value))
+  return short && shortText(...short)
+}
+
+/** Prints the warning of {@link shortTimeout} or {@link shortPeriod} once per process. */
+export const warnOfShort = (warning: string | undefined): void => {
   if (warning !== undefined) warnOnce('SOJOURN_SHORT_TIMEOUT', warning)
 }
 

@@ -10,6 +10,8 @@ import {
   refuseOption,
   regionsNeeded,
   settingsReader,
+  shortPeriod,
+  shortTimeout,
   systemClock,
   systemRandom,
   warnOfShort,
@@ -130,7 +132,7 @@ export const resolveOptions = (
 ) => {
   const settings = read(given)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
-  warnOfShort(given.session ?? {})
+  warnOfShort(shortTimeout(given.session ?? {}) ?? shortPeriod(given))
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
   const peers = new Map(Object.entries(settings.peers))
   const linked = listen ? 'listen' : peers.size > 0 ? 'peers' : undefined
