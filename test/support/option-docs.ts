@@ -117,7 +117,8 @@ const LISTENERS = 6
  * The many limits of listeners are only printed by `sojourn settings`.
  */
 const serverTable = (): string => {
-  const shared = new Set([...rowsOf(REPLICA_OPTIONS), ...rowsOf(REGION_OPTIONS)].map(([name]) => name))
+  const events = rowsOf(insideOf(REPLICA_OPTIONS.events)!, 'events.')
+  const shared = new Set([...rowsOf(REPLICA_OPTIONS), ...rowsOf(REGION_OPTIONS), ...events].map(([name]) => name))
   const isShared = (name: string) => shared.has(name.replace(/^`\w+\.tls/, '`tls'))
   const own = rowsOf(SERVER_OPTIONS).filter(([name]) => !isShared(name) && !name.includes('.limits.'))
   const rows = merged(own.map(([name, ...cells]) => [name, cells]))

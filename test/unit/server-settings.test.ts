@@ -337,13 +337,17 @@ describe('[CFG-3] secrets come from the environment or from files', () => {
   })
 })
 
-it('[CFG-4] every setting of the schema is in the README, or in docs/options.md as an option of a region; limits of listeners are printed', () => {
-  const pages = ['packages/server/README.md', 'docs/options.md'].map((path) => readFileSync(join(ROOT, path), 'utf8'))
+it('[CFG-4] every setting of the schema is in the README, or in the manual as an option of a region; limits of listeners are printed', () => {
+  const pages = ['packages/server/README.md', 'docs/options.md', 'docs/events.md'].map((path) =>
+    readFileSync(join(ROOT, path), 'utf8'),
+  )
   const settings = settingsTable().matchAll(/^\| `([\w.]+)`/gm)
   const paths = [...settings].map(([, path]) => path!).filter((path) => !path.startsWith('SOJOURN_'))
   expect(paths.length).toBeGreaterThan(70)
   const namesOf = (path: string) =>
-    [/^limits\./, /^\w+\.(?=tls\.)/].map((prefix) => path.replace(prefix, '')).concat(path.replace(/^\w+/, '*'))
+    [/^(?:limits|events)\./, /^\w+\.(?=tls\.)/]
+      .map((prefix) => path.replace(prefix, ''))
+      .concat(path.replace(/^\w+/, '*'))
   const missing = paths.filter(
     (path) => !namesOf(path).some((name) => pages.some((page) => page.includes(`\`${name}\``))),
   )
