@@ -41,6 +41,19 @@ new Koa().use(session<{ user?: string }>(options)).use((ctx) => {
   ctx.session.user = 1
   ctx.body = user
 })`,
+  Nuxt: `import { createApp, defineEventHandler } from 'h3'
+import { type AppSession, type MiddlewareOptions, session } from 'sojourn/nuxt'
+declare module 'h3' {
+  interface H3EventContext {
+    session: AppSession<{ user?: string }>
+  }
+}
+declare const options: MiddlewareOptions
+createApp().use(defineEventHandler(session(options))).use(defineEventHandler(({ context }) => {
+  // @ts-expect-error
+  context.session.user = 1
+  return context.session.user
+}))`,
 }
 
 it.each(Object.entries(APPS))('%s', async (_name, app) => {

@@ -22,28 +22,33 @@ const HOLDING = Object.fromEntries(
   ]),
 ) as unknown as Sending
 
+type Call = [name: keyof Sending, args: unknown[]]
+
+/** Node.js derives `headersSent` from this field, and refuses changes of headers once it is set. */
+type Headed = ServerResponse & { _header?: string | null }
+const PENDING = 'pending'
+
 class Hold {
-  readonly #response: ServerResponse
+  readonly #response: Headed
   readonly #save: () => MaybePromise<readonly string[]>
   readonly #failed: (error: unknown) => void
-  readonly #writeHead: Send
-  readonly #flushHeaders: Send
-  readonly #write: Send
-  readonly #end: Send
+  /** The methods that the response had before. */
+  readonly #inner: Sending
   /** The result of an early save. */
   #saved: MaybePromise<readonly string[]> | undefined
-  /** Calls that wait for the save. */
-  #held: [name: keyof Sending, args: unknown[]][] | undefined
+  /** Calls that wait for the save, or that were dropped because it failed. */
+  #held: Call[] | undefined
+  #heldBytes = 0
+  /** Our methods stay in place and pass calls on, because later middleware may have wrapped them. */
+  #isReleased = false
 
   constructor(response: ServerResponse, save: () => MaybePromise<readonly string[]>, failed: (error: unknown) => void) {
     this.#response = response
     this.#save = save
     this.#failed = failed
     const sending = response as unknown as Sending & { [HOLD]: Hold }
-    this.#writeHead = sending.writeHead
-    this.#flushHeaders = sending.flushHeaders
-    this.#write = sending.write
-    this.#end = sending.end
+    const { writeHead, flushHeaders, write, end } = sending
+    this.#inner = { writeHead, flushHeaders, write, end }
     sending[HOLD] = this
     sending.writeHead = HOLDING.writeHead
     sending.flushHeaders = HOLDING.flushHeaders
@@ -51,49 +56,59 @@ class Hold {
     sending.end = HOLDING.end
   }
 
-  get #sending(): Sending {
-    return this.#response as unknown as Sending
+  call(name: keyof Sending, args: unknown[]): unknown {
+    if (this.#isReleased) return this.#inner[name].apply(this.#response, args)
+    if (this.#held === undefined) {
+      const cookies = this.#saved ?? attempt(this.#save)
+      if (!types.isPromise(cookies)) return this.#release(cookies, name, args)
+      this.#held = []
+      // Also an error that the application would have got from its call, such as for an invalid header.
+      this.#releaseAfter(cookies, this.#held).catch((error: unknown) => this.#fail(error))
+    }
+    this.#held.push([name, args])
+    if (name !== 'write') return this.#response
+    this.#heldBytes += Buffer.byteLength(args[0] as string)
+    return !this.#isFull
   }
 
-  #release(): void {
-    const sending = this.#sending
-    sending.writeHead = this.#writeHead
-    sending.flushHeaders = this.#flushHeaders
-    sending.write = this.#write
-    sending.end = this.#end
+  /** Makes a stream wait for `drain`. */
+  get #isFull(): boolean {
+    return this.#heldBytes >= this.#response.writableHighWaterMark
   }
 
-  #send(cookies: readonly string[], name: keyof Sending, args: unknown[]): unknown {
-    this.#release()
+  #release(cookies: readonly string[], name: keyof Sending, args: unknown[]): unknown {
+    this.#isReleased = true
     const response = this.#response
-    if (cookies.length === 0 || response.headersSent) return this.#sending[name](...args)
+    if (cookies.length === 0 || response.headersSent) return this.call(name, args)
     const others = name === 'writeHead' ? setHeaders(response, args) : args
     // `appendHeader` would change the array that the application may have given.
     response.setHeader('set-cookie', [response.getHeader('set-cookie') ?? [], cookies].flat(2) as string[])
-    return this.#sending[name](...others)
+    return this.call(name, others)
   }
 
-  call(name: keyof Sending, args: unknown[]): unknown {
-    if (this.#held === undefined) {
-      const cookies = this.#saved ?? attempt(this.#save)
-      if (!types.isPromise(cookies)) return this.#send(cookies, name, args)
-      this.#held = []
-      cookies
-        .then((cookies) => {
-          const [first, ...others] = this.#held!
-          this.#send(cookies, ...first!)
-          for (const [name, args] of others) this.#sending[name](...args)
-          this.#response.emit('drain')
-        })
-        // Also an error that the application would have got from its call, such as for an invalid header.
-        .catch((error: unknown) => {
-          this.#release()
-          this.#failed(withStatus(error))
-        })
+  /** Meanwhile, the response looks as if it had begun, so that the application does not answer a second time. */
+  async #releaseAfter(saving: Promise<readonly string[]>, held: readonly Call[]): Promise<void> {
+    const response = this.#response
+    const { statusCode } = response
+    if (response._header === null) response._header = PENDING
+    let cookies: readonly string[]
+    try {
+      cookies = await saving
+    } finally {
+      if (response._header === PENDING) response._header = null
     }
-    this.#held.push([name, args])
-    // Makes a stream wait for `drain`.
-    return name === 'write' ? false : this.#response
+    response.statusCode = statusCode
+    this.#release(cookies, ...held[0]!)
+    for (const [name, args] of held.slice(1)) this.call(name, args)
+    if (this.#isFull) response.emit('drain')
+  }
+
+  /** The answer to the error bypasses later middleware, such as a compression that has already ended its body. */
+  #fail(error: unknown): void {
+    const response = Object.assign(this.#response, this.#inner)
+    this.#isReleased = false
+    if (!response.headersSent) for (const name of ['content-encoding', 'content-length']) response.removeHeader(name)
+    this.#failed(withStatus(error))
   }
 
   save(): MaybePromise<void> {
@@ -126,6 +141,12 @@ export const holdResponse = (
 ): (() => MaybePromise<void>) => {
   const hold = new Hold(response, save, failed)
   return () => hold.save()
+}
+
+/** Answers with the status of a failed save, where no framework does. */
+export const answerFailure = (response: ServerResponse, error: unknown): void => {
+  if (response.headersSent) response.destroy()
+  else response.writeHead((error as { status?: number }).status ?? 500, { 'content-length': 0 }).end()
 }
 
 /** Sets the headers among the arguments of `writeHead`, which would replace the cookies, and returns the others. */

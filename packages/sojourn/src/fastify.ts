@@ -1,5 +1,11 @@
 /** The entry point `sojourn/fastify`: a session plugin for Fastify, and the store for @fastify/session. */
-import { type AppSession, holdResponse, type MiddlewareOptions, SessionMiddleware } from '@sojourn/middleware'
+import {
+  type AppSession,
+  answerFailure,
+  holdResponse,
+  type MiddlewareOptions,
+  SessionMiddleware,
+} from '@sojourn/middleware'
 import type { FastifyPluginCallback, FastifyRequest, Session } from 'fastify'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
@@ -47,8 +53,7 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
     // Fastify handles no errors of a request that the app has hijacked.
     const failed = (error: unknown) => {
       request.log.error(error)
-      if (reply.raw.headersSent) reply.raw.destroy()
-      else reply.raw.writeHead((error as { status?: number }).status ?? 500, { 'content-length': 0 }).end()
+      answerFailure(reply.raw, error)
     }
     saves.set(
       request,

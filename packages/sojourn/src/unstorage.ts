@@ -1,4 +1,4 @@
-/** The entry point `sojourn/unstorage`: a driver for unstorage, in which Astro, Nuxt and Nitro keep sessions. */
+/** The entry point `sojourn/unstorage`: a driver for unstorage, the storage of Astro's sessions, Nuxt and Nitro. */
 import { type KeyValueOptions, KeyValues } from '@sojourn/middleware'
 
 /**

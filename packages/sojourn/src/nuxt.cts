@@ -1,0 +1,2 @@
+/** For CommonJS: the same as `nuxt.ts`. */
+export * from './nuxt.js'

@@ -1,0 +1,96 @@
+/** Other middleware and the app see a response that waits for its session as they see any other. */
+import { createServer } from 'node:http'
+import { createRequire } from 'node:module'
+import { Readable } from 'node:stream'
+import { session } from '@sojourn/express'
+import express, { type ErrorRequestHandler, type RequestHandler } from 'express'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { change, serving } from '../support/framework-answers.js'
+import { CONTRACT_OPTIONS } from '../support/framework-contract.js'
+import { openRegions } from '../support/region.js'
+
+// It has no types.
+const compression: (options: object) => RequestHandler = createRequire(import.meta.url)('compression')
+
+const LONG = 'x'.repeat(300_000)
+
+/** Routes, each with the body that the browser must get. */
+const ROUTES: Record<string, readonly [RequestHandler, string]> = {
+  '/once': [(_, res) => void res.send('one'), 'one'],
+  '/parts': [
+    (_, res) => {
+      res.write('one')
+      res.write('two')
+      setImmediate(() => res.end('three'))
+    },
+    'onetwothree',
+  ],
+  '/piped': [(_, res) => void Readable.from(['one', 'two']).pipe(res), 'onetwo'],
+  '/piped-long': [(_, res) => void Readable.from(['one', LONG, LONG]).pipe(res), `one${LONG}${LONG}`],
+  '/then-next': [
+    (_, res, next) => {
+      res.send('one')
+      next()
+    },
+    'one',
+  ],
+  '/twice': [
+    (_, res) => {
+      res.send('one')
+      res.status(500).send('a second answer')
+    },
+    'one',
+  ],
+}
+
+/** Ignores the error of a second answer. */
+const onError: ErrorRequestHandler = (error, _req, res, _next) => {
+  if (!res.headersSent) res.status(error.status).send(error.code)
+}
+
+describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression: %s the session', (place) => {
+  let regions: Awaited<ReturnType<typeof openRegions<'eu'>>>
+  let server: Awaited<ReturnType<typeof serving>>
+
+  beforeAll(async () => {
+    regions = await openRegions(['eu'])
+    const app = express()
+    if (place === 'before') app.use(compression({ threshold: 0 }))
+    app.use(session({ sessions: regions.eu, ...CONTRACT_OPTIONS }))
+    if (place === 'after') app.use(compression({ threshold: 0 }))
+    app.use((req, res, next) => {
+      if (req.query.change) change(req.query.change as string, req.session)
+      res.type('text')
+      next()
+    })
+    for (const [path, [route]] of Object.entries(ROUTES)) app.get(path, route)
+    app.use(onError)
+    server = await serving(createServer(app).listen(0, '127.0.0.1'))
+  })
+  afterAll(async () => {
+    await server?.stop()
+    await regions?.close()
+  })
+
+  const get = async (path: string) => {
+    const response = await fetch(server.url + path, { headers: { 'accept-encoding': 'gzip' } })
+    const { status, headers } = response
+    const encoding = headers.get('content-encoding')
+    return { status, encoding, cookies: headers.getSetCookie().length, body: await response.text() }
+  }
+
+  describe.each(Object.entries(ROUTES))('%s', (path, [, body]) => {
+    const answer = { status: 200, encoding: place === 'without' ? null : 'gzip', body }
+
+    it('is the same with and without a save', async () => {
+      expect(await get(path)).toEqual({ ...answer, cookies: 0 })
+      expect(await get(`${path}?change=/login`)).toEqual({ ...answer, cookies: 1 })
+    })
+
+    it('is the error of a failed save', async () => {
+      const failed = await get(`${path}?change=/large`).catch(() => ({ status: 'closed' }))
+      // After `next()`, the page of Express for unknown paths competes with the error.
+      expect(path === '/then-next' ? [413, 404, 'closed'] : [413]).toContain(failed.status)
+    })
+  })
+})
