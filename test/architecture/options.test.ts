@@ -13,6 +13,7 @@ import {
   SERIALIZE_OPTIONS,
   TOKENS_OPTIONS,
 } from '@sojourn/identity'
+import { MIDDLEWARE_OPTIONS } from '@sojourn/middleware'
 import { REGION_OPTIONS } from '@sojourn/region/options'
 import { REPLICA_OPTIONS } from '@sojourn/replica/options'
 import { SERVER_OPTIONS } from '@sojourn/server'
@@ -32,6 +33,7 @@ const declared = new Map(
     REPLICA_OPTIONS,
     REGION_OPTIONS,
     POSTGRES_OPTIONS,
+    MIDDLEWARE_OPTIONS,
     STORE_OPTIONS,
     COOKIE_OPTIONS,
     SERIALIZE_OPTIONS,

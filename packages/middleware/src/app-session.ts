@@ -1,6 +1,6 @@
 /** The session object that an application reads and changes. */
 import type { Duration, SessionKey } from '@sojourn/core'
-import type { AnyData } from '@sojourn/core/internal'
+import { type AnyData, warnOnce } from '@sojourn/core/internal'
 
 /** As Node.js calls it; without one, the method returns a promise. */
 export type Callback = (error?: unknown) => void
@@ -98,13 +98,29 @@ class Held {
 for (const method of ['save', 'destroy', 'regenerate', 'remember', 'flash'] as const)
   Object.freeze(Held.prototype[method])
 
+// It first assigns the method to itself, which is the only sign that its messages will be lost.
+const { flash } = Held.prototype
+Object.defineProperty(Held.prototype, 'flash', {
+  get: () => flash,
+  set(value: unknown) {
+    if (value !== flash) return setField(this, 'flash', value)
+    warnOnce(
+      'SOJOURN_CONNECT_FLASH',
+      'the messages of connect-flash are lost. Replace it: req.flash = (...message) => req.session.flash(...message)',
+    )
+  },
+})
+
+const setField = (session: object, key: string, value: unknown): void => {
+  Object.defineProperty(session, key, { value, configurable: true, enumerable: true, writable: true })
+}
+
 /** @param data belongs to the session from now on */
 export const appSession = (owner: SessionOwner, data: Record<string, unknown>): AppSession => {
   const session = new Held(owner)
   for (const key of Object.keys(data)) {
     // Data that another program wrote may have the name of a method.
-    if (key in session)
-      Object.defineProperty(session, key, { value: data[key], configurable: true, enumerable: true, writable: true })
+    if (key in session) setField(session, key, data[key])
     else (session as unknown as Record<string, unknown>)[key] = data[key]
   }
   return session as unknown as AppSession

@@ -10,6 +10,7 @@ import {
   isWritten,
   type MaybePromise,
   type RequestHeaders,
+  refuseOption,
   type Session,
   SojournError,
 } from '@sojourn/core/internal'
@@ -26,6 +27,9 @@ export interface VisitedRequest {
   readonly headers: RequestHeaders
 }
 
+/** On a request, the name of the cookie by which it has got its session. */
+const COOKIE_NAME = Symbol.for('sojourn.cookie')
+
 export class SessionMiddleware {
   readonly #settings: Settings
   readonly #sessions: () => MaybePromise<Sessions>
@@ -34,6 +38,22 @@ export class SessionMiddleware {
   constructor(options: MiddlewareOptions) {
     this.#settings = checkOptions(options)
     this.#sessions = openOnce(this.#settings.sessions)
+  }
+
+  /**
+   * Marks a request. Returns false if it has been marked before, because the middleware is mounted twice on its way.
+   * @throws INVALID_OPTION if the two have different cookies
+   */
+  claim(request: object): boolean {
+    const marked = request as { [COOKIE_NAME]?: string }
+    const [first, { name }] = [marked[COOKIE_NAME], this.#settings.cookie]
+    if (first === undefined) marked[COOKIE_NAME] = name
+    else if (first !== name)
+      refuseOption(
+        'cookie',
+        `is named ${name}, but the request has a session by ${first}. Mount only one of the two on each path`,
+      )
+    return first === undefined
   }
 
   /**

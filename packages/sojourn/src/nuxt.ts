@@ -29,6 +29,7 @@ export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options)
   return async (event: RequestEvent): Promise<void> => {
     const { node, context } = event
+    if (!middleware.claim(node.req)) return
     const visit = await middleware.open(node.req, (session) => {
       context.session = session
     })

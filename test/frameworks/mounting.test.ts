@@ -1,0 +1,82 @@
+/** The session among the other middleware of an app. */
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import express, { type ErrorRequestHandler, type RequestHandler } from 'express'
+import expressSession from 'express-session'
+import Koa from 'koa'
+import { session } from 'sojourn/express'
+import { session as koaSession } from 'sojourn/koa'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { serving } from '../support/framework-answers.js'
+import { CONTRACT_OPTIONS, describeFramework } from '../support/framework-contract.js'
+import { openRegions } from '../support/region.js'
+import { answer } from './routes.mjs'
+
+describeFramework('Express, with the session mounted twice', (sessions) => {
+  const app = express().set('env', 'test')
+  app.use(session({ sessions, ...CONTRACT_OPTIONS }), session({ sessions, ...CONTRACT_OPTIONS }))
+  app.use(async (req, res) => void res.json(await answer(req.url, req.session)))
+  return serving(createServer(app).listen(0, '127.0.0.1'))
+})
+
+describeFramework('Koa, with the session mounted twice', (sessions) => {
+  const middleware = koaSession({ sessions, ...CONTRACT_OPTIONS })
+  const app = new Koa().use(middleware).use(middleware)
+  app.silent = true
+  app.use(async (ctx) => {
+    ctx.body = await answer(ctx.url, ctx.session)
+  })
+  return serving(app.listen(0, '127.0.0.1'))
+})
+
+let regions: Awaited<ReturnType<typeof openRegions<'eu'>>>
+beforeAll(async () => {
+  regions = await openRegions(['eu'])
+})
+afterAll(() => regions?.close())
+
+it.each<[string, () => RequestHandler, RegExp]>([
+  [
+    'with another cookie',
+    () => session({ sessions: regions.eu, cookie: { name: '__Host-shop' } }),
+    /is named __Host-sid, but the request has a session by __Host-shop/,
+  ],
+  [
+    'of express-session',
+    () => expressSession({ secret: 'a secret', resave: false, saveUninitialized: false }),
+    /express-session has already given this request a session/,
+  ],
+])('after a session %s, the request is refused with the cause', async (_, first, message) => {
+  const show: ErrorRequestHandler = (error, _req, res, _next) => void res.send(error.message)
+  const app = express().use(first(), session({ sessions: regions.eu }), show)
+  const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await stop()))
+  expect(await (await fetch(url)).text()).toMatch(message)
+})
+
+/** Runs the middleware as Socket.IO does, and returns the session of the handshake. */
+const handshake = async (cookie: string, response: object) => {
+  const request = { method: 'GET', headers: { upgrade: 'websocket', cookie } } as IncomingMessage
+  const middleware = session({ sessions: regions.eu })
+  await new Promise((next) => middleware(request, response as ServerResponse, next))
+  return (request as unknown as { session: { [key: string]: unknown; save(): Promise<void> } }).session
+}
+
+it('a WebSocket reads and saves its session, and its stand-in for a response is left alone', async () => {
+  const { id } = await regions.eu.create({ user: 'ada' })
+  const response = Object.freeze({ writeHead() {} })
+  const found = await handshake(`__Host-sid=${id}`, response)
+  found.room = `${found.user}'s`
+  await found.save()
+  expect((await regions.eu.get(id))?.data).toEqual({ user: 'ada', room: "ada's" })
+})
+
+it('connect-flash gets a warning, and data named flash is kept', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const found = await handshake('', {})
+  const { flash } = found
+  found.flash = flash
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining('connect-flash'), expect.anything())
+  found.flash = 'sale'
+  expect({ ...found }).toEqual({ flash: 'sale' })
+})
