@@ -37,6 +37,7 @@ const CLIENTS: readonly (readonly [seed: number, found: string])[] = [
   [991_479, 'rounding had a frame of a connection overtake the one before it'],
   [550_879, 'an answer to an app was judged by what its server might show when it arrived'],
   [9_300_799, 'a call that waited for a server was expected to show what the server lost meanwhile'],
+  [10_300_421, 'an end with a superseded id was expected to empty the near cache for good'],
 ]
 
 describe('worlds that found a bug', () => {

@@ -47,11 +47,14 @@ const commitsByKey = (commits: readonly CommitsSeen[]): Map<string, number[]> =>
   return byKey
 }
 
-/** After a connection has reported the end of a session, the client must not return earlier data of it. */
+/**
+ * After a connection has reported the end of a session, the client must not return earlier data of it. An `end` that
+ * found no session, or had a superseded id, has ended nothing.
+ */
 const afterItsEnd = function* (history: History, op: Operation, where: string) {
   const ended = deedsOf(history, op.session).all.find(
     (other) =>
-      ((other.kind === 'end' && other.wasAlive !== undefined) ||
+      ((other.kind === 'end' && other.wasAlive === true) ||
         (other.kind === 'rotate' && (op.session.ownId || other.usedId === op.usedId))) &&
       isKept(other) &&
       other.connection === op.connection &&
