@@ -42,6 +42,23 @@ describe('calls about a session that are asked of another server', () => {
   })
 })
 
+it('[NET-16] calls that wait for a connection are not overtaken by a later change by a function', async () => {
+  const { url, proxy } = await opened.serve()
+  const client = await opened.connect({ url, whenUnavailable: 'wait' })
+  const { id } = await client.create({ n: 0 })
+  proxy.cut()
+  await until(() => client.status().url === undefined, 'the client to notice')
+  const answers = Promise.all([
+    client.update(id, { n: 1 }),
+    client.update<{ n: number }>(id, (data) => {
+      data.n *= 10
+    }),
+    client.get(id),
+  ])
+  proxy.heal()
+  expect((await answers).map((session) => session?.data)).toEqual([{ n: 1 }, { n: 10 }, { n: 10 }])
+})
+
 it('[NET-16] calls that wait for a change by a function are made before a later end of all', async () => {
   const { url } = await opened.serve()
   const client = await opened.connect({ url })

@@ -5,6 +5,7 @@ import fc from 'fast-check'
 import { afterAll, describe, expect, it } from 'vitest'
 import { runs } from '../support/runs.js'
 import { Opened } from '../support/serve.js'
+import { until } from '../support/until.js'
 
 const opened = new Opened()
 afterAll(() => opened.close())
@@ -50,14 +51,19 @@ interface Step {
   readonly waits: boolean
 }
 
-/** The answers to the calls of a story. @param isAwaited true to wait for each answer before the next call */
-const tell = async (api: SessionApi, story: readonly Step[], isAwaited: boolean): Promise<unknown[]> => {
+/**
+ * The answers to the calls of a story.
+ * @param isAwaited true to wait for each answer before the next call
+ * @param begin runs right before the first call
+ */
+const tell = async (api: SessionApi, story: readonly Step[], isAwaited: boolean, begin = async () => {}) => {
   const ids: string[] = []
   for (const options of SESSIONS) {
     const id = newSessionId(systemRandom)
     await api.create({}, { id, ...options })
     ids.push(id)
   }
+  await begin()
   const answers: Promise<unknown>[] = []
   for (const [n, { call, session, waits }] of story.entries()) {
     const answer = CALLS[call](api, ids[session]!, n).catch((error: unknown) => {
@@ -80,14 +86,30 @@ const step = fc.record({
   waits: fc.boolean(),
 })
 
-const expectOrder = async (open: () => Promise<SessionApi>, count: number) => {
+/** Calls about two sessions that are made at once, many of them in two steps. */
+const hurried = fc.record({
+  call: fc.oneof(
+    fc.constant<Call>('draft'),
+    fc.constantFrom<Call>('get', 'patch', 'increment'),
+    step.map(({ call }) => call),
+  ),
+  session: fc.nat(1),
+  waits: fc.constant(false),
+})
+
+const expectOrder = async (
+  open: () => Promise<SessionApi>,
+  count: number,
+  steps: fc.Arbitrary<Step> = step,
+  begin?: () => Promise<void>,
+) => {
   const [api, awaited] = [
     await open(),
     opened.add(await openReplica({ region: 'us', location: ':memory:', subjectKey: KEY })),
   ]
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 2, maxLength: 12 }), async (story) => {
-      expect(await tell(api, story, false)).toEqual(await tell(awaited, story, true))
+    fc.asyncProperty(fc.array(steps, { minLength: 2, maxLength: 12 }), async (story) => {
+      expect(await tell(api, story, false, begin)).toEqual(await tell(awaited, story, true))
     }),
     { numRuns: runs(count) },
   )
@@ -105,6 +127,17 @@ describe('[NET-16] calls about a session take effect in the order in which they 
       return opened.connect({ url, nearCache })
     }, 40),
   )
+
+  it('over a client that has no connection yet when they are made', async () => {
+    const { url, proxy } = await opened.serve({ region: { subjectKey: KEY } })
+    const client = await opened.connect({ url, whenUnavailable: 'wait', nearCache: true, timeout: '60s' })
+    const disconnect = async () => {
+      proxy.cut()
+      await until(() => client.status().url === undefined, 'the client to notice')
+      proxy.heal()
+    }
+    await expectOrder(async () => client, 15, hurried, disconnect)
+  })
 
   it('over a client, while the sessions move between two servers', async () => {
     const first = await opened.serve({ region: { subjectKey: KEY } })

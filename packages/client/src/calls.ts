@@ -131,10 +131,12 @@ export class Calls {
   }
 
   #start(call: Call): void {
+    const channel = this.#options.channelFor(call)
+    // Stays out of the lines until `resume`, which would put earlier calls without a connection behind it.
+    if (channel === undefined) return
     if (call.step !== 'last' && this.#lines.wait(call)) return
     if (call.step === 'first') this.#lines.block(call)
-    const channel = this.#options.channelFor(call)
-    if (channel) this.#ask(call, channel)
+    this.#ask(call, channel)
   }
 
   /** Starts the calls that waited for this one. */
