@@ -29,6 +29,7 @@ const REGIONS: readonly (readonly [seed: number, found: string])[] = [
   [934, 'a question was answered by a second commit, which the disk then refused, while it waited for the first one'],
   [1052, 'a heartbeat that had waited while the process stood still was taken for new, and its clock for wrong'],
   [3450, 'what a segment vouched for bore out what it had left out'],
+  [10_400_838, 'a read that was made just before the end was expected to be over before its timeout'],
 ]
 
 const CLIENTS: readonly (readonly [seed: number, found: string])[] = [

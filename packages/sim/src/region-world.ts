@@ -121,12 +121,13 @@ export class RegionWorld extends World {
         }
       }
       await this.during(scan())
-      // Lets pending commits reach the disk.
-      for (let tries = 0; tries < 100 && replica.status().pending.commits > 0; tries++) {
+      const pending = () => Object.values(replica.status().pending).reduce((sum, count) => sum + count)
+      // Lets commits reach the disk, and the last calls their timeout.
+      for (let tries = 0; tries < 100 && pending() > 0; tries++) {
         await this.time.advance(200)
         await this.during(scan())
       }
-      const { sessions: live, expired, tombstones, pending, cache } = replica.status()
+      const { sessions: live, expired, tombstones, cache } = replica.status()
       out.push({
         region: region.name,
         sessions,
@@ -135,7 +136,7 @@ export class RegionWorld extends World {
           sessions: live,
           expired,
           tombstones,
-          pending: pending.commits + pending.reads + pending.writes,
+          pending: pending(),
           cacheEntries: cache.entries,
         },
         diskRows: region.machine.disk.count(),
