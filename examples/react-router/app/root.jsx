@@ -3,10 +3,4 @@ import { sessionMiddleware } from './session.server.js'
 
 export const middleware = [sessionMiddleware]
 
-export default () => (
-  <html lang="en">
-    <body>
-      <Outlet />
-    </body>
-  </html>
-)
+export default () => <Outlet />
