@@ -12,6 +12,7 @@ import {
 } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import type { Processes } from './processes.js'
+import { type OrderedCall, type Owner, ShardOrder } from './shard-order.js'
 import type { Shards } from './shards.js'
 
 export interface RouterOptions {
@@ -24,6 +25,7 @@ export interface RouterOptions {
 
 export class Router {
   readonly #options: RouterOptions
+  readonly #orders: readonly ShardOrder[]
   /** Unanswered calls that may still need another process. */
   #calls = 0
   #idle = () => {}
@@ -31,6 +33,7 @@ export class Router {
 
   constructor(options: RouterOptions) {
     this.#options = options
+    this.#orders = Array.from({ length: options.shards.count }, () => new ShardOrder())
   }
 
   /**
@@ -46,9 +49,24 @@ export class Router {
   ): MaybePromise<unknown> {
     const { shards } = this.#options
     const own = shards.own(shard)
-    if (!own?.isOpen) return (own ? undefined : this.#kept(shard, name, args)) ?? this.#route(shard, name, args())
+    const owner = this.#ownerOf(shard, own)
+    if (!this.#orders[shard]!.isClear(owner, name, args)) return this.#route(shard, name, args())
+    if (own === undefined) return this.#kept(shard, name, args) ?? this.#route(shard, name, args())
+    if (owner === undefined) return this.#route(shard, name, args())
     const result = own.run(name, args, call)
     return result instanceof Promise && shards.mayLose ? this.#route(shard, name, args(), result) : result
+  }
+
+  #ownerOf(shard: number, own = this.#options.shards.own(shard)): Owner {
+    if (own === undefined) return this.#options.shards.otherOwner(shard)?.id
+    if (!own.isOpen) return undefined
+    this.#orders[shard]!.confirm(own)
+    return own
+  }
+
+  /** An owner has made a call. */
+  #heard(shard: number, owner: Owner): void {
+    if (owner === this.#ownerOf(shard)) this.#orders[shard]!.confirm(owner)
   }
 
   /** The copy of a session that another process has granted to this one. */
@@ -71,23 +89,38 @@ export class Router {
   async #route(shard: number, name: CallName, args: readonly unknown[], first?: Promise<unknown>): Promise<unknown> {
     const { shards, clock, timeoutMs } = this.#options
     const until = clock.monotonic() + timeoutMs
+    const order = this.#orders[shard]!
+    const call: OrderedCall = { name, args, key: undefined }
     this.#calls++
     try {
       for (let attempt = first; ; attempt = undefined) {
         // Nearly every call succeeds at once, so none waits for a change in advance.
         const { changes } = shards
+        const owner = this.#ownerOf(shard)
+        if (!order.admit(call, owner) && attempt === undefined) {
+          await order.turn(call)
+          if (!order.isSure && clock.monotonic() >= until) throw this.#unavailable(shard)
+          continue
+        }
         try {
           const made = attempt ? { result: attempt } : this.#make(shard, name, args)
-          if (made) return await made.result
+          if (made) {
+            const result = await made.result
+            this.#heard(shard, owner)
+            return result
+          }
         } catch (error) {
+          if (isSojournError(error, 'QUORUM_UNMET')) this.#heard(shard, owner)
           if (!mayRepeat(error, CALLS[name])) throw error
         }
+        order.doubt()
         if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
         if (clock.monotonic() >= until) throw this.#unavailable(shard)
         shards.poke()
         await shards.changed(changes)
       }
     } finally {
+      order.leave(call)
       this.#answered()
     }
   }
