@@ -1,5 +1,5 @@
 /** Worlds in which the simulator has found a bug; each line describes it. */
-import { clientPlanOf, planOf, runPlan } from '@sojourn/sim'
+import { clientPlanOf, planOf, processPlanOf, runPlan } from '@sojourn/sim'
 import { describe, it } from 'vitest'
 import { expectClean } from '../support/clean-world.js'
 
@@ -45,4 +45,7 @@ describe('worlds that found a bug', () => {
   it.each(REGIONS)('[SIM-1] seed %i, in which %s', async (seed) => expectClean(await runPlan(planOf(seed))))
 
   it.each(CLIENTS)('[SIM-6] seed %i, in which %s', async (seed) => expectClean(await runPlan(clientPlanOf(seed))))
+
+  it('[SIM-9] seed 10600378, in which sessions were counted while their shard moved', async () =>
+    expectClean(await runPlan(processPlanOf(10_600_378))))
 })

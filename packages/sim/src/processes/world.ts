@@ -106,13 +106,15 @@ export class ProcessWorld extends World {
     const { shards, wall } = this.sites.get(region)!
     const expired = [...sessions.values()].filter(({ expiresAt }) => expiresAt <= wall[1]).length
     const sum = (of: (seen: ShardSeen) => number) => shards.reduce((total, seen) => total + of(seen), 0)
+    // Nobody counts the sessions of a shard that is moving.
+    const counted = shards.length < this.processes.shards ? sessions.size : sum(({ replica }) => replica.sessions)
     return {
       region,
       sessions,
       unknownKeys: [],
       status: {
         // Some have expired since they were read. Those whose creation was never answered have no name.
-        sessions: Math.min(sessions.size, expired + sum(({ replica }) => replica.sessions)),
+        sessions: Math.min(sessions.size, expired + counted),
         expired: sum(({ replica }) => replica.expired),
         tombstones: sum(({ replica }) => replica.tombstones),
         // A purge of expired sessions can be on its way to the database.
