@@ -13,3 +13,6 @@ const { SOJOURN_RUNS = '0.2' } = process.env
 
 /** The number of runs of a property: `n` times SOJOURN_RUNS, at least one. */
 export const runs = (n: number): number => Math.max(1, Math.round(n * Number(SOJOURN_RUNS)))
+
+/** `npm run test:all` sets this: tests then include old versions, every engine and every seeded bug. */
+export const EVERYTHING = process.env.SOJOURN_TESTS === 'all'
