@@ -1,27 +1,35 @@
 /** Remembers the session state that each request has read, even if a framework copies the object. */
 
 import { type Data, LazySession, type Session } from '@sojourn/core/internal'
-import type { SaveOrder } from '@sojourn/middleware'
-
-/** Maps objects of the data to the request's own objects; undefined if there are none. */
-export type Sources = ReadonlyMap<object, object> | undefined
+import { NO_DATA, type SaveOrder, type Snapshot, type Tracked } from '@sojourn/middleware'
 
 /** One request's knowledge of one session. */
-export interface Read extends SaveOrder {
+export class Read implements SaveOrder, Tracked {
   /** The store that created it: a session may be saved in several. */
   readonly owner: Reads
   readonly sid: string
-  /** The state that the request read or last wrote; undefined for a new session. */
-  base: Data | undefined
-  /**
-   * The request's object for each object of the base. An object that is not among them was assigned, not changed in
-   * place.
-   */
-  sources: Sources
-  /** The session as it was read; undefined after a save. */
+  base: Snapshot
+  /** The session as the store last reported it; undefined before it is created. */
   found: Session | undefined
-  /** Milliseconds since the epoch; undefined before the session is created. */
-  createdAt: number | undefined
+  saving: Promise<void> | undefined
+  /** The data of the last save, which may still wait. */
+  latest: Data | undefined
+
+  constructor(owner: Reads, sid: string, base = NO_DATA, found?: Session) {
+    this.owner = owner
+    this.sid = sid
+    this.base = base
+    this.found = found
+  }
+
+  /** The data that the request read or last wrote; undefined for a new session. */
+  get data(): Data | undefined {
+    return this.base === NO_DATA ? undefined : this.base.data
+  }
+
+  stored(session: Session): void {
+    this.found = session
+  }
 }
 
 /** True if a touch would write nothing. Most requests come soon after the last renewal. */
@@ -107,8 +115,7 @@ export class Reads {
   readonly #byContext = new WeakMap<object, Map<string, Read>>()
 
   /** @param data filled from {@link newGiven}, and not yet returned to anybody */
-  given(data: object, found: Omit<Read, 'owner'>, context: object | undefined): void {
-    const read: Read = { owner: this, ...found }
+  given(data: object, read: Read, context: object | undefined): void {
     this.#hold(data, read, context)
     const { cookie } = data as { cookie?: unknown }
     if (typeof cookie === 'object' && cookie !== null) this.note(cookie, read)
@@ -118,15 +125,7 @@ export class Reads {
   of(sid: string, data: object, context: object | undefined): Read {
     const known = this.find(sid, data, context)
     if (known) return known
-    const begun: Read = {
-      owner: this,
-      sid,
-      base: undefined,
-      sources: undefined,
-      found: undefined,
-      createdAt: undefined,
-      saving: undefined,
-    }
+    const begun = new Read(this, sid)
     this.#hold(data, begun, context)
     return begun
   }
@@ -147,7 +146,7 @@ export class Reads {
    */
   taken(from: object, made: object): void {
     const read = this.#readOf(from)
-    if (read) this.note(made, { ...read, base: read.base && partOf(read.base, made) })
+    if (read) this.note(made, new Read(this, read.sid, partOf(read.base, made), read.found))
   }
 
   /** Links an object to a read, on which its next save will build. */
@@ -171,7 +170,7 @@ export class Reads {
 }
 
 /** The part of a base whose keys are also in the object made from it, or the base itself if that is all. */
-const partOf = (base: Data, made: object): Data =>
-  Object.keys(base).every((key) => Object.hasOwn(made, key))
+const partOf = (base: Snapshot, made: object): Snapshot =>
+  Object.keys(base.data).every((key) => Object.hasOwn(made, key))
     ? base
-    : Object.fromEntries(Object.entries(base).filter(([key]) => Object.hasOwn(made, key)))
+    : { ...base, data: Object.fromEntries(Object.entries(base.data).filter(([key]) => Object.hasOwn(made, key))) }

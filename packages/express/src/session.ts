@@ -3,18 +3,23 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { attempt, refuseOption } from '@sojourn/core/internal'
 import { holdResponse, type MiddlewareOptions, SessionMiddleware, type Visit } from '@sojourn/middleware'
+import { ExpressSession, giveSessionId } from './members.js'
+import { SojournStore } from './store.js'
 
 type Next = (error?: unknown) => void
 
 interface SessionRequest extends IncomingMessage {
   session?: unknown
-  /** Set by express-session. */
   sessionStore?: unknown
 }
 
 /** Socket.IO and users of `ws` pass a stand-in for the response, which can neither wait nor carry a later cookie. */
 const isHandshake = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   response.flushHeaders === undefined && request.headers.upgrade !== undefined
+
+/** `request.sessionStore`, for apps that read or end other sessions by their ids. */
+const storeOf = ({ sessions, counters, atomic, subject, clock }: MiddlewareOptions) =>
+  typeof sessions === 'function' ? undefined : new SojournStore({ sessions, counters, atomic, subject, clock })
 
 /**
  * Middleware that gives each request its session as `request.session`, and saves the changes before the response.
@@ -23,21 +28,24 @@ const isHandshake = (request: IncomingMessage, response: Partial<ServerResponse>
  * @throws INVALID_OPTION
  */
 export const session = (options: MiddlewareOptions) => {
-  const middleware = new SessionMiddleware(options)
+  const middleware = new SessionMiddleware(options, ExpressSession)
+  const sessionStore = storeOf(options)
   return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
     const held: SessionRequest = request
+    if (!middleware.claim(request)) {
+      next()
+      return
+    }
     if (held.sessionStore !== undefined)
       refuseOption(
         'adoptFrom',
         'express-session has already given this request a session. Remove it, and take its sessions over with this option',
       )
-    if (!middleware.claim(request)) {
-      next()
-      return
-    }
     const visited = (visit: Visit) => {
+      held.sessionStore = sessionStore
+      giveSessionId(request, visit)
       const save = () => visit.close((held.session ?? null) as object | null)
-      if (!isHandshake(request, response)) holdResponse(response, save, next)
+      if (!isHandshake(request, response)) holdResponse(response, save, next, () => visit.cookies())
       next()
     }
     const opened = attempt(() =>

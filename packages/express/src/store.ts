@@ -1,6 +1,5 @@
 /** The session store for express-session and compatible middleware. */
 
-import { types } from 'node:util'
 import type {
   Clock,
   Copied,
@@ -8,33 +7,40 @@ import type {
   Data,
   DataOptions,
   Session as Found,
-  IsAssigned,
   Lifetimes,
   MaybePromise,
 } from '@sojourn/core/internal'
-import { andThen, attempt, isPlainObject, isSojournError, SojournError, sameValue, thaw } from '@sojourn/core/internal'
+import { andThen, isPlainObject, isSojournError, SojournError, sameValue, thaw } from '@sojourn/core/internal'
 import {
   type Adopter,
   Adoption,
+  changeTracked,
+  createTracked,
+  type DropReason,
+  endTracked,
   getSession,
-  replaceSession,
+  NO_DATA,
+  reportDrop,
   type Sessions,
+  type Snapshot,
   type SubjectOf,
   saveInOrder,
   subjectIn,
   touchSession,
+  writeTracked,
 } from '@sojourn/middleware'
 import session, { type Session, type SessionData } from 'express-session'
 import { type AnswerOptions, Answers, type Callback } from './answers.js'
 import { askedMs, capCookie, capKoaCookie, isCookieOver, revivedCookie, storedCookie, withoutJitter } from './cookie.js'
 import { contextOf, type KoaCall } from './koa-call.js'
+import { type Moved, withNewId } from './new-id.js'
 import { holdForTurn } from './one-piece.js'
 import { checkOptions, type SojournStoreOptions } from './options.js'
 import { watchNumber } from './progress.js'
-import { isRenewed, newGiven, type Read, Reads } from './reads.js'
+import { isRenewed, newGiven, Read, Reads } from './reads.js'
 import { reporterOf, type SaveFailure } from './save-failure.js'
-import { assignment, type Snapshot, snapshotOf } from './snapshot.js'
-import { checkSubject } from './subject.js'
+import { snapshotOf } from './snapshot.js'
+import { checkSubject, deviceOf, isLogin } from './subject.js'
 import { Warnings, watchCookie } from './warnings.js'
 
 type Second<T> = Callback<T> | KoaCall | number | string | undefined
@@ -64,6 +70,7 @@ export class SojournStore extends session.Store {
   readonly #reads = new Reads()
   readonly #subjectOf: SubjectOf | undefined
   readonly #onSaveError: ((failure: SaveFailure) => void) | undefined
+  readonly #onDropped: ((reason: DropReason) => void) | undefined
   readonly #warnings = new Warnings()
   /** Sessions taken over from `adoptFrom`. */
   readonly adoption: Adoption
@@ -79,11 +86,12 @@ export class SojournStore extends session.Store {
     this.#dataOptions = { ...this.#atomic, counters }
     this.#subjectOf = subject
     this.#onSaveError = onSaveError
+    this.#onDropped = others.onDropped
     this.#timeoutMs = timeoutMs
     this.#clock = clock
     this.#answers = new Answers(clock, timeoutMs)
     this.adoption = new Adoption(others.adoptFrom, others.adoptTimeout)
-    const dataOf = (legacy: object) => snapshotOf(legacy as SessionData, undefined, undefined).data
+    const dataOf = (legacy: object) => snapshotOf(legacy as SessionData).data
     this.#adopter = { sessions, clock, subject, dataOf }
     // express-session sets and calls it for a new session. It is the only place where the store sees a session before
     // its cookie is sent.
@@ -122,8 +130,7 @@ export class SojournStore extends session.Store {
     const revived = this.#revive(found.data, found.expiresAt, newGiven(), (copy, original) =>
       sources.set(original, copy),
     )
-    const { data: base, createdAt } = found
-    this.#reads.given(revived, { sid, base, sources, found, createdAt, saving: undefined }, context)
+    this.#reads.given(revived, new Read(this.#reads, sid, { data: found.data, sources }, found), context)
     return revived
   }
 
@@ -145,103 +152,85 @@ export class SojournStore extends session.Store {
     if (Object.hasOwn(data, 'constructor'))
       Object.defineProperty(made, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
     this.#reads.taken(data, made)
-    this.#cap(made, this.#reads.find(made.id, made, undefined)?.createdAt)
+    this.#cap(made, this.#reads.find(made.id, made, undefined)?.found?.createdAt)
     return made
   }
 
   override set(sid: string, data: SessionData, callback?: Second<void>, call?: KoaCall): Promise<void> {
-    return this.#answer(
-      callback,
-      () => {
-        const context = contextOf(callback, call)
-        const read = this.#reads.of(sid, data, context)
-        const idleMs = this.#idleMs(data, callback, read.base)
-        if (read.base === undefined) watchCookie(sid, data, this.#warnings)
-        this.#cap(data, read.createdAt)
-        if (context) capKoaCookie(context, this.#latest(read.createdAt) - this.#clock.now())
-        // Copied now, because the request may change the session while the save waits.
-        const next = snapshotOf(data, read.base, context)
-        return saveInOrder(read, () => this.#save(read, next, idleMs))
-      },
-      { waits: () => holdForTurn(data, this.#clock), failed: reporterOf(sid, this.#onSaveError) },
-    )
+    return this.#answer(callback, () => this.#set(sid, data, callback, contextOf(callback, call)), {
+      waits: () => holdForTurn(data, this.#clock),
+      failed: reporterOf(sid, this.#onSaveError),
+    })
+  }
+
+  #set(sid: string, data: SessionData, second: unknown, context: object | undefined): MaybePromise<void> {
+    const read = this.#reads.of(sid, data, context)
+    const base = read.data
+    const idleMs = this.#idleMs(data, second, base)
+    if (base === undefined) watchCookie(sid, data, this.#warnings)
+    this.#cap(data, read.found?.createdAt)
+    if (context) capKoaCookie(context, this.#latest(read.found?.createdAt) - this.#clock.now())
+    const next = snapshotOf(data, base)
+    const previous = (read.saving && read.latest) ?? base
+    const moved = previous && isLogin(next.data, previous, this.#subjectOf) ? withNewId(data) : undefined
+    if (moved) return this.#move(read, moved)
+    read.latest = next.data
+    const device = base ? undefined : deviceOf(data, context)
+    return saveInOrder(read, () => this.#save(read, next, idleMs, device))
+  }
+
+  /** Completes a login without `regenerate`: stores the request's new session, and ends the one that it has read. */
+  async #move(read: Read, { session, undo }: Moved): Promise<void> {
+    try {
+      await this.#set(session.id, session as unknown as SessionData, undefined, undefined)
+    } catch (error) {
+      if (!isSojournError(error, 'QUORUM_UNMET')) undo()
+      throw error
+    }
+    await saveInOrder(read, () => endTracked(this.#sessions, read.sid, 'rotated'))
   }
 
   /** Writes the request's changes, or creates the session if the request had not read it. */
-  #save(read: Read, { data, sources, device }: Snapshot, idleMs: number | undefined): MaybePromise<void> {
+  #save(read: Read, next: Snapshot, idleMs: number | undefined, device: string | undefined): MaybePromise<void> {
     if (idleMs !== undefined && idleMs <= 0) return this.#end(read.sid)
     const lifetime = idleMs === undefined ? {} : { idleTimeout: idleMs }
-    const { sid, base } = read
-    if (base) checkSubject(data, base, this.#subjectOf)
+    if (read.data) {
+      checkSubject(next.data, read.data, this.#subjectOf)
+      return this.#change(read, next, lifetime)
+    }
     // @fastify/session stores a new session before the application can set its user.
-    else if (this.#subjectOf && Object.keys(data).every((key) => key === 'cookie')) return
-    const written = () => {
-      read.base = data
-      read.sources = sources
-      read.found = undefined
-    }
-    const failed = (error: unknown) => {
-      // The change is in this region. With the old base, the next save would increment the counters again.
-      if (isSojournError(error, 'QUORUM_UNMET')) written()
-      throw error
-    }
-    const made =
-      base === undefined
-        ? this.#begin(read, data, { ...lifetime, ...this.#login(data, device) })
-        : this.#change(sid, data, { ...lifetime, base }, assignment(read.sources, sources))
-    return types.isPromise(made) ? made.then(written, failed) : written()
-  }
-
-  #login(data: Data, device: string | undefined): Pick<CreateOptions, 'subject' | 'device'> {
-    const subject = subjectIn(data, this.#subjectOf)
-    return subject === undefined ? {} : { subject, device }
-  }
-
-  async #begin(read: Read, next: Data, options: CreateOptions): Promise<void> {
-    if (await this.#create(read, next, options)) return
-    if (options.subject !== undefined)
-      checkSubject(next, (await getSession(this.#sessions, read.sid))?.data ?? {}, this.#subjectOf)
-    this.#warnings.once('SOJOURN_UNREAD_SAVE')
-    const { idleTimeout } = options
-    await this.#sessions.replace(read.sid, next, { idleTimeout, ...this.#dataOptions })
+    if (this.#subjectOf && Object.keys(next.data).every((key) => key === 'cookie')) return
+    const subject = subjectIn(next.data, this.#subjectOf)
+    return this.#create(read, next, lifetime, subject === undefined ? {} : { subject, device })
   }
 
   /**
-   * Returns false if a live session already has the id.
+   * Replaces the data if a live session already has the id.
    * @throws SESSION_EXISTS if a session with this id has ended: a save must not restore a session that was logged out
    */
-  async #create(read: Read, data: Data, options: CreateOptions): Promise<boolean> {
+  async #create(read: Read, next: Snapshot, lifetime: Lifetime, login: CreateOptions): Promise<void> {
+    const [sessions, id] = [this.#sessions, read.sid]
     try {
-      read.createdAt = (await this.#sessions.create(data, { id: read.sid, ...options, ...this.#atomic })).createdAt
-      return true
+      return await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomic })
     } catch (error) {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
       const { state = 'ended' } = error
-      if (state === 'live') return false
-      throw new SojournError(
-        'SESSION_EXISTS',
-        `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time`,
-        { state, cause: error },
-      )
+      const why = `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time`
+      if (state !== 'live') throw new SojournError('SESSION_EXISTS', why, { state, cause: error })
     }
+    if (login.subject !== undefined)
+      checkSubject(next.data, (await getSession(sessions, id))?.data ?? {}, this.#subjectOf)
+    this.#warnings.once('SOJOURN_UNREAD_SAVE')
+    await writeTracked(read, next, () => sessions.replace(id, next.data, { ...lifetime, ...this.#dataOptions }))
   }
 
-  /** Writes the difference between two states; does nothing if the session is gone. */
-  #change(
-    sid: string,
-    next: Data,
-    options: { readonly base: Data; readonly idleTimeout?: number },
-    isAssigned: IsAssigned = nothingAssigned,
-  ): MaybePromise<unknown> {
-    const made = attempt(() =>
-      andThen(replaceSession(this.#sessions, sid, next, { ...options, ...this.#dataOptions }, isAssigned), (written) =>
-        this.#agree(written, next.cookie),
-      ),
-    )
-    if (!types.isPromise(made)) return made
-    return made.catch((error: unknown) => {
-      // It ended or expired while the request ran, and must not come back.
-      if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
+  /** Writes the difference from what the request has read. A session that has gone meanwhile must not come back. */
+  #change(read: Read, next: Snapshot, lifetime: Lifetime): MaybePromise<void> {
+    const options = { ...lifetime, ...this.#dataOptions }
+    return andThen(changeTracked(this.#sessions, read, read.sid, next, options, '/cookie'), (isWritten) => {
+      if (isWritten) return this.#agree(read.found, next.data.cookie)
+      if (!sameValue(next.data, read.data)) reportDrop('ended', this.#onDropped)
+      read.base = next
     })
   }
 
@@ -251,7 +240,7 @@ export class SojournStore extends session.Store {
       callback,
       () => {
         const read = this.#reads.find(sid, data, undefined)
-        const idleMs = this.#idleMs(data, callback, read?.base)
+        const idleMs = this.#idleMs(data, callback, read?.data)
         if (idleMs !== undefined && idleMs <= 0) return this.#end(sid)
         return andThen(read?.saving, () =>
           this.#renew(sid, data, read, idleMs === undefined ? {} : { idleTimeout: idleMs }),
@@ -262,7 +251,7 @@ export class SojournStore extends session.Store {
   }
 
   #renew(sid: string, data: SessionData, read: Read | undefined, lifetime: Lifetime): MaybePromise<void> {
-    const known = read?.base
+    const known = read?.data
     return andThen(known ? { data: known } : getSession(this.#sessions, sid), (found) => {
       const base = found?.data
       if (base === undefined) return
@@ -271,10 +260,8 @@ export class SojournStore extends session.Store {
         if (isRenewed(read, lifetime.idleTimeout)) return
         return andThen(touchSession(this.#sessions, sid, lifetime), (found) => this.#agree(found, cookie))
       }
-      const next = { ...base, cookie } as Data
-      return andThen(this.#change(sid, next, { ...lifetime, base }), () => {
-        if (read) read.base = next
-      })
+      const tracked = read && known ? read : new Read(this.#reads, sid, { ...NO_DATA, data: base })
+      return this.#change(tracked, { ...tracked.base, data: { ...base, cookie } as Data }, lifetime)
     })
   }
 
@@ -296,8 +283,8 @@ export class SojournStore extends session.Store {
     return this.#answer(callback, () => this.#end(sid))
   }
 
-  async #end(sid: string): Promise<void> {
-    await this.#sessions.end(sid, { reason: 'logout' })
+  #end(sid: string): Promise<void> {
+    return endTracked(this.#sessions, sid, 'logout')
   }
 
   /** Returns the data of all live sessions, without ids, which the store does not keep. */
@@ -366,5 +353,3 @@ export class SojournStore extends session.Store {
 }
 
 const nothing = () => {}
-
-const nothingAssigned: IsAssigned = () => false

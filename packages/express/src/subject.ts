@@ -2,13 +2,18 @@
 import { type Data, SojournError } from '@sojourn/core/internal'
 import { deviceNamed, type SubjectOf, subjectIn } from '@sojourn/middleware'
 
+/** True if the data names a user who was not logged in before. */
+export const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): boolean => {
+  const subject = subjectIn(next, subjectOf)
+  return subject !== undefined && subject !== subjectIn(base, subjectOf)
+}
+
 /**
  * Refuses another user in the same session: somebody who knew its id before the login would be logged in, too.
  * @throws INVALID_DATA if the session belongs to another user
  */
 export const checkSubject = (next: Data, base: Data, subjectOf: SubjectOf | undefined): void => {
-  const subject = subjectIn(next, subjectOf)
-  if (subject === undefined || subject === subjectIn(base, subjectOf)) return
+  if (!isLogin(next, base, subjectOf)) return
   throw new SojournError(
     'INVALID_DATA',
     'a user logged in to a session that is stored already. Call req.session.regenerate() first, and set the user before the new session is saved',

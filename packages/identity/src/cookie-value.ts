@@ -9,10 +9,13 @@ export interface CookieValue {
   readonly id: string
   /** The position of the session's last write, for `get(id, { after })`. */
   readonly after?: string
+  /** The time that the value carries, milliseconds since the epoch; 0 if it has none. Not enumerable. */
+  readonly issuedAt?: number
+  /** True for the spare cookie, in which middleware keeps a guest's session. Not enumerable. */
+  readonly isSpare?: boolean
 }
 
 export interface IssuedValue extends CookieValue {
-  /** Milliseconds since the epoch, or 0 if the value has no time. */
   readonly issuedAt: number
 }
 
@@ -32,13 +35,17 @@ const MAX_ENCODED_CHARS = MAX_ID_CHARS * 9
 const TIME = /^[\da-z]{1,10}$/
 
 /**
- * Writes `id`, `id!after`, or the signed form `id!after!time!signature`.
+ * Writes `id`, `id!after`, `id!after!time`, or the signed form `id!after!time!signature`.
  * @param name the cookie's name, which is signed too, so that the value is not valid in another cookie
  * @throws INVALID_OPTION for an id that is not valid Unicode
  */
 export const writeValue = (
   name: string,
-  { id, after = '', issuedAt }: { readonly id: string; readonly after: string | undefined; readonly issuedAt: number },
+  {
+    id,
+    after = '',
+    issuedAt,
+  }: { readonly id: string; readonly after: string | undefined; readonly issuedAt: number | undefined },
   keys: SecretKeys | undefined,
 ): string => {
   if (!id.isWellFormed())
@@ -46,8 +53,9 @@ export const writeValue = (
       option: 'id',
     })
   const written = PLAIN_ID.test(id) ? id : BASE64_MARK + Buffer.from(id).toString('base64url')
-  if (keys === undefined) return after === '' ? written : written + SEPARATOR + after
+  if (issuedAt === undefined) return after === '' ? written : written + SEPARATOR + after
   const time = Math.floor(issuedAt).toString(36)
+  if (keys === undefined) return [written, after, time].join(SEPARATOR)
   const signature = sign(keys, PURPOSE, name, encodeURIComponent(id), after, time).toString('base64url')
   return [written, after, time, signature].join(SEPARATOR)
 }

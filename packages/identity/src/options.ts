@@ -135,6 +135,8 @@ export const SERIALIZE_OPTIONS = {
     'none',
   ),
   now: optional(wholeRule(0), 'The time, in milliseconds since the epoch', "the clock's"),
+  issuedAt: optional(wholeRule(0), 'The time that the value carries, even without a signature', 'now, if it is signed'),
+  spare: option(FLAG_RULE, false, "Write the spare cookie, which holds a guest's session and replaces no other"),
 }
 
 const CSRF_KEYS = { keys: required(KEYS, 'Secrets that sign tokens. The first one signs, all verify') }

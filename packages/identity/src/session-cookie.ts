@@ -26,6 +26,9 @@ const MAX_TIME_MS = 8_640_000_000_000_000
 /** 400 days, the longest life of a cookie in browsers (RFC 6265bis). Some frameworks refuse more. */
 const MAX_AGE_SECONDS = 34_560_000
 
+/** Completes the name of the spare cookie. */
+const SPARE = '-guest'
+
 /** Longer Cookie headers are read anew each time. */
 const MAX_REMEMBERED_CHARS = 1_024
 
@@ -64,6 +67,9 @@ export interface FrameworkCookie {
 export interface SessionCookie {
   /** The cookie's name. */
   readonly name: string
+  readonly sameSite?: 'lax' | 'strict' | 'none'
+  /** The origin of the option `url`. */
+  readonly origin?: string | undefined
   /**
    * Returns the value of a Set-Cookie header. The cookie expires with the session, so send it again after each renewal.
    * @example response.setHeader('set-cookie', cookie.serialize(session))
@@ -105,7 +111,7 @@ export interface SessionCookie {
   /**
    * Returns all sessions that a request names. A browser sends several cookies of one name after a change of `domain`
    * or `path`. The last signed comes first. Cookies without a time follow in reverse order of the header, because
-   * browsers send newer ones last.
+   * browsers send newer ones last. The spare cookie follows all others.
    * @example cookie.readAll(request).map(({ id }) => id)
    */
   readAll(source: CookieSource): CookieValue[]
@@ -156,29 +162,31 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
   if (isLocal && settings.url === undefined) warnInsecure(name)
 
   const issue = (session: CookieSession, given: SerializeOptions) => {
-    const { after, now = clock?.now() ?? storeTime(session) } = readSerialize(given)
-    const livesForMs = session.expiresAt - now
-    const value = writeValue(name, { id: session.id, after, issuedAt: now }, keys)
-    return livesForMs > 0 ? { value, livesForMs, now } : { value: '', livesForMs: 0, now }
+    const { after, now = clock?.now() ?? storeTime(session), issuedAt = keys && now, spare } = readSerialize(given)
+    const [named, livesForMs] = [spare ? name + SPARE : name, session.expiresAt - now]
+    const value = writeValue(named, { id: session.id, after, issuedAt }, keys)
+    return livesForMs > 0 ? { named, value, livesForMs, now } : { named, value: '', livesForMs: 0, now }
   }
   const forget = (which: CookieAttributes) => setCookie(name, '', which, 0, 0)
   const readValues = valueReader(name, keys, limits)
   const cookie: SessionCookie = {
     name,
+    sameSite: settings.sameSite,
+    origin: settings.url === undefined ? undefined : new URL(settings.url).origin,
     serialize(session, given = {}) {
       checkSession(session)
-      const { value, livesForMs, now } = issue(session, given)
-      return setCookie(name, value, attributes, livesForMs, now)
+      const { named, value, livesForMs, now } = issue(session, given)
+      return setCookie(named, value, attributes, livesForMs, now)
     },
-    serializeAll: (session, given) => [...former.map(forget), cookie.serialize(session, given)],
+    serializeAll: (session, given) => [...(given?.spare ? [] : former.map(forget)), cookie.serialize(session, given)],
     attributes(session, given = {}) {
       if (session !== null) checkSession(session)
-      const { value, livesForMs } = session === null ? { value: '', livesForMs: 0 } : issue(session, given)
+      const { named = name, value = '', livesForMs = 0 } = session === null ? {} : issue(session, given)
       const { domain, path, sameSite, partitioned, isSecure } = attributes
       const maxAge = Math.min(Math.ceil(livesForMs / 1_000), MAX_AGE_SECONDS)
       const others = { path, maxAge, httpOnly: true, secure: isSecure, sameSite } as const
       return {
-        name,
+        name: named,
         value,
         options: { ...others, ...(domain !== undefined && { domain }), ...(partitioned && { partitioned }) },
       }
@@ -212,11 +220,16 @@ const valueReader = (name: string, keys: SecretKeys | undefined, limits: CookieL
     const known = isHeader ? remembered.get(text) : undefined
     if (known !== undefined) return known
     const isValue = !isHeader && !/[=;]/.test(text)
-    const texts = isValue ? [text] : (valuesIn(text, name, limits.maxSameName) ?? [])
-    const found = texts.flatMap((value) => readValue(name, value, keys) ?? []).reverse()
+    const valuesOf = (named: string) =>
+      (isValue ? [text] : (valuesIn(text, named, limits.maxSameName) ?? []))
+        .flatMap((value) => readValue(named, value, keys) ?? [])
+        .reverse()
+        .sort((one, other) => other.issuedAt - one.issuedAt)
+    const found = valuesOf(name)
     // Without a signature, any text could be an id, and a header may contain such a text.
     if (isValue && keys === undefined && found.some(({ id }) => resolveId(id).secret === undefined)) return []
-    const values = distinct(found.sort((one, other) => other.issuedAt - one.issuedAt))
+    const spares = !isValue && text.includes(name + SPARE) ? valuesOf(name + SPARE) : []
+    const values = distinct([...found, ...spares], spares)
     if (isHeader && values.length > 0 && text.length <= MAX_REMEMBERED_CHARS) remembered.add(text, values)
     return values
   }
@@ -246,11 +259,13 @@ const isUsedElsewhere = (source: CookieSource): boolean => {
   return typeof host === 'string' && URL.canParse(`http://${host}`) && !isHttpLocalhost(`http://${host}`)
 }
 
-/** Removes duplicate ids, and the time of issue. */
-const distinct = (values: readonly IssuedValue[]): CookieValue[] =>
+/** Removes duplicate ids, and hides the fields that only middleware needs. */
+const distinct = (values: readonly IssuedValue[], spares: readonly IssuedValue[]): CookieValue[] =>
   values
     .filter(({ id }, index) => values.findIndex((other) => other.id === id) === index)
-    .map(({ issuedAt: _, ...value }) => value)
+    .map((value) =>
+      Object.defineProperties(value, { issuedAt: { enumerable: false }, isSpare: { value: spares.includes(value) } }),
+    )
 
 /** @throws INVALID_OPTION */
 const checkSession = (session: CookieSession): void => {

@@ -1,4 +1,5 @@
 /** Messages for the next page. Each has its own field, so that concurrent requests keep each other's. */
+import { format } from 'node:util'
 import { isPlainObject, type Random } from '@sojourn/core/internal'
 
 const FIELD = '_flash'
@@ -8,23 +9,85 @@ const RANDOM_BYTES = 6
 
 type Fields = Record<string, unknown>
 
-export const addFlash = (data: Fields, kind: string, message: string, now: number, random: Random): void => {
-  const held = data[FIELD]
-  const kinds = isPlainObject(held) ? held : {}
-  const messages = isPlainObject(kinds[kind]) ? kinds[kind] : {}
-  const time = now.toString(36).padStart(TIME_CHARS, '0')
-  messages[time + Buffer.from(random.bytes(RANDOM_BYTES)).toString('hex')] = message
-  kinds[kind] = messages
-  data[FIELD] = kinds
+/** Messages by kind, as connect-flash keeps them. */
+export type Messages = Record<string, unknown[]>
+
+export const isMessages = (value: unknown): value is Messages =>
+  isPlainObject(value) && Object.values(value).every(Array.isArray)
+
+const objectIn = (fields: Fields | undefined, key: string): Fields | undefined =>
+  fields && Object.hasOwn(fields, key) && isPlainObject(fields[key]) ? fields[key] : undefined
+
+/**
+ * Adds a message, a list of them, or a format with its values.
+ * @returns the number of messages of that kind
+ */
+export const addFlash = (
+  data: Fields,
+  kind: string,
+  given: readonly unknown[],
+  now: number,
+  random: Random,
+): number => {
+  const kinds = objectIn(data, FIELD) ?? {}
+  const messages = objectIn(kinds, kind) ?? {}
+  const latest = Object.keys(messages).sort().at(-1)
+  // Messages of one millisecond keep their order, and so do those of a process whose clock is behind.
+  let time = Math.max(Math.floor(now), Number.parseInt(latest?.slice(0, TIME_CHARS) ?? '0', 36) + 1 || 0)
+  const suffix = Buffer.from(random.bytes(RANDOM_BYTES)).toString('hex')
+  for (const message of given.length > 1 ? [format(...given)] : given.flat())
+    messages[(time++).toString(36).padStart(TIME_CHARS, '0') + suffix] = message
+  data[FIELD] = Object.defineProperty(kinds, kind, {
+    value: messages,
+    configurable: true,
+    enumerable: true,
+    writable: true,
+  })
+  return Object.keys(messages).length
 }
 
-/** Returns the messages of a kind, oldest first, and removes them. */
-export const takeFlash = (data: Fields, kind: string): string[] => {
-  const kinds = data[FIELD]
-  if (!isPlainObject(kinds) || !isPlainObject(kinds[kind])) return []
-  const messages = kinds[kind]
-  delete kinds[kind]
+/** Returns the messages of a kind, oldest first, and removes them. Their object stays: others may be adding to it. */
+export const takeFlash = (data: Fields, kind: string): unknown[] => {
+  const messages = objectIn(objectIn(data, FIELD), kind) ?? {}
   return Object.keys(messages)
     .sort()
-    .map((key) => String(messages[key]))
+    .map((key) => {
+      const message = messages[key]
+      delete messages[key]
+      return message
+    })
+}
+
+/** The kinds that have had messages. */
+export const flashKinds = (data: Fields): string[] => Object.keys(objectIn(data, FIELD) ?? {})
+
+const OF_FUNCTIONS = new Set<unknown>(['call', 'apply', 'bind'])
+
+/**
+ * Returns a function that also stands for an object. `session.flash` is a method for some apps, and for others the
+ * object with their messages, which they create by `session.flash ||= {}`.
+ * @param changed called before a field of the object is set
+ */
+export const methodWithFields = (
+  method: (...args: never[]) => unknown,
+  fields: Fields,
+  changed: () => void,
+): object => {
+  const setField = (key: string | symbol, descriptor: PropertyDescriptor) => {
+    changed()
+    return Reflect.defineProperty(fields, key, descriptor)
+  }
+  return new Proxy(method, {
+    get(_, key) {
+      if (key in fields) return fields[key as string]
+      if (key === 'toJSON') return () => fields
+      return OF_FUNCTIONS.has(key) ? Reflect.get(method, key) : undefined
+    },
+    set: (_, key, value) => setField(key, { value, configurable: true, enumerable: true, writable: true }),
+    defineProperty: (_, key, descriptor) => setField(key, descriptor),
+    deleteProperty: (_, key) => Reflect.deleteProperty(fields, key),
+    has: (_, key) => key in fields,
+    ownKeys: () => Reflect.ownKeys(fields),
+    getOwnPropertyDescriptor: (_, key) => Reflect.getOwnPropertyDescriptor(fields, key),
+  })
 }

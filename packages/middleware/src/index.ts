@@ -1,12 +1,19 @@
 /** The entry point of `@sojourn/middleware`: sessions for the adapters of web frameworks. */
 export { type Adopter, Adoption, type FormerSessions, type LegacyStore } from './adoption.js'
-export type { AppSession, Callback, SessionMethods } from './app-session.js'
+export {
+  type AppSession,
+  answer,
+  BaseSession,
+  type Callback,
+  type SessionMethods,
+  type SessionOwner,
+} from './app-session.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'
 export type { DeviceTexts } from './devices/page.js'
 export { formerSessions } from './former-sessions.js'
-export { answerFailure, holdResponse } from './held-response.js'
+export { addCookies, answerFailure, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
-export { SessionMiddleware, type VisitedRequest, withStatus } from './middleware.js'
+export { SessionMiddleware, withStatus } from './middleware.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
 export {
   DATA_OPTIONS,
@@ -19,7 +26,20 @@ export {
 } from './options.js'
 export { plainFields, toPlain } from './plain.js'
 export { refusal, respond } from './response.js'
-export { type SaveOrder, saveInOrder } from './save-order.js'
 export { getSession, openOnce, replaceSession, type Sessions, type SessionsOption, touchSession } from './sessions.js'
 export { deviceNamed, type SubjectOf, subjectIn } from './subject.js'
-export type { Visit } from './visit.js'
+export {
+  changeTracked,
+  createTracked,
+  type DropReason,
+  endTracked,
+  NO_DATA,
+  reportDrop,
+  type SaveOrder,
+  type Snapshot,
+  saveInOrder,
+  snapshotOf,
+  type Tracked,
+  writeTracked,
+} from './tracking.js'
+export type { Visit, VisitedRequest } from './visit.js'

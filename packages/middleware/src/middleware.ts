@@ -4,40 +4,40 @@ import {
   andThen,
   attempt,
   type Data,
-  headerOf,
   httpStatusOf,
   isSojournError,
   isWritten,
   type MaybePromise,
-  type RequestHeaders,
   refuseOption,
   type Session,
   SojournError,
 } from '@sojourn/core/internal'
-import { type CookieValue, checkOrigin } from '@sojourn/identity'
+import type { CookieValue } from '@sojourn/identity'
+import { BaseSession, type SessionClass, withFields } from './app-session.js'
 import { checkOptions, type MiddlewareOptions, type Settings } from './options.js'
+import { checkWrite, mayWithhold } from './other-sites.js'
 import { plainFields } from './plain.js'
 import { getSession, openOnce, type Sessions } from './sessions.js'
-import { deviceNamed } from './subject.js'
-import { type Give, type SendCookies, Visit } from './visit.js'
-
-/** The part of a request that matters here, of Node.js or of the Fetch standard. */
-export interface VisitedRequest {
-  readonly method?: string | undefined
-  readonly headers: RequestHeaders
-}
+import { type Give, type SendCookies, Visit, type VisitedRequest } from './visit.js'
+import { GUEST, type VisitState } from './visit-state.js'
 
 /** On a request, the name of the cookie by which it has got its session. */
 const COOKIE_NAME = Symbol.for('sojourn.cookie')
 
 export class SessionMiddleware {
   readonly #settings: Settings
-  readonly #sessions: () => MaybePromise<Sessions>
+  /** Opens the sessions at the first call. */
+  readonly sessions: () => MaybePromise<Sessions>
+  readonly #Session: SessionClass
 
-  /** @throws INVALID_OPTION */
-  constructor(options: MiddlewareOptions) {
+  /**
+   * @param Session the class of session objects, with further members that the framework's users expect
+   * @throws INVALID_OPTION
+   */
+  constructor(options: MiddlewareOptions, Session: SessionClass = BaseSession) {
     this.#settings = checkOptions(options)
-    this.#sessions = openOnce(this.#settings.sessions)
+    this.sessions = openOnce(this.#settings.sessions)
+    this.#Session = withFields(Session, this.#settings.fields)
   }
 
   /**
@@ -63,25 +63,23 @@ export class SessionMiddleware {
    * @throws CSRF_REFUSED if a page of another site writes with the cookie. Errors have the HTTP status as `status`
    */
   open(request: VisitedRequest, give?: Give, send?: SendCookies): MaybePromise<Visit> {
-    const { cookie, origins, guestsWhenAway, adoptFrom } = this.#settings
-    const device = deviceNamed(headerOf(request.headers, 'user-agent'))
-    let isMoved = false
-    const visit = (found?: Session, isReadOnly = false) =>
-      new Visit({ sessions: this.#sessions, settings: this.#settings, found, isMoved, isReadOnly, device, give, send })
-    const values = cookie.readAll(request)
-    const formerId = adoptFrom?.idIn(request.headers)
-    if (values.length === 0 && formerId === undefined) return visit()
+    const [settings, sessions, Session] = [this.#settings, this.sessions, this.#Session]
+    const values = settings.cookie.readAll(request)
+    const formerId = settings.adoptFrom?.idIn(request.headers)
+    const isWithheld = values.length === 0 && mayWithhold(request, settings)
+    const visit = (state: VisitState) =>
+      new Visit({ sessions, settings, Session, request, values, isWithheld, state, give, send })
+    if (values.length === 0 && formerId === undefined) return visit(GUEST)
+    const find = () =>
+      andThen(this.#find(values), (session) => (session || formerId === undefined ? session : this.#adopt(formerId)))
+    const visitWith = (stored: Session | undefined) => visit(stored ? { name: 'live', stored } : GUEST)
     const found = attempt(() => {
-      if (request.method !== 'GET') checkOrigin(request, { origins, withoutOrigin: 'allow' })
-      return andThen(this.#find(values), (session) => {
-        if (session || formerId === undefined) return session
-        isMoved = true
-        return this.#adopt(formerId)
-      })
+      if (request.method !== 'GET') checkWrite(request, settings.cookie.origin, settings.origins)
+      return find()
     })
-    if (!types.isPromise(found)) return visit(found)
-    return found.then(visit, (error: unknown) => {
-      if (guestsWhenAway && !isSojournError(error, 'CSRF_REFUSED')) return visit(undefined, true)
+    if (!types.isPromise(found)) return visitWith(found)
+    return found.then(visitWith, (error: unknown) => {
+      if (settings.guestsWhenAway && !isSojournError(error, 'CSRF_REFUSED')) return visit({ name: 'away', find })
       throw withStatus(error)
     })
   }
@@ -97,13 +95,13 @@ export class SessionMiddleware {
     const { adoptFrom, clock, subject } = this.#settings
     // The previous cookie is of no more use.
     const dataOf = (legacy: object) => plainFields(legacy, undefined, [], 'cookie') as Data
-    return andThen(this.#sessions(), (sessions) =>
+    return andThen(this.sessions(), (sessions) =>
       andThen(getSession(sessions, id), (found) => found ?? adoptFrom!.take(id, { sessions, clock, subject, dataOf })),
     )
   }
 
   #get({ id, after }: CookieValue): MaybePromise<Session | undefined> {
-    return andThen(this.#sessions(), (sessions) => {
+    return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isWritten(after)) return getSession(sessions, id)
       return sessions.get(id, { after }).catch((error: unknown) => {
         // The region of the last write is away. Its writes arrive later.

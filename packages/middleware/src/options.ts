@@ -8,6 +8,7 @@ import {
   type GivenOf,
   isPlainObject,
   limit,
+  listRule,
   option,
   optional,
   pointersRule,
@@ -28,6 +29,7 @@ import type { FormerSessions, LegacyStore } from './adoption.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
 import type { SessionsOption } from './sessions.js'
 import type { SubjectOf } from './subject.js'
+import type { DropReason } from './tracking.js'
 
 export type { KeyValueOptions, MiddlewareOptions } from './options.generated.js'
 
@@ -45,6 +47,11 @@ export const DATA_OPTIONS = {
   subject: optional(
     typedOption<SubjectOf>('SubjectOf', FUNCTION_RULE),
     "Returns the user's id from the session's data, such as `(session) => session.passport?.user`. `sessionsOf`, `endSubject` and `endOthers` need it",
+    'none',
+  ),
+  onDropped: optional(
+    typedOption<(reason: DropReason) => void>("(reason: 'ended' | 'away' | 'displaced') => void", FUNCTION_RULE),
+    'Called when the changes of an answered request are dropped, to count them. Each reason is logged once',
     'none',
   ),
 }
@@ -68,6 +75,11 @@ export const MIDDLEWARE_OPTIONS = {
     'The options of `sessionCookie`, or its result',
   ),
   ...DATA_OPTIONS,
+  fields: option(
+    listRule(textRule('the name of a field'), { allowed: "an array of names, such as ['flash']" }),
+    [],
+    "The app's fields that are named like a member of the session, such as `flash`. They replace the member",
+  ),
   origins: {
     ...ORIGIN_OPTIONS.origins,
     about: 'Origins whose pages may write with the cookie of a session. Those of other sites are refused (CSRF)',

@@ -1,6 +1,6 @@
 /** Converts a session's data as JSON would, but keeps dates and bytes. */
 import { types } from 'node:util'
-import type { Copied } from '@sojourn/core/internal'
+import { type Copied, warnOnce } from '@sojourn/core/internal'
 
 /** Copying an object with this as an own key would replace the copy's prototype. */
 const LEFT_OUT = '__proto__'
@@ -23,7 +23,10 @@ export const toPlain = (value: unknown, copied?: Copied, key = '', above: readon
   // Fast path for most values of most sessions, which have no `toJSON`.
   if (value === null || (!isObject(value) && typeof value !== 'bigint')) return withoutToJson(value, above, copied)
   if (types.isDate(value)) return Number.isNaN(Date.prototype.getTime.call(value)) ? null : new Date(value)
-  if (types.isUint8Array(value)) return new Uint8Array(value)
+  if (types.isUint8Array(value)) {
+    if (Buffer.isBuffer(value)) warnOfType('Buffer', 'a Uint8Array. Read it with Buffer.from(bytes), or store a text')
+    return new Uint8Array(value)
+  }
   if (isObject(value) && above.includes(value)) return value
   const path = isObject(value) ? [...above, value] : above
   const own = (value as { toJSON?: unknown } | null | undefined)?.toJSON
@@ -32,6 +35,9 @@ export const toPlain = (value: unknown, copied?: Copied, key = '', above: readon
     return withoutToJson(own.call(value, key), path, copied)
   return withoutToJson(value, path, copied)
 }
+
+const warnOfType = (type: string, result: string): void =>
+  warnOnce(`SOJOURN_${type.toUpperCase()}`, `a ${type} in a session comes back as ${result}`)
 
 const isObject = (value: unknown): value is object =>
   typeof value === 'function' || (typeof value === 'object' && value !== null)
@@ -65,6 +71,8 @@ const plainObject = (value: object, path: readonly object[], copied: Copied | un
   // `map` would keep holes.
   if (Array.isArray(value))
     return Array.from(value, (item, index) => toPlain(item, undefined, String(index), path) ?? null)
+  if (types.isMap(value)) warnOfType('Map', 'an empty object, as in JSON. Store Object.fromEntries(map)')
+  if (types.isSet(value)) warnOfType('Set', 'an empty object, as in JSON. Store [...set]')
   const out = plainFields(value, copied, path)
   copied?.(out, value)
   return out

@@ -2,34 +2,58 @@
 import { httpStatusOf, isSojournError, type MaybePromise } from '@sojourn/core/internal'
 import type { AppSession } from './app-session.js'
 import type { SessionMiddleware } from './middleware.js'
+import { makePrivate, skipsCookies } from './shared-caches.js'
+import type { Visit } from './visit.js'
 
+/** Returns a copy, because the app may give the same object to all users. */
 const withCookies = (response: Response | undefined, cookies: readonly string[]): Response => {
   // After an upgrade to a WebSocket, Deno has a response that cannot be copied, and Bun has none.
-  if (response === undefined || response.status === 101) return response as Response
-  const add = (changed: Response) => {
-    for (const cookie of cookies) changed.headers.append('set-cookie', cookie)
-    return changed
-  }
-  try {
-    return add(response)
-  } catch {
-    // Redirects and fetched responses have immutable headers.
-    return add(new Response(response.body, response))
-  }
+  if (response === undefined || response.status < 200 || skipsCookies(response.headers, cookies))
+    return response as Response
+  const { status, statusText } = response
+  const headers = new Headers(response.headers)
+  makePrivate(headers)
+  for (const cookie of cookies) headers.append('set-cookie', cookie)
+  return new Response(response.body, { status, statusText, headers })
 }
+
+/** How a framework holds the session of a request. */
+export interface Holding {
+  /** The object that stands for the request in all its middleware. */
+  readonly context?: object
+  /** Returns the session that the app has left in its place: null ends it, and another object replaces its data. */
+  held?(): unknown
+  /** Returns the answer to an error of the sessions. By default, it is the given one. */
+  refused?(response: Response, error: Error): Response
+}
+
+/** The visits of requests that are being answered, for middleware that is mounted twice. */
+const visits = new WeakMap<object, Visit>()
 
 /**
  * Adds the session's cookie to the response of a handler. The session is saved when the handler returns: its response
- * may be a stream that goes on.
+ * may be a stream that goes on. A request from another site, and one that meets an outage, get a {@link refusal}.
  */
 export const respond = async (
   middleware: SessionMiddleware,
   request: Request,
   handle: (session: AppSession) => MaybePromise<Response | undefined>,
+  { context = request, held, refused = (response) => response }: Holding = {},
 ): Promise<Response> => {
-  const visit = await middleware.open(request)
-  const response = await handle(visit.session)
-  return withCookies(response, await visit.close())
+  middleware.claim(context)
+  const outer = visits.get(context)
+  if (outer) return (await handle(outer.session)) as Response
+  let visit: Visit | undefined
+  try {
+    visit = await middleware.open(request)
+    visits.set(context, visit)
+    const response = await handle(visit.session)
+    return withCookies(response, await visit.close(held ? ((held() ?? null) as object | null) : undefined))
+  } catch (error) {
+    return refused(withCookies(refusal(error), visit?.cookies() ?? []), error as Error)
+  } finally {
+    visits.delete(context)
+  }
 }
 
 /**

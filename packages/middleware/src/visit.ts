@@ -1,25 +1,40 @@
-/** One request's use of one session: what it read, what it changed, and the cookie of its response. */
+/** One request's use of its session: the object that the app has, the order of its saves, and its cookies. */
 import { types } from 'node:util'
 import type { Duration } from '@sojourn/core'
 import {
   andThen,
   attempt,
   type Data,
-  type IsAssigned,
-  isSojournError,
+  headerOf,
   LazySession,
+  type Lifetimes,
   type MaybePromise,
+  parseDuration,
+  type RequestHeaders,
   type Session,
+  SojournError,
   sameValue,
   thaw,
 } from '@sojourn/core/internal'
-import { type AppSession, appSession, type SessionOwner } from './app-session.js'
-import { addFlash, takeFlash } from './flash.js'
+import { type AppSession, appSession, type SessionClass, type SessionOwner } from './app-session.js'
+import { BrowserCookies, NO_COOKIES, type SentCookies } from './browser-cookies.js'
 import type { Settings } from './options.js'
-import { plainFields } from './plain.js'
-import { type SaveOrder, saveInOrder } from './save-order.js'
-import { repeatLost, replaceSession, type Sessions, touchSession } from './sessions.js'
-import { subjectIn } from './subject.js'
+import { Saver, type SaverContext } from './saver.js'
+import { getSession, type Sessions } from './sessions.js'
+import { deviceNamed } from './subject.js'
+import { endTracked, reportDrop, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
+import { ENDED, type VisitState } from './visit-state.js'
+
+/** The longest life of a cookie in browsers: 400 days. */
+const MAX_COOKIE_MS = 34_560_000_000
+
+const NO_ENDS: readonly (() => Promise<void>)[] = []
+
+/** The part of a request that matters here, of Node.js or of the Fetch standard. */
+export interface VisitedRequest {
+  readonly method?: string | undefined
+  readonly headers: RequestHeaders
+}
 
 /**
  * Puts the session where the framework's users look for it, and again a new one after `destroy`. Without this function,
@@ -30,77 +45,74 @@ export type Give = (session: AppSession) => void
 /** Receives `Set-Cookie` headers after each save, where a framework has no moment before the response. */
 export type SendCookies = (headers: readonly string[]) => void
 
-/** Maps objects of the data to the request's own objects. */
-type Sources = ReadonlyMap<object, object>
-
-const NO_SOURCES: Sources = new Map()
-const NO_COOKIES: readonly string[] = []
-
-export interface VisitOptions {
+export interface VisitOptions extends SentCookies {
   /** Opens the sessions at the first use. */
   readonly sessions: () => MaybePromise<Sessions>
   readonly settings: Settings
-  /** The session that the request's cookie opened. */
-  readonly found: Session | undefined
-  /** True if it was another cookie, which names a session that has just moved here. */
-  readonly isMoved: boolean
-  /** True if the session could not be read, so that nothing may be saved. */
-  readonly isReadOnly: boolean
-  /** The browser's `User-Agent`, for a login. */
-  readonly device: string | undefined
+  readonly Session: SessionClass
+  readonly request: VisitedRequest
+  readonly state: VisitState
   readonly give: Give | undefined
-  readonly send?: SendCookies | undefined
+  readonly send: SendCookies | undefined
 }
 
-export class Visit implements SessionOwner {
-  readonly #sessions: () => MaybePromise<Sessions>
-  readonly #settings: Settings
-  readonly #device: string | undefined
-  readonly #give: Give | undefined
-  readonly #send: SendCookies | undefined
-  /** As the store has it; undefined while nothing is stored. */
-  #stored: Session | undefined
-  /** True if it ended or expired while the request ran. It must not come back. */
-  #isGone: boolean
-  /** True if this request ended it, so that the browser forgets it. */
-  #isDestroyed = false
-  /** The state on which the next save builds, and the request's objects in it. */
-  #base: Data = {}
-  #sources: Sources = NO_SOURCES
-  #session: AppSession
-  /** The session as the browser's cookie describes it. */
-  #known: Session | undefined
-  #idleTimeout: Duration | undefined
+export class Visit implements SessionOwner, SaverContext {
+  readonly sessions: () => MaybePromise<Sessions>
+  readonly settings: Settings
+  readonly request: VisitedRequest
+  readonly #options: VisitOptions
+  readonly #browser: BrowserCookies
   readonly #order: SaveOrder = { saving: undefined }
+  #saver: Saver
+  #session: AppSession
+  /** True after `regenerate`, which apps call to log in. */
+  #isRegenerated = false
+  /** The id before `destroy`. */
+  #endedId: string | undefined
+  /** The next save repeats them. There is at most one for each logout and login of the request. */
+  #failedEnds = NO_ENDS
+  /** True if each save makes its id first, for {@link closeAhead}. */
+  #isAhead = false
 
-  constructor({ sessions, settings, found, isMoved, isReadOnly, device, give, send }: VisitOptions) {
-    this.#sessions = sessions
-    this.#settings = settings
-    this.#device = device
-    this.#give = give
-    this.#send = send
-    this.#isGone = isReadOnly
-    this.#known = isMoved ? undefined : found
-    this.#stored = found
-    this.#session = found ? this.#read(found) : appSession(this, {})
+  constructor(options: VisitOptions) {
+    const { sessions, settings, request, state, give } = options
+    const found = state.name === 'live' ? state.stored : undefined
+    this.sessions = sessions
+    this.settings = settings
+    this.request = request
+    this.#options = options
+    this.#browser = new BrowserCookies(settings, options, found)
+    this.#saver = new Saver(this, state)
+    this.#session = appSession(options.Session, this, found ? this.#read(found) : {})
+    if (this.#browser.hidesSpare) reportDrop('displaced', settings.onDropped)
     give?.(this.#session)
   }
 
-  #read({ data }: Session): AppSession {
+  /** Returns the request's own copy of the data, on which its next save builds. */
+  #read(found: Session): Record<string, unknown> {
+    const data = this.#options.Session.visible(found.data)
     const sources = new Map<object, object>()
-    this.#base = data
-    this.#sources = sources
-    return appSession(
-      this,
-      thaw(data as Record<string, unknown>, (copy, original) => sources.set(original, copy)),
-    )
+    this.#saver.base = { data, sources }
+    return thaw(data as Record<string, unknown>, (copy, original) => sources.set(original, copy))
+  }
+
+  #replaceFields(fields: Record<string, unknown>): void {
+    const { Session, give } = this.#options
+    this.#session = appSession(Session, this, fields, give ? undefined : this.#session)
+    give?.(this.#session)
   }
 
   get session(): AppSession {
     return this.#session
   }
 
-  get id() {
+  get #stored(): Session | undefined {
+    const { state } = this.#saver
+    return state.name === 'live' ? state.stored : undefined
+  }
+
+  /** The id of the stored session. Undefined until it is stored. */
+  get id(): string | undefined {
     return this.#stored?.id
   }
 
@@ -108,45 +120,124 @@ export class Visit implements SessionOwner {
     return this.#stored?.handle
   }
 
-  remember(duration: Duration): void {
-    this.#idleTimeout = duration
+  lastingId(): string {
+    const { data } = this.#saver.base
+    return this.#saver.idFor(isSame(this.#session, data) ? data : snapshotOf(this.#session).data)
   }
 
-  flash(kind: string, message?: string): string[] | undefined {
-    const { clock, random } = this.#settings
-    if (message === undefined) return takeFlash(this.#session, kind)
-    return void addFlash(this.#session, kind, message, clock.now(), random)
+  /** The id of the session that `destroy` has ended, as long as the request has begun no other. */
+  get endedId(): string | undefined {
+    const saver = this.#saver
+    return saver.state === ENDED && !saver.hasPromisedId && isSame(this.#session, {}) ? this.#endedId : undefined
   }
 
-  save(): Promise<void> {
-    return Promise.resolve(attempt(() => andThen(this.#save(this.#session), () => this.#send?.(this.#cookies()))))
+  device(): string | undefined {
+    return deviceNamed(headerOf(this.request.headers, 'user-agent'))
   }
 
-  async destroy(keep: readonly string[] = []): Promise<void> {
-    await saveInOrder(this.#order, () => this.#end())
-    this.#isGone = false
-    const fields = Object.entries(this.#session)
-    if (this.#give === undefined) {
-      for (const [key] of fields) if (!keep.includes(key)) delete this.#session[key]
-    } else {
-      this.#session = appSession(this, Object.fromEntries(fields.filter(([key]) => keep.includes(key))))
-      this.#give(this.#session)
+  /** Undefined while the sessions are being opened. */
+  get #lifetimes(): Lifetimes | undefined {
+    const sessions = this.sessions()
+    return types.isPromise(sessions) ? undefined : sessions.lifetimes?.()
+  }
+
+  get idleTimeoutMs(): number | undefined {
+    const [{ idleTimeout }, stored] = [this.#saver, this.#stored]
+    if (typeof idleTimeout === 'number') return idleTimeout
+    const own = idleTimeout === undefined && stored instanceof LazySession ? stored.idleTimeoutMs : undefined
+    return own ?? this.#lifetimes?.idleTimeoutMs
+  }
+
+  remember(duration: Duration | 'default'): void {
+    this.#saver.idleTimeout = duration === 'default' ? duration : parseDuration(duration, 'idleTimeout')
+  }
+
+  /** Renews the session before the app has it, for frameworks that may never call {@link close}. */
+  async renew(): Promise<void> {
+    try {
+      await this.#saver.renew(false)
+    } catch {
+      // The session could be read, so the request goes on. The next one renews it.
     }
-    this.#send?.(this.#cookies())
   }
 
-  #end(): MaybePromise<void> {
-    const { id } = this
-    this.#stored = undefined
-    this.#base = {}
-    this.#sources = NO_SOURCES
-    this.#isDestroyed = true
-    if (id !== undefined) return this.#endStored(id)
+  async save(): Promise<void> {
+    try {
+      await this.#save(this.#session)
+    } finally {
+      this.#options.send?.(this.cookies())
+    }
   }
 
-  async #endStored(id: string): Promise<void> {
-    const sessions = await this.#sessions()
-    await repeatLost(() => sessions.end(id, { reason: 'logout' }))
+  async reload(): Promise<void> {
+    await this.#order.saving
+    const [saver, { id }] = [this.#saver, this]
+    const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
+    if (found === undefined || saver !== this.#saver)
+      throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
+    saver.stored(found)
+    this.#replaceFields(this.#read(found))
+  }
+
+  /** Takes effect at once, because apps answer without waiting for it. */
+  async destroy(keep?: readonly string[]): Promise<void> {
+    const ended = this.#saver
+    this.#isRegenerated = keep !== undefined
+    this.#endedId = keep ? undefined : (this.id ?? this.#endedId)
+    this.#saver = new Saver(this, ENDED)
+    if (keep) this.#saver.idleTimeout = ended.idleTimeout
+    this.#browser.loggedOut()
+    this.#replaceFields(Object.fromEntries(Object.entries(this.#session).filter(([key]) => keep?.includes(key))))
+    const end = async () => {
+      const { state } = ended
+      const found = state.name === 'away' ? await state.find() : state.name === 'live' ? state.stored : undefined
+      if (found) await endTracked(await this.sessions(), found.id, 'logout')
+    }
+    const ending = saveInOrder(this.#order, () => this.#endAll(end))
+    try {
+      this.#options.send?.(this.cookies())
+    } finally {
+      await ending
+    }
+  }
+
+  end(id: string, reason: 'logout' | 'rotated'): Promise<void> {
+    return this.#end(async () => endTracked(await this.sessions(), id, reason))
+  }
+
+  async #end(end: () => Promise<void>): Promise<void> {
+    try {
+      await end()
+    } catch (error) {
+      this.#failedEnds = [...this.#failedEnds, end]
+      throw error
+    }
+  }
+
+  /** Makes the ends that have failed, and further ones. */
+  #endAll(...more: (() => Promise<void>)[]): MaybePromise<void> {
+    const ends = [...this.#failedEnds, ...more]
+    if (ends.length === 0) return
+    this.#failedEnds = NO_ENDS
+    return Promise.all(ends.map((end) => this.#end(end))).then(() => {})
+  }
+
+  #save(held: object): MaybePromise<void> {
+    const saver = this.#saver
+    const isIdle = this.#order.saving === undefined && this.#failedEnds.length === 0
+    if (isIdle && !saver.hasPromisedId && isSame(held, saver.base.data)) return this.#renewed(saver)
+    const next = snapshotOf(held)
+    if (this.#isAhead && Object.keys(next.data).length > 0) saver.idFor(next.data)
+    const id = saver.takeId(next.data)
+    const write = () =>
+      !id && !isIdle && isSame(next.data, saver.base.data) ? this.#renewed(saver) : saver.write(next, id)
+    return saveInOrder(this.#order, () => andThen(this.#endAll(), write))
+  }
+
+  /** A cookie is sent again only if its id still opens the session. Otherwise, it could replace that of a login. */
+  #renewed(saver: Saver): MaybePromise<void> {
+    const { state } = saver
+    return saver.renew(state.name === 'live' && (this.#browser.isBehind(state.stored) || this.#browser.hidesSpare))
   }
 
   /**
@@ -155,122 +246,54 @@ export class Visit implements SessionOwner {
    * @returns the `Set-Cookie` headers of the response
    */
   close(held: object | null = this.#session): MaybePromise<readonly string[]> {
-    const saved = held === null ? saveInOrder(this.#order, () => this.#end()) : this.#save(held)
-    return andThen(saved, () => this.#cookies())
+    return andThen(held === null ? this.destroy() : this.#save(held), () => this.cookies())
+  }
+
+  /** The `Set-Cookie` headers that are due now. The response to a failed save needs them, too. */
+  cookies(): readonly string[] {
+    return this.#browser.due(this.#saver.state, this.#isLogin(this.#saver.base.data))
+  }
+
+  #isLogin(data: Data): boolean {
+    return this.#isRegenerated || this.#saver.userIn(data) !== undefined
   }
 
   /** Makes `close` return the cookie of an unchanged session, too. */
   resendCookie(): void {
-    this.#known = undefined
+    this.#browser.forget()
   }
 
-  #cookies(): readonly string[] {
-    const { cookie, follow } = this.#settings
-    const [stored, known] = [this.#stored, this.#known]
-    // A session that ended elsewhere may have a successor, whose cookie the browser has by now.
-    if (stored === undefined) return known && this.#isDestroyed ? cookie.clearAll() : NO_COOKIES
-    const after = follow ? stored.written : undefined
-    if (stored.id === known?.id && stored.expiresAt === known.expiresAt && (!follow || after === known.written))
-      return NO_COOKIES
-    this.#known = stored
-    return cookie.serializeAll(stored, after === undefined ? {} : { after })
-  }
-
-  #save(held: object): MaybePromise<void> {
-    if (this.#order.saving === undefined && isSame(held, this.#base)) return this.#renew()
-    const sources = new Map<object, object>()
-    // Copied now, because the request may change the session while the save waits.
-    const next = plainFields(held, (copy, original) => sources.set(copy, original)) as Data
-    return saveInOrder(this.#order, () => this.#write(next, sources))
-  }
-
-  get #lifetime() {
-    return this.#idleTimeout === undefined ? {} : { idleTimeout: this.#idleTimeout }
-  }
-
-  #renew(): MaybePromise<void> {
+  /** The cookies again, for a session whose later responses may bring none: they last as long as it can. */
+  lastingCookies(): readonly string[] {
     const stored = this.#stored
-    if (stored === undefined) return
-    if (this.#idleTimeout === undefined && stored instanceof LazySession && stored.isRenewed()) return
-    const renewed = andThen(this.#sessions(), (sessions) => touchSession(sessions, stored.id, this.#lifetime))
-    return andThen(renewed, (session) => {
-      this.#stored = session
-      this.#isGone = session === undefined
-    })
+    return stored ? this.#tellAhead(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : NO_COOKIES
   }
 
-  #write(next: Data, sources: Sources): MaybePromise<void> {
-    if (this.#isGone) return
-    const { subject: subjectOf } = this.#settings
-    const stored = this.#stored
-    const subject = subjectIn(next, subjectOf)
-    const written = () => {
-      this.#base = next
-      this.#sources = sources
-    }
-    if (stored === undefined)
-      return Object.keys(next).length === 0 ? undefined : this.#create(next, subject).then(written)
-    const before = subjectIn(this.#base, subjectOf)
-    if (subject === before) return andThen(this.#change(stored.id, next, sources), written)
-    // Somebody who knew the id before the login must not know it afterwards.
-    if (subject !== undefined) return this.#logIn(stored.id, subject, next, sources).then(written)
-    return this.#endStored(stored.id)
-      .then(() => this.#create(next, subject))
-      .then(written)
+  /** Prepares for {@link closeAhead}. */
+  openAhead(): Promise<void> {
+    this.#isAhead = true
+    return this.renew()
   }
 
-  async #create(next: Data, subject: string | undefined): Promise<void> {
-    const { atomic } = this.#settings
-    const login = subject === undefined ? {} : { subject, device: this.#device ?? null }
-    const sessions = await this.#sessions()
-    await this.#keep(() => repeatLost(() => sessions.create(next, { ...login, ...this.#lifetime, atomic })))
+  /** Returns the cookies at once, for a response that cannot wait for its save. */
+  closeAhead(held: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
+    const saved = attempt(() => (held === null ? this.destroy() : this.#save(held)))
+    if (!types.isPromise(saved) || held === null) return { cookies: this.cookies(), saved }
+    const [saver, { data }] = [this.#saver, snapshotOf(held)]
+    const isStored = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
+    if (saver.hasPromisedId && (isStored || this.#stored))
+      return { cookies: this.#tellAhead(saver.idFor(data), this.idleTimeoutMs, data), saved }
+    if (this.#stored && saver.idleTimeout !== undefined)
+      return { cookies: this.#tellAhead(this.#stored.id, this.idleTimeoutMs, data), saved }
+    return { cookies: this.cookies(), saved }
   }
 
-  async #logIn(id: string, subject: string, next: Data, sources: Sources): Promise<void> {
-    const sessions = await this.#sessions()
-    try {
-      await this.#keep(() =>
-        repeatLost(() => sessions.elevate(id, { subject, device: this.#device ?? null, ...this.#lifetime })),
-      )
-    } catch (error) {
-      if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
-      // The guest's session ended meanwhile, which does not undo the login.
-      return this.#create(next, subject)
-    }
-    await this.#change(this.#stored!.id, next, sources)
-  }
-
-  /** Writes the differences between what the request read and what it left. */
-  #change(id: string, next: Data, sources: Sources): MaybePromise<void> {
-    const { counters, atomic } = this.#settings
-    const before = this.#sources
-    // An object that the request had not read was assigned, not changed in place.
-    const isAssigned: IsAssigned = (is, was) => sources.get(is) !== before.get(was)
-    const options = { base: this.#base, counters, atomic, ...this.#lifetime }
-    const ended = (error: unknown) => {
-      if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
-      this.#stored = undefined
-      this.#isGone = true
-    }
-    const kept = attempt(() =>
-      this.#keep(() =>
-        andThen(this.#sessions(), (sessions) => replaceSession(sessions, id, next, options, isAssigned)),
-      ),
-    )
-    return types.isPromise(kept) ? kept.catch(ended) : kept
-  }
-
-  /** Remembers the session that a write returns, even if too few regions confirmed it. */
-  #keep(write: () => MaybePromise<Session>): MaybePromise<void> {
-    const kept = (session: Session) => {
-      this.#stored = session
-    }
-    const made = write()
-    if (!types.isPromise(made)) return kept(made)
-    return made.then(kept, (error) => {
-      if (isSojournError(error, 'QUORUM_UNMET') && error.session) kept(error.session as Session)
-      throw error
-    })
+  /** The cookie knows of no renewal, so the next response corrects its life. */
+  #tellAhead(id: string, lifeMs: number | undefined, data: Data): readonly string[] {
+    const livesForMs = lifeMs || MAX_COOKIE_MS
+    const expiresAt = this.settings.clock.now() + livesForMs
+    this.#browser.forget()
+    return this.#browser.tell({ id, expiresAt, livesForMs, lastUsedAt: 0 }, this.#isLogin(data))
   }
 }
 

@@ -1,8 +1,14 @@
 /** The entry point `sojourn/devices`: a page on which users see their devices, and log them out. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type DevicesOptions, devices } from '@sojourn/middleware'
+import { BaseSession, type DevicesOptions, devices } from '@sojourn/middleware'
 
 export type { DevicesOptions, DeviceTexts } from '@sojourn/middleware'
+
+/** The id of a stored session, and the app's origin. `session.id` would make an id, or be a field of the app. */
+const asking = (session: SessionRequest['session']): [id: string | undefined, origin?: string | undefined] => {
+  const owner = BaseSession.ownerOf(session)
+  return owner ? [owner.id, owner.settings.cookie.origin] : [session?.id]
+}
 
 interface SessionRequest extends IncomingMessage {
   readonly session?: { readonly id?: string | undefined } | null
@@ -17,7 +23,7 @@ export const devicesRouter = (options: DevicesOptions) => {
   const answer = devices(options)
   return (request: SessionRequest, response: ServerResponse, next: (error?: unknown) => void): void => {
     const { method, headers, url = '/' } = request
-    answer({ method, headers, url }, request.session?.id).then(
+    answer({ method, headers, url }, ...asking(request.session)).then(
       ({ status, headers, body }) => response.writeHead(status, headers).end(body),
       next,
     )
@@ -32,7 +38,7 @@ export const devicesRouter = (options: DevicesOptions) => {
 export const devicesHandler = (options: DevicesOptions) => {
   const answer = devices(options)
   return async (request: Request, session: { readonly id?: string | undefined } | undefined): Promise<Response> => {
-    const { status, headers, body } = await answer(request, session?.id)
+    const { status, headers, body } = await answer(request, ...asking(session))
     return new Response(status === 303 ? null : body, { status, headers })
   }
 }

@@ -1,12 +1,16 @@
 /** The entry point `sojourn/fastify`: a session plugin for Fastify, and the store for @fastify/session. */
+import { types } from 'node:util'
+import { attempt, systemClock } from '@sojourn/core/internal'
 import {
   type AppSession,
   answerFailure,
+  BaseSession,
   holdResponse,
   type MiddlewareOptions,
   SessionMiddleware,
+  type Visit,
 } from '@sojourn/middleware'
-import type { FastifyPluginCallback, FastifyRequest, Session } from 'fastify'
+import type { FastifyPluginCallback, FastifyReply, FastifyRequest, Session } from 'fastify'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
 export type { AppSession, MiddlewareOptions }
@@ -30,37 +34,83 @@ declare module 'fastify' {
 
 type Fields = Record<string, unknown>
 
-const fields = {
-  get(this: Fields, key: string) {
-    return Object.hasOwn(this, key) ? this[key] : undefined
-  },
-  set(this: Fields, key: string, value: unknown) {
-    this[key] = value
-  },
+class FastifySession extends BaseSession {
+  get(key: string) {
+    return Object.hasOwn(this, key) ? (this as Fields)[key] : undefined
+  }
+
+  set(key: string, value: unknown) {
+    Object.defineProperty(this, key, { value, configurable: true, enumerable: true, writable: true })
+  }
 }
 
-const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) => {
-  const middleware = new SessionMiddleware(options)
-  const saves = new WeakMap<FastifyRequest, ReturnType<typeof holdResponse>>()
-  app.decorateRequest('session')
-  /** Sessions inherit the calls, because their own fields are data. */
-  let prototype: object | undefined
-  app.addHook('onRequest', async (request, reply) => {
-    const visit = await middleware.open(request.raw, (session) => {
-      prototype ??= Object.assign(Object.create(Object.getPrototypeOf(session)), fields) as object
-      request.session = Object.setPrototypeOf(session, prototype)
-    })
-    // Fastify handles no errors of a request that the app has hijacked.
-    const failed = (error: unknown) => {
-      request.log.error(error)
-      answerFailure(reply.raw, error)
-    }
-    saves.set(
-      request,
-      holdResponse(reply.raw, () => visit.close(request.session ?? null), failed),
-    )
+/**
+ * Shows a reply as sent while it waits for its save. Otherwise, Fastify would run the handler behind a hook that has
+ * answered, and answer again for a handler that does not return its reply.
+ * @returns a function that ends this
+ */
+const showAsSent = (reply: FastifyReply): (() => void) => {
+  const waiting: Parameters<FastifyReply['then']>[] = []
+  const then = (...callbacks: Parameters<FastifyReply['then']>) => void waiting.push(callbacks)
+  Object.defineProperties(reply, {
+    sent: { value: true, configurable: true },
+    // biome-ignore lint/suspicious/noThenProperty: a reply is a thenable.
+    then: { value: then, configurable: true },
   })
-  app.addHook('onSend', async (request) => saves.get(request)?.())
+  return () => {
+    Reflect.deleteProperty(reply, 'then')
+    Reflect.deleteProperty(reply, 'sent')
+    for (const callbacks of waiting) reply.then(...callbacks)
+  }
+}
+
+/** Returns the hook that saves the session before Fastify sends a reply. */
+const hold = (visit: Visit, request: FastifyRequest, reply: FastifyReply): ((done: Done) => void) => {
+  let isInHook = false
+  const close = () => {
+    const cookies = attempt(() => visit.close(request.session ?? null))
+    if (isInHook || !types.isPromise(cookies)) return cookies
+    // The app writes to `reply.raw`.
+    const over = showAsSent(reply)
+    return cookies.finally(() => systemClock.soon(over))
+  }
+  // Fastify handles no errors of a request that the app has hijacked.
+  const failed = (error: unknown) => {
+    request.log.error(error)
+    answerFailure(reply.raw, error)
+  }
+  const save = holdResponse(reply.raw, close, failed, () => visit.cookies())
+  return (done) => {
+    isInHook = true
+    const saved = save()
+    if (!types.isPromise(saved)) return done()
+    const over = showAsSent(reply)
+    const go = (error?: unknown) => {
+      over()
+      done(error as Error | undefined)
+    }
+    saved.then(go, go)
+  }
+}
+
+type Done = (error?: Error) => void
+
+const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) => {
+  const middleware = new SessionMiddleware(options, FastifySession)
+  const saves = new WeakMap<FastifyRequest, ReturnType<typeof hold>>()
+  // Beside @fastify/session, this fails with Fastify's own error.
+  if (!app.hasRequestDecorator('session') || app.hasRequestDecorator('sessionStore')) app.decorateRequest('session')
+  app.addHook('onRequest', async (request, reply) => {
+    if (!middleware.claim(request.raw)) return
+    const visit = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
+    saves.set(request, hold(visit, request, reply))
+  })
+  // Not async, so that a reply without a save is sent before `send` returns.
+  app.addHook('onSend', (request, _reply, _payload, done) => {
+    const save = saves.get(request)
+    if (save) save(done)
+    else done()
+  })
   done()
 }
 

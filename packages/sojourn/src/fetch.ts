@@ -1,6 +1,6 @@
 /** The entry point `sojourn/fetch`: sessions for functions that take a `Request` and return a `Response`. */
 import type { AnyData } from '@sojourn/core'
-import { type AppSession, type MiddlewareOptions, refusal, respond, SessionMiddleware } from '@sojourn/middleware'
+import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
 
 export type { AppSession, MiddlewareOptions }
 
@@ -21,5 +21,5 @@ export const sessionHandler = <T extends object = { [key: string]: AnyData }, Ot
 ): ((request: Request, ...others: Others) => Promise<Response>) => {
   const middleware = new SessionMiddleware(options)
   return (request, ...others) =>
-    respond(middleware, request, (session) => handler(request, session as AppSession<T>, ...others)).catch(refusal)
+    respond(middleware, request, (session) => handler(request, session as AppSession<T>, ...others))
 }

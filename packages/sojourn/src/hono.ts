@@ -1,6 +1,6 @@
 /** The entry point `sojourn/hono`: a middleware for Hono. */
 import type { AnyData } from '@sojourn/core'
-import { type AppSession, type MiddlewareOptions, refusal, respond, SessionMiddleware } from '@sojourn/middleware'
+import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
 import type { MiddlewareHandler } from 'hono'
 import { HTTPException } from 'hono/http-exception'
 
@@ -9,6 +9,10 @@ export type { AppSession, MiddlewareOptions }
 /** @example new Hono<{ Variables: SessionVariables<{ user?: string }> }>() */
 export interface SessionVariables<T extends object = { [key: string]: AnyData }> {
   session: AppSession<T>
+}
+
+const refused = (res: Response, cause: Error): never => {
+  throw new HTTPException(res.status as 403 | 503, { res, message: cause.message, cause })
 }
 
 /**
@@ -22,14 +26,16 @@ export const session = <T extends object = { [key: string]: AnyData }>(
 ): MiddlewareHandler<{ Variables: SessionVariables<T> }> => {
   const middleware = new SessionMiddleware(options)
   return async (c, next) => {
-    const response = await respond(middleware, c.req.raw, async (session) => {
-      c.set('session', session as AppSession<T>)
-      await next()
-      return c.res
-    }).catch((cause) => {
-      const res = refusal(cause)
-      throw new HTTPException(res.status as 403 | 503, { res, message: cause.message, cause })
-    })
+    const response = await respond(
+      middleware,
+      c.req.raw,
+      async (session) => {
+        c.set('session', session as AppSession<T>)
+        await next()
+        return c.res
+      },
+      { context: c, held: () => c.get('session'), refused },
+    )
     if (response === c.res) return
     // Otherwise, Hono copies the headers of the old response.
     c.res = undefined

@@ -1,13 +1,6 @@
 /** The entry point `sojourn/next`: sessions for the App Router of Next.js. */
 import type { AnyData } from '@sojourn/core'
-import {
-  type AppSession,
-  type MiddlewareOptions,
-  openOnce,
-  refusal,
-  respond,
-  SessionMiddleware,
-} from '@sojourn/middleware'
+import { type AppSession, type MiddlewareOptions, openOnce, respond, SessionMiddleware } from '@sojourn/middleware'
 
 export type { AppSession, MiddlewareOptions }
 
@@ -41,6 +34,14 @@ const shared = ({ sessions, cookie }: MiddlewareOptions): MiddlewareOptions['ses
   return found
 }
 
+/** Next.js's own files, and those of `public` by their usual extensions. */
+const FILE =
+  /\/_next\/(?:static\/|image$)|\.(?:avif|css|gif|ico|jpe?g|m?js|map|mp4|png|svg|txt|webm(?:anifest)?|webp|woff2?|xml)$/
+
+/** The proxy runs before the response has its headers, so only the request tells if caches may share it. */
+const isForFile = ({ method, url }: Request): boolean =>
+  (method === 'GET' || method === 'HEAD') && FILE.test(new URL(url).pathname)
+
 /** Reads a Set-Cookie header for Next.js, which writes its own. */
 const cookieIn = (header: string): object => {
   const [pair = '', ...attributes] = header.split('; ')
@@ -67,7 +68,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
   const open = async (cookies: Cookies, headers: Headers) => {
     const cookie = cookies.getAll().map(({ name, value }) => `${name}=${value}`)
     // The method is not known here. `proxy` checks the origin of writes.
-    const request = { headers: { cookie: cookie.join('; '), 'user-agent': headers.get('user-agent') ?? undefined } }
+    const request = { headers: { get: (name: string) => (name === 'cookie' ? cookie.join('; ') : headers.get(name)) } }
     const send = (changed: readonly string[]) => {
       for (const header of changed) cookies.set(cookieIn(header))
     }
@@ -86,7 +87,11 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
     async proxy(request) {
       // @ts-expect-error: the app has it.
       const { NextResponse } = await import('next/server.js')
-      return respond(middleware, request, () => NextResponse.next()).catch(refusal)
+      if (isForFile(request)) return NextResponse.next()
+      const response = await respond(middleware, request, () => NextResponse.next())
+      // This header replaces the one that Next.js would give the page.
+      if (response.headers.has('set-cookie')) response.headers.set('cache-control', 'private, no-store')
+      return response
     },
   }
 }

@@ -1,13 +1,6 @@
 /** The entry point `sojourn/react-router`: a middleware and a session storage for React Router. */
 import { type AnyData, systemClock } from '@sojourn/core'
-import {
-  type AppSession,
-  type MiddlewareOptions,
-  refusal,
-  respond,
-  SessionMiddleware,
-  type Visit,
-} from '@sojourn/middleware'
+import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware, type Visit } from '@sojourn/middleware'
 import { createSession, type Session, type SessionData, type SessionStorage } from 'react-router'
 
 export type { AppSession, MiddlewareOptions }
@@ -19,7 +12,10 @@ interface SessionContext<T extends object> {
 
 interface MiddlewareArgs {
   readonly request: Request
-  readonly context: { set<T>(context: { defaultValue?: T }, value: T): void }
+  readonly context: {
+    get<T>(context: { defaultValue?: T }): T
+    set<T>(context: { defaultValue?: T }, value: T): void
+  }
 }
 
 /**
@@ -37,10 +33,15 @@ export const session = <T extends object = { [key: string]: AnyData }>(
 ) => {
   const middleware = new SessionMiddleware(options)
   return (args: MiddlewareArgs, next: () => Promise<Response>): Promise<Response> =>
-    respond(middleware, args.request, (session) => {
-      args.context.set(context, session as AppSession<T>)
-      return next()
-    }).catch(refusal)
+    respond(
+      middleware,
+      args.request,
+      (session) => {
+        args.context.set(context, session as AppSession<T>)
+        return next()
+      },
+      { context: args.context, held: () => args.context.get(context) },
+    )
 }
 
 /** How long a session lives after its last use. Other options of cookies belong into `cookie` of the storage. */
@@ -58,26 +59,37 @@ interface CommitOptions {
  * @throws INVALID_OPTION
  */
 export const createSojournSessionStorage = <Data = SessionData, FlashData = Data>(options: MiddlewareOptions) => {
-  const middleware = new SessionMiddleware(options)
+  const middleware = new SessionMiddleware({ ...options, fields: ['flash'] })
   const visits = new WeakMap<object, Visit>()
-  const visitOf = async (session: object) => visits.get(session) ?? middleware.open({ headers: {} })
+  const visitOf = (session: object): Visit => {
+    // Without a cookie, nothing is read.
+    if (!visits.has(session)) visits.set(session, middleware.open({ headers: {} }) as Visit)
+    return visits.get(session)!
+  }
   return {
     async getSession(cookie?: string | null): Promise<Session<Data, FlashData>> {
       const visit = await middleware.open({ headers: cookie ? { cookie } : {} })
+      // Apps commit only when they have changed something.
+      await visit.renew()
       const session = createSession<Data, FlashData>(visit.session as Data, visit.id)
       visits.set(session, visit)
       return session
     },
     /** Returns the value of the `Set-Cookie` header, which is empty for a session without data. */
     async commitSession(session: Session<Data, FlashData>, { maxAge, expires }: CommitOptions = {}): Promise<string> {
-      const visit = await visitOf(session)
+      const visit = visitOf(session)
       if (maxAge !== undefined) visit.remember(maxAge * 1_000)
       else if (expires !== undefined) visit.remember(expires.getTime() - (options.clock ?? systemClock).now())
       visit.resendCookie()
-      return (await visit.close(session.data)).at(-1) ?? ''
+      const cookies = await visit.close(session.data)
+      // No response renews the cookie of a session that is only read.
+      const isLasting = maxAge === undefined && expires === undefined && visit.id !== undefined
+      return (isLasting ? visit.lastingCookies() : cookies).at(-1) ?? ''
     },
     async destroySession(session: Session<Data, FlashData>): Promise<string> {
-      return (await (await visitOf(session)).close(null)).at(-1) ?? ''
+      // A later commit, such as of a message, must not log the user in again.
+      for (const key of Object.keys(session.data)) session.unset(key as keyof Data & string)
+      return (await visitOf(session).close(null)).at(-1) ?? ''
     },
   } satisfies SessionStorage<Data, FlashData>
 }

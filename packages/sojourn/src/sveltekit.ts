@@ -1,5 +1,5 @@
 /** The entry point `sojourn/sveltekit`: a hook for SvelteKit. */
-import { type AppSession, type MiddlewareOptions, refusal, respond, SessionMiddleware } from '@sojourn/middleware'
+import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
 
 export type { AppSession, MiddlewareOptions }
 
@@ -25,8 +25,13 @@ interface HandleInput<E extends RequestEvent> {
 export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options)
   return <E extends RequestEvent>({ event, resolve }: HandleInput<E>): Promise<Response> =>
-    respond(middleware, event.request, (session) => {
-      Object.assign(event.locals, { session })
-      return resolve(event)
-    }).catch(refusal)
+    respond(
+      middleware,
+      event.request,
+      (session) => {
+        Object.assign(event.locals, { session })
+        return resolve(event)
+      },
+      { context: event.locals, held: () => (event.locals as { session?: unknown }).session },
+    )
 }

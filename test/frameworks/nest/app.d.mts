@@ -2,7 +2,7 @@ import type { INestApplication } from '@nestjs/common'
 import type { MiddlewareOptions } from '@sojourn/middleware'
 
 export const createApp: (
-  answer: (url: string, session: object) => Promise<object>,
+  answer: (url: string, session: object, request: object) => Promise<unknown>,
   options: MiddlewareOptions,
   adapter?: object,
 ) => Promise<INestApplication>

@@ -10,8 +10,8 @@ import { SessionModule } from 'sojourn/nest'
  */
 export const createApp = (answer, options, adapter) => {
   class Routes {
-    answer({ url }, session) {
-      return answer(url, session)
+    answer(request, session) {
+      return answer(request.url, session, request)
     }
   }
   Req()(Routes.prototype, 'answer', 0)

@@ -1,10 +1,10 @@
 /** Lists the devices of a user, and logs them out: a page for people, JSON for programs. */
 import { createHash } from 'node:crypto'
 import { headerOf, type SubjectSession, systemClock } from '@sojourn/core/internal'
-import { checkOrigin } from '@sojourn/identity'
-import type { VisitedRequest } from '../middleware.js'
 import type { DevicesOptions } from '../options.generated.js'
 import { readDevicesOptions } from '../options.js'
+import { checkWrite } from '../other-sites.js'
+import type { VisitedRequest } from '../visit.js'
 import { devicesPage, STYLE, TEXTS } from './page.js'
 
 export interface DevicesRequest extends VisitedRequest {
@@ -42,8 +42,11 @@ const json = (status: number, body: object): DevicesAnswer => ({
 export const devices = (options: DevicesOptions) => {
   const { sessions, texts, language, maxSessions, clock = systemClock } = readDevicesOptions(options)
 
-  /** @param id the id of the session that asks */
-  return async (request: DevicesRequest, id: string | undefined): Promise<DevicesAnswer> => {
+  /**
+   * @param id the id of the session that asks
+   * @param origin the app's origin as browsers see it
+   */
+  return async (request: DevicesRequest, id: string | undefined, origin?: string): Promise<DevicesAnswer> => {
     const current = id === undefined ? undefined : await sessions.get(id)
     if (current?.subject === undefined) return json(401, { error: 'Nobody is logged in' })
     const held: SubjectSession[] = []
@@ -54,7 +57,7 @@ export const devices = (options: DevicesOptions) => {
     const isPage = headerOf(request.headers, 'accept')?.includes('text/html') ?? false
     if (request.method === 'POST') {
       try {
-        checkOrigin(request, { withoutOrigin: 'allow' })
+        checkWrite(request, origin)
       } catch (error) {
         return json(403, { error: (error as Error).message })
       }

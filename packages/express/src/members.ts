@@ -1,0 +1,128 @@
+/** The members that apps and libraries written for express-session use: of the session, its cookie, and the request. */
+import type { IncomingMessage } from 'node:http'
+import { types } from 'node:util'
+import { type Data, isPlainObject, refuseOption, shownValue } from '@sojourn/core/internal'
+import { answer, BaseSession, type Callback, type SessionOwner } from '@sojourn/middleware'
+
+const ATTRIBUTES = ['domain', 'path', 'httpOnly', 'secure', 'sameSite', 'partitioned'] as const
+
+/** `session.cookie`. Its lifetime is the idle timeout, which this request renews. */
+class Cookie {
+  readonly #owner: SessionOwner
+
+  constructor(owner: SessionOwner) {
+    this.#owner = owner
+  }
+
+  get maxAge(): number | null {
+    return this.#owner.idleTimeoutMs ?? null
+  }
+
+  /** `null` and `false` restore the default, and a time that has passed ends the session. */
+  set maxAge(life: unknown) {
+    const ms = types.isDate(life) ? life.getTime() - this.#owner.settings.clock.now() : life
+    if (typeof ms === 'number' && ms < 1) answer(this.#owner.destroy(), undefined)
+    else this.#owner.remember(ms === null || ms === undefined || ms === false ? 'default' : (ms as number))
+  }
+
+  get originalMaxAge(): number | null {
+    return this.maxAge
+  }
+
+  set originalMaxAge(life: unknown) {
+    this.maxAge = life
+  }
+
+  get expires(): Date | null {
+    const { maxAge } = this
+    return maxAge === null ? null : new Date(this.#owner.settings.clock.now() + maxAge)
+  }
+
+  set expires(end: unknown) {
+    this.maxAge = end || null
+  }
+
+  toJSON(): object {
+    const { originalMaxAge, expires } = this
+    const { maxAge: _, ...attributes } = this.#attributes
+    return { originalMaxAge, expires, ...attributes }
+  }
+
+  get #attributes() {
+    return this.#owner.settings.cookie.attributes(null).options
+  }
+
+  static {
+    for (const name of ATTRIBUTES)
+      Object.defineProperty(Cookie.prototype, name, {
+        get(this: Cookie) {
+          return this.#attributes[name]
+        },
+        set(this: Cookie, value: unknown) {
+          if (value !== this.#attributes[name])
+            refuseOption(
+              `cookie.${name}`,
+              `a request sets it to ${shownValue(value)}, but it is the same for all sessions. Give it to session({ cookie })`,
+            )
+        },
+      })
+  }
+}
+
+const ownerOf = (session: object) => BaseSession.ownerOf(session)!
+
+export class ExpressSession extends BaseSession {
+  /** `SojournStore` and `sojourn import` keep the cookie of express-session among the data. */
+  static override visible(data: Data): Data {
+    if (!isPlainObject(data.cookie) || !('originalMaxAge' in data.cookie)) return data
+    const { cookie: _, ...others } = data
+    return others
+  }
+
+  /** The name of the function that connect-flash and express-flash give the request. */
+  static override hasFlashField({ flash }: { readonly flash?: { readonly name: string } }): boolean {
+    return flash?.name === '_flash'
+  }
+
+  get cookie(): Cookie {
+    return new Cookie(ownerOf(this))
+  }
+
+  reload(callback?: Callback): Promise<void> {
+    return answer(ownerOf(this).reload(), callback)
+  }
+
+  /** Each request renews its session anyway. */
+  touch(): this {
+    return this
+  }
+
+  resetMaxAge(): this {
+    return this
+  }
+}
+
+const IDS = Symbol('sojourn.ids')
+
+/** Knows the id of a request's session. */
+interface Ids {
+  readonly endedId: string | undefined
+  lastingId(): string
+}
+
+/** Shared by all requests, so that they keep their hidden class. */
+const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [IDS]: Ids }> = {
+  configurable: true,
+  get() {
+    return this[IDS].endedId ?? this[IDS].lastingId()
+  },
+  set() {
+    refuseOption('sessionID', 'it cannot be assigned. Call req.session.regenerate() for a new one')
+  },
+}
+
+/** Defines `request.sessionID`, which makes an id when it is first read. */
+export const giveSessionId = (request: IncomingMessage, ids: Ids): void => {
+  ;(request as { [IDS]?: Ids })[IDS] = ids
+  Object.defineProperty(request, 'sessionID', SESSION_ID)
+}

@@ -1,0 +1,109 @@
+/**
+ * Knows the cookies of a request's browser, and decides which ones its response sets.
+ *
+ * A request may lack the browser's session: a login has just replaced its id, or another site has sent it. A guest's
+ * cookie in its response would replace that session. So it gets the spare cookie, which counts only while the usual one
+ * opens nothing (ADR 36).
+ */
+import type { Session } from '@sojourn/core/internal'
+import type { CookieValue } from '@sojourn/identity'
+import type { Settings } from './options.js'
+import type { VisitState } from './visit-state.js'
+
+export const NO_COOKIES: readonly string[] = []
+
+const renewals = new WeakSet<readonly string[]>()
+
+/** True for cookies that a later response can bring as well. */
+export const isRenewal = (cookies: readonly string[]): boolean => renewals.has(cookies)
+
+/** The fields of a session that its cookie tells. */
+export type Told = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
+
+export interface SentCookies {
+  readonly values: readonly CookieValue[]
+  /** True if the browser may have a session, and has not sent it. */
+  readonly isWithheld: boolean
+}
+
+export class BrowserCookies {
+  readonly #settings: Settings
+  readonly #isWithheld: boolean
+  #hasUsual: boolean
+  #hasSpare: boolean
+  /** True if a guest's session belongs into the spare cookie. */
+  #isUnsure: boolean
+  /** The session as it was when the request read it, or when its cookie was last set. */
+  #told: Told | undefined
+  /** The last renewal that the cookie knows of, milliseconds since the epoch. Sockets and jobs renew sessions, too. */
+  #renewedAt: number
+  /** With `follow`, the position of the last write. */
+  #written: string | undefined
+
+  /** @param found the session of the request, also if it came by the cookie of a previous store */
+  constructor(settings: Settings, { values, isWithheld }: SentCookies, found: Session | undefined) {
+    const opener = found && values.find(({ id }) => id === found.id)
+    this.#settings = settings
+    this.#isWithheld = isWithheld
+    this.#hasUsual = values.length > 0 && !values[0]!.isSpare
+    this.#hasSpare = values.at(-1)?.isSpare === true
+    this.#isUnsure = found ? opener?.isSpare === true : isWithheld || values.length > 0
+    this.#told = opener && found
+    this.#renewedAt = opener?.issuedAt ?? Number.POSITIVE_INFINITY
+    this.#written = settings.follow ? this.#told?.written : undefined
+  }
+
+  /** True if the usual cookie hides the session of a spare one. */
+  get hidesSpare(): boolean {
+    return this.#hasSpare && !this.#isUnsure
+  }
+
+  /** True if the browser lacks the cookie of this session, or would drop it too early. */
+  isBehind({ id, expiresAt, lastUsedAt }: Told): boolean {
+    const told = this.#told
+    return id !== told?.id || expiresAt !== told.expiresAt || lastUsedAt > this.#renewedAt
+  }
+
+  /** Makes {@link tell} return the cookie in any case. */
+  forget(): void {
+    this.#told = undefined
+  }
+
+  /** After a logout, the browser has no session to keep, unless another site sent the request. */
+  loggedOut(): void {
+    this.#isUnsure = this.#isWithheld
+  }
+
+  /** @param isLogin true if a new session replaces whichever the browser has */
+  due(state: VisitState, isLogin: boolean): readonly string[] {
+    if (state.name === 'live') return this.tell(state.stored, isLogin)
+    if (state.name !== 'ended') return NO_COOKIES
+    const cookies = [...this.#clearSpare(), ...(this.#hasUsual ? this.#settings.cookie.clearAll() : [])]
+    this.#hasUsual = false
+    return cookies
+  }
+
+  tell(session: Told, isLogin: boolean): readonly string[] {
+    const { cookie, follow } = this.#settings
+    const after = follow ? session.written : undefined
+    const isNews = session.id !== this.#told?.id || after !== this.#written
+    if (!isNews && !this.isBehind(session) && !this.hidesSpare) return NO_COOKIES
+    if (isLogin) this.#isUnsure = false
+    const spare = this.#isUnsure
+    const issued = cookie.serializeAll(session, { after, issuedAt: Math.floor(session.lastUsedAt), spare })
+    const cookies = spare ? issued : [...this.#clearSpare(), ...issued]
+    if (!isNews) renewals.add(cookies)
+    if (spare) this.#hasSpare = true
+    else this.#hasUsual = true
+    this.#told = session
+    this.#renewedAt = session.lastUsedAt
+    this.#written = after
+    return cookies
+  }
+
+  #clearSpare(): readonly string[] {
+    if (!this.#hasSpare) return NO_COOKIES
+    this.#hasSpare = false
+    return [this.#settings.cookie.serialize({ id: 'none', expiresAt: 0 }, { spare: true })]
+  }
+}

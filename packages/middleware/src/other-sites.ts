@@ -1,0 +1,36 @@
+/** Recognizes requests that pages of other sites have sent. */
+import { headerOf } from '@sojourn/core/internal'
+import { checkOrigin } from '@sojourn/identity'
+import type { Settings } from './options.js'
+import type { VisitedRequest } from './visit.js'
+
+/**
+ * @param own the app's origin as browsers see it, which a proxy may have removed from `Host`
+ * @throws CSRF_REFUSED if a page of another site writes
+ */
+export const checkWrite = (request: VisitedRequest, own: string | undefined, origins?: readonly string[]): void => {
+  if (own === undefined || headerOf(request.headers, 'origin') !== own)
+    checkOrigin(request, { origins, withoutOrigin: 'allow' })
+}
+
+/**
+ * True if `SameSite` keeps the browser from sending its cookie with this request. Without `subject`, a login looks like
+ * any other write, so every request must be able to replace the cookie.
+ */
+export const mayWithhold = (request: VisitedRequest, { cookie, subject }: Settings): boolean => {
+  if (subject === undefined || cookie.sameSite === 'none') return false
+  const { method, headers } = request
+  const isRead = method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'
+  const site = headerOf(headers, 'sec-fetch-site')
+  if (site !== undefined) {
+    const isLink = isRead && (headerOf(headers, 'sec-fetch-dest') ?? 'document') === 'document'
+    return site === 'cross-site' && (cookie.sameSite === 'strict' || !isLink)
+  }
+  // Over plain HTTP, browsers only name the origin of writes.
+  try {
+    if (!isRead) checkWrite(request, cookie.origin)
+    return false
+  } catch {
+    return true
+  }
+}

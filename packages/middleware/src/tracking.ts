@@ -1,0 +1,143 @@
+/**
+ * Tracks the state of a session that one request has read, and writes its changes: in order, and once, even if an
+ * answer is lost. The middleware and `SojournStore` both save through it.
+ */
+import { types } from 'node:util'
+import {
+  andThen,
+  attempt,
+  type CreateOptions,
+  type Data,
+  type EndReason,
+  type IsAssigned,
+  isSojournError,
+  type MaybePromise,
+  type ReplaceOptions,
+  type Session,
+  warnOnce,
+} from '@sojourn/core/internal'
+import { plainFields } from './plain.js'
+import { repeatLost, replaceSession, type Sessions } from './sessions.js'
+
+/** The data of a session at one time. */
+export interface Snapshot {
+  readonly data: Data
+  /** The request's own object for each object of the data. One that is not among them was assigned since. */
+  readonly sources: ReadonlyMap<object, object>
+}
+
+export const NO_DATA: Snapshot = { data: {}, sources: new Map() }
+
+/** Copies the fields of a session object, because the request may change them while a save waits. */
+export const snapshotOf = (session: object, leftOut?: string): Snapshot => {
+  const sources = new Map<object, object>()
+  return { data: plainFields(session, (copy, own) => sources.set(copy, own), [], leftOut) as Data, sources }
+}
+
+export interface SaveOrder {
+  /** The last save, while it runs. */
+  saving: Promise<void> | undefined
+}
+
+/** Runs the saves of a request one after the other, because each builds on the result of the previous one. */
+export const saveInOrder = (order: SaveOrder, save: () => MaybePromise<void>): MaybePromise<void> => {
+  const saved = order.saving ? order.saving.then(save) : save()
+  if (!types.isPromise(saved)) return
+  const over = () => {
+    if (order.saving === saving) order.saving = undefined
+  }
+  const saving = saved.then(over, over)
+  order.saving = saving
+  return saved
+}
+
+/** A request's knowledge of a session. */
+export interface Tracked {
+  /** The state that it read or last wrote, on which its next save builds. */
+  base: Snapshot
+  /** Called with the result of each write, also of one that too few regions confirmed. */
+  stored(session: Session): void
+}
+
+/** Makes a write, and builds on it from now on. With the previous base, the next save would count increments again. */
+export const writeTracked = (
+  tracked: Tracked,
+  next: Snapshot,
+  write: () => MaybePromise<Session>,
+): MaybePromise<void> => {
+  const written = (session: Session | undefined) => {
+    tracked.base = next
+    if (session) tracked.stored(session)
+  }
+  const made = attempt(write)
+  if (!types.isPromise(made)) return written(made)
+  return made.then(written, (error: unknown) => {
+    if (isSojournError(error, 'QUORUM_UNMET')) written(error.session as Session | undefined)
+    throw error
+  })
+}
+
+/** @throws SESSION_EXISTS if another session has the id, or has had it */
+export const createTracked = async (
+  sessions: Sessions,
+  tracked: Tracked,
+  next: Snapshot,
+  options: CreateOptions,
+): Promise<void> => {
+  let attempts = 0
+  const create = () =>
+    sessions.create(next.data, options).catch(async (error: unknown) => {
+      const isOwn = attempts++ > 0 && isSojournError(error, 'SESSION_EXISTS') && options.id !== undefined
+      const found = isOwn && (await sessions.get<Data>(options.id!))
+      if (found) return found
+      throw error
+    })
+  await writeTracked(tracked, next, () => repeatLost(create))
+}
+
+/**
+ * Writes the differences from the base.
+ * @param unowned the pointer of an object that is new at each request, and so never counts as assigned
+ * @returns false if the session has ended or expired, or has another id, so that nothing was written
+ */
+export const changeTracked = (
+  sessions: Sessions,
+  tracked: Tracked,
+  id: string,
+  next: Snapshot,
+  options: ReplaceOptions,
+  unowned?: string,
+): MaybePromise<boolean> => {
+  const { data: base, sources } = tracked.base
+  const isAssigned: IsAssigned = (is, was, path) =>
+    next.sources.get(is) !== sources.get(was) && !(unowned && `${path}/`.startsWith(`${unowned}/`))
+  const write = () => replaceSession(sessions, id, next.data, { ...options, base }, isAssigned)
+  const made = andThen(writeTracked(tracked, next, write), () => true)
+  if (!types.isPromise(made)) return made
+  return made.catch((error: unknown) => {
+    if (isSojournError(error, 'SESSION_NOT_FOUND')) return false
+    throw error
+  })
+}
+
+export const endTracked = async (sessions: Sessions, id: string, reason: EndReason): Promise<void> => {
+  await repeatLost(() => sessions.end(id, { reason }))
+}
+
+const DROPS = {
+  ended: 'a request changed a session that had expired, or that a logout or a login had ended since it was read',
+  away: 'a request changed its session while the store was away (guestsWhenAway)',
+  displaced:
+    "a request without the browser's session, such as a post from another site, wrote as a guest. The browser has kept its own session. To replace it, call regenerate()",
+} as const
+
+/** The reason why the changes of an answered request are lost. */
+export type DropReason = keyof typeof DROPS
+
+export const reportDrop = (reason: DropReason, onDropped: ((reason: DropReason) => void) | undefined): void => {
+  warnOnce(
+    `SOJOURN_DROPPED_${reason.toUpperCase()}`,
+    `changes were dropped: ${DROPS[reason]}. onDropped reports each case`,
+  )
+  onDropped?.(reason)
+}

@@ -1,0 +1,42 @@
+/** Simulated browsers with several tabs, a shared cache, and a store that is slow or away, against each adapter. */
+import { MemoryStore } from 'express-session'
+import fc from 'fast-check'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { ADAPTERS, expressSessionApp } from '../support/browsing/apps.js'
+import { faultsOf } from '../support/browsing/checks.js'
+import { histories } from '../support/browsing/history.js'
+import { type Exchange, World } from '../support/browsing/world.js'
+import { runs } from '../support/runs.js'
+
+/** Keeps the store small. */
+const HISTORIES_PER_STORE = 100
+
+beforeAll(() => {
+  vi.useFakeTimers({ toFake: ['Date'] })
+  // Failed requests and dropped writes are logged.
+  vi.spyOn(console, 'error').mockImplementation(() => {})
+})
+afterAll(() => {
+  vi.useRealTimers()
+  vi.restoreAllMocks()
+})
+
+const shown = (exchanges: readonly Exchange[]) => exchanges.map(({ name, status, seen }) => ({ name, status, seen }))
+
+it.each(Object.entries(ADAPTERS))('[WEB-6] no browser is surprised by %s', { timeout: 0 }, async (_, adapter) => {
+  const world = new World()
+  await world.reset()
+  const { sessions, clock, route } = world
+  const strict = await adapter.start({ sessions, clock, guestsWhenAway: false }, route)
+  const lenient = await adapter.start({ sessions, clock, guestsWhenAway: true }, route)
+  const reference = expressSessionApp(new MemoryStore(), route)
+  let played = 0
+  const property = fc.asyncProperty(histories, async (history) => {
+    if (++played % HISTORIES_PER_STORE === 0) await world.reset()
+    const exchanges = await world.play(history, history.guestsWhenAway ? lenient : strict)
+    const faults = [...faultsOf(exchanges, adapter), ...(await world.unheldLogins(exchanges))]
+    if (faults.length > 0) throw new Error([...faults, ...exchanges.map((each) => JSON.stringify(each))].join('\n'))
+    if (history.isPlain) expect(shown(exchanges)).toEqual(shown(await world.play(history, reference)))
+  })
+  await fc.assert(property, { numRuns: runs(200) }).finally(() => world.close())
+})
