@@ -12,7 +12,7 @@ const ALL = [
   'ARCHITECTURE.md',
   'SECURITY.md',
   'CONTRIBUTING.md',
-  'nemesis/README.md',
+  'test/nemesis/README.md',
   ...filesBelow('examples', 'README.md'),
 ]
 

@@ -1,7 +1,7 @@
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import type { LaneFault } from '../../nemesis/src/lane.js'
-import { openProxy, type TcpProxy } from '../../nemesis/src/proxy.js'
+import type { LaneFault } from '../nemesis/src/lane.js'
+import { openProxy, type TcpProxy } from '../nemesis/src/proxy.js'
 import { until } from '../support/until.js'
 
 /** The faults that the nemesis causes on connections. */

@@ -3,12 +3,12 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { OWN_BUGS } from '../../nemesis/src/bugs.js'
+import { OWN_BUGS } from '../nemesis/src/bugs.js'
 import { ROOT } from '../support/sources.js'
 
 /** The command `npm run nemesis`. */
 
-const MAIN = join(ROOT, 'nemesis/dist/main.js')
+const MAIN = join(ROOT, 'test/nemesis/dist/main.js')
 
 let directory: string
 beforeEach(async () => {

@@ -4,7 +4,7 @@ import { runScenario, ScenarioError } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { ROOT } from '../support/sources.js'
 
-const FOLDER = join(ROOT, 'scenarios')
+const FOLDER = join(ROOT, 'test/scenarios')
 
 describe('scenarios', () => {
   const names = readdirSync(FOLDER).filter((name) => name.endsWith('.txt'))

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { FAULTS, planOf, REGIONS, smallRegionOf } from '../../nemesis/src/schedule.js'
+import { FAULTS, planOf, REGIONS, smallRegionOf } from '../nemesis/src/schedule.js'
 
 /** The parts of a nemesis run that its seed determines. */
 

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
 export const scriptOf = (service: string): string =>
-  fileURLToPath(new URL(`../../../test/services/${service}.sh`, import.meta.url))
+  fileURLToPath(new URL(`../../../services/${service}.sh`, import.meta.url))
 
 export class Service {
   readonly #script: string

@@ -19,7 +19,7 @@ const STEP_MS = 300
 const MAX_LISTINGS = 20
 /** The number of consecutive agreements that are required, because a status does not include messages on their way. */
 const LOOKS = 2
-const BIN = fileURLToPath(new URL('../../packages/cli/bin/sojourn.js', import.meta.url))
+const BIN = fileURLToPath(new URL('../../../packages/cli/bin/sojourn.js', import.meta.url))
 
 /** The number of characters of a command's output that are shown. */
 const MAX_SAID = 600
