@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { ErrorCode, RowWrite, StorageEngine } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
+import { needs } from './contract-runner.js'
 import { type CompleteStorage, completeStorage } from './engines/complete.js'
 
 /** An engine and an empty location, new for each test. */
@@ -10,7 +11,7 @@ export interface EnginePlace {
   readonly location: string
   /** Removes the engine's data. */
   readonly remove?: () => Promise<void>
-  /** Returns true if the engine's files contain the bytes. Without it, the erasure of deleted data is not tested. */
+  /** Returns true if the engine's files contain the bytes. Without it, the tests of erasure are skipped. */
   readonly holds?: (bytes: Uint8Array) => Promise<boolean>
 }
 
@@ -43,6 +44,11 @@ export class Bench {
     const out: string[] = []
     for (const text of texts) if (await this.#place.holds?.(Buffer.from(text))) out.push(text)
     return out
+  }
+
+  /** Ends a test of erasure, which has shown nothing if the place cannot look into the files. */
+  skipUnlessErasureShows(): void {
+    needs(this.#place.holds, '`holds` of the place')
   }
 
   get journal() {

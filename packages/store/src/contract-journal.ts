@@ -1,6 +1,7 @@
 /** The tests of the storage contract for journals. */
 import assert from 'node:assert/strict'
 import { bytesOf, type Cases, ENTRIES, hasCode, LARGE_BYTES, NUMBERED, shown } from './contract-bench.js'
+import { needs } from './contract-runner.js'
 
 export const JOURNAL: Cases = {
   'a new journal is empty': async (bench) => {
@@ -32,7 +33,7 @@ export const JOURNAL: Cases = {
 /** For engines with `readsAnytime`. */
 export const FOLLOWED: Cases = {
   'entries are read while others are appended': async (bench) => {
-    if (!bench.journal.readsAnytime) return
+    needs(bench.journal.readsAnytime, '`readsAnytime`')
     await bench.append(...ENTRIES)
     assert.deepEqual(await bench.entries(0), NUMBERED)
     for (const [index, bytes] of ENTRIES.entries()) {
@@ -45,7 +46,7 @@ export const FOLLOWED: Cases = {
   },
 
   'a reader misses nothing while entries are appended, and deleted after it has read them': async (bench) => {
-    if (!bench.journal.readsAnytime) return
+    needs(bench.journal.readsAnytime, '`readsAnytime`')
     for (let count = 0; count < 6; count++) await bench.append(bytesOf(LARGE_BYTES, count))
     const read: [number, string][] = []
     for await (const entries of bench.journal.read(0))

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import type { ErrorCode, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import { systemClock, systemPause, systemRandom } from '@sojourn/core/internal'
 import { shown } from './contract-bench.js'
+import { needs } from './contract-runner.js'
 
 /** The network between the processes and the database. */
 export interface TestNetwork {
@@ -18,7 +19,7 @@ export interface TestNetwork {
   heal(): void
 }
 
-/** A shared engine and an empty location, new for each test. */
+/** A shared engine and an empty location, new for each test. Cases that need a missing part are skipped. */
 export interface SharedPlace {
   readonly engine: SharedEngine
   readonly location: string
@@ -26,7 +27,6 @@ export interface SharedPlace {
   readonly remove?: () => Promise<void>
   /** The same engine, whose calls fail after a short time without an answer. */
   readonly impatient?: SharedEngine
-  /** If missing, the faults of a network are not tested. */
   readonly network?: TestNetwork
   /** The same location, reached without that network. */
   readonly direct?: string
@@ -77,6 +77,11 @@ export class SharedBench {
       for (const each of bench.#open.reverse()) await each.close()
       await bench.place.remove?.()
     }
+  }
+
+  /** An optional part of the place. Without it, the case is skipped. */
+  hook<Name extends keyof SharedPlace>(name: Name): NonNullable<SharedPlace[Name]> {
+    return needs(this.place[name], `\`${name}\` of the place`)!
   }
 
   /** A further process of the region. */

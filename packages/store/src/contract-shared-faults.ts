@@ -17,8 +17,7 @@ const ROUNDS = 20
 
 export const SHARED_FAULTS: SharedCases = {
   'writes are executed once if connections break or answers are lost': async (bench) => {
-    const { network } = bench.place
-    if (!network) return
+    const network = bench.hook('network')
     const storage = await (await bench.process()).open()
     const expected: string[] = []
     for (let round = 0; round < ROUNDS; round++) {
@@ -36,8 +35,7 @@ export const SHARED_FAULTS: SharedCases = {
   },
 
   'a write whose answer was lost is not reported as refused if the next owner has it': async (bench) => {
-    const { network, direct } = bench.place
-    if (!network || !direct) return
+    const [network, direct] = [bench.hook('network'), bench.hook('direct')]
     const [a, b] = [await bench.process({ leaseMs: 1, shards: 8 }), await bench.process({ location: direct })]
     for (let round = 0; round < 8; round++) {
       const former = await a.open(round)
@@ -57,8 +55,7 @@ export const SHARED_FAULTS: SharedCases = {
   },
 
   'a slow network changes nothing': async (bench) => {
-    const { network } = bench.place
-    if (!network) return
+    const network = bench.hook('network')
     const process = await bench.process({ shards: 4 })
     network.delay()
     const shards = await Promise.all([0, 1, 2, 3].map((shard) => process.open(shard)))
@@ -77,8 +74,7 @@ export const SHARED_FAULTS: SharedCases = {
   },
 
   'calls fail in time if the server hangs, and work when it is back': async (bench) => {
-    const { network, impatient } = bench.place
-    if (!network || !impatient) return
+    const [network, impatient] = [bench.hook('network'), bench.hook('impatient')]
     // On a busy machine, an impatient call can also fail without a fault.
     let shard = 0
     const begin = async () => {
@@ -99,8 +95,7 @@ export const SHARED_FAULTS: SharedCases = {
   },
 
   'an owner notices that the database has lost its last writes': async (bench) => {
-    const { forget } = bench.place
-    if (!forget) return
+    const forget = bench.hook('forget')
     const process = await bench.process()
     const storage = await process.open()
     await append(storage, 'kept')
@@ -122,8 +117,7 @@ export const SHARED_FAULTS: SharedCases = {
   },
 
   'an owner cannot write if the database has lost that it opened the shard': async (bench) => {
-    const { forget } = bench.place
-    if (!forget) return
+    const forget = bench.hook('forget')
     const [a, b] = [await bench.process({ leaseMs: 1 }), await bench.process({ leaseMs: 1 })]
     const former = await a.open()
     await append(former, 'one')
@@ -137,8 +131,7 @@ export const SHARED_FAULTS: SharedCases = {
   },
 
   'confirmed writes are kept when another server takes over': async (bench) => {
-    const { failOver } = bench.place
-    if (!failOver) return
+    const failOver = bench.hook('failOver')
     const process = await bench.process()
     const confirmed: string[] = []
     let isOver = false
@@ -169,8 +162,8 @@ export const SHARED_FAULTS: SharedCases = {
   },
 
   'a location that cannot be opened says why, and never the password': async (bench) => {
-    const { refused = [], engine, impatient = engine } = bench.place
-    for (const { location, code, says, hides } of refused) {
+    const { engine, impatient = engine } = bench.place
+    for (const { location, code, says, hides } of bench.hook('refused')) {
       const error: unknown = await bench.process({ location, engine: impatient }).then(
         () => undefined,
         (reason: unknown) => reason,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Storage } from '@sojourn/core/internal'
 import { isSojournError, systemClock } from '@sojourn/core/internal'
 import { del, hasCode, put, shown } from './contract-bench.js'
-import type { ContractRunner } from './contract-runner.js'
+import { type ContractRunner, declareCase, needs } from './contract-runner.js'
 import { append, entriesOf, SharedBench, type SharedCases, type SharedPlace } from './contract-shared-bench.js'
 import { SHARED_FAULTS } from './contract-shared-faults.js'
 
@@ -18,11 +18,11 @@ import { SHARED_FAULTS } from './contract-shared-faults.js'
 export const describeSharedEngine = (
   name: string,
   newPlace: () => Promise<SharedPlace>,
-  { describe, test }: ContractRunner,
+  runner: ContractRunner,
 ): void =>
-  describe(name, () => {
+  runner.describe(name, () => {
     for (const [title, use] of Object.entries({ ...SHARED, ...LEASES, ...SHARED_FAULTS }))
-      test(title, () => SharedBench.with(newPlace, use))
+      declareCase(runner, title, () => SharedBench.with(newPlace, use))
   })
 
 const SHARED: SharedCases = {
@@ -101,12 +101,12 @@ const SHARED: SharedCases = {
 
   'a note is there for every process until it is removed': async (bench) => {
     const [a, b] = [await bench.process(), await bench.process()]
-    if (!a.storage.notes || !b.storage.notes) return
-    assert.equal(await b.storage.notes.read('restored'), undefined)
+    const [ofA, ofB] = [needs(a.storage.notes, '`notes`'), b.storage.notes!]
+    assert.equal(await ofB.read('restored'), undefined)
     for (const text of ['first', 'second', undefined]) {
-      await a.storage.notes.write('restored', text)
-      assert.equal(await b.storage.notes.read('restored'), text)
-      assert.equal(await b.storage.notes.read('other'), undefined)
+      await ofA.write('restored', text)
+      assert.equal(await ofB.read('restored'), text)
+      assert.equal(await ofB.read('other'), undefined)
     }
   },
 }

@@ -16,7 +16,7 @@ import {
   shown,
 } from './contract-bench.js'
 import { FOLLOWED, JOURNAL, KEPT_JOURNAL } from './contract-journal.js'
-import type { ContractRunner } from './contract-runner.js'
+import { type ContractRunner, declareCase } from './contract-runner.js'
 
 export type { EnginePlace } from './contract-bench.js'
 export type { ContractRunner } from './contract-runner.js'
@@ -47,13 +47,13 @@ const MANY_ROWS = 3_000
 export const describeEngine = (
   name: string,
   newPlace: () => Promise<EnginePlace>,
-  { describe, test }: ContractRunner,
+  runner: ContractRunner,
   { keeps = true, locks = true }: EngineTraits = {},
 ): void => {
   const declare = (cases: Cases): void => {
-    for (const [title, use] of Object.entries(cases)) test(title, () => Bench.with(newPlace, use))
+    for (const [title, use] of Object.entries(cases)) declareCase(runner, title, () => Bench.with(newPlace, use))
   }
-  describe(name, () => {
+  runner.describe(name, () => {
     declare(JOURNAL)
     declare(FOLLOWED)
     declare(ROWS)
@@ -219,6 +219,7 @@ const ERASED: Cases = {
       assert.deepEqual(await bench.held(...TRACES), [])
       assert.deepEqual([await bench.get('a'), await bench.get('b')], [shown('new'), NONE])
     }
+    bench.skipUnlessErasureShows()
   },
 
   'an entry that was dropped is gone at the latest when a later one is dropped': async (bench) => {
@@ -232,6 +233,7 @@ const ERASED: Cases = {
     assert.deepEqual(await bench.held(...TRACES), [])
     await bench.reopen()
     assert.deepEqual((await bench.entries(bench.journal.head - 1)).length, 1)
+    bench.skipUnlessErasureShows()
   },
 }
 
