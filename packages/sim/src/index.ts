@@ -19,7 +19,7 @@ export type {
 } from './history.js'
 export { type LoginsResult, runLogins } from './logins.js'
 export { ALL_MUTATIONS, tryMutation } from './mutants.js'
-export { type Edit, MUTATIONS } from './mutations.js'
+export { type Edit, type FoundWorld, MUTATIONS } from './mutations.js'
 export { type FaultKind, OPERATIONS, type OperationKind, type OperationStep, type Plan, type Step } from './plan.js'
 export { Prng } from './prng.js'
 export { processPlanOf } from './processes/swarm.js'

@@ -1,9 +1,11 @@
 /** The command `npm run sim`. */
+import { readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import { parseArgs } from 'node:util'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 import { tryMutations } from './mutants.js'
+import type { FoundWorld } from './mutations.js'
 import type { Plan, Step } from './plan.js'
 import type { RunResult } from './result.js'
 import { runPlan } from './run.js'
@@ -22,6 +24,8 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --seeds N      how many worlds (1000)
   --from N       the first seed (1)
   --seed N       replay one seed: its transcript, its hash, its verdict
+  --plan FILE    replay a stored plan; with --seeds, under that many schedules, until one breaks a rule
+  --save FILE    store the shrunken plan of the first failure
   --soak         go on until stopped
   --clients      worlds with apps in them, whose clients call servers over the network
   --processes    worlds whose regions have several processes each, on one directory or database
@@ -41,6 +45,8 @@ const OPTIONS = {
   seeds: { type: 'string' },
   from: { type: 'string' },
   seed: { type: 'string' },
+  plan: { type: 'string' },
+  save: { type: 'string' },
   soak: { type: 'boolean' },
   clients: { type: 'boolean' },
   processes: { type: 'boolean' },
@@ -78,6 +84,7 @@ const main = async (): Promise<number> => {
   }
   const from = count(values.from, 'from', values.soak ? 1 + (Math.floor(performance.timeOrigin) % 1e9) : 1)
   if (values.mutations) return mutate(count(values.jobs, 'jobs', availableParallelism()))
+  if (values.plan !== undefined) return replayStored(values.plan, count(values.seeds, 'seeds', 1))
   const story = (['logins', 'events'] as const).find((kind) => values[kind])
   if (story)
     return values.seed === undefined
@@ -85,7 +92,7 @@ const main = async (): Promise<number> => {
       : replayStory(story, count(values.seed, 'seed', 1))
   const kind: WorldKind = values.clients ? 'clients' : values.processes ? 'processes' : 'regions'
   const plan = PLANS[kind]
-  if (values.seed !== undefined) return replay(plan(count(values.seed, 'seed', 1)))
+  if (values.seed !== undefined) return show(await runPlan(plan(count(values.seed, 'seed', 1))))
   const seeds = values.soak ? Number.POSITIVE_INFINITY : count(values.seeds, 'seeds', 1_000)
   const jobs = Math.min(count(values.jobs, 'jobs', availableParallelism()), seeds)
   const totals = noTotals()
@@ -102,7 +109,11 @@ const main = async (): Promise<number> => {
     return 0
   }
   process.stdout.write(`seeds that broke a rule: ${failed.sort((a, b) => a - b).join(' ')}\n\n`)
-  await explain(plan(failed[0]!), values['no-shrink'] ?? false)
+  const shrunken = await explain(plan(failed[0]!), values['no-shrink'] ?? false)
+  if (values.save !== undefined) {
+    const stored = { found: '', breaks: shrunken.violations[0]!.rule, bug: [], plan: shrunken.plan }
+    writeFileSync(values.save, JSON.stringify(stored satisfies FoundWorld))
+  }
   return 1
 }
 
@@ -173,15 +184,23 @@ const replayStory = async (kind: StoryKind, seed: number): Promise<number> => {
   return violations.length === 0 ? 0 : 1
 }
 
-const replay = async (plan: Plan): Promise<number> => {
-  const result = await runPlan(plan)
+/** The seed of a plan decides latencies and the order of events, but not its steps. */
+const replayStored = async (file: string, schedules: number): Promise<number> => {
+  const { plan } = JSON.parse(readFileSync(file, 'utf8')) as FoundWorld
+  let result = await runPlan(plan)
+  for (let next = 1; next < schedules && result.violations.length === 0; next++)
+    result = await runPlan({ ...plan, seed: plan.seed + next })
+  return show(result)
+}
+
+const show = (result: RunResult): number => {
   process.stdout.write(`${result.transcript.join('\n')}\n\ntrace ${result.hash}\n`)
   process.stdout.write(result.violations.length === 0 ? 'no rule was broken\n' : `${verdict(result)}\n`)
   return result.violations.length === 0 ? 0 : 1
 }
 
 /** Prints the details that are needed to find the bug. */
-const explain = async (plan: Plan, asFound: boolean): Promise<void> => {
+const explain = async (plan: Plan, asFound: boolean): Promise<RunResult> => {
   const { seed } = plan
   const found = await runPlan(plan)
   process.stdout.write(`seed ${seed}: ${found.plan.faults.join(' ') || 'no faults'}\n${verdict(found)}\n\n`)
@@ -194,6 +213,7 @@ const explain = async (plan: Plan, asFound: boolean): Promise<void> => {
   for (const step of result.plan.steps) process.stdout.write(`  ${showStep(step)}\n`)
   process.stdout.write(`\ntranscript:\n${result.transcript.join('\n')}\n\n${verdict(result)}\n`)
   process.stdout.write(`\nreplay the whole of it: npm run sim -- ${flagOf(plan)}--seed ${seed}\n`)
+  return result
 }
 
 const verdict = ({ violations }: Pick<RunResult, 'violations'>): string =>

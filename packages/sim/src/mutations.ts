@@ -1,4 +1,5 @@
 /** Bugs that are put into the product on purpose. */
+import type { Plan } from './plan.js'
 import type { StoryKind, WorldKind } from './worlds.js'
 
 export interface Edit {
@@ -19,6 +20,17 @@ export interface Mutation {
   readonly within: number
   /** Default: regions alone. */
   readonly worlds?: WorldKind | StoryKind
+}
+
+/** The shrunken plan of a world that found a bug. A seed would not do: it gives another plan when the generator changes. */
+export interface FoundWorld {
+  /** The bug, in one sentence. */
+  readonly found: string
+  /** The rule that the plan breaks with the bug. */
+  readonly breaks: string
+  /** The edits that undo the fix, or the name of a mutation that does. */
+  readonly bug: readonly Edit[] | string
+  readonly plan: Plan
 }
 
 /** A bug of one edit. */
