@@ -13,6 +13,8 @@ const DOORS = readdirSync(new URL('./packages/sojourn/src', import.meta.url))
 /** Tests of the session API in which the order of calls, their time or their subject counts. */
 const OF_A_REGION = ['identity-api', 'provider-sessions', 'session-lifetime'].map((name) => `test/api/${name}.test.ts`)
 
+const { TEST_REPORTS } = process.env
+
 export default defineConfig({
   resolve: {
     // Tests run the sources, so that a stale build can never pass for the code.
@@ -63,11 +65,13 @@ export default defineConfig({
     // Keeps compiled sources in node_modules, by their content.
     experimental: { fsModuleCache: true },
     maxWorkers: 2,
+    // For the table at the end of `.ci/run` and `npm run test:all`.
+    ...(TEST_REPORTS && { reporters: ['default', ['json', { outputFile: `${TEST_REPORTS}/${process.pid}.json` }]] }),
     // Ends a test that hangs. It is no measure of speed: other programs may have the processors for minutes.
     testTimeout: 300_000,
     hookTimeout: 300_000,
     projects: [
-      { extends: true, test: { name: 'all', include: ['test/**/*.test.ts'] } },
+      { extends: true, test: { name: 'all', include: ['test/**/*.test.ts'], globalSetup: 'test/support/scratch.ts' } },
       // The session API answers the same through a client.
       { extends: true, test: { name: 'client', include: ['test/api/*.test.ts'], env: { SOJOURN_DOOR: 'client' } } },
       // Also if it has no connection.

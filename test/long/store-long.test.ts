@@ -5,12 +5,12 @@ import type { Replica } from '@sojourn/replica'
 import { levelEngine } from '@sojourn/store'
 import { expect, test } from 'vitest'
 import { openRegions } from '../support/region.js'
+import { EVERYTHING } from '../support/runs.js'
 import { until } from '../support/until.js'
 
-/** SOJOURN_LONG=1: enough writes that LevelDB keeps compacting its tables while they are read. */
-const IS_LONG = process.env.SOJOURN_LONG === '1'
-const WRITES = IS_LONG ? 1_000_000 : 60_000
-const SESSIONS = IS_LONG ? 50_000 : 3_000
+/** `npm run test:all` makes enough writes that LevelDB keeps compacting its tables while they are read. */
+const WRITES = EVERYTHING ? 1_000_000 : 60_000
+const SESSIONS = EVERYTHING ? 50_000 : 3_000
 const WORKERS = 32
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
@@ -74,7 +74,7 @@ class Worker {
 
 /** Retries: catching up with a million writes takes long. */
 const patiently = async (what: () => Promise<void>): Promise<void> => {
-  for (let tries = IS_LONG ? 20 : 1; ; tries--)
+  for (let tries = EVERYTHING ? 20 : 1; ; tries--)
     try {
       return await what()
     } catch (error) {
@@ -112,7 +112,7 @@ test(
       session: { idleTimeout: '1h', maxLifetime: '2h' },
       // Records are constantly written to the rows and read from them.
       limits: {
-        checkpointBytes: IS_LONG ? 1024 * 1024 : 128 * 1024,
+        checkpointBytes: EVERYTHING ? 1024 * 1024 : 128 * 1024,
         maxCacheEntries: SESSIONS / 10,
         maxRecentCommits: 512,
       },
@@ -188,5 +188,5 @@ test(
       expect(await bytesIn(join(location, 'journal'))).toBeLessThan(64 * 1024)
     }
   },
-  (IS_LONG ? 45 : 10) * MINUTE,
+  (EVERYTHING ? 45 : 10) * MINUTE,
 )

@@ -1,11 +1,13 @@
 /** Next.js, in the oldest and the newest major version that `sojourn/next` supports. */
 import { describeExample } from '../support/framework-example.js'
-import { describeProject } from '../support/framework-project.js'
+import { describeProject, inFullRun } from '../support/framework-project.js'
 
 const REACT = { react: '19.2.0', 'react-dom': '19.2.0' }
 const NEWEST = { next: '16.5.2', ...REACT }
 
-await describeProject('Next.js 15', 'next', { next: '15.5.0', ...REACT })
 await describeProject('Next.js 16', 'next', NEWEST)
 
-await describeExample('next', NEWEST)
+await inFullRun('Next.js 15, and the example', async () => {
+  await describeProject('Next.js 15', 'next', { next: '15.5.0', ...REACT })
+  await describeExample('next', NEWEST)
+})

@@ -1,6 +1,6 @@
 /** React Router in framework mode, from the first version with middleware. */
 import { describeExample } from '../support/framework-example.js'
-import { describeProject, NODE_24 } from '../support/framework-project.js'
+import { describeProject, inFullRun, NODE_24 } from '../support/framework-project.js'
 
 const versions = (version: string) =>
   Object.fromEntries(
@@ -9,7 +9,10 @@ const versions = (version: string) =>
 
 const FLAG_OF_7 = { 'react-router.config.js': 'export default { future: { v8_middleware: true } }' }
 
-await describeProject('React Router 7.9', 'react-router', versions('7.9.0'), FLAG_OF_7)
-await describeProject('React Router 7', 'react-router', versions('7.18.7'), FLAG_OF_7)
 await describeProject('React Router 8', 'react-router', { ...versions('8.5.5'), ...NODE_24 })
-await describeExample('react-router', versions('7.18.7'))
+
+await inFullRun('React Router 7, and the example', async () => {
+  await describeProject('React Router 7.9', 'react-router', versions('7.9.0'), FLAG_OF_7)
+  await describeProject('React Router 7', 'react-router', versions('7.18.7'), FLAG_OF_7)
+  await describeExample('react-router', versions('7.18.7'))
+})

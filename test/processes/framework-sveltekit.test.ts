@@ -1,6 +1,6 @@
 /** SvelteKit, in its oldest version and the newest of each major version. */
 import { describeExample } from '../support/framework-example.js'
-import { describeProject, NODE_24 } from '../support/framework-project.js'
+import { describeProject, inFullRun, NODE_24 } from '../support/framework-project.js'
 
 const OLDEST = {
   '@sveltejs/kit': '2.0.0',
@@ -15,7 +15,10 @@ const OLDEST_FILES = {
 const LAST_2 = { '@sveltejs/kit': '2.70.4' }
 const NEWEST = { '@sveltejs/kit': '3.5.3', '@sveltejs/adapter-node': '6.0.6', ...NODE_24 }
 
-await describeProject('SvelteKit 2.0', 'sveltekit', OLDEST, OLDEST_FILES)
-await describeProject('SvelteKit 2', 'sveltekit', LAST_2)
 await describeProject('SvelteKit 3', 'sveltekit', NEWEST)
-await describeExample('sveltekit', LAST_2)
+
+await inFullRun('SvelteKit 2, and the example', async () => {
+  await describeProject('SvelteKit 2.0', 'sveltekit', OLDEST, OLDEST_FILES)
+  await describeProject('SvelteKit 2', 'sveltekit', LAST_2)
+  await describeExample('sveltekit', LAST_2)
+})

@@ -3,6 +3,7 @@ import { mongodbEngine } from '@sojourn/engines/mongodb'
 import type { RefusedLocation } from '@sojourn/store/contract'
 import { describe } from 'vitest'
 import { behindProxy, describeContracts, forgetting, hasSlowServer, useServer } from '../support/engine-contract.js'
+import { EVERYTHING } from '../support/runs.js'
 import { hasService } from '../support/services.js'
 
 const refusedAt = (url: string): RefusedLocation[] => {
@@ -13,7 +14,7 @@ const refusedAt = (url: string): RefusedLocation[] => {
   ]
 }
 
-describe.runIf(await hasSlowServer('mongod'))('[STORE-1] MongoDB', () => {
+describe.runIf(await hasService('mongod'))('[STORE-1] MongoDB', () => {
   describe('alone', () => {
     const server = useServer('mongod')
     describeContracts(
@@ -27,7 +28,7 @@ describe.runIf(await hasSlowServer('mongod'))('[STORE-1] MongoDB', () => {
     )
   })
 
-  describe('as a replica set', () => {
+  describe.runIf(EVERYTHING)('as a replica set', () => {
     const set = useServer('mongod', '3')
     describeContracts(
       mongodbEngine,
@@ -37,7 +38,7 @@ describe.runIf(await hasSlowServer('mongod'))('[STORE-1] MongoDB', () => {
   })
 })
 
-describe.runIf(await hasService('mongodb'))('[STORE-1] mongo-java-server', () => {
+describe.runIf(await hasSlowServer('mongodb'))('[STORE-1] mongo-java-server', () => {
   const server = useServer('mongodb')
   describeContracts(mongodbEngine, () => server().url, behindProxy)
 })

@@ -5,9 +5,10 @@ import { afterAll, beforeAll, describe, test } from 'vitest'
 import { networkOf } from '../support/engine-contract.js'
 import { hasPatroni, hasPostgres, PostgresServer, startPatroni } from '../support/postgres.js'
 import { openProxy, type TcpProxy } from '../support/proxy.js'
+import { EVERYTHING } from '../support/runs.js'
 
 const isThere = await hasPostgres()
-const isPatroniThere = isThere && (await hasPatroni())
+const isPatroniThere = isThere && EVERYTHING && (await hasPatroni())
 
 const PATIENT = postgresEngine({ timeout: '60s' })
 const IMPATIENT = postgresEngine({ timeout: '2s', connectTimeout: '2s' })
@@ -82,5 +83,5 @@ describe.runIf(isThere)('[STORE-1] the contract of shared engines, in a failover
     return { engine: PATIENT, location: url, remove: stop, failOver: crash }
   }
   describeSharedEngine('PostgreSQL with a standby', withStandby, { describe, test: only })
-  if (isPatroniThere) describeSharedEngine('PostgreSQL with Patroni', withPatroni, { describe, test: only })
+  describeSharedEngine('PostgreSQL with Patroni', withPatroni, { describe: describe.runIf(isPatroniThere), test: only })
 })

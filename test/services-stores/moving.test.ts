@@ -54,7 +54,7 @@ const postgres = async (): Promise<Former> => {
 }
 
 const mongodb = async (): Promise<Former> => {
-  const service = await startService('mongodb')
+  const service = await startService('mongod')
   const client = await new MongoClient(service.url).connect()
   return {
     store: MongoStore.create({ client, dbName: 'shop', stringify: false, autoRemove: 'disabled' }),
@@ -81,7 +81,7 @@ const loggedIn = async (store: Store): Promise<Browser> => {
 describe.each([
   ['connect-redis', await hasService('redis'), redis],
   ['connect-pg-simple', await hasPostgres(), postgres],
-  ['connect-mongo', await hasService('mongodb'), mongodb],
+  ['connect-mongo', await hasService('mongod'), mongodb],
 ] as const)('from %s', (_, isThere, start) => {
   it.runIf(isThere)('[EXPR-15] [CLI-10] logins move as they are used, or all at once, and logouts stay', async () => {
     await using former = await start()

@@ -11,14 +11,11 @@ import type { EngineOptions } from '@sojourn/engines/redis'
 import { describeEngine, describeSharedEngine, type SharedPlace, type TestNetwork } from '@sojourn/store/contract'
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { openProxy, type TcpProxy } from './proxy.js'
+import { EVERYTHING } from './runs.js'
 import { hasService, type RunningService, startService } from './services.js'
 
-/** For servers whose tests take minutes. */
-export const hasSlowServer = async (service: string): Promise<boolean> => {
-  if (process.env.SOJOURN_ENGINES === 'all') return hasService(service)
-  process.stderr.write(`SKIPPED: the slow tests with ${service}. Set SOJOURN_ENGINES=all\n`)
-  return false
-}
+/** For servers that only `npm run test:all` starts: their tests take minutes, or a cheaper server is of their kind. */
+export const hasSlowServer = async (service: string): Promise<boolean> => EVERYTHING && hasService(service)
 
 /** Starts a server for the tests of the enclosing block. */
 export const useServer = (service: string, ...settings: readonly string[]): (() => RunningService) => {

@@ -5,15 +5,16 @@ import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { cp, mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { basename, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import type { Replica } from '@sojourn/replica'
 import { listenForClients } from '@sojourn/server'
-import { describe, it } from 'vitest'
+import { describe, inject, it } from 'vitest'
 import { outputOf } from './child-output.js'
 import { ANYBODY } from './door.js'
 import { describeFramework } from './framework-contract.js'
 import { freePort } from './free-port.js'
 import { output, run } from './program.js'
+import { EVERYTHING } from './runs.js'
 import { filesBelow, ROOT } from './sources.js'
 import { until } from './until.js'
 
@@ -41,6 +42,21 @@ const NO_REGISTRY = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ENETUNREACH|ETIMEDOUT|E
 
 const manifestOf = (folder: string): Manifest => JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
 
+/** Fills a folder unless it exists. It appears whole or not at all, also if another process makes it meanwhile. */
+const madeOnce = async (folder: string, fill: (place: string) => Promise<void>): Promise<string> => {
+  if (existsSync(folder)) return folder
+  await mkdir(dirname(folder), { recursive: true })
+  const place = await mkdtemp(`${folder}-unfinished-`)
+  try {
+    await fill(place)
+    await rename(place, folder)
+  } catch (error) {
+    await rm(place, { recursive: true })
+    if (!existsSync(folder)) throw error
+  }
+  return folder
+}
+
 /**
  * Installs packages that are too large or too old for this repository's own node_modules.
  * @returns the folder, or undefined after a message that the tests are skipped, if the registry cannot be reached
@@ -48,35 +64,33 @@ const manifestOf = (folder: string): Manifest => JSON.parse(readFileSync(join(fo
 export const install = async (name: string, dependencies: Versions): Promise<string | undefined> => {
   const text = JSON.stringify({ private: true, dependencies })
   const key = createHash('sha256').update(process.version).update(text).digest('hex').slice(0, 16)
-  const installed = join(CACHE, `${name}-${key}`)
-  if (existsSync(installed)) return installed
-  await mkdir(CACHE, { recursive: true })
-  const place = await mkdtemp(join(CACHE, 'installing-'))
-  await writeFile(join(place, 'package.json'), text)
-  const { code, stderr } = await run('npm', ['install'], { cwd: place, env: NPM })
-  // Another run may have installed the same meanwhile.
-  if (code === 0) await rename(place, installed).catch(() => rm(place, { recursive: true }))
-  else await rm(place, { recursive: true })
-  if (code === 0) return installed
-  if (!NO_REGISTRY.test(stderr)) throw new Error(`npm install ${text}: ${stderr}`)
-  process.stderr.write(`SKIPPED: ${name} is not tested, because the package registry cannot be reached\n`)
-  return undefined
-}
-
-/** Puts our packages into a project, as `npm install sojourn` does. */
-const installOurs = async (project: string): Promise<void> => {
-  const folders = filesBelow('packages', 'package.json')
-    .map((path) => path.slice(0, -'/package.json'.length))
-    .filter((folder) => !manifestOf(join(ROOT, folder)).private)
-  const workspaces = folders.flatMap((folder) => ['--workspace', folder])
-  const packing = ['pack', '--offline', '--ignore-scripts', '--json', '--pack-destination', project, ...workspaces]
-  const packed = JSON.parse(await output('npm', packing, { cwd: ROOT, env: NPM }))
-  for (const { name, filename } of packed as readonly { name: string; filename: string }[]) {
-    const place = join(project, 'node_modules', name)
-    await mkdir(place, { recursive: true })
-    await output('tar', ['-xzf', join(project, filename), '--strip-components', '1', '-C', place])
+  try {
+    return await madeOnce(join(CACHE, `${name}-${key}`), async (place) => {
+      await writeFile(join(place, 'package.json'), text)
+      await output('npm', ['install'], { cwd: place, env: NPM })
+    })
+  } catch (error) {
+    if (!NO_REGISTRY.test(String(error))) throw new Error(`${name} needs ${text}`, { cause: error })
+    process.stderr.write(`SKIPPED: ${name} is not tested, because the package registry cannot be reached\n`)
+    return undefined
   }
 }
+
+/** Our packages as `npm install sojourn` unpacks them. A run packs them once. @returns their node_modules */
+const ourModules = (): Promise<string> =>
+  madeOnce(join(inject('scratch'), 'ours'), async (place) => {
+    const folders = filesBelow('packages', 'package.json')
+      .map((path) => path.slice(0, -'/package.json'.length))
+      .filter((folder) => !manifestOf(join(ROOT, folder)).private)
+    const workspaces = folders.flatMap((folder) => ['--workspace', folder])
+    const packing = ['pack', '--offline', '--ignore-scripts', '--json', '--pack-destination', place, ...workspaces]
+    const packed = JSON.parse(await output('npm', packing, { cwd: ROOT, env: NPM }))
+    for (const { name, filename } of packed as readonly { name: string; filename: string }[]) {
+      const unpacked = join(place, 'node_modules', name)
+      await mkdir(unpacked, { recursive: true })
+      await output('tar', ['-xzf', join(place, filename), '--strip-components', '1', '-C', unpacked])
+    }
+  }).then((place) => join(place, 'node_modules'))
 
 /**
  * Makes a project of a folder, with these versions in place of the ranges in its package.json, and builds it. It takes
@@ -94,10 +108,9 @@ export const buildProject = async (
   const installed = await install(name, { ...manifestOf(ROOT).dependencies, ...dependencies })
   if (installed === undefined) return undefined
   const project = await mkdtemp(join(tmpdir(), `sojourn-${name}-`))
-  const modules = [join(installed, 'node_modules'), join(project, 'node_modules')]
   // Hard links are much faster than copies. Not every `cp` makes them.
-  if ((await run('cp', ['-al', ...modules])).code !== 0) await output('cp', ['-R', ...modules])
-  await installOurs(project)
+  for (const modules of [join(installed, 'node_modules'), await ourModules()])
+    if ((await run('cp', ['-al', modules, project])).code !== 0) await output('cp', ['-R', modules, project])
   await cp(join(ROOT, folder), project, { recursive: true })
   await cp(join(ROOT, 'test/frameworks/routes.mjs'), join(project, 'routes.mjs'))
   for (const [file, text] of Object.entries(files)) await writeFile(join(project, file), text)
@@ -158,4 +171,10 @@ export const describeProject = async (
         },
       }
     })
+}
+
+/** For older versions and second builds of a framework, which only `npm run test:all` installs. */
+export const inFullRun = async (name: string, declare: () => Promise<void>): Promise<void> => {
+  if (EVERYTHING) await declare()
+  else it.skip(name, () => {})
 }

@@ -8,11 +8,11 @@ import fc from 'fast-check'
 const { SOJOURN_SEED = '20261127' } = process.env
 if (SOJOURN_SEED !== 'random') fc.configureGlobal({ seed: Number(SOJOURN_SEED) })
 
-/** `npm test` makes a fifth of the random runs, and `npm run test:long` a multiple. */
+/** `npm test` makes a fifth of the random runs, and `npm run test:all` a multiple. */
 const { SOJOURN_RUNS = '0.2' } = process.env
 
 /** The number of runs of a property: `n` times SOJOURN_RUNS, at least one. */
 export const runs = (n: number): number => Math.max(1, Math.round(n * Number(SOJOURN_RUNS)))
 
 /** `npm run test:all` sets this: tests then include old versions, every engine and every seeded bug. */
-export const EVERYTHING = process.env.SOJOURN_TESTS === 'all'
+export const EVERYTHING = ['TESTS', 'ENGINES', 'MUTATIONS'].some((name) => process.env[`SOJOURN_${name}`] === 'all')

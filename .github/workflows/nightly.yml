@@ -1,0 +1,29 @@
+# Everything that `.ci/run` leaves out, on new seeds. The end of the log says how to repeat a failed part.
+name: nightly
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  all:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      # MongoDB and Valkey come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+      - run: docker pull postgres:17-alpine
+      - run: npm ci
+      - run: npm run test:all
+        env:
+          INSTALL: 1

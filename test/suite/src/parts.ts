@@ -1,0 +1,74 @@
+/** The parts of `npm run test:all`. Together they run every test file. */
+
+export interface Part {
+  readonly about: string
+  /** Scripts of test/services that must be able to install their programs. */
+  readonly needs?: readonly string[]
+  /** Lines for a shell at the top of the repository. `$SOJOURN_SEED` is the seed of the run. */
+  readonly commands: readonly string[]
+}
+
+const SIM = 'node packages/sim/dist/main.js --from $SOJOURN_SEED'
+const NEMESIS = 'node test/nemesis/dist'
+
+/** The number of new worlds, by the flag of their kind. */
+const WORLDS = { '': 300, ' --clients': 100, ' --processes': 100, ' --logins': 300, ' --events': 100 }
+
+export const PARTS: { readonly [name: string]: Part } = {
+  quick: {
+    about: 'lint, and the tests with examples of `npm test`',
+    commands: ['biome check .', 'vitest run test/architecture test/unit test/api test/integration'],
+  },
+  random: {
+    about: 'the random tests of `npm test`, fifteen times as long',
+    commands: ['SOJOURN_RUNS=3 vitest run test/property test/frameworks', 'vitest run test/simulation'],
+  },
+  worlds: {
+    about: 'new simulated worlds of each kind',
+    commands: Object.entries(WORLDS).map(([kind, seeds]) => `${SIM} --seeds ${seeds}${kind}`),
+  },
+  bugs: {
+    about: 'every seeded bug, and the worlds that found a real one',
+    commands: ['vitest run test/long/mutations test/long/found-worlds'],
+  },
+  load: {
+    about: 'heavy load, memory and damaged files',
+    commands: ["vitest run test/long --exclude '**/{mutations,found-worlds}*'"],
+  },
+  processes: {
+    about: 'the command, servers, examples, pages and deployment files',
+    needs: ['redis', 'deploy-tools'],
+    commands: ["vitest run test/processes test/deploy --exclude '**/framework-*'"],
+  },
+  frameworks: {
+    about: 'frameworks in their oldest and newest versions, and their examples',
+    commands: ['vitest run test/processes/framework-'],
+  },
+  packages: {
+    about: 'the packages as apps install them, also on newer Node.js',
+    commands: ['SOJOURN_PACKAGES=registry vitest run test/packages'],
+  },
+  engines: {
+    about: 'the storage contract on every database',
+    needs: ['postgres', 'patroni', 'redis', 'valkey', 'mongod', 'mongodb', 'ferretdb', 'ignite'],
+    commands: ['vitest run test/services-postgres test/services-engines'],
+  },
+  services: {
+    about: 'brokers, other languages, other session stores and the browser',
+    needs: ['postgres', 'redis', 'mongod', 'memcached', 'languages', 'kafka', 'nats', 'rabbitmq', 'chromium'],
+    commands: ["vitest run test/services- --exclude 'test/services-{postgres,engines}/**'"],
+  },
+  nemesis: {
+    about: 'real servers and processes under faults',
+    needs: ['faketime', 'postgres'],
+    commands: [
+      `${NEMESIS}/main.js --seed $SOJOURN_SEED --minutes 2`,
+      `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --shards 4`,
+      `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --server postgres`,
+    ],
+  },
+  containers: {
+    about: 'the images and compose files; skipped without a Docker engine',
+    commands: ['SOJOURN_CLUSTER=1 vitest run test/cluster'],
+  },
+}

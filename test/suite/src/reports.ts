@@ -1,0 +1,70 @@
+/** The table of what ran and what was skipped, from the files that a run leaves in TEST_REPORTS. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+
+/** The part of vitest's JSON report that the table needs. */
+export interface FileReport {
+  readonly name: string
+  readonly status: string
+  readonly assertionResults: readonly { readonly status: string; readonly fullName: string }[]
+}
+
+/** A command of the run: one line of `steps.tsv`. */
+export type Step = readonly [name: string, result: string, seconds: string]
+
+type Row = readonly (string | number)[]
+
+/** Longer lists of skipped tests are cut. */
+const SHOWN_TITLES = 2
+
+const table = (rows: readonly Row[]): string => {
+  const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => `${row[column]}`.length)))
+  const cell = (value: string | number, column: number) =>
+    typeof value === 'number' ? `${value}`.padStart(widths[column]!) : value.padEnd(widths[column]!)
+  return rows.map((row) => row.map(cell).join('  ').trimEnd()).join('\n')
+}
+
+const pathOf = ({ name }: FileReport): string => name.slice(name.lastIndexOf('/test/') + 1)
+
+const titlesOf = ({ assertionResults }: FileReport, ...statuses: string[]): string[] =>
+  assertionResults.filter(({ status }) => statuses.includes(status)).map(({ fullName }) => fullName)
+
+const skippedIn = (file: FileReport): string[] => titlesOf(file, 'skipped', 'pending', 'todo')
+
+/** A file that cannot be loaded has no failed test, but must not look clean. */
+const failedIn = (file: FileReport): number => titlesOf(file, 'failed').length || Number(file.status === 'failed')
+
+const countsOf = (files: readonly FileReport[]): [passed: number, failed: number, skipped: number] => {
+  const sum = (count: (file: FileReport) => number) => files.reduce((total, file) => total + count(file), 0)
+  return [sum((file) => titlesOf(file, 'passed').length), sum(failedIn), sum((file) => skippedIn(file).length)]
+}
+
+export const showReports = (files: readonly FileReport[], steps: readonly Step[]): string => {
+  const paths = [...new Set(files.map(pathOf))].sort()
+  const below = (start: string) => files.filter((file) => pathOf(file).startsWith(start))
+  const folders = new Set(paths.map((path) => `${path.split('/', 2).join('/')}/`))
+  const skipped = paths.flatMap((path) => {
+    const titles = [...new Set(below(path).flatMap(skippedIn))]
+    const more = titles.length > SHOWN_TITLES ? [`and ${titles.length - SHOWN_TITLES} more`] : []
+    return titles.length === 0 ? [] : [[path, ...titles.slice(0, SHOWN_TITLES), ...more].join('\n    ')]
+  })
+  const [passed, failed, notRun] = countsOf(files)
+  return [
+    `Skipped:\n  ${skipped.join('\n  ') || 'nothing'}`,
+    table([['tests', 'passed', 'failed', 'skipped'], ...[...folders].map((each) => [each, ...countsOf(below(each))])]),
+    table([['step', 'result', 'seconds'], ...steps.map(([name, result, seconds]) => [name, result, Number(seconds)])]),
+    `${passed} passed, ${failed} failed, ${notRun} skipped`,
+  ].join('\n\n')
+}
+
+export const showReportsIn = (folder: string): string => {
+  const read = (name: string) => (existsSync(join(folder, name)) ? readFileSync(join(folder, name), 'utf8') : '')
+  const files = readdirSync(folder)
+    .filter((name) => name.endsWith('.json'))
+    .flatMap((name) => (JSON.parse(read(name)) as { testResults: FileReport[] }).testResults)
+  const lines = read('steps.tsv').split('\n').filter(Boolean)
+  return showReports(
+    files,
+    lines.map((line) => line.split('\t') as unknown as Step),
+  )
+}

@@ -1,0 +1,40 @@
+import { describe, expect, it } from 'vitest'
+import { PARTS } from '../suite/src/parts.js'
+import { type FileReport, showReports } from '../suite/src/reports.js'
+import { filesBelow } from '../support/sources.js'
+
+const file = (path: string, status: string, ...tests: string[]): FileReport => ({
+  name: `/clone/test/${path}`,
+  status,
+  assertionResults: tests.map((each, index) => ({ status: each, fullName: `case ${index}` })),
+})
+
+describe('[CI-1] a run', () => {
+  it('ends with what ran and what was skipped, and counts a file that did not load as failed', () => {
+    const files = [
+      file('services-sinks/kafka.test.ts', 'passed', 'passed', 'skipped', 'skipped', 'skipped'),
+      file('unit/a.test.ts', 'failed', 'passed', 'failed'),
+      file('unit/b.test.ts', 'failed'),
+    ]
+    expect(showReports(files, [['install kafka', 'SKIPPED', '3']])).toBe(`Skipped:
+  test/services-sinks/kafka.test.ts
+    case 1
+    case 2
+    and 1 more
+
+tests                 passed  failed  skipped
+test/services-sinks/       1       0        3
+test/unit/                 1       2        0
+
+step           result   seconds
+install kafka  SKIPPED        3
+
+2 passed, 2 failed, 3 skipped`)
+  })
+
+  it('of `npm run test:all` has a part for every folder of tests', () => {
+    const filters = Object.values(PARTS).flatMap(({ commands }) => commands.join(' ').split(' '))
+    const isRun = (path: string) => filters.some((filter) => filter.startsWith('test/') && path.startsWith(filter))
+    expect(filesBelow('test', '.test.ts').filter((path) => !isRun(path))).toEqual([])
+  })
+})
