@@ -31,7 +31,7 @@ FROM build AS server-files
 # With --workspace, npm ci keeps what is installed.
 RUN rm -r node_modules && npm ci --omit=dev --workspace @sojourn/cli --include-workspace-root=false \
  && mkdir /app && cp -r package.json node_modules /app/ \
- && for name in core wire net store replica client region engines events identity middleware console protocols server cli; do \
+ && for name in core wire net store replica client gateway region engines events identity middleware console protocols server cli; do \
       mkdir -p /app/packages/$name && cp -r packages/$name/package.json packages/$name/dist /app/packages/$name/; \
     done \
  && cp -r packages/cli/bin /app/packages/cli/

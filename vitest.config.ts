@@ -45,6 +45,7 @@ export default defineConfig({
           'express',
           'identity',
           'client',
+          'gateway',
           'region',
           'protocols',
           'server',

@@ -8,7 +8,7 @@ export interface Bug {
   readonly edits: readonly Edit[]
 }
 
-const ANSWERS = 'region/dist/clients/answers.js'
+const ANSWERS = 'gateway/dist/answers.js'
 
 /** Occasionally gives another result for requests of these types. */
 const instead = (types: readonly string[], every: number, answer: string): Edit => ({
@@ -62,9 +62,7 @@ export const OWN_BUGS: readonly Bug[] = [
   {
     name: 'do-it-again',
     what: 'a write that comes again after its connection broke is done again',
-    edits: [
-      { file: 'region/dist/clients/connection.js', find: 'else if (!isRepeatable) {', replace: 'else if (false) {' },
-    ],
+    edits: [{ file: 'gateway/dist/connection.js', find: 'else if (!isRepeatable) {', replace: 'else if (false) {' }],
   },
 ]
 

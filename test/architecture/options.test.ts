@@ -78,6 +78,7 @@ const ROOMS = [
   'express',
   'identity',
   'client',
+  'gateway',
   'region',
   'server',
 ]
@@ -95,7 +96,7 @@ const isDeclaration = ({ code, path }: { code: string; path: string }): boolean 
   DECLARES.test(code) && !path.endsWith('core/src/option-table.ts')
 
 /** A listener that has no settings: only tests open it. */
-const UNSET = ["packages/region/src/clients/listener.ts: .host ?? '1"]
+const UNSET = ["packages/gateway/src/listener.ts: .host ?? '1"]
 /** The parser of durations, and the durations that NIST names. */
 const DURATIONS = ['packages/core/src/duration.ts', 'packages/core/src/profiles.ts']
 /** Names of classes and methods. (A cookie's `name` is an option.) */
@@ -144,7 +145,7 @@ describe('[ARCH-5] an option is declared once', () => {
       'packages/client/src/fetch/options.ts',
       'packages/client/src/options.ts',
       'packages/client/src/shared-options.ts',
-      'packages/region/src/clients/limits.ts',
+      'packages/gateway/src/limits.ts',
       'packages/region/src/option-table.ts',
       'packages/server/src/admin/options.ts',
       'packages/server/src/config/schema.ts',

@@ -1,7 +1,7 @@
 /** Limits on the memory that clients can make a server use: per connection, per token, and in total. */
 import type { Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { WEIGHTS } from '../../packages/region/src/clients/limits.js'
+import { WEIGHTS } from '../../packages/gateway/src/limits.js'
 import { say, status, tokens, watch } from '../support/client-flood.js'
 import { type Caller, direct, joined, NOTHING } from '../support/hostile-client.js'
 import { codeOf } from '../support/refusal.js'

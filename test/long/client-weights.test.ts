@@ -1,6 +1,6 @@
 import type { FromClient } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
-import { WEIGHTS } from '../../packages/region/src/clients/limits.js'
+import { WEIGHTS } from '../../packages/gateway/src/limits.js'
 import { say, status, tokens, watch } from '../support/client-flood.js'
 import { heldBytes } from '../support/heap.js'
 import { direct, joined } from '../support/hostile-client.js'

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 // Internal to its package.
-import { type OrderedCall, ShardOrder } from '../../packages/region/src/shard-order.js'
+import { type OrderedCall, ShardOrder } from '../../packages/region/src/routing/shard-order.js'
 
 const touch = (id: unknown): OrderedCall => ({ name: 'touch', args: [id] })
 

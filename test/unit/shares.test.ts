@@ -1,6 +1,6 @@
 import type { Member, Roster } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
-import { hasSurplus, isShort, sharesOf } from '../../packages/region/src/shares.js'
+import { hasSurplus, isShort, sharesOf } from '../../packages/region/src/shards/shares.js'
 
 const members: Member[] = ['a', 'b', 'c'].map((id) => ({ id, address: id }))
 /** @param owners an id for each shard, a dot for a free one */

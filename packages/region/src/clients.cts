@@ -1,2 +1,2 @@
 /** For CommonJS: the same as `clients.ts`. */
-export * from './clients.js'
+export * from '@sojourn/gateway'

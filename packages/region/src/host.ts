@@ -1,7 +1,7 @@
 /** The hooks for a program that hosts a region for others, such as `sojourn serve`. */
 import type { StorageEngine } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
-import type { AnswerRequest } from './process-requests.js'
+import type { AnswerRequest } from './routing/process-requests.js'
 
 export interface RegionHost {
   /** Stores the shards of a directory. Default: LevelDB. */

@@ -1,17 +1,17 @@
 /** Makes this process a member of a region: listens for the other members, and connects to the storage. */
 import { openShard } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
-import { Grants } from './grants.js'
 import type { RegionHost } from './host.js'
 import { RegionLinks } from './links/region-links.js'
 import type { RegionSettings } from './options.js'
-import type { OwnShard } from './own-shard.js'
-import { Processes } from './processes.js'
 import { checkRestored } from './restored-region.js'
-import { ServedShards } from './served-shards.js'
-import { limitsOfShard } from './shard-limits.js'
+import { Grants } from './routing/grants.js'
+import { Processes } from './routing/processes.js'
+import { ServedShards } from './routing/served-shards.js'
 import { idOfShard } from './shard-number.js'
-import { Shards } from './shards.js'
+import type { OwnShard } from './shards/own-shard.js'
+import { limitsOfShard } from './shards/shard-limits.js'
+import { Shards } from './shards/shards.js'
 
 interface MemberHooks {
   /** The current options for a shard that opens. */

@@ -3,10 +3,10 @@ import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import type { Dial } from '@sojourn/client'
 import type { Clock } from '@sojourn/core/internal'
+import type { ListenForSockets } from '@sojourn/gateway'
 import { dialLocally, dialWebSocket, listenForWebSockets, listenLocally, type TlsFiles } from '@sojourn/net'
 import { makePrivateDirectory } from '@sojourn/store'
 import { CLIENT_PROTOCOL } from '@sojourn/wire'
-import type { ListenForSockets } from './clients/listener.js'
 
 /** The address that a listener reports reaches it from every process of the region. */
 export interface ProcessSockets {

@@ -1,6 +1,6 @@
 /** Builds the status of a region. */
 import type { ReplicaStatus } from '@sojourn/wire'
-import type { Shards } from './shards.js'
+import type { Shards } from './shards/shards.js'
 
 export interface ShardStatus {
   readonly number: number

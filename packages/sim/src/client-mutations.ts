@@ -7,7 +7,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   mutation(
     'do-a-write-again',
     'a server repeats a write that is sent again',
-    'region/dist/clients/connection.js',
+    'gateway/dist/connection.js',
     'const isNew = number > memory.seen;',
     'const isNew = true;',
     50,
@@ -15,7 +15,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   mutation(
     'remember-under-a-wrong-number',
     'the answer to a write is remembered under the number of the next one',
-    'region/dist/clients/reply-cache.js',
+    'gateway/dist/reply-cache.js',
     'again(number, asker) {\n        const outcome = this.#outcomes.get(number);',
     'again(number, asker) {\n        const outcome = this.#outcomes.get(number - 1);',
     100,
@@ -119,7 +119,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   mutation(
     'send-changes-a-frame-later',
     'changes are sent one frame late if answers are waiting',
-    'region/dist/clients/connection.js',
+    'gateway/dist/connection.js',
     'if (this.#changed.length === 0)',
     'if (this.#changed.length === 0 || this.#out.length > 0)',
     400,
@@ -135,7 +135,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   mutation(
     'remember-who-is-gone',
     'the answers for a client that died are kept for ever',
-    'region/dist/clients/reply-cache.js',
+    'gateway/dist/reply-cache.js',
     'if (now - since < this.#options.limits.maxAwayMs)',
     'if (true)',
     50,

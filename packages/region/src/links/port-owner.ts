@@ -2,7 +2,7 @@
 import { hostname } from 'node:os'
 import { type Clock, type Member, SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
-import type { AnswerRequest } from '../process-requests.js'
+import type { AnswerRequest } from '../routing/process-requests.js'
 
 /** How long another process may take to answer. Milliseconds. */
 const ANSWER_MS = 1_000

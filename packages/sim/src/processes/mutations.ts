@@ -71,7 +71,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'believe-an-expired-lease',
     'a process answers reads after its lease has expired',
-    'region/dist/shards.js',
+    'region/dist/shards/shards.js',
     'this.#options.clock.monotonic() + forMs < this.#heldUntil',
     'true',
     10,
@@ -87,7 +87,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'keep-a-lost-shard',
     'a process goes on with a shard that the database has given to another one',
-    'region/dist/shards.js',
+    'region/dist/shards/shards.js',
     'this.#lose(own);\n        for (const [shard, owner]',
     ';\n        for (const [shard, owner]',
     20,
@@ -95,7 +95,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'answer-before-copies-are-dropped',
     'a write is answered while other processes still show their copy of the session',
-    'region/dist/grants.js',
+    'region/dist/routing/grants.js',
     'const revoked = () => revocations.of(key);',
     'const revoked = () => undefined;',
     20,
@@ -103,7 +103,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'read-before-copies-are-dropped',
     'a read shows the change of another region while other processes still show their copy of the session',
-    'region/dist/grants.js',
+    'region/dist/routing/grants.js',
     'if (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0)',
     'if (!CALLS[name].changes || (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0))',
     30,
@@ -119,7 +119,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'forget-copies-of-the-former-owner',
     'the next owner of a shard does not wait for copies that the former one has granted',
-    'region/dist/shards.js',
+    'region/dist/shards/shards.js',
     'grants.taken(replica);',
     ';',
     80,
@@ -127,7 +127,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'renew-copies-without-a-lease',
     'a process whose lease has expired lets others keep their copies',
-    'region/dist/clients/holder.js',
+    'gateway/dist/holder.js',
     'this.#mayHold = this.#mayGrant();',
     'this.#mayHold = true;',
     20,
@@ -143,7 +143,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'make-a-write-twice',
     'a write whose shard moves before its answer is sent is made again',
-    'region/dist/clients/watched-answers.js',
+    'gateway/dist/watched-answers.js',
     '.catch(() => undefined)',
     '',
     60,

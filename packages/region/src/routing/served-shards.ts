@@ -8,12 +8,12 @@ import {
   SessionCalls,
   type SessionKey,
 } from '@sojourn/core/internal'
+import type { Served } from '@sojourn/gateway'
 import { shardOf } from '@sojourn/wire'
-import type { Served } from './clients/listener.js'
-import type { RegionSettings } from './options.js'
-import { moved } from './own-shard.js'
-import { keyIn } from './shard-number.js'
-import type { Shards } from './shards.js'
+import type { RegionSettings } from '../options.js'
+import { keyIn } from '../shard-number.js'
+import { moved } from '../shards/own-shard.js'
+import type { Shards } from '../shards/shards.js'
 
 type Changed = (keys: readonly SessionKey[]) => void
 

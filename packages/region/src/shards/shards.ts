@@ -10,7 +10,7 @@ import {
   type Timer,
 } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
-import type { Grants } from './grants.js'
+import type { Grants } from '../routing/grants.js'
 import { OwnShard } from './own-shard.js'
 import { hasSurplus, isShort, sharesOf } from './shares.js'
 

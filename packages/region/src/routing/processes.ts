@@ -2,12 +2,11 @@
 import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, openProcessClient } from '@sojourn/client'
 import type { Clock, Member, Random } from '@sojourn/core/internal'
+import type { TokenBook } from '@sojourn/gateway'
+import { type ClientListener, type Granting, listenForClients, WEIGHTS } from '@sojourn/gateway'
 import { GRANT_MS } from '@sojourn/wire'
-import { WEIGHTS } from './clients/limits.js'
-import { type ClientListener, type Granting, listenForClients } from './clients/listener.js'
-import type { TokenBook } from './clients/tokens.js'
+import type { ProcessSockets } from '../process-sockets.js'
 import { type AnswerRequest, answering, askProcess } from './process-requests.js'
-import type { ProcessSockets } from './process-sockets.js'
 import type { ServedShards } from './served-shards.js'
 
 /** Each `sessionsOf` counts as a scan, and a process makes as many at a time as it has requests. */

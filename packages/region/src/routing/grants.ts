@@ -7,10 +7,10 @@ import {
   type Session,
   type SessionKey,
 } from '@sojourn/core/internal'
+import { Watches } from '@sojourn/gateway'
 import type { Replica } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
-import { Watches } from './clients/watches.js'
-import { keyIn } from './shard-number.js'
+import { keyIn } from '../shard-number.js'
 
 type Shard = Pick<Replica, 'on' | 'off' | 'written'>
 

@@ -1,7 +1,7 @@
 /** A shard that this process runs. */
 import { CALLS, type CallName, type MaybePromise, perform, SojournError } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
-import type { Grants } from './grants.js'
+import type { Grants } from '../routing/grants.js'
 
 /** The error for a call to a process that does not run the shard. The call was not made. */
 export const moved = (shard: number): SojournError =>

@@ -11,9 +11,9 @@ import {
   SojournError,
 } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
+import type { Shards } from '../shards/shards.js'
 import type { Processes } from './processes.js'
 import { type OrderedCall, type Owner, ShardOrder } from './shard-order.js'
-import type { Shards } from './shards.js'
 
 export interface RouterOptions {
   readonly shards: Shards

@@ -1,6 +1,6 @@
 /** Keeps the calls about a session in their order while its shard moves. */
 import type { CallName, SessionKey } from '@sojourn/core/internal'
-import { keyIn } from './shard-number.js'
+import { keyIn } from '../shard-number.js'
 
 /** The shard in this process, or the id of another process. Undefined while nobody runs it. */
 export type Owner = object | string | undefined

@@ -1,0 +1,24 @@
+/** The entry point of `@sojourn/gateway`: the server side of the client protocol. */
+export { KINDS } from './budgets.js'
+export { CLIENT_LIMITS, type ClientLimits, DEFAULT_CLIENT_LIMITS, WEIGHTS } from './limits.js'
+export {
+  CLIENTS_NOTICE,
+  type ClientListener,
+  type Granting,
+  type ListenForClientsOptions,
+  type ListenForSockets,
+  listenForClients,
+  type Served,
+} from './listener.js'
+export {
+  allows,
+  type Bearer,
+  isTokenList,
+  MIN_TOKEN_CHARS,
+  parseTokens,
+  type Scope,
+  type TokenBook,
+  Tokens,
+} from './tokens.js'
+export { noTotals } from './totals.js'
+export { Watches } from './watches.js'
