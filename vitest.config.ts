@@ -47,6 +47,7 @@ export default defineConfig({
           'express',
           'identity',
           'client',
+          'gateway',
           'region',
           'protocols',
           'server',
