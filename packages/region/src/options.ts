@@ -1,4 +1,5 @@
 /** Turns the options of a region into settings. */
+import { resolve } from 'node:path'
 import {
   type Clock,
   type Level,
@@ -65,7 +66,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   const settings = read(given)
   // Checked here, too, because this process may get its first shard much later.
   eventSettings(settings, given.archive, 1)
-  const { region, location, shards, processes, ports, consistency, limits } = settings
+  const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
   const {
@@ -82,7 +83,6 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   const place = await placeOf(settings, sockets, host.engine)
   return {
     region,
-    location,
     shards,
     ...place,
     port: processes.port,
@@ -107,7 +107,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   }
 }
 
-type Place = Pick<RegionSettings, 'engine' | 'sockets' | 'host' | 'secret'>
+type Place = Pick<RegionSettings, 'location' | 'engine' | 'sockets' | 'host' | 'secret'>
 
 /**
  * Chooses the storage, and the sockets that fit it, by the location.
@@ -120,18 +120,20 @@ const placeOf = async (
   engine?: StorageEngine,
 ): Promise<Place> => {
   const host = () => processes.host ?? ownAddress()
-  if (ports.shared) return { engine: ports.shared, sockets, host, secret: secret ?? '' }
+  if (ports.shared) return { location, engine: ports.shared, sockets, host, secret: secret ?? '' }
+  // At once, because the app may change its working directory.
+  const directory = resolve(String(location))
   const database = await databaseEngine(location)
   if (database) {
     if (secret === undefined)
       refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
-    return { engine: database, sockets, host, secret: secret! }
+    return { location, engine: database, sockets, host, secret: secret! }
   }
   if (typeof location !== 'string') refuseOption('location', 'is an array, and only databases can share a region')
-  const directory = location as string
-  if (directory === IN_MEMORY || ports.storage)
-    return { engine: aloneEngine(ports.storage), sockets: undefined, host, secret: '' }
+  if (location === IN_MEMORY || ports.storage)
+    return { location, engine: aloneEngine(ports.storage), sockets: undefined, host, secret: '' }
   return {
+    location: directory,
     engine: directoryEngine(engine),
     sockets: localSockets(processesIn(directory)),
     host: (id) => id,

@@ -1,6 +1,6 @@
 /** The archive in a directory: an NDJSON file for each day. Several processes of a machine can share it without locks. */
 import { access, type FileHandle, readdir, readFile, rm } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { jsonIn } from '@sojourn/net'
 import { appendLines, makeDirectory, NEWLINE, unlessMissing, withFile } from '../sinks/json-lines.js'
 import type { ArchiveEntry, ArchiveQuery, ArchiveStore, Erasure } from './store.js'
@@ -48,8 +48,8 @@ export class DirectoryStore implements ArchiveStore {
   readonly #erasures: string
 
   constructor(directory: string) {
-    this.#directory = directory
-    this.#erasures = join(directory, 'erasures')
+    this.#directory = resolve(directory)
+    this.#erasures = join(this.#directory, 'erasures')
   }
 
   async create(): Promise<void> {
