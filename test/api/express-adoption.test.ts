@@ -142,12 +142,31 @@ describe('[EXPR-15] with adoptFrom', () => {
     ['throws', () => expect.fail('away')],
     ['rejects', async () => expect.fail('away')],
     ['calls back with an error', (_, done) => done(new Error('away'))],
-    ['has a session that does not fit', async () => ({ cookie: new session.Cookie(), user: 'x'.repeat(100_000) })],
-  ])('a request goes on as a guest if the previous store %s', async (_, get) => {
+  ])('a request fails if the previous store %s, and the user is logged in when it is back', async (_, get) => {
+    const legacy = new MemoryStore()
+    const { browser } = await loggedIn(legacy)
+    const { eu } = await regionsOf(['eu'])
+    const data = JSON.parse(Object.values<string>(Reflect.get(legacy, 'sessions'))[0]!)
+    const adoptFrom = { get: vi.fn<LegacyStore['get']>(async () => data).mockImplementationOnce(get) }
+    const store = new SojournStore({ sessions: eu, adoptFrom, adoptTimeout: '20ms' })
+    const { url } = await serve(eu, { '/': show, '/view': view }, { session: { store } })
+    const failed = await browser.request('GET', `${url}/view`)
+    expect([failed.ok, failed.headers.getSetCookie()]).toEqual([false, []])
+    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada' })
+    expect(store.adoption).toMatchObject({ adopted: 1, failed: 1 })
+  })
+
+  it.each<[string, LegacyStore['get'], number]>([
+    ['has no file for the session', (_, done) => done(Object.assign(new Error('no file'), { code: 'ENOENT' })), 0],
+    ['promises nothing', async (_id) => undefined, 0],
+    ['promises nothing, and ignores its callback', async (_id, _done) => undefined, 0],
+    ['has a damaged session', async () => JSON.parse('{'), 1],
+    ['has a session that does not fit', async () => ({ cookie: new session.Cookie(), user: 'x'.repeat(100_000) }), 1],
+  ])('a request goes on as a guest if the previous store %s', async (_, get, failed) => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, adoptFrom: { get }, adoptTimeout: '20ms' })
     expect(await store.get('a')).toBeNull()
-    expect(store.adoption).toMatchObject({ adopted: 0, failed: 1 })
+    expect(store.adoption).toMatchObject({ adopted: 0, failed })
     await store.set('a', { cookie: new session.Cookie(), user: 'bob' } as SessionData)
     expect(await store.get('a')).toMatchObject({ user: 'bob' })
   })

@@ -5,14 +5,16 @@ import type { AddressInfo } from 'node:net'
 import { formerSessions, SojournStore, session } from '@sojourn/express'
 import express from 'express'
 import { MemoryStore } from 'express-session'
-import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Browser } from '../support/browser.js'
-import { closeOpened, login, regionsOf, serve } from '../support/express-app.js'
+import { closeOpened, login, MINUTE_MS, regionsOf, serve } from '../support/express-app.js'
 import { CONTRACT_OPTIONS } from '../support/framework-contract.js'
 import { FRAMEWORKS } from '../support/frameworks.js'
 import { answer } from './routes.mjs'
 
 afterEach(closeOpened)
+
+const SIGNED = { secret: 'signs the cookies of the tests', cookie: 'sid' }
 
 /** An app with the routes of the framework contract. */
 const moved = async (options: Parameters<typeof session>[0]) => {
@@ -50,6 +52,37 @@ describe('[EXPR-15] with adoptFrom, the middleware without express-session', () 
     for (const each of [browser, copy]) expect((await each.json('GET', url)).before).toEqual({})
     expect(adoptFrom).toMatchObject({ adopted: 1, failed: 0 })
   })
+
+  it('keeps a login while the previous store fails', async () => {
+    const store = new MemoryStore()
+    const { eu } = await regionsOf(['eu'])
+    const legacy = await serve(eu, { '/login': login }, { session: { store } })
+    const browser = new Browser()
+    await browser.json('GET', `${legacy.url}/login`)
+    const url = await moved({ sessions: eu, adoptFrom: formerSessions({ store, ...SIGNED }) })
+    vi.spyOn(store, 'get').mockImplementationOnce((_, done) => done(new Error('away')))
+    const failed = await browser.request('GET', `${url}/logout`)
+    expect([failed.status, failed.headers.getSetCookie()]).toEqual([503, []])
+    expect((await browser.json('GET', url)).before).toEqual({ user: 'ada' })
+  })
+
+  it.each([
+    ['that of its cookie', 120 * MINUTE_MS, 120],
+    ['the default for a cookie without one', null, 30],
+  ])(
+    'finds an imported login without the previous store, and gives it its idle timeout: %s',
+    async (_, maxAge, minutes) => {
+      const { eu } = await regionsOf(['eu'], { session: { idleTimeout: '30m', touchGranularity: 0 } })
+      const legacy = await serve(eu, { '/login': login }, { session: { store: new MemoryStore() } })
+      const browser = new Browser()
+      const { id } = await browser.json('GET', `${legacy.url}/login`)
+      await eu.create({ user: 'ada', cookie: { originalMaxAge: maxAge } }, { id, idleTimeout: '2m', subject: 'ada' })
+      const url = await moved({ sessions: eu, adoptFrom: formerSessions(SIGNED) })
+      expect((await browser.json('GET', url)).before).toEqual({ user: 'ada' })
+      const { expiresAt, lastUsedAt } = (await eu.get(id))!
+      expect(Math.round((expiresAt - lastUsedAt) / MINUTE_MS)).toBe(minutes)
+    },
+  )
 
   it('asks the previous store for ids only that one of its secrets has signed', async () => {
     const { eu } = await regionsOf(['eu'])

@@ -15,18 +15,13 @@ const refusal = (...options: unknown[]): unknown => {
 it('[EXPR-10] options that a store cannot use are refused: which, and what to do', async () => {
   await using sessions = await openReplica({ region: 'eu', location: ':memory:' })
   const cases: readonly (readonly [options: unknown[], option: string, message: RegExp])[] = [
-    [[], 'sessions', /needs the option sessions: new SojournStore\(\{ sessions: await openReplica/],
+    [[], 'sessions', /needs the option sessions: new SojournStore\(\{ sessions: \(\) => openRegion/],
     [[null], 'sessions', /needs the option sessions/],
-    [[{}], 'sessions', /sessions is not set; give an open replica, or a client/],
-    [
-      [{ sessions: openReplica({ region: 'us', location: ':memory:' }) }],
-      'sessions',
-      /sessions is a promise that was not awaited; give an open replica/,
-    ],
-    [[Promise.resolve(sessions)], 'sessions', /got a promise\. Await/],
-    [[sessions], 'sessions', /got the replica itself\. Give it as sessions/],
-    [[{ sessions: {} }], 'sessions', /sessions is an object; give an open replica, or a client/],
-    [[{ sessions: { get: () => 1 } }], 'sessions', /no function create, replace, touch, end\. Give an open replica/],
+    [[{}], 'sessions', /sessions is not set; give an open region or a client/],
+    [[Promise.resolve(sessions)], 'sessions', /or a promise\. Give it as sessions/],
+    [[sessions], 'sessions', /got the region itself.* Give it as sessions/],
+    [[{ sessions: {} }], 'sessions', /sessions is an object; give an open region or a client/],
+    [[{ sessions: { get: () => 1 } }], 'sessions', /no function create, replace, touch, end\. Give an open region/],
     [
       [{ sessions, ttl: 60 }],
       'ttl',

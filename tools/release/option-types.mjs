@@ -143,9 +143,9 @@ const PACKAGES = [
     path: 'packages/express/src',
     about: 'The options of a `SojournStore`',
     imports: [
-      "import type { Clock, Duration, SessionApi } from '@sojourn/core/internal'",
+      "import type { Clock, Duration } from '@sojourn/core/internal'",
       "import type { SaveFailure } from './save-failure.js'",
-      "import type { LegacyStore, SubjectOf } from '@sojourn/middleware'",
+      "import type { LegacyStore, SessionsOption, SubjectOf } from '@sojourn/middleware'",
     ],
     tables: { SojournStoreOptions: STORE_OPTIONS },
   },
@@ -157,7 +157,7 @@ const PACKAGES = [
       "import type { DeviceTexts } from './devices/page.js'",
       "import type { SessionCookie, SessionCookieOptions } from '@sojourn/identity'",
       "import type { FormerSessions, LegacyStore } from './adoption.js'",
-      "import type { SessionsOption } from './sessions.js'",
+      "import type { SessionsOption } from './opening.js'",
       "import type { SubjectOf } from './subject.js'",
     ],
     tables: {

@@ -181,7 +181,7 @@ export {
   refuseFaults,
   type TextKind,
 } from './options.js'
-export { base64, isBytes, isDate, sha256Of } from './platform.js'
+export { base64, isBytes, isDate, node, sha256Of } from './platform.js'
 export {
   fromProvider,
   holderOf,
@@ -223,5 +223,5 @@ export { systemPause } from './system.js'
 export { type Ancestor, type FeedId, type Held, heldThrough, raise, resumeFrom, type Vector } from './vector.js'
 export { versionHash } from './version-hash.js'
 export { warnDeprecated, warnOnce } from './warning.js'
-export { nearestName, quoted, quotedList, shownValue } from './wording.js'
+export { isThenable, nearestName, quoted, quotedList, shownValue } from './wording.js'
 export { hasWrite, isWritten, parseWritten, READ_AT, readAtOf, type Written, writtenToken } from './written.js'

@@ -23,10 +23,10 @@ export interface AnswerOptions {
 
 export class Answers {
   readonly #clock: Clock
-  readonly #timeoutMs: number
+  readonly #timeoutMs: () => number
 
   /** @param timeoutMs after this time without progress, a call fails with TIMEOUT */
-  constructor(clock: Clock, timeoutMs: number) {
+  constructor(clock: Clock, timeoutMs: () => number) {
     this.#clock = clock
     this.#timeoutMs = timeoutMs
   }
@@ -90,9 +90,10 @@ export class Answers {
     return new Promise((resolve, reject) => {
       let timer: Timer
       const watch = () => {
-        timer = this.#clock.after(this.#timeoutMs, () => {
+        const timeoutMs = this.#timeoutMs()
+        timer = this.#clock.after(timeoutMs, () => {
           if (!progress.isMade)
-            return reject(new SojournError('TIMEOUT', `the session store did not answer within ${this.#timeoutMs} ms`))
+            return reject(new SojournError('TIMEOUT', `the session store did not answer within ${timeoutMs} ms`))
           progress.isMade = false
           watch()
         })

@@ -4,6 +4,7 @@ import {
   DURATION_RULE,
   FUNCTION_RULE,
   type GivenOf,
+  isThenable,
   option,
   optional,
   portRule,
@@ -14,7 +15,7 @@ import {
   systemClock,
   typedOption,
 } from '@sojourn/core/internal'
-import { DATA_OPTIONS, LEGACY_STORE_RULE } from '@sojourn/middleware'
+import { DATA_OPTIONS, LEGACY_STORE_RULE, openOnce, SESSIONS_RULE } from '@sojourn/middleware'
 import type { SaveFailure } from './save-failure.js'
 
 export type { SojournStoreOptions } from './options.generated.js'
@@ -22,18 +23,16 @@ export type { SojournStoreOptions } from './options.generated.js'
 const MIN_TIMEOUT_MS = 5_000
 /** The store's timeout exceeds that of the session calls by this much. */
 const MARGIN_MS = 1_000
+/** How long a call waits while the sessions are opened. */
+const OPENING_MS = 60_000
 
-const USAGE = 'new SojournStore({ sessions: await openReplica({ … }) })'
-
-const CALLS: readonly (keyof SessionApi)[] = ['create', 'get', 'replace', 'touch', 'end']
-
-const SESSIONS = typedOption<SessionApi>('SessionApi', {
-  ...portRule(...CALLS),
-  allowed: `an open replica, or a client: ${USAGE}`,
-})
+const USAGE = 'new SojournStore({ sessions: () => openRegion({ … }) })'
 
 export const STORE_OPTIONS = {
-  sessions: required(SESSIONS, 'An open replica or a client. The store does not close it'),
+  sessions: required(
+    SESSIONS_RULE,
+    'An open region or a client, a promise of it, or a function that opens it at the first request. The store does not close it',
+  ),
   ...DATA_OPTIONS,
   onSaveError: optional(
     typedOption<(failure: SaveFailure) => void>('(failure: SaveFailure) => void', FUNCTION_RULE),
@@ -45,11 +44,7 @@ export const STORE_OPTIONS = {
     'The previous store. Sessions that only it has are taken over when they are used',
     'none',
   ),
-  adoptTimeout: option(
-    DURATION_RULE,
-    '2s',
-    'How long a request waits for `adoptFrom`. It then goes on without the session',
-  ),
+  adoptTimeout: option(DURATION_RULE, '2s', 'How long a request waits for `adoptFrom` before it fails'),
   timeout: optional(
     DURATION_RULE,
     'A call that takes longer fails with `TIMEOUT`',
@@ -76,8 +71,8 @@ const read = settingsReader(STORE_OPTIONS, 'SojournStore', {
   replica: 'Give it as `sessions`',
 })
 
-const defaultTimeoutMs = ({ answersWithinMs = 0 }: SessionApi): number =>
-  Math.max(MIN_TIMEOUT_MS, answersWithinMs + MARGIN_MS)
+const defaultTimeoutMs = (sessions: SessionApi | undefined): number =>
+  sessions ? Math.max(MIN_TIMEOUT_MS, (sessions.answersWithinMs ?? 0) + MARGIN_MS) : OPENING_MS
 
 const refuse = (what: string): never => {
   throw new SojournError('INVALID_OPTION', what, { option: 'sessions' })
@@ -89,15 +84,14 @@ const refuse = (what: string): never => {
 export const checkOptions = (given: GivenOf<typeof STORE_OPTIONS>) => {
   if (typeof given !== 'object' || given === null || Array.isArray(given))
     return refuse(`SojournStore needs the option sessions: ${USAGE}`)
-  if (typeof (given as { readonly then?: unknown }).then === 'function')
-    return refuse(`SojournStore got a promise. Await the replica: ${USAGE}`)
-  if (SESSIONS.takes(given, 'options', 'SojournStore'))
-    return refuse(`SojournStore got the replica itself. Give it as sessions: ${USAGE}`)
+  if (SESSIONS_RULE.takes(given, 'options', 'SojournStore'))
+    return refuse(`SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
   const { sessions, timeout, clock = systemClock, ...others } = read(given)
   return {
     ...others,
-    sessions,
-    timeoutMs: timeout ?? defaultTimeoutMs(sessions),
+    open: openOnce(sessions),
+    opened: typeof sessions === 'function' || isThenable(sessions) ? undefined : sessions,
+    timeoutMs: (opened: SessionApi | undefined) => timeout ?? defaultTimeoutMs(opened),
     clock,
   }
 }

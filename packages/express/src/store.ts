@@ -55,11 +55,13 @@ type Generate = (request: Request) => void
  * @example app.use(session({ store: new SojournStore({ sessions: await openReplica({ region: 'eu', location: './data/eu' }) }), … }))
  */
 export class SojournStore extends session.Store {
-  readonly #sessions: Sessions
+  readonly #open: () => MaybePromise<Sessions>
+  /** Undefined until a function or a promise has given them. Calls wait for that. */
+  #sessions!: Sessions
   readonly #answers: Answers
   readonly #atomic: DataOptions
   readonly #dataOptions: DataOptions & { readonly counters: readonly string[] }
-  readonly #timeoutMs: number
+  readonly #timeoutMs: () => number
   readonly #clock: Clock
   readonly #reads = new Reads()
   readonly #subjectOf: SubjectOf | undefined
@@ -67,24 +69,25 @@ export class SojournStore extends session.Store {
   readonly #warnings = new Warnings()
   /** Sessions taken over from `adoptFrom`. */
   readonly adoption: Adoption
-  readonly #adopter: Adopter
+  readonly #adopter: Omit<Adopter, 'sessions'>
   #generate: Generate | undefined
 
   /** @throws INVALID_OPTION; INVALID_DATA for a counter that is not a JSON pointer */
   constructor(options: SojournStoreOptions) {
     super()
-    const { sessions, counters, atomic, subject, onSaveError, timeoutMs, clock, ...others } = checkOptions(options)
-    this.#sessions = sessions
+    const { open, opened, counters, atomic, subject, onSaveError, timeoutMs, clock, ...others } = checkOptions(options)
+    this.#open = open
+    if (opened) this.#sessions = opened
     this.#atomic = atomic.length > 0 ? { atomic } : {}
     this.#dataOptions = { ...this.#atomic, counters }
     this.#subjectOf = subject
     this.#onSaveError = onSaveError
-    this.#timeoutMs = timeoutMs
+    this.#timeoutMs = () => timeoutMs(this.#sessions)
     this.#clock = clock
-    this.#answers = new Answers(clock, timeoutMs)
+    this.#answers = new Answers(clock, this.#timeoutMs)
     this.adoption = new Adoption(others.adoptFrom, others.adoptTimeout)
     const dataOf = (legacy: object) => snapshotOf(legacy as SessionData, undefined, undefined).data
-    this.#adopter = { sessions, clock, subject, dataOf }
+    this.#adopter = { clock, subject, dataOf }
     // express-session sets and calls it for a new session. It is the only place where the store sees a session before
     // its cookie is sent.
     Object.defineProperty(this, 'generate', {
@@ -108,7 +111,7 @@ export class SojournStore extends session.Store {
       callback as Second<SessionData | null>,
       () =>
         andThen(getSession(this.#sessions, sid), (found) =>
-          andThen(found ?? this.adoption.take(sid, this.#adopter), (held) =>
+          andThen(found ?? this.adoption.take(sid, { ...this.#adopter, sessions: this.#sessions }), (held) =>
             this.#given(sid, held, contextOf(callback, call)),
           ),
         ),
@@ -319,7 +322,7 @@ export class SojournStore extends session.Store {
   /** Ends all sessions in this region. The timeout restarts as long as their number falls. */
   override clear(callback?: Second<void>): Promise<void> {
     return this.#answer(callback, async (progressed) => {
-      const stop = watchNumber(this.#clock, this.#timeoutMs / 2, () => this.#sessions.count(), progressed)
+      const stop = watchNumber(this.#clock, this.#timeoutMs() / 2, () => this.#sessions.count(), progressed)
       await this.#sessions.endAll({ reason: 'revoked' }).finally(stop)
     })
   }
@@ -339,7 +342,7 @@ export class SojournStore extends session.Store {
   }
 
   #lifetimes(): Lifetimes | undefined {
-    const lifetimes = this.#sessions.lifetimes?.()
+    const lifetimes = this.#sessions?.lifetimes?.()
     return (lifetimes?.maxLifetimeMs ?? 0) > 0 ? lifetimes : undefined
   }
 
@@ -361,7 +364,12 @@ export class SojournStore extends session.Store {
     work: (progressed: () => void) => MaybePromise<T>,
     options?: AnswerOptions,
   ): Promise<T> {
-    return this.#answers.answer(typeof callback === 'function' ? callback : undefined, work, options)
+    const whenOpen = (progressed: () => void) =>
+      andThen(this.#open(), (sessions) => {
+        this.#sessions = sessions
+        return work(progressed)
+      })
+    return this.#answers.answer(typeof callback === 'function' ? callback : undefined, whenOpen, options)
   }
 }
 

@@ -23,12 +23,12 @@ export interface LegacyStore {
 export interface FormerSessions {
   /** Sessions taken over. */
   readonly adopted: number
-  /** Sessions that could not be read or taken over. Their requests went on without them. */
+  /** Reads of the previous store that failed, and sessions that do not fit into Sojourn. */
   readonly failed: number
   /** @internal Returns the id that the cookie of a request names. */
   idIn(headers: RequestHeaders): string | undefined
-  /** @internal */
-  take(id: string, adopter: Adopter): MaybePromise<Session | undefined>
+  /** @internal Returns the session of that id, from Sojourn or from the previous store. */
+  find(id: string, adopter: Adopter): MaybePromise<Session | undefined>
 }
 
 /** Where the sessions go. */
@@ -50,7 +50,7 @@ export class Adoption {
   readonly #underWay = new Map<string, Promise<Session | undefined>>()
   /** Sessions taken over. */
   adopted = 0
-  /** Sessions that could not be read or taken over. Their requests went on without them. */
+  /** Reads of the previous store that failed, and sessions that do not fit into Sojourn. */
   failed = 0
 
   /** @param timeoutMs how long a request waits for the store */
@@ -59,7 +59,10 @@ export class Adoption {
     this.#timeoutMs = timeoutMs
   }
 
-  /** Returns the session if the previous store has it, and it has neither ended nor expired here. */
+  /**
+   * Returns the session if the previous store has it, and it has neither ended nor expired here.
+   * @throws UNAVAILABLE if that store fails. A request that went on as a guest would replace the user's cookie
+   */
   take(sid: string, adopter: Adopter): MaybePromise<Session | undefined> {
     const known = this.#underWay.get(sid)
     if (known || !this.#from) return known
@@ -69,7 +72,7 @@ export class Adoption {
   }
 
   async #take(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
-    const legacy = await this.#read(sid, from, adopter.clock).catch((error: unknown) => this.#fail(error))
+    const legacy = await this.#read(sid, from, adopter.clock).catch((error: unknown) => this.#unread(error))
     if (!legacy) return undefined
     try {
       // Another region may have taken or ended it a moment ago.
@@ -81,26 +84,39 @@ export class Adoption {
     } catch (error) {
       // Another process has just taken it, or it has ended since.
       if (isSojournError(error, 'SESSION_EXISTS')) return error.state === 'live' ? adopter.sessions.get(sid) : undefined
-      if (UNFIT.some((code) => isSojournError(error, code))) return this.#fail(error)
+      if (UNFIT.some((code) => isSojournError(error, code))) return this.#leaveBehind(error)
       throw error
     }
   }
 
-  #fail(error: unknown): undefined {
+  #unread(cause: unknown): undefined {
+    const reason = reasonOf(cause)
+    // express-session takes this code for a missing session, and stores in files rely on that.
+    if (reason === 'ENOENT') return
+    if (reason === 'SyntaxError') return this.#leaveBehind(cause)
     this.failed++
-    // Without the message, which may repeat data of the session.
-    const { code, name } = Object(error) as { readonly code?: unknown; readonly name?: unknown }
+    throw new SojournError(
+      'UNAVAILABLE',
+      `adoptFrom: the previous store cannot be read (${reason}). If you have switched it off, remove it from the options`,
+      { cause },
+    )
+  }
+
+  #leaveBehind(error: unknown): undefined {
+    this.failed++
     warnOnce(
       'SOJOURN_NOT_ADOPTED',
-      `a session of adoptFrom could not be taken over (${code ?? name}), and its request went on without it. \`failed\` counts these`,
+      `a session of adoptFrom could not be taken over (${reasonOf(error)}), and its request went on without it. \`failed\` counts these`,
     )
   }
 
   #read(sid: string, from: LegacyStore, clock: Clock): Promise<object | null | undefined> {
     return new Promise((resolve, reject) => {
-      const timer = clock.after(this.#timeoutMs, () =>
-        reject(new SojournError('TIMEOUT', `the previous store did not answer within ${this.#timeoutMs} ms`)),
-      )
+      let isPromisedNothing = false
+      const timer = clock.after(this.#timeoutMs, () => {
+        if (isPromisedNothing) resolve(undefined)
+        else reject(new SojournError('TIMEOUT', `the previous store did not answer within ${this.#timeoutMs} ms`))
+      })
       timer.hold()
       const answer = (error: unknown, session?: unknown) => {
         timer.cancel()
@@ -109,14 +125,23 @@ export class Adoption {
       }
       try {
         const promised = from.get(sid, answer)
-        // Stores that call back may return a promise, too, of nothing.
-        if (types.isPromise(promised))
-          promised.then((session) => session !== undefined && answer(null, session), answer)
+        if (!types.isPromise(promised)) return
+        promised.then((session) => {
+          // A store that takes a callback may return a promise of nothing, and call back later.
+          if (session !== undefined || from.get.length === 1) answer(null, session)
+          else isPromisedNothing = true
+        }, answer)
       } catch (error) {
         answer(error)
       }
     })
   }
+}
+
+/** Without the message, which may repeat data of the session. */
+const reasonOf = (error: unknown): unknown => {
+  const { code, name } = Object(error) as { readonly code?: unknown; readonly name?: unknown }
+  return code ?? name
 }
 
 /** Asks all regions for a session. Undefined if it has ended, or if some cannot be reached. */
@@ -150,7 +175,7 @@ const create = async (
  * The previous store has extended its own deadline at each use, but not that of the stored cookie. This request is a
  * use, too, so the session gets its whole idle timeout. Only a cookie without one has a fixed end.
  */
-const idleTimeoutOf = (legacy: object, now: number): number | undefined => {
+export const idleTimeoutOf = (legacy: object, now: number): number | undefined => {
   const { cookie, _maxAge } = legacy as { cookie?: { originalMaxAge?: unknown; expires?: unknown }; _maxAge?: unknown }
   const idleMs = cookie?.originalMaxAge ?? _maxAge
   if (typeof idleMs === 'number') return Math.ceil(idleMs)

@@ -1,9 +1,18 @@
 /** Finds the sessions that an app kept with express-session or @fastify/session before. */
-import { type RequestHeaders, settingsReader } from '@sojourn/core/internal'
+import {
+  andThen,
+  isPlainObject,
+  isSojournError,
+  type MaybePromise,
+  type RequestHeaders,
+  type Session,
+  settingsReader,
+} from '@sojourn/core/internal'
 import { signedIdIn } from '@sojourn/identity'
-import { Adoption, type FormerSessions } from './adoption.js'
+import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './adoption.js'
 import type { FormerSessionsOptions } from './options.generated.js'
 import { FORMER_OPTIONS } from './options.js'
+import { getSession } from './sessions.js'
 
 const read = settingsReader(FORMER_OPTIONS, 'formerSessions')
 
@@ -21,6 +30,27 @@ class SignedSessions extends Adoption implements FormerSessions {
   idIn(headers: RequestHeaders): string | undefined {
     return signedIdIn(headers, this.#cookie, this.#secrets)
   }
+
+  find(id: string, adopter: Adopter): MaybePromise<Session | undefined> {
+    return andThen(getSession(adopter.sessions, id), (found) =>
+      found ? withoutFormerCookie(found, adopter) : this.take(id, adopter),
+    )
+  }
+}
+
+/**
+ * Finishes the move of a session that `sojourn import` or a `SojournStore` created. It still has the previous cookie in
+ * its data, and after an import only its remaining time as the idle timeout.
+ */
+const withoutFormerCookie = async (found: Session, { sessions, clock }: Adopter): Promise<Session | undefined> => {
+  const { cookie, ...data } = found.data
+  if (!isPlainObject(cookie) || !('originalMaxAge' in cookie)) return found
+  const idleTimeout = idleTimeoutOf(found.data, clock.now()) ?? sessions.lifetimes().idleTimeoutMs
+  if (idleTimeout <= 0) return undefined
+  return sessions.replace(found.id, data, { base: found.data, idleTimeout, write: 'local' }).catch((error: unknown) => {
+    if (isSojournError(error, 'SESSION_NOT_FOUND')) return undefined
+    throw error
+  })
 }
 
 /**

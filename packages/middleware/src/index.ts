@@ -7,6 +7,7 @@ export { formerSessions } from './former-sessions.js'
 export { answerFailure, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
 export { SessionMiddleware, type VisitedRequest, withStatus } from './middleware.js'
+export { openOnce, SESSIONS_RULE, type SessionsOption } from './opening.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
 export {
   DATA_OPTIONS,
@@ -20,6 +21,6 @@ export {
 export { plainFields, toPlain } from './plain.js'
 export { refusal, respond } from './response.js'
 export { type SaveOrder, saveInOrder } from './save-order.js'
-export { getSession, openOnce, replaceSession, type Sessions, type SessionsOption, touchSession } from './sessions.js'
+export { getSession, replaceSession, type Sessions, touchSession } from './sessions.js'
 export { deviceNamed, type SubjectOf, subjectIn } from './subject.js'
 export type { Visit } from './visit.js'

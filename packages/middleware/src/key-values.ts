@@ -9,8 +9,9 @@ import {
   systemClock,
   systemRandom,
 } from '@sojourn/core/internal'
+import { openOnce } from './opening.js'
 import { type KeyValueOptions, readKeyValueOptions } from './options.js'
-import { openOnce, type Sessions } from './sessions.js'
+import type { Sessions } from './sessions.js'
 
 const MAX_LISTED = 10_000
 const ID_BYTES = 16

@@ -15,9 +15,10 @@ import {
   SojournError,
 } from '@sojourn/core/internal'
 import { type CookieValue, checkOrigin } from '@sojourn/identity'
+import { openOnce } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type Settings } from './options.js'
 import { plainFields } from './plain.js'
-import { getSession, openOnce, type Sessions } from './sessions.js'
+import { getSession, type Sessions } from './sessions.js'
 import { deviceNamed } from './subject.js'
 import { type Give, type SendCookies, Visit } from './visit.js'
 
@@ -97,9 +98,7 @@ export class SessionMiddleware {
     const { adoptFrom, clock, subject } = this.#settings
     // The previous cookie is of no more use.
     const dataOf = (legacy: object) => plainFields(legacy, undefined, [], 'cookie') as Data
-    return andThen(this.#sessions(), (sessions) =>
-      andThen(getSession(sessions, id), (found) => found ?? adoptFrom!.take(id, { sessions, clock, subject, dataOf })),
-    )
+    return andThen(this.#sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, dataOf }))
   }
 
   #get({ id, after }: CookieValue): MaybePromise<Session | undefined> {

@@ -26,13 +26,10 @@ import {
 import { ORIGIN_OPTIONS, type SessionCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import type { FormerSessions, LegacyStore } from './adoption.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
-import type { SessionsOption } from './sessions.js'
+import { SESSIONS_RULE } from './opening.js'
 import type { SubjectOf } from './subject.js'
 
 export type { KeyValueOptions, MiddlewareOptions } from './options.generated.js'
-
-const CALLS: readonly (keyof SessionApi)[] = ['create', 'get', 'replace', 'touch', 'end', 'elevate']
-const OPENED = portRule(...CALLS)
 
 /** How the data of a session merges, and whose it is. */
 export const DATA_OPTIONS = {
@@ -53,11 +50,8 @@ const METHODS = ['serializeAll', 'clearAll', 'readAll'] as const
 
 export const MIDDLEWARE_OPTIONS = {
   sessions: required(
-    typedOption<SessionsOption>('SessionsOption', {
-      allowed: 'an open region, a client, or a function that opens one at the first request',
-      takes: (value, name, owner) => typeof value === 'function' || OPENED.takes(value, name, owner),
-    }),
-    'An open region or a client, or a function that opens it at the first request',
+    SESSIONS_RULE,
+    'An open region or a client, a promise of it, or a function that opens it at the first request',
   ),
   cookie: option(
     typedOption<SessionCookieOptions | SessionCookie>('SessionCookieOptions | SessionCookie', {
@@ -75,7 +69,7 @@ export const MIDDLEWARE_OPTIONS = {
   },
   adoptFrom: optional(
     typedOption<FormerSessions>('FormerSessions', {
-      ...portRule('idIn', 'take'),
+      ...portRule('idIn', 'find'),
       allowed: 'the result of formerSessions({ store, secret })',
     }),
     'Sessions of express-session or @fastify/session, which are taken over when they are used',
@@ -111,7 +105,7 @@ export const LEGACY_STORE_RULE = typedOption<LegacyStore>('LegacyStore', {
 })
 
 export const FORMER_OPTIONS = {
-  store: required(LEGACY_STORE_RULE, 'The previous store'),
+  store: optional(LEGACY_STORE_RULE, 'The previous store. Without it, only sessions in Sojourn are found', 'none'),
   secret: required(
     secretOption(
       typedOption<string | readonly string[]>('string | readonly string[]', {
@@ -122,7 +116,7 @@ export const FORMER_OPTIONS = {
     'The secret that signed its cookies, or several',
   ),
   cookie: option(textRule('the name of a cookie'), 'connect.sid', 'The name of its cookie'),
-  timeout: option(DURATION_RULE, '2s', 'How long a request waits for the store. It then goes on without the session'),
+  timeout: option(DURATION_RULE, '2s', 'How long a request waits for the store before it fails'),
 }
 
 const OF_COOKIE = 'It is an option of `cookie`'

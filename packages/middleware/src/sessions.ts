@@ -3,7 +3,6 @@ import { types } from 'node:util'
 import {
   type AtOnce,
   assignedIn,
-  attempt,
   type Data,
   type IsAssigned,
   isPlainObject,
@@ -18,29 +17,6 @@ import {
 } from '@sojourn/core/internal'
 
 export type Sessions = SessionApi & Partial<AtOnce>
-
-/** A region or a client, or a function that opens it. */
-export type SessionsOption = SessionApi | (() => MaybePromise<SessionApi>)
-
-/** Opens the sessions at the first call. After a failure, the next call tries again. */
-export const openOnce = (sessions: SessionsOption): (() => MaybePromise<Sessions>) => {
-  if (typeof sessions !== 'function') return () => sessions
-  let opened: MaybePromise<Sessions> | undefined
-  return () => {
-    if (opened !== undefined) return opened
-    const opening = Promise.resolve(attempt(sessions))
-    opened = opening
-    opening.then(
-      (sessions) => {
-        opened = sessions
-      },
-      () => {
-        opened = undefined
-      },
-    )
-    return opening
-  }
-}
 
 export const getSession = (sessions: Sessions, id: string): MaybePromise<Session | undefined> =>
   sessions.getNow ? sessions.getNow<Data>(id) : sessions.get<Data>(id)
