@@ -16,6 +16,65 @@ describe('values by key, in two regions', () => {
   })
   afterAll(() => regions?.close())
 
+  const holdersOf = async (subject: string) => {
+    let count = 0
+    for await (const _ of regions.eu.sessionsOf(subject)) count++
+    return count
+  }
+
+  /** The calls of Better Auth for one user, in its order. `before` is the list that the request has read. */
+  const userOf = (userId: string, region: 'eu' | 'us' = 'eu') => {
+    const storage = secondaryStorage({ sessions: regions[region] })
+    const key = `active-sessions-${userId}`
+    const tokenOf = (name: string) => (userId + name).padEnd(32, '0')
+    const read = async (): Promise<{ token: string }[]> => JSON.parse((await storage.get(key)) ?? '[]')
+    return {
+      read,
+      names: async () => (await read()).map(({ token }) => token[userId.length]).sort(),
+      list: (name: string, before: object[], ttl = 600) =>
+        storage.set(
+          key,
+          JSON.stringify([...before, { token: tokenOf(name), expiresAt: clock.now() + ttl * 1_000 }]),
+          ttl,
+        ),
+      store: (name: string) => storage.set(tokenOf(name), JSON.stringify({ session: { userId } }), 600),
+      async logOutLast(name: string) {
+        await storage.delete(key)
+        await storage.delete(tokenOf(name))
+      },
+    }
+  }
+
+  it('of Better Auth list first logins that come at once, also in two regions', async () => {
+    const [eu, us] = [userOf('bob'), userOf('bob', 'us')]
+    await regions.cut('eu', 'us')
+    await Promise.all([eu.list('a', []), eu.list('b', []), us.list('c', [])])
+    regions.heal('eu', 'us')
+    for (const { names } of [eu, us]) await until(async () => (await names()).join('') === 'abc', 'all logins')
+  })
+
+  it('of Better Auth list a login whose session is not stored yet, for its own time to live', async () => {
+    const user = userOf('cyd')
+    await user.list('a', [], 600)
+    await user.list('b', [], 60)
+    expect(await user.names()).toEqual(['a', 'b'])
+    clock.advance(2 * MINUTE_MS)
+    expect(await user.names()).toEqual(['a'])
+  })
+
+  it('of Better Auth list a renewed login once, and a login beside the last logout', async () => {
+    const user = userOf('dan')
+    await user.list('a', [], 60)
+    await user.store('a')
+    await user.list('a', [], 600)
+    expect(await holdersOf('better-auth:active-sessions-dan')).toBe(1)
+    const before = await user.read()
+    await user.list('b', before)
+    await user.logOutLast('a')
+    await user.list('c', before)
+    expect(await user.names()).toEqual(['b', 'c'])
+  })
+
   it('can be set again after they were deleted or have expired', async () => {
     const driver = sojournDriver({ sessions: regions.eu })
     await driver.setItem('again', '1')
@@ -49,6 +108,38 @@ describe('values by key, in two regions', () => {
     for (const each of [eu, us]) {
       await until(async () => (await each.getItem('merged')) === '{"a":1,"b":1}', 'both changes')
       await until(async () => !(await each.hasItem('gone')), 'the delete')
+    }
+  })
+
+  it('are one whole value after concurrent writes, and no other comes back', async () => {
+    const driver = sojournDriver({ sessions: regions.eu })
+    const write = (values: string[]) => Promise.all(values.map((value) => driver.setItem('whole', value)))
+    await write(['{"a":0,"b":0}', '{"a":0,"b":0}'])
+    expect(await holdersOf('unstorage:whole')).toBe(1)
+    const values = ['{"a":1,"b":0}', '{"a":0,"b":1}']
+    await write(values)
+    expect(values).toContain(await driver.getItem('whole'))
+  })
+
+  it('that two regions set first are taken once', async () => {
+    const [eu, us] = [secondaryStorage({ sessions: regions.eu }), secondaryStorage({ sessions: regions.us })]
+    await regions.cut('eu', 'us')
+    await Promise.all([eu.set('code', 'eu', 60), us.set('code', 'us', 60)])
+    regions.heal('eu', 'us')
+    await until(async () => (await holdersOf('better-auth:code')) === 2, 'both values')
+    expect(await eu.getAndDelete('code')).not.toBe(null)
+    expect(await eu.getAndDelete('code')).toBe(null)
+  })
+
+  it('stay deleted beside a concurrent write, whichever step of it comes first', async () => {
+    const driver = sojournDriver({ sessions: regions.eu, deletedFor: '1m' })
+    for (let turns = 0; turns < 12; turns++) {
+      const key = `beside-${turns}`
+      await driver.setItem(key, '{"user":"ada"}')
+      const removed = driver.removeItem(key)
+      for (let turn = 0; turn < turns; turn++) await new Promise(setImmediate)
+      await Promise.all([removed, driver.setItem(key, '{"user":"ada","late":1}')])
+      expect(await driver.getItem(key)).toBe(null)
     }
   })
 

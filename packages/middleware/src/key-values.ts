@@ -1,37 +1,13 @@
 /** Values by key, for frameworks that choose the keys, and that set a deleted key again. */
-import {
-  type Data,
-  isPlainObject,
-  isSojournError,
-  type ReplaceOptions,
-  type Session,
-  SojournError,
-  systemClock,
-  systemRandom,
-} from '@sojourn/core/internal'
+import { type Data, isPlainObject, isSojournError, SojournError } from '@sojourn/core/internal'
+import { type Held, type Holder, KeyHolders, timeOf } from './key-holders.js'
 import { openOnce } from './opening.js'
 import { type KeyValueOptions, readKeyValueOptions } from './options.js'
-import type { Sessions } from './sessions.js'
 
 const MAX_LISTED = 10_000
-const ID_BYTES = 16
 
-/** The data of the session that holds a value. */
-interface Held {
-  /** A value that is a JSON object, so that concurrent changes of different fields merge. */
-  readonly fields?: Data
-  readonly text?: string
-  /** True if the value has a time to live, which uses do not extend. */
-  readonly isTimed?: boolean
-  readonly key?: string
-  /** Milliseconds since the epoch. */
-  readonly deletedUntil?: number
-}
-
-type NextValue = (current: string | null) => Promise<string>
-
-/** By the clock that ends sessions. */
-const timeOf = (sessions: Sessions): number => sessions.now?.() ?? systemClock.now()
+/** Numbers by name, such as the expiry of each of a user's logins. */
+export type Entries = ReadonlyMap<string, number>
 
 const heldIn = (text: string): Held => {
   try {
@@ -41,13 +17,15 @@ const heldIn = (text: string): Held => {
   return { text }
 }
 
+const textOf = ({ data }: Holder): string | null => (data.fields ? JSON.stringify(data.fields) : (data.text ?? null))
+
 /**
- * Each value is in a session whose subject is the key. It cannot be the session's id, because no session can use the id
- * of an ended one again.
+ * Writers that both find no value each create a session for it. The newest holds the value, and each write ends the
+ * others, so that none of them comes back.
  */
 export class KeyValues {
   readonly #settings
-  readonly #open: () => Sessions | Promise<Sessions>
+  readonly #open
 
   /**
    * @param base goes before each key, if the options give none
@@ -63,71 +41,89 @@ export class KeyValues {
     return `${this.#settings.base}:${key}`
   }
 
-  /** The ids of a key's sessions, the newest last. There are several if regions set a new key at the same time. */
-  async #idsOf(sessions: Sessions, key: string): Promise<string[]> {
-    const subject = this.#subjectOf(key)
-    const ids: string[] = []
-    for await (const { device } of sessions.sessionsOf(subject)) ids.push(`${subject}:${device}`)
-    return ids
-  }
-
-  async #find(sessions: Sessions, key: string): Promise<Session<Held> | undefined> {
-    const id = (await this.#idsOf(sessions, key)).at(-1)
-    return id === undefined ? undefined : sessions.get<Held>(id)
+  async #holdersOf(key: string): Promise<KeyHolders> {
+    return new KeyHolders(await this.#open(), this.#subjectOf(key))
   }
 
   async get(key: string): Promise<string | null> {
-    const sessions = await this.#open()
-    const found = await this.#find(sessions, key)
-    if (found && !found.data.isTimed) await sessions.touch(found.id)
+    const holders = await this.#holdersOf(key)
+    const { values, isDeleted } = await holders.read()
+    const found = values.at(-1)
+    if (found === undefined || isDeleted) return null
+    if (!found.data.isTimed) await holders.sessions.touch(found.id)
     return textOf(found)
   }
 
   /**
-   * Writes the difference to the current value, so that concurrent changes of other fields stay.
-   * @param value the text, or a function that makes it from the current one
+   * Replaces the whole value. Only other regions keep their concurrent changes to other fields.
    * @param ttl in seconds
    */
-  async set(key: string, value: string | NextValue, ttl = this.#settings.ttl): Promise<void> {
-    const sessions = await this.#open()
-    const found = await this.#find(sessions, key)
-    const now = timeOf(sessions)
-    if (now < (found?.data.deletedUntil ?? 0)) return
-    const { idleTimeoutMs, maxLifetimeMs } = sessions.lifetimes()
-    const idleTimeout = Math.min(ttl === undefined ? idleTimeoutMs : ttl * 1_000, maxLifetimeMs)
-    const text = typeof value === 'string' ? value : await value(textOf(found))
+  async set(key: string, value: string, ttl = this.#settings.ttl): Promise<void> {
+    const holders = await this.#holdersOf(key)
+    const { values, isDeleted } = await holders.read()
+    if (isDeleted) return
     const name = this.#settings.listed && { key: this.#subjectOf(key) }
-    const next: Held = { ...heldIn(text), ...name, ...(ttl !== undefined && { isTimed: true }) }
-    if (found && now + idleTimeout <= found.createdAt + maxLifetimeMs)
-      return this.#replace(sessions, found.id, next, { base: found.data, idleTimeout })
-    const subject = this.#subjectOf(key)
-    const device = Buffer.from(systemRandom.bytes(ID_BYTES)).toString('base64url')
-    await sessions.create(next, { id: `${subject}:${device}`, subject, device, idleTimeout })
-    if (found) await sessions.end(found.id)
-  }
-
-  async #replace(sessions: Sessions, id: string, next: Held, options: ReplaceOptions): Promise<void> {
-    await sessions.replace(id, next, options).catch((error: unknown) => {
-      // It was deleted meanwhile, and stays so.
-      if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
-    })
+    const next: Held = { ...heldIn(value), ...name, ...(ttl !== undefined && { isTimed: true }) }
+    const found = values.at(-1)
+    if (found && (await holders.replace(found, next, ttl))) return holders.end(values.slice(0, -1))
+    await holders.create(next, ttl)
+    await holders.end(values)
+    await holders.settle()
   }
 
   /** @param deletedFor how long the key refuses new values, in milliseconds */
   async delete(key: string, deletedFor = this.#settings.deletedFor): Promise<void> {
-    const sessions = await this.#open()
-    const ids = await this.#idsOf(sessions, key)
-    const last = deletedFor > 0 ? ids.pop() : undefined
-    for (const id of ids) await sessions.end(id)
-    const deletedUntil = timeOf(sessions) + deletedFor
-    if (last !== undefined) await this.#replace(sessions, last, { deletedUntil }, { idleTimeout: deletedFor })
+    const holders = await this.#holdersOf(key)
+    const { values } = await holders.read()
+    await holders.end(values)
+    if (deletedFor === 0 || values.length === 0) return
+    await holders.create({ deletedUntil: timeOf(holders.sessions) + deletedFor }, deletedFor / 1_000)
+    await holders.settle()
+  }
+
+  /** True while a deleted key refuses new values. */
+  async isDeleted(key: string): Promise<boolean> {
+    return (await (await this.#holdersOf(key)).read()).isDeleted
   }
 
   /** Returns a value and deletes it. Of several callers, one gets it. */
   async take(key: string): Promise<string | null> {
-    const sessions = await this.#open()
-    const found = await this.#find(sessions, key)
-    return found && (await sessions.end(found.id)) ? textOf(found) : null
+    const holders = await this.#holdersOf(key)
+    const { values, isDeleted } = await holders.read()
+    const found = values.at(-1)
+    if (found === undefined || isDeleted) return null
+    await holders.end(values.slice(0, -1))
+    return (await holders.sessions.end(found.id)) ? textOf(found) : null
+  }
+
+  /** Reads a key that holds entries instead of a value. If a name was added twice, the larger number counts. */
+  async entries(key: string): Promise<Entries> {
+    const entries = new Map<string, number>()
+    for (const { data } of (await (await this.#holdersOf(key)).read()).values)
+      for (const [name, number] of Object.entries(data.fields ?? {}) as [string, number][])
+        entries.set(name, Math.max(number, entries.get(name) ?? number))
+    return entries
+  }
+
+  /**
+   * Adds entries, or raises their numbers. They get a session of their own, so that no concurrent write of any region
+   * can drop them or shorten their life.
+   * @param ttl in seconds
+   */
+  async addEntries(key: string, added: Entries, ttl = this.#settings.ttl): Promise<void> {
+    if (added.size === 0) return
+    await (await this.#holdersOf(key)).create({ fields: Object.fromEntries(added) }, ttl)
+  }
+
+  /** @param isRemoved chooses the entries */
+  async removeEntries(key: string, isRemoved: (name: string, number: number) => boolean): Promise<void> {
+    const holders = await this.#holdersOf(key)
+    for (const holder of (await holders.read()).values) {
+      const entries = Object.entries(holder.data.fields ?? {}) as [string, number][]
+      const kept = entries.filter((entry) => !isRemoved(...entry))
+      if (kept.length === 0) await holders.end([holder])
+      else if (kept.length < entries.length) await holders.reduce(holder, Object.fromEntries(kept))
+    }
   }
 
   /**
@@ -163,10 +159,4 @@ export class KeyValues {
     }
     return [...keys]
   }
-}
-
-const textOf = (session: Session<Held> | undefined): string | null => {
-  const { fields, text = null, deletedUntil } = session?.data ?? {}
-  if (deletedUntil !== undefined) return null
-  return fields ? JSON.stringify(fields) : text
 }

@@ -1,7 +1,7 @@
 /** The entry point `sojourn/better-auth`: the secondary storage of Better Auth, with its sessions. */
 import { type KeyValueOptions, KeyValues } from '@sojourn/middleware'
 
-/** Better Auth keeps the list of a user's sessions under this key. */
+/** Better Auth keeps the list of a user's sessions under this key, followed by the user's id. */
 const LIST = 'active-sessions-'
 /** The key of a session. Other keys have a punctuation mark. */
 const TOKEN = /^[a-z\d]{32}$/i
@@ -13,11 +13,45 @@ interface Listed {
   readonly expiresAt: number
 }
 
-/** An object merges by its fields, so users can log in at several places at once. */
-type ByToken = { [token: string]: number }
+const readList = async (values: KeyValues, key: string): Promise<string | null> => {
+  const list = [...(await values.entries(key))].map(([token, expiresAt]): Listed => ({ token, expiresAt }))
+  list.sort((a, b) => a.expiresAt - b.expiresAt || (a.token < b.token ? -1 : 1))
+  return list.length === 0 ? null : JSON.stringify(list)
+}
 
-const listed = (tokens: string): string =>
-  JSON.stringify(Object.entries(JSON.parse(tokens)).map(([token, expiresAt]) => ({ token, expiresAt })))
+/**
+ * Better Auth writes the list as it read it, and lists a login before it stores its session. So a token that is left out
+ * may be a concurrent login: it stays until its session is deleted, or its time to live ends.
+ */
+const writeList = async (values: KeyValues, key: string, list: readonly Listed[], ttl?: number): Promise<void> => {
+  const known = await values.entries(key)
+  const added = new Map<string, number>()
+  for (const { token, expiresAt } of list)
+    if (expiresAt > (known.get(token) ?? Number.NEGATIVE_INFINITY) && !(await values.isDeleted(token)))
+      added.set(token, expiresAt)
+  await values.addEntries(key, added, ttl)
+  const named = new Set(list.map(({ token }) => token))
+  const deleted = new Set<string>()
+  for (const token of known.keys()) if (!named.has(token) && (await values.isDeleted(token))) deleted.add(token)
+  if (deleted.size > 0 || [...added.keys()].some((token) => known.has(token)))
+    await values.removeEntries(key, (token, expiresAt) => deleted.has(token) || expiresAt < (added.get(token) ?? 0))
+}
+
+/** Plugins may store any text under a key that looks like a token. */
+const userIn = (stored: string | null): unknown => {
+  try {
+    return JSON.parse(stored ?? '{}').session?.userId
+  } catch {
+    return undefined
+  }
+}
+
+const deleteSession = async (values: KeyValues, token: string): Promise<void> => {
+  const stored = await values.get(token)
+  await values.delete(token, DELETED_FOR_MS)
+  const user = userIn(stored)
+  if (user !== undefined) await values.removeEntries(`${LIST}${user}`, (listed) => listed === token)
+}
 
 /**
  * A secondary storage for Better Auth.
@@ -27,26 +61,15 @@ const listed = (tokens: string): string =>
  */
 export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) => {
   const values = new KeyValues(options, 'better-auth')
-
-  /** Better Auth writes the list as it read it. Sessions that have come since then stay in it. */
-  const withOthers = (list: string) => async (current: string | null) => {
-    const next: ByToken = Object.fromEntries(
-      (JSON.parse(list) as Listed[]).map(({ token, expiresAt }) => [token, expiresAt]),
-    )
-    for (const [token, expiresAt] of Object.entries<number>(JSON.parse(current ?? '{}')))
-      if (!(token in next) && (await values.get(token)) !== null) next[token] = expiresAt
-    return JSON.stringify(next)
-  }
-
   return {
-    async get(key: string) {
-      const found = await values.get(key)
-      return found !== null && key.startsWith(LIST) ? listed(found) : found
-    },
+    get: (key: string) => (key.startsWith(LIST) ? readList(values, key) : values.get(key)),
     /** @param ttl in seconds */
-    set: (key: string, value: string, ttl?: number) =>
-      values.set(key, key.startsWith(LIST) ? withOthers(value) : value, ttl),
-    delete: (key: string) => values.delete(key, TOKEN.test(key) ? DELETED_FOR_MS : 0),
+    set: async (key: string, value: string, ttl?: number) =>
+      key.startsWith(LIST) ? writeList(values, key, JSON.parse(value), ttl) : values.set(key, value, ttl),
+    delete(key: string) {
+      if (key.startsWith(LIST)) return writeList(values, key, [])
+      return TOKEN.test(key) ? deleteSession(values, key) : values.delete(key, 0)
+    },
     getAndDelete: (key: string) => values.take(key),
     increment: (key: string, ttl: number) => values.increment(key, ttl),
   }
