@@ -1,10 +1,16 @@
 /** `sojourn import` fills a running server, and says what is wrong with its source or target. */
 import { once } from 'node:events'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { connect } from '@sojourn/client'
+import { openRegion } from '@sojourn/region'
 import { expect, it, onTestFinished } from 'vitest'
 import { openServers, TOKENS } from '../support/servers.js'
 import { sojourn } from '../support/sojourn-process.js'
+
+const DAY_MS = 86_400_000
 
 it('[CLI-10] import fills a running server, from standard input', async () => {
   await using servers = await openServers(['eu'])
@@ -17,6 +23,26 @@ it('[CLI-10] import fills a running server, from standard input', async () => {
   onTestFinished(() => client.close())
   expect(await client.count()).toBe(300)
   expect(await client.get('id-7')).toMatchObject({ subject: 'user-7', data: { user: 'user-7' } })
+})
+
+it('[CLI-10] import shortens no session to a lifetime that it has only guessed', async () => {
+  const location = await mkdtemp(join(tmpdir(), 'sojourn-import-'))
+  onTestFinished(() => rm(location, { recursive: true }))
+  const inDays = (days: number) => Date.now() + days * DAY_MS
+  const lines = Object.entries({ short: inDays(3), long: inDays(300), longer: inDays(500), endless: null })
+  const text = lines.map(([id, expiresAt]) => JSON.stringify({ id, data: {}, expiresAt })).join('\n')
+  const args = ['import', 'jsonl', '-', '--location', location, '--region', 'eu', '--idle-timeout', '7d', '--quiet']
+  expect(await sojourn(args, {}, text)).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/^imported: 2\nnot possible: 2\n.*300 days left.*--max-lifetime/s),
+  })
+  expect(await sojourn([...args, '--max-lifetime', '400d'], {}, text)).toMatchObject({
+    code: 0,
+    stdout: 'imported: 2\n  of these, shortened to session.maxLifetime: 1\nthere already: 2\n',
+  })
+  await using sessions = await openRegion({ region: 'eu', location, session: { maxLifetime: '400d' } })
+  const daysOf = async ([id]: [string, unknown]) => Math.round((await sessions.get(id))!.livesForMs! / DAY_MS)
+  expect(await Promise.all(lines.map(daysOf))).toEqual([3, 300, 400, 7])
 })
 
 it('[CLI-10] import names a missing target, and a source that does not answer, without its password', async () => {

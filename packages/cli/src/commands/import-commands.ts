@@ -1,7 +1,7 @@
 /** Commands that import the sessions of other stores. */
 import { pointerFault, SojournError, systemClock } from '@sojourn/core/internal'
 import { type Call, command } from '../command.js'
-import { JSON_FLAG, QUIET_FLAG, refused, text, toggle } from '../flags.js'
+import { duration, JSON_FLAG, QUIET_FLAG, refused, text, toggle } from '../flags.js'
 import { importSessions } from '../import/import-sessions.js'
 import { openJsonLines } from '../import/json-lines.js'
 import { openMongo } from '../import/mongodb.js'
@@ -26,6 +26,9 @@ const FLAGS = {
       return pointer
     },
   },
+  idleTimeout: duration({
+    about: 'How long a session without an expiry lives until its next use. Default: session.idleTimeout',
+  }),
   dryRun: toggle('Read, check and count the sessions, and write nothing'),
   ...JSON_FLAG,
   ...QUIET_FLAG,
@@ -58,8 +61,9 @@ const run = async ({ flags, env, out }: Call<typeof FLAGS>, opened: Promise<Sour
   try {
     const target = flags.dryRun ? undefined : await openTarget({ flags, env })
     try {
-      const { subject, json, quiet } = flags
-      const options = { subject, isJson: json, isQuiet: quiet, clock: systemClock }
+      const { subject, idleTimeout, json, quiet } = flags
+      const isLifetimeGuessed = target?.isLifetimeGuessed
+      const options = { subject, idleTimeout, isLifetimeGuessed, isJson: json, isQuiet: quiet, clock: systemClock }
       return await importSessions(source, target?.sessions, options, out)
     } finally {
       await target?.close()

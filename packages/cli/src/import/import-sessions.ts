@@ -17,6 +17,10 @@ import type { Foreign, Source } from './source.js'
 export interface ImportOptions {
   /** A JSON pointer to the id of the user. */
   readonly subject: string | undefined
+  /** For sessions without an expiry, in milliseconds. */
+  readonly idleTimeout?: number | undefined
+  /** Refuses sessions that outlive `session.maxLifetime`, instead of shortening them for good. */
+  readonly isLifetimeGuessed?: boolean | undefined
   readonly isJson: boolean
   readonly isQuiet: boolean
   readonly clock: Clock
@@ -29,8 +33,10 @@ const MAX_SHOWN_PROBLEMS = 10
 /** Any actor will do for a document that is not kept. */
 const NOBODY = '0'.repeat(32)
 
-/** What became of a session. */
-type Outcome = 'imported' | 'existing' | 'ended' | 'expired' | 'failed'
+const DAY_MS = 86_400_000
+
+/** What became of a session. A shortened one counts as imported, too. */
+type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'failed'
 
 /**
  * Creates each session with its id, data and remaining lifetime, and leaves those alone that the region knows.
@@ -39,17 +45,19 @@ type Outcome = 'imported' | 'existing' | 'ended' | 'expired' | 'failed'
 export const importSessions = async (
   { total, sessions: foreign }: Source,
   sessions: SessionApi | undefined,
-  { subject, isJson, isQuiet, clock }: ImportOptions,
+  { subject, idleTimeout, isLifetimeGuessed, isJson, isQuiet, clock }: ImportOptions,
   out: Output,
 ): Promise<number> => {
-  const counts = { imported: 0, existing: 0, ended: 0, expired: 0, failed: 0 }
+  const counts = { imported: 0, shortened: 0, existing: 0, ended: 0, expired: 0, failed: 0 }
   const problems: string[] = []
   const take = async (each: Foreign): Promise<Outcome> => {
     try {
       const moved = movedSession(each, subject, clock.now())
       if (moved.leftMs !== undefined && moved.leftMs <= 0) return 'expired'
-      if (sessions) return await create(sessions, moved)
-      return check(moved)
+      if (sessions === undefined) return check(moved)
+      const lifeMs = moved.leftMs ?? idleTimeout
+      if (isLifetimeGuessed) await checkLifetime(sessions, moved.id, lifeMs)
+      return await create(sessions, moved, lifeMs && Math.ceil(lifeMs))
     } catch (error) {
       if (!isSojournError(error) || !UNFIT.includes(error.code)) throw error
       const { place = typeof each.id === 'string' ? `session ${sessionKey(each.id)}` : 'a session' } = each
@@ -63,7 +71,9 @@ export const importSessions = async (
     await eachOf(foreign, async (each) => {
       read++
       progress.report(() => `${read}${total === undefined ? '' : ` of about ${total}`} sessions read`)
-      counts[await take(each)]++
+      const outcome = await take(each)
+      counts[outcome]++
+      if (outcome === 'shortened') counts.imported++
     })
   } catch (error) {
     if (counts.imported > 0 && sessions)
@@ -111,12 +121,26 @@ const eachOf = async <T>(values: AsyncIterable<T>, call: (value: T) => Promise<v
 /** Faults of one session. The others can be imported. */
 const UNFIT: readonly string[] = ['INVALID_DATA', 'SESSION_TOO_LARGE', 'SUBJECT_LIMIT']
 
-const create = async (sessions: SessionApi, { id, data, subject, leftMs }: MovedSession): Promise<Outcome> => {
+/** @throws INVALID_DATA if the region would shorten a session that it does not have yet */
+const checkLifetime = async (sessions: SessionApi, id: string, lifeMs = 0): Promise<void> => {
+  const { maxLifetimeMs } = sessions.lifetimes()
+  if (lifeMs <= maxLifetimeMs || (await sessions.get(id))) return
+  const [days, limit] = [Math.ceil(lifeMs / DAY_MS), maxLifetimeMs / DAY_MS]
+  throw new SojournError(
+    'INVALID_DATA',
+    `it has ${days} days left, and the default lifetime is ${limit} days. Give the app's session.maxLifetime as --max-lifetime`,
+  )
+}
+
+const create = async (
+  sessions: SessionApi,
+  { id, data, subject }: MovedSession,
+  idleTimeout: number | undefined,
+): Promise<Outcome> => {
   try {
-    const idleTimeout = leftMs && Math.ceil(leftMs)
     // The login was before every logout of the user that Sojourn knows.
-    await sessions.create(data, { id, subject, idleTimeout, loggedInAt: 0, write: 'local' })
-    return 'imported'
+    const made = await sessions.create(data, { id, subject, idleTimeout, loggedInAt: 0, write: 'local' })
+    return made.expiresAt - made.createdAt < (idleTimeout ?? 0) ? 'shortened' : 'imported'
   } catch (error) {
     if (!isSojournError(error, 'SESSION_EXISTS')) throw error
     return error.state === 'live' ? 'existing' : 'ended'
@@ -132,13 +156,14 @@ const check = ({ data }: MovedSession): Outcome => {
 }
 
 const textOf = (
-  { imported, existing, ended, expired, failed }: { readonly [outcome in Outcome]: number },
+  { imported, shortened, existing, ended, expired, failed }: { readonly [outcome in Outcome]: number },
   problems: readonly string[],
   isDry: boolean,
 ): string => {
   const unseen = failed - problems.length
   return [
     isDry ? `can be imported: ${imported}. Nothing was written` : `imported: ${imported}`,
+    shortened > 0 && `  of these, shortened to session.maxLifetime: ${shortened}`,
     existing > 0 && `there already: ${existing}`,
     ended > 0 && `ended or expired in Sojourn since, and left so: ${ended}`,
     expired > 0 && `expired: ${expired}`,

@@ -4,7 +4,7 @@ import { loadPart } from '@sojourn/server/parts'
 import { credentialsOf } from '../admin-client.js'
 import { ADMIN_FLAGS } from '../admin-flags.js'
 import type { Call } from '../command.js'
-import { directory, text } from '../flags.js'
+import { directory, duration, text } from '../flags.js'
 import { configInput, SETTING_FLAGS } from '../settings-flags.js'
 
 const { tokenFile, caFile, certFile, keyFile } = ADMIN_FLAGS
@@ -19,12 +19,15 @@ export const TARGET_FLAGS = {
     about: 'Instead of --url: the directory that an app opens with openRegion, also while it runs',
   }),
   region: text({ about: 'With --location: the name of its region [SOJOURN_REGION]' }, '<name>'),
+  maxLifetime: duration({ about: 'With --location: session.maxLifetime of the app, if it sets one' }),
   encryptionKeysFile: SETTING_FLAGS.encryptionKeysFile!,
   encryptionActive: SETTING_FLAGS.encryptionActive!,
 }
 
 export interface Target {
   readonly sessions: SessionApi
+  /** True if the command runs shards with the default of `session.maxLifetime`, which may not be the app's. */
+  readonly isLifetimeGuessed?: boolean
   close(): Promise<void>
 }
 
@@ -47,6 +50,17 @@ export const openTarget = async ({ flags, env }: Pick<Call<typeof TARGET_FLAGS>,
   const { region, keys } = loadPart(configInput(flags, env))
   const { openRegion } = await import('@sojourn/region')
   const subjectKey = env.SOJOURN_SUBJECT_KEY ?? env.SOJOURN_SECRET
-  const sessions = await openRegion({ region, location: location!, subjectKey, encryption: keys })
-  return { sessions, close: () => sessions.close() }
+  const { maxLifetime } = flags
+  const sessions = await openRegion({
+    region,
+    location: location!,
+    subjectKey,
+    encryption: keys,
+    session: { maxLifetime },
+  })
+  return {
+    sessions,
+    isLifetimeGuessed: maxLifetime === undefined && sessions.replicas.size > 0,
+    close: () => sessions.close(),
+  }
 }
