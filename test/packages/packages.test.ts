@@ -64,7 +64,7 @@ describe.each(names)('the tarball of %s', (name) => {
     const sources = ['.ts', '.cts'].flatMap((end) => filesBelow(`${folder}/src`, end))
     const paths = sources.map((path) => path.slice(`${folder}/`.length))
     const rest = ['LICENSE', 'README.md', 'package.json', ...Object.values(manifest.bin ?? {})]
-    const compiled = [...files.keys()].filter((path) => !path.startsWith('dist/pages/'))
+    const compiled = [...files.keys()].filter((path) => !/^dist\/(pages|commonjs)\//.test(path))
     expect(compiled.sort()).toEqual([...paths, ...paths.flatMap(builtOf), ...rest].sort())
   })
 
@@ -112,8 +112,9 @@ describe.each(names)('the tarball of %s', (name) => {
       if (other.startsWith('@sojourn/')) expect([other, range]).toEqual([other, manifest.version])
       else if (other !== 'msgpackr') expect(`${other} ${range}`).toMatch(/ (\^|>=)/)
     }
+    // npm refuses the whole install if even an optional peer is there in another version.
     for (const [other, range] of Object.entries(manifest.peerDependencies ?? {}))
-      expect(`${other} ${range}`).toMatch(/ \^/)
+      expect(`${other} ${range}`).toMatch(manifest.peerDependenciesMeta?.[other]?.optional ? / \*$/ : / \^/)
   })
 
   it('[PACK-3] is clean to publint and attw', async () => {
@@ -257,6 +258,21 @@ Promise.all(${JSON.stringify(doors)}.map(check)).then(() => process.exit())
 `
     await using running = await runSnippet({ code }, { modules, file: 'doors.cjs' })
     expect({ code: await running.ended(), output: running.output() }).toEqual({ code: 0, output: '' })
+  })
+
+  it('[PACK-4] runs where ES modules cannot be required, as in Jest, with the same exports', async () => {
+    // The other entry points load frameworks that are ES modules only.
+    const doors = Object.keys(packed('sojourn').manifest.exports).filter((door) => !/nest|package/.test(door))
+    const code = `const check = async (door) => {
+  const [required, imported] = [require(door), await import(door)]
+  for (const name in imported) if (typeof required[name] !== typeof imported[name]) console.log(door, name)
+}
+Promise.all(${JSON.stringify(doors.map((door) => `sojourn${door.slice(1)}`))}.map(check)).then(async () => {
+  const sessions = await require('sojourn').openRegion({ region: 'eu', location: ':memory:' })
+  console.log((await sessions.create({ user: 'ada' })).data.user, sessions instanceof require('sojourn/region').Region)
+})`
+    const flags = ['--no-experimental-require-module', '--eval', code]
+    expect(await output(process.execPath, flags, { cwd: dirname(modules) })).toMatch(/^ada true\s*$/)
   })
 
   it('[PACK-4] says how to install the driver of a database', async () => {

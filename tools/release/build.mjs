@@ -41,7 +41,8 @@ if (isStale) compiled = compile()
 process.stdout.write(compiled.stdout + compiled.stderr)
 if (compiled.status !== 0) process.exit(1)
 await import('./stamp.mjs')
-// A build of single packages leaves out the web pages, unless one of them serves the pages.
 const targets = process.argv.slice(2)
+if (targets.length === 0 || targets.some((target) => /sojourn\/?$/.test(target))) await import('./commonjs.mjs')
+// A build of single packages leaves out the web pages, unless one of them serves the pages.
 if (targets.length === 0 || targets.some((target) => /(console|web|server|cli|sojourn|demo)\/?$/.test(target)))
   await import('./pages.mjs')

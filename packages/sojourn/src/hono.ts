@@ -3,8 +3,11 @@ import type { AnyData } from '@sojourn/core'
 import { type AppSession, type MiddlewareOptions, refusal, respond, SessionMiddleware } from '@sojourn/middleware'
 import type { MiddlewareHandler } from 'hono'
 import { HTTPException } from 'hono/http-exception'
+import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions }
+
+checkPeer('hono')
 
 /** @example new Hono<{ Variables: SessionVariables<{ user?: string }> }>() */
 export interface SessionVariables<T extends object = { [key: string]: AnyData }> {

@@ -2,9 +2,12 @@
 import type { AnyData } from '@sojourn/core'
 import { type AppSession, holdResponse, type MiddlewareOptions, SessionMiddleware } from '@sojourn/middleware'
 import type { DefaultState, Middleware } from 'koa'
+import { checkPeer } from './peers.js'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
 export type { AppSession, MiddlewareOptions }
+
+checkPeer('koa')
 
 /**
  * Middleware that gives each request its session as `ctx.session`, and saves the changes before the response.

@@ -5,8 +5,11 @@ import type { SessionApi } from '@sojourn/core'
 import { session as onExpress } from '@sojourn/express'
 import type { MiddlewareOptions } from '@sojourn/middleware'
 import { session as onFastify } from './fastify.js'
+import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions } from '@sojourn/middleware'
+
+checkPeer('@nestjs/core')
 
 /**
  * Injects the open region or client.

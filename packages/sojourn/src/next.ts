@@ -8,8 +8,11 @@ import {
   respond,
   SessionMiddleware,
 } from '@sojourn/middleware'
+import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions }
+
+checkPeer('next')
 
 /** What `cookies()` of `next/headers` returns. */
 interface Cookies {

@@ -8,9 +8,14 @@ import {
   SessionMiddleware,
   type Visit,
 } from '@sojourn/middleware'
-import { createSession, type Session, type SessionData, type SessionStorage } from 'react-router'
+import type { Session, SessionData, SessionStorage } from 'react-router'
+// Version 6 lacks `createSession`, and a named import would fail before the version is checked.
+import * as router from 'react-router'
+import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions }
+
+checkPeer('react-router')
 
 /** The result of `createContext`. */
 interface SessionContext<T extends object> {
@@ -64,7 +69,7 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
   return {
     async getSession(cookie?: string | null): Promise<Session<Data, FlashData>> {
       const visit = await middleware.open({ headers: cookie ? { cookie } : {} })
-      const session = createSession<Data, FlashData>(visit.session as Data, visit.id)
+      const session = router.createSession<Data, FlashData>(visit.session as Data, visit.id)
       visits.set(session, visit)
       return session
     },
