@@ -17,10 +17,6 @@ interface SessionRequest extends IncomingMessage {
 const isHandshake = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   response.flushHeaders === undefined && request.headers.upgrade !== undefined
 
-/** `request.sessionStore`, for apps that read or end other sessions by their ids. */
-const storeOf = ({ sessions, counters, atomic, subject, clock }: MiddlewareOptions) =>
-  typeof sessions === 'function' ? undefined : new SojournStore({ sessions, counters, atomic, subject, clock })
-
 /**
  * Middleware that gives each request its session as `request.session`, and saves the changes before the response.
  *
@@ -29,7 +25,9 @@ const storeOf = ({ sessions, counters, atomic, subject, clock }: MiddlewareOptio
  */
 export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options, ExpressSession)
-  const sessionStore = storeOf(options)
+  const { counters, atomic, subject, clock } = options
+  // For apps that read or end other sessions by their ids.
+  const sessionStore = new SojournStore({ sessions: middleware.sessions, counters, atomic, subject, clock })
   return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
     const held: SessionRequest = request
     if (!middleware.claim(request)) {

@@ -14,6 +14,7 @@ export { formerSessions } from './former-sessions.js'
 export { addCookies, answerFailure, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
 export { SessionMiddleware, withStatus } from './middleware.js'
+export { openOnce, SESSIONS_RULE, type SessionsOption } from './opening.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
 export {
   DATA_OPTIONS,
@@ -26,7 +27,7 @@ export {
 } from './options.js'
 export { plainFields, toPlain } from './plain.js'
 export { refusal, respond } from './response.js'
-export { getSession, openOnce, replaceSession, type Sessions, type SessionsOption, touchSession } from './sessions.js'
+export { getSession, replaceSession, type Sessions, touchSession } from './sessions.js'
 export { deviceNamed, type SubjectOf, subjectIn } from './subject.js'
 export {
   changeTracked,

@@ -14,10 +14,11 @@ import {
 } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
 import { BaseSession, type SessionClass, withFields } from './app-session.js'
+import { openOnce } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type Settings } from './options.js'
 import { checkWrite, mayWithhold } from './other-sites.js'
 import { plainFields } from './plain.js'
-import { getSession, openOnce, type Sessions } from './sessions.js'
+import { getSession, type Sessions } from './sessions.js'
 import { type Give, type SendCookies, Visit, type VisitedRequest } from './visit.js'
 import { GUEST, type VisitState } from './visit-state.js'
 
@@ -95,9 +96,7 @@ export class SessionMiddleware {
     const { adoptFrom, clock, subject } = this.#settings
     // The previous cookie is of no more use.
     const dataOf = (legacy: object) => plainFields(legacy, undefined, [], 'cookie') as Data
-    return andThen(this.sessions(), (sessions) =>
-      andThen(getSession(sessions, id), (found) => found ?? adoptFrom!.take(id, { sessions, clock, subject, dataOf })),
-    )
+    return andThen(this.sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, dataOf }))
   }
 
   #get({ id, after }: CookieValue): MaybePromise<Session | undefined> {

@@ -138,7 +138,9 @@ export class Visit implements SessionOwner, SaverContext {
   /** Undefined while the sessions are being opened. */
   get #lifetimes(): Lifetimes | undefined {
     const sessions = this.sessions()
-    return types.isPromise(sessions) ? undefined : sessions.lifetimes?.()
+    if (!types.isPromise(sessions)) return sessions.lifetimes?.()
+    // A save reports the failure.
+    sessions.catch(() => {})
   }
 
   get idleTimeoutMs(): number | undefined {

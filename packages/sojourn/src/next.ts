@@ -1,8 +1,11 @@
 /** The entry point `sojourn/next`: sessions for the App Router of Next.js. */
 import type { AnyData } from '@sojourn/core'
 import { type AppSession, type MiddlewareOptions, openOnce, respond, SessionMiddleware } from '@sojourn/middleware'
+import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions }
+
+checkPeer('next')
 
 /** What `cookies()` of `next/headers` returns. */
 interface Cookies {

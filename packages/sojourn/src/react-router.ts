@@ -1,9 +1,14 @@
 /** The entry point `sojourn/react-router`: a middleware and a session storage for React Router. */
 import { type AnyData, systemClock } from '@sojourn/core'
 import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware, type Visit } from '@sojourn/middleware'
-import { createSession, type Session, type SessionData, type SessionStorage } from 'react-router'
+import type { Session, SessionData, SessionStorage } from 'react-router'
+// Version 6 lacks `createSession`, and a named import would fail before the version is checked.
+import * as router from 'react-router'
+import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions }
+
+checkPeer('react-router')
 
 /** The result of `createContext`. */
 interface SessionContext<T extends object> {
@@ -71,7 +76,7 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       const visit = await middleware.open({ headers: cookie ? { cookie } : {} })
       // Apps commit only when they have changed something.
       await visit.renew()
-      const session = createSession<Data, FlashData>(visit.session as Data, visit.id)
+      const session = router.createSession<Data, FlashData>(visit.session as Data, visit.id)
       visits.set(session, visit)
       return session
     },
