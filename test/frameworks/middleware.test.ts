@@ -130,8 +130,10 @@ describe('sessions of any framework', () => {
   it('lets no library keep data in the methods, which all sessions share', async () => {
     const browser = browse({ sessions: (await open()).eu })
     await browser.visit((session) => {
-      expect(() => Object.assign(session.flash, { info: ['of this user'] })).toThrow(TypeError)
+      expect(() => Object.assign(session.save, { info: ['of this user'] })).toThrow('INVALID_DATA')
+      Object.assign(session.flash, { info: ['of this user'] })
     })
+    expect(await browse({ sessions: regions!.eu }).visit((session) => ({ ...session.flash }))).toEqual({})
   })
 
   it('takes an object that the app assigned for the whole session, and null as its end', async () => {

@@ -5,7 +5,7 @@ import expressSession from 'express-session'
 import Koa from 'koa'
 import { session } from 'sojourn/express'
 import { session as koaSession } from 'sojourn/koa'
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { serving } from '../support/framework-answers.js'
 import { CONTRACT_OPTIONS, describeFramework } from '../support/framework-contract.js'
 import { openRegions } from '../support/region.js'
@@ -68,15 +68,4 @@ it('a WebSocket reads and saves its session, and its stand-in for a response is 
   found.room = `${found.user}'s`
   await found.save()
   expect((await regions.eu.get(id))?.data).toEqual({ user: 'ada', room: "ada's" })
-})
-
-it('connect-flash gets a warning, and data named flash is kept', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  const found = await handshake('', {})
-  const { flash } = found
-  found.flash = flash
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('connect-flash'), expect.anything())
-  found.flash = 'sale'
-  expect({ ...found }).toEqual({ flash: 'sale' })
 })

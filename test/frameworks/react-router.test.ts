@@ -83,6 +83,14 @@ describe('the session storage for React Router', () => {
     expect((await storage.getSession(cookie)).data).toEqual({})
   })
 
+  it('[WEB-10] logs nobody in again by a commit after the end', async () => {
+    const session = await storage.getSession(await requestWith('', (session) => session.set('user', 'ada')))
+    await storage.destroySession(session)
+    session.flash('info', 'Goodbye')
+    const next = await storage.getSession((await storage.commitSession(session)).split(';')[0])
+    expect([next.get('user'), next.get('info')]).toEqual([undefined, 'Goodbye'])
+  })
+
   it('keeps a session for maxAge, or until it expires', async () => {
     const write = (session: ShopSession) => session.set('tea', 1)
     const short = await requestWith('', write)

@@ -141,6 +141,29 @@ describe('[EXPR-13] option subject', () => {
     expect((await eu.get('b'))?.data).not.toHaveProperty('user')
   })
 
+  it.each<[string, RequestHandler]>([
+    ['at once', (_req, res) => void res.json({})],
+    ['in a stream', (_req, res) => void res.writeHead(200).end('{}')],
+    ['after a save', (req, res) => void req.session.save(() => res.json({}))],
+  ])('gives a login without regenerate a new id under express-session, if it answers %s', async (_name, answer) => {
+    const { eu } = await regionsOf(['eu'])
+    const set =
+      (fields: object, then: RequestHandler = (req, res) => void res.json(req.session)): RequestHandler =>
+      (req, res, next) => {
+        Object.assign(req.session, fields)
+        then(req, res, next)
+      }
+    const routes = { '/guest': set({ views: 1 }), '/login': set({ user: 'ada' }, answer), '/': set({}) }
+    const { url, errors } = await serve(eu, routes, { subject })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/guest`)
+    const guest = browser.copy()
+    await browser.json('GET', `${url}/login`)
+    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
+    expect(Object.keys(await guest.json('GET', url))).toEqual(['cookie'])
+    expect([(await devicesOf(eu, 'ada')).length, errors]).toEqual([1, []])
+  })
+
   it('names what the function may return', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, subject: (() => ({})) as never })

@@ -28,6 +28,7 @@ describe('a response keeps its own cookies beside that of the session', () => {
     ['setHeader', (response) => response.setHeader('set-cookie', 'a=1').writeHead(201)],
     ['writeHead', (response) => response.writeHead(201, { 'Set-Cookie': 'a=1' })],
     ['writeHead with a list', (response) => response.writeHead(201, 'Made', ['Set-Cookie', 'a=1'])],
+    ['writeHead with pairs', (response) => response.writeHead(201, [['Set-Cookie', 'a=1']])],
   ])('given to %s', async (_name, head) => {
     const response = await responseOf((response) => head(response).end())
     expect([response.status, response.headers.getSetCookie()]).toEqual([201, ['a=1', 'session=1']])

@@ -79,6 +79,8 @@ export class ExpressSession extends BaseSession {
     return others
   }
 
+  static override readonly adoptsFlash = true
+
   /** The name of the function that connect-flash and express-flash give the request. */
   static override hasFlashField({ flash }: { readonly flash?: { readonly name: string } }): boolean {
     return flash?.name === '_flash'
@@ -116,8 +118,8 @@ const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [IDS]: Ids }> = {
   get() {
     return this[IDS].endedId ?? this[IDS].lastingId()
   },
-  set() {
-    refuseOption('sessionID', 'it cannot be assigned. Call req.session.regenerate() for a new one')
+  set(value: unknown) {
+    Object.defineProperty(this, 'sessionID', { value, configurable: true, writable: true })
   },
 }
 

@@ -1,25 +1,48 @@
 /** Gives the session of an express-session request a new id, as `regenerate` does, and keeps its data. */
 import type { Session } from 'express-session'
 
+const WATCH = Symbol('sojourn.watch')
+
+interface Response {
+  readonly headersSent: boolean
+  writeHead(...args: unknown[]): unknown
+  [WATCH]?: { readonly writeHead: Response['writeHead']; readonly before: () => void }
+}
+
 /** The fields that express-session adds to a request, and Express to both. */
-interface Request {
-  readonly session: Session
+export interface SessionRequest {
+  readonly session?: Session | null
   readonly sessionID: string
   readonly sessionStore: { generate?(request: object): void }
-  readonly res?: { readonly headersSent: boolean }
+  readonly res?: Response | undefined
 }
 
 export interface Moved {
   readonly session: Session
-  /** Gives the request its previous session again. */
+  /** Gives the request its previous session again, if the cookie has not left. */
   undo(): void
 }
 
 /** Undefined for other middleware, and if the cookie has already left. */
 export const withNewId = (session: object): Moved | undefined => {
-  const { req } = session as { readonly req?: Request }
+  const { req } = session as { readonly req?: SessionRequest }
   if (req?.session !== session || req.res?.headersSent !== false || !req.sessionStore.generate) return undefined
-  const { sessionID } = req
+  const { sessionID, res } = req
   req.sessionStore.generate(req)
-  return { session: Object.assign(req.session, session), undo: () => void Object.assign(req, { session, sessionID }) }
+  const undo = () => void (res.headersSent || Object.assign(req, { session, sessionID }))
+  return { session: Object.assign(req.session!, session), undo }
+}
+
+/** Shared by all responses, so that they keep their hidden class. */
+function writeHead(this: Response, ...args: unknown[]): unknown {
+  const watch = this[WATCH]!
+  watch.before()
+  return watch.writeHead.apply(this, args)
+}
+
+/** Calls a function before express-session sets its cookie. A streamed response has it before the save. */
+export const beforeCookie = ({ res }: SessionRequest, before: () => void): void => {
+  if (typeof res?.writeHead !== 'function' || res[WATCH]) return
+  res[WATCH] = { writeHead: res.writeHead, before }
+  res.writeHead = writeHead
 }

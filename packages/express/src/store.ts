@@ -33,7 +33,7 @@ import session, { type Session, type SessionData } from 'express-session'
 import { type AnswerOptions, Answers, type Callback } from './answers.js'
 import { askedMs, capCookie, capKoaCookie, isCookieOver, revivedCookie, storedCookie, withoutJitter } from './cookie.js'
 import { contextOf, type KoaCall } from './koa-call.js'
-import { type Moved, withNewId } from './new-id.js'
+import { beforeCookie, type Moved, type SessionRequest, withNewId } from './new-id.js'
 import { holdForTurn } from './one-piece.js'
 import { checkOptions, type SojournStoreOptions } from './options.js'
 import { watchNumber } from './progress.js'
@@ -156,7 +156,29 @@ export class SojournStore extends session.Store {
       Object.defineProperty(made, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
     this.#reads.taken(data, made)
     this.#cap(made, this.#reads.find(made.id, made, undefined)?.found?.createdAt)
+    if (this.#subjectOf) beforeCookie(request as SessionRequest, () => this.#moveLogin(request.session))
     return made
+  }
+
+  /** Gives a login that has not been saved yet its new id. The save at the end of the response completes it. */
+  #moveLogin(session: Session | null | undefined): void {
+    const read = session && this.#reads.find(session.id, session, undefined)
+    if (!read?.data) return
+    try {
+      // Most requests keep their user, and need no copy.
+      if (this.#subjectOf!(session) === this.#subjectOf!(read.data)) return
+      this.#moved(read, session!, snapshotOf(session as unknown as SessionData).data)
+    } catch {
+      // The save reports a faulty `subject`.
+    }
+  }
+
+  /** Returns the request's new session, if the data is that of a login without `regenerate`. */
+  #moved(read: Read, session: object, next: Data): Moved | undefined {
+    const previous = (read.saving && read.latest) ?? read.data
+    const moved = previous && isLogin(next, previous, this.#subjectOf) ? withNewId(session) : undefined
+    if (moved) this.#reads.of(moved.session.id, moved.session, undefined).replaced = read
+    return moved
   }
 
   override set(sid: string, data: SessionData, callback?: Second<void>, call?: KoaCall): Promise<void> {
@@ -174,23 +196,24 @@ export class SojournStore extends session.Store {
     this.#cap(data, read.found?.createdAt)
     if (context) capKoaCookie(context, this.#latest(read.found?.createdAt) - this.#clock.now())
     const next = snapshotOf(data, base)
-    const previous = (read.saving && read.latest) ?? base
-    const moved = previous && isLogin(next.data, previous, this.#subjectOf) ? withNewId(data) : undefined
-    if (moved) return this.#move(read, moved)
+    const moved = this.#moved(read, data, next.data)
+    if (moved) return this.#setMoved(moved)
+    const { replaced } = read
     read.latest = next.data
+    read.replaced = undefined
     const device = base ? undefined : deviceOf(data, context)
-    return saveInOrder(read, () => this.#save(read, next, idleMs, device))
+    const saved = saveInOrder(read, () => this.#save(read, next, idleMs, device))
+    if (!replaced) return saved
+    return andThen(saved, () => saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, 'rotated')))
   }
 
-  /** Completes a login without `regenerate`: stores the request's new session, and ends the one that it has read. */
-  async #move(read: Read, { session, undo }: Moved): Promise<void> {
+  async #setMoved({ session, undo }: Moved): Promise<void> {
     try {
       await this.#set(session.id, session as unknown as SessionData, undefined, undefined)
     } catch (error) {
-      if (!isSojournError(error, 'QUORUM_UNMET')) undo()
+      if (!this.#reads.find(session.id, session, undefined)?.data) undo()
       throw error
     }
-    await saveInOrder(read, () => endTracked(this.#sessions, read.sid, 'rotated'))
   }
 
   /** Writes the request's changes, or creates the session if the request had not read it. */

@@ -89,6 +89,9 @@ export class BaseSession {
     return data
   }
 
+  /** True if the field `flash` may be from a library that the app has replaced by the method. */
+  static readonly adoptsFlash: boolean = false
+
   /** True if a library of this request keeps its messages in the field `flash`. */
   static hasFlashField(_request: object): boolean {
     return false
@@ -208,7 +211,8 @@ export const appSession = (Session: SessionClass, owner: SessionOwner, data: Fie
   for (const key of Object.keys(data)) {
     const value = data[key]
     if (!(key in session)) session[key] = value
-    else if (key === 'flash' && isMessages(value) && !owner.settings.fields.includes(key)) keepMessages(session, value)
+    else if (key === 'flash' && Session.adoptsFlash && isMessages(value) && !owner.settings.fields.includes(key))
+      keepMessages(session, value)
     else setField(session, key, flashFields.get(value as object) ?? value)
   }
   return session as unknown as AppSession

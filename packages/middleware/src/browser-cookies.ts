@@ -8,6 +8,7 @@
 import type { Session } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
 import type { Settings } from './options.js'
+import { reportDrop } from './tracking.js'
 import type { VisitState } from './visit-state.js'
 
 export const NO_COOKIES: readonly string[] = []
@@ -19,6 +20,13 @@ export const isRenewal = (cookies: readonly string[]): boolean => renewals.has(c
 
 /** The fields of a session that its cookie tells. */
 export type Told = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
+
+/** What a request has done with its session. */
+export interface Use {
+  /** True if its session replaces whichever the browser has. */
+  readonly isLogin: boolean
+  readonly hasWritten: boolean
+}
 
 export interface SentCookies {
   readonly values: readonly CookieValue[]
@@ -54,14 +62,14 @@ export class BrowserCookies {
   }
 
   /** True if the usual cookie hides the session of a spare one. */
-  get hidesSpare(): boolean {
+  get #hidesSpare(): boolean {
     return this.#hasSpare && !this.#isUnsure
   }
 
-  /** True if the browser lacks the cookie of this session, or would drop it too early. */
+  /** True if the browser lacks the cookie of this session, would drop it too early, or has a spare one too many. */
   isBehind({ id, expiresAt, lastUsedAt }: Told): boolean {
     const told = this.#told
-    return id !== told?.id || expiresAt !== told.expiresAt || lastUsedAt > this.#renewedAt
+    return id !== told?.id || expiresAt !== told.expiresAt || lastUsedAt > this.#renewedAt || this.#hidesSpare
   }
 
   /** Makes {@link tell} return the cookie in any case. */
@@ -74,20 +82,20 @@ export class BrowserCookies {
     this.#isUnsure = this.#isWithheld
   }
 
-  /** @param isLogin true if a new session replaces whichever the browser has */
-  due(state: VisitState, isLogin: boolean): readonly string[] {
-    if (state.name === 'live') return this.tell(state.stored, isLogin)
+  due(state: VisitState, use: Use): readonly string[] {
+    if (state.name === 'live') return this.tell(state.stored, use)
     if (state.name !== 'ended') return NO_COOKIES
     const cookies = [...this.#clearSpare(), ...(this.#hasUsual ? this.#settings.cookie.clearAll() : [])]
     this.#hasUsual = false
     return cookies
   }
 
-  tell(session: Told, isLogin: boolean): readonly string[] {
+  tell(session: Told, { isLogin, hasWritten }: Use): readonly string[] {
     const { cookie, follow } = this.#settings
     const after = follow ? session.written : undefined
-    const isNews = session.id !== this.#told?.id || after !== this.#written
-    if (!isNews && !this.isBehind(session) && !this.hidesSpare) return NO_COOKIES
+    const isNews = session.id !== this.#told?.id || (hasWritten && after !== this.#written)
+    if (!isNews && !this.isBehind(session)) return NO_COOKIES
+    if (!isNews && this.#hidesSpare) reportDrop('displaced', this.#settings.onDropped)
     if (isLogin) this.#isUnsure = false
     const spare = this.#isUnsure
     const issued = cookie.serializeAll(session, { after, issuedAt: Math.floor(session.lastUsedAt), spare })

@@ -61,6 +61,8 @@ class Hold {
   /** The methods that the response had before. */
   readonly #inner: Sending
   #state = OPEN
+  /** The error of the save, for the callbacks of dropped calls. */
+  #failure: unknown
 
   constructor(response: ServerResponse, options: HoldOptions) {
     this.#response = response
@@ -142,6 +144,7 @@ class Hold {
     }
     const state: State = { name: 'failed', status: response.statusCode, isAppWriting: false }
     this.#state = state
+    this.#failure = error
     try {
       this.#options.failed(withStatus(error))
     } finally {
@@ -153,7 +156,7 @@ class Hold {
   /** Acts as a response whose connection is closed. */
   #drop(name: keyof Sending, args: unknown[]): unknown {
     const callback = args.at(-1)
-    if (typeof callback === 'function') queueMicrotask(() => callback(new Error('the session could not be saved')))
+    if (typeof callback === 'function') queueMicrotask(() => callback(this.#failure))
     return name === 'write' ? false : this.#response
   }
 

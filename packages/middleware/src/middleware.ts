@@ -41,13 +41,17 @@ export class SessionMiddleware {
     this.#Session = withFields(Session, this.#settings.fields)
   }
 
+  get cookieName(): string {
+    return this.#settings.cookie.name
+  }
+
   /**
    * Marks a request. Returns false if it has been marked before, because the middleware is mounted twice on its way.
    * @throws INVALID_OPTION if the two have different cookies
    */
   claim(request: object): boolean {
     const marked = request as { [COOKIE_NAME]?: string }
-    const [first, { name }] = [marked[COOKIE_NAME], this.#settings.cookie]
+    const [first, name] = [marked[COOKIE_NAME], this.cookieName]
     if (first === undefined) marked[COOKIE_NAME] = name
     else if (first !== name)
       refuseOption(

@@ -1,6 +1,6 @@
 /** Answers a request with its session, for frameworks that return a `Response`. */
 import { httpStatusOf, isSojournError, type MaybePromise } from '@sojourn/core/internal'
-import type { AppSession } from './app-session.js'
+import { type AppSession, BaseSession } from './app-session.js'
 import type { SessionMiddleware } from './middleware.js'
 import { makePrivate, skipsCookies } from './shared-caches.js'
 import type { Visit } from './visit.js'
@@ -28,7 +28,7 @@ export interface Holding {
 }
 
 /** The visits of requests that are being answered, for middleware that is mounted twice. */
-const visits = new WeakMap<object, Visit>()
+const visits = new WeakMap<object, readonly Visit[]>()
 
 /**
  * Adds the session's cookie to the response of a handler. The session is saved when the handler returns: its response
@@ -40,19 +40,21 @@ export const respond = async (
   handle: (session: AppSession) => MaybePromise<Response | undefined>,
   { context = request, held, refused = (response) => response }: Holding = {},
 ): Promise<Response> => {
-  middleware.claim(context)
-  const outer = visits.get(context)
-  if (outer) return (await handle(outer.session)) as Response
+  const outer = visits.get(context) ?? []
+  const same = outer.find(({ settings }) => settings.cookie.name === middleware.cookieName)
+  if (same) return (await handle(same.session)) as Response
   let visit: Visit | undefined
   try {
     visit = await middleware.open(request)
-    visits.set(context, visit)
+    visits.set(context, [...outer, visit])
     const response = await handle(visit.session)
-    return withCookies(response, await visit.close(held ? ((held() ?? null) as object | null) : undefined))
+    const left = held ? ((held() ?? null) as object | null) : visit.session
+    // Middleware with another cookie may have put its own session there.
+    return withCookies(response, await visit.close((BaseSession.ownerOf(left) ?? visit) === visit ? left : undefined))
   } catch (error) {
     return refused(withCookies(refusal(error), visit?.cookies() ?? []), error as Error)
   } finally {
-    visits.delete(context)
+    visits.set(context, outer)
   }
 }
 

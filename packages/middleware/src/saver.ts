@@ -52,6 +52,7 @@ export class Saver implements Tracked {
   base: Snapshot = NO_DATA
   /** The idle timeout that the app has asked for, in milliseconds, or that of the store. */
   idleTimeout: number | 'default' | undefined
+  hasWritten = false
   #promised: PromisedId | undefined
 
   constructor(context: SaverContext, state: VisitState) {
@@ -118,6 +119,7 @@ export class Saver implements Tracked {
     const needsNewSession = user !== previousUser && (id !== undefined || roomLeft(next.data, SMALL_BYTES) < 0)
     const write = writeFor(state, { user, previousUser, isEmpty, needsNewSession })
     if (write === 'nothing') return
+    this.hasWritten = true
     if (write === 'drop') return this.#drop(next)
     if (write === 'create' || state.name !== 'live') return this.#create(next, id)
     const { stored } = state

@@ -17,12 +17,12 @@ import {
   thaw,
 } from '@sojourn/core/internal'
 import { type AppSession, appSession, type SessionClass, type SessionOwner } from './app-session.js'
-import { BrowserCookies, NO_COOKIES, type SentCookies } from './browser-cookies.js'
+import { BrowserCookies, NO_COOKIES, type SentCookies, type Use } from './browser-cookies.js'
 import type { Settings } from './options.js'
 import { Saver, type SaverContext } from './saver.js'
 import { getSession, type Sessions } from './sessions.js'
 import { deviceNamed } from './subject.js'
-import { endTracked, reportDrop, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
+import { endTracked, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
 import { ENDED, type VisitState } from './visit-state.js'
 
 /** The longest life of a cookie in browsers: 400 days. */
@@ -84,7 +84,6 @@ export class Visit implements SessionOwner, SaverContext {
     this.#browser = new BrowserCookies(settings, options, found)
     this.#saver = new Saver(this, state)
     this.#session = appSession(options.Session, this, found ? this.#read(found) : {})
-    if (this.#browser.hidesSpare) reportDrop('displaced', settings.onDropped)
     give?.(this.#session)
   }
 
@@ -239,7 +238,7 @@ export class Visit implements SessionOwner, SaverContext {
   /** A cookie is sent again only if its id still opens the session. Otherwise, it could replace that of a login. */
   #renewed(saver: Saver): MaybePromise<void> {
     const { state } = saver
-    return saver.renew(state.name === 'live' && (this.#browser.isBehind(state.stored) || this.#browser.hidesSpare))
+    return saver.renew(state.name === 'live' && this.#browser.isBehind(state.stored))
   }
 
   /**
@@ -253,11 +252,15 @@ export class Visit implements SessionOwner, SaverContext {
 
   /** The `Set-Cookie` headers that are due now. The response to a failed save needs them, too. */
   cookies(): readonly string[] {
-    return this.#browser.due(this.#saver.state, this.#isLogin(this.#saver.base.data))
+    const { state, base, hasWritten } = this.#saver
+    // Most responses have none.
+    if (state.name === 'live' && !hasWritten && !this.#browser.isBehind(state.stored)) return NO_COOKIES
+    return this.#browser.due(state, this.#use(base.data))
   }
 
-  #isLogin(data: Data): boolean {
-    return this.#isRegenerated || this.#saver.userIn(data) !== undefined
+  #use(data: Data): Use {
+    const saver = this.#saver
+    return { isLogin: this.#isRegenerated || saver.userIn(data) !== undefined, hasWritten: saver.hasWritten }
   }
 
   /** Makes `close` return the cookie of an unchanged session, too. */
@@ -295,7 +298,7 @@ export class Visit implements SessionOwner, SaverContext {
     const livesForMs = lifeMs || MAX_COOKIE_MS
     const expiresAt = this.settings.clock.now() + livesForMs
     this.#browser.forget()
-    return this.#browser.tell({ id, expiresAt, livesForMs, lastUsedAt: 0 }, this.#isLogin(data))
+    return this.#browser.tell({ id, expiresAt, livesForMs, lastUsedAt: 0 }, this.#use(data))
   }
 }
 

@@ -45,7 +45,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
         args.context.set(context, session as AppSession<T>)
         return next()
       },
-      { context: args.context, held: () => args.context.get(context) },
+      { held: () => args.context.get(context) },
     )
 }
 
@@ -64,7 +64,7 @@ interface CommitOptions {
  * @throws INVALID_OPTION
  */
 export const createSojournSessionStorage = <Data = SessionData, FlashData = Data>(options: MiddlewareOptions) => {
-  const middleware = new SessionMiddleware({ ...options, fields: ['flash'] })
+  const middleware = new SessionMiddleware(options)
   const visits = new WeakMap<object, Visit>()
   const visitOf = (session: object): Visit => {
     // Without a cookie, nothing is read.

@@ -157,11 +157,12 @@ export const expressSessionApp = (store: Store, route: Route): App => {
       save: call('save'),
       destroy: call('destroy'),
       regenerate: call('regenerate'),
+      drop: call('destroy'),
     }
   }
   // express-session sends its cookie with any response, so nothing behind it may be public.
   const privately: Route = async (path, session) => ({ ...(await route(path, session)), headers: {} })
-  return expressApp([expressSession({ ...options, store, cookie, unset: 'destroy' }), flash()], handled, privately)
+  return expressApp([expressSession({ ...options, store, cookie }), flash()], handled, privately)
 }
 
 const h3App = (options: Options, route: Route): H3 =>
@@ -182,7 +183,6 @@ const routerStorageApp = (options: Options, route: Route): App => {
     const session = await storage.getSession(request.headers.get('cookie'))
     let [committed, cookie, maxAge] = [JSON.stringify(session.data), '', undefined as number | undefined]
     const sent = (header: string) => {
-      committed = JSON.stringify(session.data)
       cookie = header || cookie
     }
     const fields = new Proxy(
@@ -197,6 +197,7 @@ const routerStorageApp = (options: Options, route: Route): App => {
     const call = (make: () => Promise<string>) => () => {
       calls = Promise.all([calls, make().then(sent)]).then(() => {})
       calls.catch(() => {})
+      committed = JSON.stringify(session.data)
       return calls
     }
     const [save, destroy] = [

@@ -73,11 +73,12 @@ class Browsing {
    */
   #replacesBlindly(late: Exchange, other: Exchange): boolean {
     if (late === other || late.setIds.length === 0 || late.arrivedAt < other.arrivedAt) return false
-    const { foreignCookies, seesOnlyCookie } = this.#limits
+    const { answersEarly, foreignCookies, seesOnlyCookie } = this.#limits
     if (late.kind === 'return' && (foreignCookies || seesOnlyCookie)) return true
     if (!overlap(late, other)) return false
     const hadNone = late.sentIds.length === 0 && late.kind !== 'return'
-    const wasSaved = late.setIds.some((id) => late.sentIds.includes(id)) && late.handledAt < other.answeredAt
+    const checkedAt = answersEarly ? late.sentAt : late.handledAt
+    const wasSaved = late.setIds.some((id) => late.sentIds.includes(id)) && checkedAt < other.answeredAt
     return foreignCookies || hadNone || wasSaved
   }
 

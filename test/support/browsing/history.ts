@@ -122,12 +122,25 @@ const round = fc.record<Round>({
   looks: among(false, true, true),
 })
 
+/** Most faults need a session that exists already. */
+const OPENINGS: readonly (readonly Step[])[] = [
+  [],
+  ['write a', 'flash'],
+  ['login ada', 'flash'],
+  ['login ada', 'count'],
+]
+const CALM = { wait: 0, job: false, fault: 'none', callsBefore: 0, order: 0, looks: false } as const
+
 const historyOf = (rounds: fc.Arbitrary<Round>, isPlain: boolean) =>
   fc.record<History>({
     isStoreSlow: fc.boolean(),
     guestsWhenAway: fc.boolean(),
     isPlain: among(isPlain),
-    rounds: fc.array(rounds, { minLength: 1, maxLength: 4 }),
+    rounds: fc
+      .tuple(among(...OPENINGS), fc.array(rounds, { minLength: 1, maxLength: 3 }))
+      .map(([steps, others]) =>
+        steps.length > 0 ? [{ ...CALM, requests: [{ browser: 0, kind: 'page', steps }] }, ...others] : others,
+      ),
   })
 
 export const histories: fc.Arbitrary<History> = fc.oneof(

@@ -144,7 +144,8 @@ class Play {
     await this.#overlap(requests, order)
     this.#fault = 'none'
     const browsers = new Set((isLast ? this.exchanges : looks ? requests : []).map(({ browser }) => browser))
-    for (const browser of browsers) await this.#overlap([{ browser, kind: 'page', steps: [] }], order)
+    for (const browser of browsers)
+      await this.#overlap([{ browser, kind: 'page', steps: isLast ? ['take'] : [] }], order)
   }
 
   async #overlap(requests: readonly Plan[], order: number): Promise<void> {

@@ -1,0 +1,190 @@
+/** Apps and libraries that were written for express-session, behind Sojourn's own middleware. */
+import { createRequire } from 'node:module'
+import { promisify } from 'node:util'
+import { doubleCsrf } from 'csrf-csrf'
+import { describe, expect, it } from 'vitest'
+import { Browser } from '../support/browser.js'
+import { type Handler, sessionApp } from '../support/session-app.js'
+
+const require = createRequire(import.meta.url)
+const DAY_MS = 86_400_000
+
+/** Code of a file without "use strict". */
+const sloppy = (code: string) => new Function('req', code) as Handler
+
+/** Returns a function that loads paths in one browser. */
+const visitor = async (...setup: Parameters<typeof sessionApp>) => {
+  const app = await sessionApp(...setup)
+  const browser = new Browser()
+  const status = async (path: string) => (await browser.request('GET', app.url + path)).status
+  return Object.assign((path: string) => browser.json('GET', app.url + path), app, { browser, status })
+}
+
+describe('[WEB-7] the id', () => {
+  it('is made when it is first read, and stays with the browser', async () => {
+    const get = await visitor({ '/id': (req) => [req.sessionID, req.session.id] })
+    await get('/')
+    expect(await get.sessions.count()).toBe(0)
+    const [id, same] = await get('/id')
+    expect([same, await get('/id')]).toEqual([id, [id, id]])
+    expect(await new Browser().json('GET', `${get.url}/id`)).not.toContain(id)
+  })
+
+  it('is already the new one when it is read after a login, and the previous one after a logout', async () => {
+    const get = await visitor({
+      '/id': (req) => req.sessionID,
+      '/enter': (req) => Object.assign(req.session, { user: 'ada' }) && req.sessionID,
+      '/leave': (req) => req.session.destroy().then(() => req.sessionID),
+    })
+    const [guest, user] = [await get('/id'), await get('/enter')]
+    expect([await get.sessions.get(guest), (await get.sessions.get(user))?.subject]).toEqual([undefined, 'ada'])
+    expect([await get('/id'), await get('/leave'), await get.sessions.count()]).toEqual([user, user, 0])
+  })
+
+  it('is never that of a login if a guest had it', async () => {
+    const get = await visitor({
+      '/both': (req) => {
+        const guest = req.sessionID
+        req.session.save()
+        req.session.user = 'ada'
+        return [guest, req.sessionID]
+      },
+    })
+    const [guest, user] = await get('/both')
+    expect([await get.sessions.get(guest), (await get.sessions.get(user))?.subject]).toEqual([undefined, 'ada'])
+  })
+
+  it('binds the tokens of csrf-csrf to a guest without data', async () => {
+    const csrf = doubleCsrf({
+      getSecret: () => 'a secret',
+      getSessionIdentifier: (req) => req.sessionID,
+      cookieName: 'x',
+    })
+    const cookies: Handler = (req, _res, next) => {
+      req.cookies = { x: /x=([^;]*)/.exec(req.headers.cookie ?? '')?.[1] }
+      next()
+    }
+    const use = [cookies, csrf.doubleCsrfProtection]
+    const get = await visitor({ '/form': (req, res) => csrf.generateCsrfToken(req, res) }, { use })
+    const token = await get('/form')
+    const post = async (browser: Browser, more = {}) =>
+      (await browser.request('POST', get.url, undefined, { 'x-csrf-token': token, ...more })).status
+    expect([await post(get.browser), await post(new Browser(), { cookie: `x=${token}` })]).toEqual([200, 403])
+  })
+})
+
+describe('[WEB-7] other members', () => {
+  it('cookie.maxAge and cookie.expires set the lifetime', async () => {
+    const get = await visitor({
+      '/life': ({ session }) => session.cookie.maxAge,
+      '/long': ({ session }) => void Object.assign(session.cookie, { maxAge: 2 * DAY_MS }),
+      '/usual': ({ session }) => void Object.assign(session.cookie, { expires: false }),
+      '/over': ({ session }) => void Object.assign(session.cookie, { expires: new Date(0) }),
+      '/elsewhere': ({ session }) => void Object.assign(session.cookie, { domain: 'shop.example' }),
+    })
+    await get('/login')
+    const { headers } = await get.browser.request('GET', `${get.url}/long`)
+    expect(Number(/Max-Age=(\d+)/.exec(headers.getSetCookie()[0]!)![1]) * 1_000).toBeGreaterThanOrEqual(2 * DAY_MS)
+    get.clock.advance(DAY_MS)
+    expect([await get('/life'), await get('/usual'), await get('/life')]).toEqual([2 * DAY_MS, null, 1_800_000])
+    expect([await get.status('/elsewhere'), await get('/')]).toEqual([500, { user: 'ada' }])
+    expect([await get('/over'), await get('/')]).toEqual([null, {}])
+  })
+
+  it('reload reads what others wrote, and sessionStore ends a session by its id', async () => {
+    const get = await visitor({
+      '/reload': async (req) => {
+        await get.sessions.update(req.sessionID, { theme: 'dark' })
+        await promisify(req.session.touch().reload).call(req.session)
+        return { ...req.session }
+      },
+      '/end': async (req) => {
+        await promisify(req.sessionStore.destroy).call(req.sessionStore, req.sessionID)
+        return req.session.reload().catch((error: { code: string }) => error.code)
+      },
+    })
+    await get('/login')
+    expect(await get('/reload')).toEqual({ user: 'ada', theme: 'dark' })
+    expect([await get('/end'), await get('/')]).toEqual(['SESSION_NOT_FOUND', {}])
+  })
+})
+
+describe('[WEB-8] a field that is named like a member', () => {
+  it.each(['id', 'handle', 'remember', 'flash', 'touch', 'cookie'])('is kept: %s', async (name) => {
+    const get = await visitor({ '/set': sloppy(`req.session.${name} = 'mine'`), '/get': (req) => req.session[name] })
+    await get('/set')
+    expect([await get('/get'), await get('/')]).toEqual(['mine', { [name]: 'mine' }])
+  })
+
+  it('is kept if the app adds to flash, and refused if it adds to another method', async () => {
+    const get = await visitor({
+      '/flash': sloppy('const box = (req.session.flash ||= {}); (box.notes ||= []).push("welcome")'),
+      '/notes': ({ session }) => [session.flash.notes, { ...session.flash }, session.flash],
+      '/remember': sloppy('(req.session.remember ||= {}).me = true'),
+    })
+    await get('/flash')
+    await get('/flash')
+    const notes = ['welcome', 'welcome']
+    expect(await get('/notes')).toEqual([notes, { notes }, { notes }])
+    expect(await new Browser().json('GET', `${get.url}/notes`)).toEqual([null, {}, {}])
+    expect(await get.status('/remember')).toBe(500)
+  })
+
+  it('is undefined until it is set, with the option fields', async () => {
+    const types: Handler = ({ session }) => [typeof session.flash, typeof session.remember]
+    const set: Handler = ({ session }) => void Object.assign(session, { flash: {} })
+    const get = await visitor({ '/types': types, '/set': set }, { fields: ['flash'] })
+    expect(await get('/types')).toEqual(['undefined', 'function'])
+    await get('/set')
+    expect(await get('/types')).toEqual(['object', 'function'])
+  })
+})
+
+describe('[WEB-8] flash messages', () => {
+  const own: Handler = (req, _res, next) => {
+    req.flash = (...message: unknown[]) => req.session.flash(...message)
+    next()
+  }
+  const routes: Record<string, Handler> = {
+    '/tell': (req) => [
+      req.flash('errors', [{ msg: 'No name' }, { msg: 'No town' }]),
+      req.flash('info', '%s has %d items', 'Ada', 2),
+      ...['c', 'b', 'a'].map((message) => req.flash('info', message)),
+    ],
+    '/errors': (req) => req.flash('errors'),
+    '/all': (req) => {
+      const all = req.flash()
+      return [typeof all, all]
+    },
+  }
+
+  it.each([
+    ['connect-flash', require('connect-flash')()],
+    ['express-flash', require('express-flash')()],
+    ['session.flash', own],
+  ])('of %s arrive once, in order', async (_, flash) => {
+    const get = await visitor(routes, { use: [flash] })
+    expect(await get('/all')).toEqual(['object', {}])
+    expect(await get('/tell')).toEqual([2, 1, 2, 3, 4])
+    expect(await get('/errors')).toEqual([{ msg: 'No name' }, { msg: 'No town' }])
+    expect(await get('/all')).toEqual(['object', { info: ['Ada has 2 items', 'c', 'b', 'a'] }])
+    expect(await get('/all')).toEqual(['object', {}])
+  })
+
+  it('that connect-flash has left are shown by session.flash', async () => {
+    const left: Handler = ({ session }) => void Object.assign(session, { flash: { errors: ['Earlier'] } })
+    const get = await visitor({ ...routes, '/left': left }, { use: [own] })
+    await get('/left')
+    expect([await get('/errors'), await get('/errors')]).toEqual([['Earlier'], []])
+  })
+
+  it('of a slow request outlast a page that shows earlier ones', async () => {
+    const get = await visitor({
+      '/first': ({ session }) => session.flash('info', 'Saved'),
+      '/show': ({ session }) => session.flash('info'),
+      '/slow': async ({ session }) => [await get('/show'), session.flash('info', 'Uploaded')],
+    })
+    await get('/first')
+    expect([(await get('/slow'))[0], await get('/show')]).toEqual([['Saved'], ['Uploaded']])
+  })
+})

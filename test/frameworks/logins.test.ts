@@ -1,0 +1,204 @@
+/** Logins, logouts and cookies at the edges. browsing.test.ts combines them at random. */
+import { type SessionApi, SojournError } from '@sojourn/core'
+import { sessionCookie } from '@sojourn/identity'
+import { SessionMiddleware } from '@sojourn/middleware'
+import { describe, expect, it } from 'vitest'
+import { Browser } from '../support/browser.js'
+import { CONTRACT_OPTIONS } from '../support/framework-contract.js'
+import { type Handler, regionOfTest, sessionApp } from '../support/session-app.js'
+
+const MINUTE_MS = 60_000
+const OTHER_SITE = { 'sec-fetch-site': 'cross-site', origin: 'https://bank.example' }
+
+const cart: Handler = ({ session }) => Object.assign(session, { cart: { tea: 1 } })
+const note: Handler = ({ session }) => Object.assign(session, { note: 'Thank you' })
+const pairsOf = (response: Response) => response.headers.getSetCookie().map((line) => line.split(';')[0]!)
+
+/** The sessions, with other results of one call. */
+const replacing = (sessions: SessionApi, name: string, call: (original: () => Promise<never>) => unknown) =>
+  new Proxy(sessions, {
+    get(target, key) {
+      const member = /Now$/.test(String(key)) ? undefined : Reflect.get(target, key, target)?.bind?.(target)
+      return key === name ? (...args: unknown[]) => call(() => member(...args)) : member
+    },
+  })
+
+describe('[WEB-9] a request without the session of its browser', () => {
+  it.each<[string, Handler]>([
+    ['assigns the user', ({ session }) => Object.assign(session, { user: 'ada' })],
+    ['regenerates', (req) => req.session.regenerate().then(() => Object.assign(req.session, { user: 'ada' }))],
+  ])('does not replace a login that %s', async (_, login) => {
+    const drops: string[] = []
+    const { url } = await sessionApp(
+      { '/cart': cart, '/note': note, '/login': login },
+      { onDropped: (why) => drops.push(why) },
+    )
+    const browser = new Browser()
+    const [cookie] = pairsOf(await browser.request('GET', `${url}/cart`))
+    const [usual] = pairsOf(await browser.request('GET', `${url}/login`))
+    const [spare] = pairsOf(await fetch(`${url}/note`, { headers: { cookie: cookie! } }))
+    const page = await fetch(url, { headers: { cookie: `${spare}; ${usual}` } })
+    expect(await page.json()).toMatchObject({ user: 'ada' })
+    expect([pairsOf(page)[0], drops]).toEqual(['sid-guest=', ['displaced']])
+  })
+
+  it('begins a session if the previous one was revoked, and can log in with it', async () => {
+    const { url, sessions } = await sessionApp({ '/cart': cart })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    await sessions.endSubject('ada')
+    const [spare] = pairsOf(await browser.request('GET', `${url}/cart`))
+    const found = await sessionCookie(CONTRACT_OPTIONS.cookie).find({ cookie: spare }, sessions)
+    expect(found?.data).toEqual({ cart: { tea: 1 } })
+    const cookies = pairsOf(await browser.request('GET', `${url}/login`))
+    expect(cookies).toEqual(['sid-guest=', expect.stringMatching(/^sid=./)])
+    expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 }, user: 'ada' })
+  })
+
+  it.each([
+    ['a post', 'lax', 'POST', '/note', OTHER_SITE, 'sid-guest'],
+    ['a post over plain HTTP', 'lax', 'POST', '/note', { origin: 'http://bank.example' }, 'sid-guest'],
+    ['a frame', 'lax', 'GET', '/note', { ...OTHER_SITE, 'sec-fetch-dest': 'iframe' }, 'sid-guest'],
+    ['a link', 'lax', 'GET', '/note', { 'sec-fetch-site': 'cross-site' }, 'sid'],
+    ['a link', 'strict', 'GET', '/note', { 'sec-fetch-site': 'cross-site' }, 'sid-guest'],
+    ['the post of a login', 'lax', 'POST', '/login', OTHER_SITE, 'sid'],
+  ] as const)(
+    'keeps its data after %s from another site, with %s',
+    async (_, sameSite, method, path, headers, name) => {
+      const { url } = await sessionApp({ '/note': note }, { cookie: { ...CONTRACT_OPTIONS.cookie, sameSite } })
+      const response = await fetch(url + path, { method, headers })
+      const [cookie] = pairsOf(response)
+      expect(cookie!.split('=')[0]).toBe(name)
+      expect(await (await fetch(url, { headers: { cookie: cookie! } })).json()).toEqual(await response.json())
+    },
+  )
+})
+
+describe('[WEB-3] a login', () => {
+  it.each([
+    ['the usual limit', {}, 70_000],
+    ['a small limit', { limits: { maxSessionBytes: 1_024 } }, 2_000],
+  ])('whose data exceeds %s leaves the cart, and no device', async (_, region, bytes) => {
+    const large: Handler = ({ session }) => void Object.assign(session, { user: 'ada', groups: 'x'.repeat(bytes) })
+    const { url, sessions } = await sessionApp({ '/cart': cart, '/large': large }, { region })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/cart`)
+    expect((await browser.request('GET', `${url}/large`)).status).toBe(413)
+    expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 } })
+    expect([await sessions.count(), (await sessions.endSubject('ada')).ended]).toEqual([1, 0])
+  })
+
+  it('of another user keeps the data, and not "remember me"', async () => {
+    const { url, clock } = await sessionApp({
+      '/remember': ({ session }) => session.remember('20 days'),
+      '/bob': ({ session }) => Object.assign(session, { user: 'bob' }),
+      '/cart': cart,
+    })
+    const browser = new Browser()
+    for (const path of ['/cart', '/login', '/remember', '/bob']) await browser.json('GET', url + path)
+    expect(await browser.json('GET', url)).toEqual({ user: 'bob', cart: { tea: 1 } })
+    clock.advance(60 * MINUTE_MS)
+    expect(await browser.json('GET', url)).toEqual({})
+  })
+})
+
+describe('a request whose store fails', () => {
+  const opened = async (name: string, call: Parameters<typeof replacing>[2], options = {}) => {
+    const { sessions } = await regionOfTest()
+    const { id } = await sessions.create({ user: 'ada', views: 1 }, { subject: 'ada' })
+    const { counters, subject } = CONTRACT_OPTIONS
+    const middleware = new SessionMiddleware({
+      sessions: replacing(sessions, name, call),
+      counters,
+      subject,
+      ...options,
+    })
+    return { sessions, id, visit: await middleware.open({ method: 'GET', headers: { cookie: `__Host-sid=${id}` } }) }
+  }
+  const failing = (times: number) => (call: () => unknown) =>
+    times-- > 0 ? Promise.reject(new SojournError('UNAVAILABLE', 'away')) : call()
+  const CLEARED = [expect.stringMatching(/^__Host-sid=;/)]
+
+  it('[WEB-10] repeats a logout before its response', async () => {
+    const { sessions, visit } = await opened('end', failing(1))
+    await expect(visit.session.destroy()).rejects.toThrow('UNAVAILABLE')
+    expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
+  })
+
+  it('[WEB-10] fails if the logout fails again, and still clears the cookie', async () => {
+    const { visit } = await opened('end', failing(2))
+    visit.session.destroy()
+    await expect(visit.close()).rejects.toThrow('UNAVAILABLE')
+    expect(visit.cookies()).toEqual(CLEARED)
+  })
+
+  it('[WEB-10] logs out a user whom it has treated as a guest', async () => {
+    const { sessions, visit } = await opened('get', failing(1), { guestsWhenAway: true })
+    await visit.session.destroy()
+    expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
+  })
+
+  it('[WEB-1] counts once if too few regions confirm a save', async () => {
+    const unmet = async (call: () => Promise<never>) => {
+      throw new SojournError('QUORUM_UNMET', 'one region', { session: await call() })
+    }
+    const { sessions, id, visit } = await opened('replace', unmet)
+    visit.session.views++
+    await expect(visit.session.save()).rejects.toThrow('QUORUM_UNMET')
+    await visit.close()
+    expect((await sessions.get(id))?.data.views).toBe(2)
+  })
+})
+
+describe('the cookie', () => {
+  it.each([
+    ['signed', CONTRACT_OPTIONS.cookie],
+    ['unsigned', { url: 'http://localhost' }],
+  ])('[WEB-3] is sent again, once, after a job has renewed the session: %s', async (_, cookie) => {
+    const { url, sessions, clock } = await sessionApp({ '/id': (req) => req.sessionID }, { cookie })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    const id = await browser.json('GET', `${url}/id`)
+    clock.advance(20 * MINUTE_MS)
+    await sessions.touch(id)
+    const sent = async () => pairsOf(await browser.request('GET', url)).length
+    expect([await sent(), await sent()]).toEqual([1, 0])
+  })
+
+  const cached =
+    (then: Handler): Handler =>
+    (req, res, next) => {
+      then(req, res, next)
+      res.writeHead(200, JSON.parse(req.query.headers)).end()
+    }
+
+  it.each([
+    [{}, 'private', true],
+    [{ 'cache-control': 'no-store' }, 'no-store', true],
+    [{ 'cache-control': 'no-cache' }, 'private, no-cache', true],
+    [{ 'cache-control': 'private="a, b", max-age=5' }, 'private, max-age=5', true],
+    [{ 'Cache-Control': 'Public, max-age=9, immutable' }, 'private, max-age=9, immutable', false],
+    [{ 'cache-control': 's-maxage=60' }, 'private', false],
+    [{ 'cdn-cache-control': 'max-age=60' }, 'private', false],
+  ])('[WEB-11] reaches no shared cache: %j', async (headers, control, isRenewed) => {
+    const { url, clock } = await sessionApp({ '/cart': cached(cart), '/file': cached(() => {}) })
+    const browser = new Browser()
+    const get = (path: string) => browser.request('GET', `${url + path}?headers=${JSON.stringify(headers)}`)
+    const first = await get('/cart')
+    const shown = ['cache-control', 'cdn-cache-control'].map((name) => first.headers.get(name))
+    expect([pairsOf(first).length, ...shown]).toEqual([1, control, null])
+    clock.advance(10 * MINUTE_MS)
+    const file = await get('/file')
+    expect(pairsOf(file)).toHaveLength(Number(isRenewed))
+    if (!isRenewed) for (const [name, value] of Object.entries(headers)) expect(file.headers.get(name)).toBe(value)
+    expect(pairsOf(await get('/'))).toHaveLength(Number(!isRenewed))
+  })
+
+  it("[WEB-4] may write from the app's own origin, behind a proxy that changes Host", async () => {
+    const { url } = await sessionApp({}, { cookie: { url: 'https://shop.example/app' } })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    const post = async (origin: string) => (await browser.request('POST', url, undefined, { origin })).status
+    expect([await post('https://shop.example'), await post('https://evil.example')]).toEqual([200, 403])
+  })
+})

@@ -1,0 +1,126 @@
+/** A response that waits for its session is the one that the app would have sent without it. */
+import { setImmediate as turn } from 'node:timers/promises'
+import type { AnyData } from '@sojourn/core'
+import fastify, { type FastifyReply } from 'fastify'
+import { createApp, eventHandler, type H3Event, sendRedirect, toWebHandler } from 'h3'
+import { Hono } from 'hono'
+import { session as onFastify } from 'sojourn/fastify'
+import { session as onHono } from 'sojourn/hono'
+import { session as onNuxt } from 'sojourn/nuxt'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { CONTRACT_OPTIONS } from '../support/framework-contract.js'
+import { type Handler, regionOfTest, sessionApp } from '../support/session-app.js'
+
+const TOO_LARGE = 'x'.repeat(70_000)
+
+const optionsOfTest = async () => ({ sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS })
+const cookieOf = (response: Response) => response.headers.getSetCookie()[0]?.split(';')[0] ?? ''
+
+describe('[WEB-5] a save that fails while the handler streams', () => {
+  const rows: Handler = async ({ session }, res) => {
+    session.query = TOO_LARGE
+    for (let row = 0; row < 20; row++) {
+      res.write(`${row},`)
+      await (row % 5 === 4 ? turn() : undefined)
+    }
+    return res.end()
+  }
+  const after =
+    (turns: number) =>
+    async ({ status }: AnyData, _req: unknown, res: AnyData, _next: unknown) => {
+      for (let each = 0; each < turns; each++) await turn()
+      res.status(status).send('failed')
+    }
+
+  it.each([0, 1, 10])('gets the answer of an error handler that takes %i turns', async (turns) => {
+    const { url } = await sessionApp({ '/rows': rows }, { onError: after(turns) })
+    const response = await fetch(`${url}/rows`)
+    expect([response.status, await response.text()]).toEqual([413, 'failed'])
+  })
+
+  it("gets Express's own error page", async () => {
+    const { url } = await sessionApp({ '/rows': rows })
+    expect((await fetch(`${url}/rows`)).status).toBe(413)
+  })
+})
+
+describe('[WEB-5] Fastify', () => {
+  const guards: [string, (reply: FastifyReply) => unknown][] = [
+    ['redirect', (reply) => void reply.redirect('/login')],
+    ['returned redirect', (reply) => reply.redirect('/login')],
+    ['raw answer', ({ raw }) => void raw.writeHead(302).end()],
+  ]
+
+  it.each(guards)("runs no handler after a guard's %s, with and without a save", async (_, refuse) => {
+    const app = fastify()
+    const options = await optionsOfTest()
+    await app.register(onFastify, options).register(onFastify, options)
+    const handler = vi.fn(async () => 'secret')
+    app.addHook('preHandler', async ({ session, url }, reply) => {
+      if (url === '/save') Object.assign(session, { returnTo: url })
+      return refuse(reply)
+    })
+    app.get('/*', handler)
+    const [plain, saved] = [await app.inject('/'), await app.inject('/save')]
+    expect([plain.statusCode, saved.statusCode, saved.cookies.length]).toEqual([302, 302, 1])
+    expect(handler).not.toHaveBeenCalled()
+  })
+})
+
+describe('[WEB-5] Nitro without a socket', () => {
+  const called = async (answer: (event: H3Event) => unknown) => {
+    const app = createApp().use(eventHandler(onNuxt(await optionsOfTest())))
+    app.use(
+      '/me',
+      eventHandler(({ context }) => context.session),
+    )
+    app.use(
+      eventHandler((event) => {
+        event.context.session.user = 'ada'
+        return answer(event)
+      }),
+    )
+    const handler = toWebHandler(app)
+    return { handler, response: await handler(new Request('http://localhost/login')) }
+  }
+
+  it.each<[string, (event: H3Event) => unknown, number, string]>([
+    ['JSON', () => ({ ok: true }), 200, '{"ok":true}'],
+    ['a Response', () => new Response('made', { status: 201 }), 201, 'made'],
+    ['nothing', () => null, 204, ''],
+    ['a redirect', (event) => sendRedirect(event, '/me'), 302, 'url=/me'],
+  ])('brings body and cookie of %s', async (_, answer, status, body) => {
+    const { handler, response } = await called(answer)
+    const me = await handler(new Request('http://localhost/me', { headers: { cookie: cookieOf(response) } }))
+    expect([response.status, await response.text()]).toEqual([status, expect.stringContaining(body)])
+    expect(await me.json()).toEqual({ user: 'ada' })
+  })
+
+  it('fails the body if the save fails', async () => {
+    const logged = vi.spyOn(console, 'error').mockImplementation(() => {})
+    onTestFinished(() => logged.mockRestore())
+    const { response } = await called(({ context }) => Object.assign(context.session, { large: TOO_LARGE }))
+    await expect(response.text()).rejects.toThrow('SESSION_TOO_LARGE')
+  })
+})
+
+it('Hono with two cookies keeps two sessions apart', async () => {
+  const options = await optionsOfTest()
+  const other = onHono({ ...options, cookie: { ...options.cookie, name: '__Host-admin' } })
+  const app = new Hono()
+    .use(onHono(options), other)
+    .get('/', (c) => c.json(Object.assign(c.var.session, { user: 'ada' })))
+  expect((await app.request('/')).headers.getSetCookie()).toEqual([expect.stringMatching(/^admin=/)])
+})
+
+it('[WEB-1] Hono with the session mounted twice has one session', async () => {
+  const options = await optionsOfTest()
+  const inner = new Hono().use(onHono(options)).get('/', (c) => c.json(Object.assign(c.var.session, { user: 'ada' })))
+  const app = new Hono().use(onHono(options)).use((c, next) => {
+    c.var.session.language ??= 'en'
+    return next()
+  })
+  app.route('/login', inner).get('/', (c) => c.json(c.var.session))
+  const cookie = cookieOf(await app.request('/login'))
+  expect(await (await app.request('/', { headers: { cookie } })).json()).toEqual({ user: 'ada', language: 'en' })
+})
