@@ -44,6 +44,19 @@ it('a replica is told where a server keeps its store, and makes no empty one bes
   expect(await isKnown(data, id)).toBe(true)
 })
 
+it('[PROC-3] a server goes on with the shards of an app, and an app is told where those of a server are', async () => {
+  const data = await temporary()
+  const location = join(data, 'store')
+  const region = await openRegion({ region: 'eu', location, shards: 2 })
+  const { id } = await region.create({})
+  await region.close()
+  expect(await isKnown(location, id)).toBe(true)
+  for (const shards of [1, 2])
+    await expect(openRegion({ region: 'eu', location: data, shards })).rejects.toThrow('Give that one')
+  await expect(openReplica({ region: 'eu', location: data })).rejects.toThrow('Give that one')
+  expect(await readdir(data)).not.toContain('shards')
+})
+
 it('a region that was named with the quotes of an env file goes on without them', async () => {
   const location = await temporary()
   const quoted = await open({ region: '"eu"', location })

@@ -1,6 +1,7 @@
+import { symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Row, systemClock } from '@sojourn/core/internal'
-import { fillRegion, hostRegion, openRegion } from '@sojourn/region'
+import { fillRegion, forgetRestored, hostRegion, isRestored, openRegion } from '@sojourn/region'
 import { expect, it } from 'vitest'
 // Internal module: the copy behind `sojourn backup`.
 import { WholeRegion } from '../../packages/server/src/shards/whole-region.js'
@@ -45,4 +46,19 @@ it('[BACKUP-2] a copy of the region is whole although a shard moves while it is 
   await using restored = await openRegion({ region: 'eu', location })
   expect(await restored.count()).toBe(sessions.length)
   for (const { id, data } of sessions) expect((await restored.get(id))?.data).toEqual(data)
+})
+
+it('[BACKUP-3] a restored directory of several shards is refused to an app, by any path, until its note is gone', async () => {
+  const data = await temporary()
+  const [location, link] = [join(data, 'store'), join(data, 'link')]
+  await (await openRegion({ region: 'eu', location, shards: 2 })).close()
+  await writeFile(join(data, 'restored.json'), '{"takenAt":0}')
+  await symlink(location, link)
+  for (const path of [location, link])
+    await expect(openRegion({ region: 'eu', location: path })).rejects.toThrow('was restored from a backup')
+  await using server = await hostRegion({ region: 'eu', location }, { awaitsRestored: true })
+  expect(await isRestored(server.storage)).toBe(true)
+  await forgetRestored(server.storage)
+  await using app = await openRegion({ region: 'eu', location })
+  expect(await app.count()).toBe(0)
 })

@@ -1,11 +1,14 @@
 /** A directory that several members of a region open, by different paths, and after other programs. */
-import { execFileSync } from 'node:child_process'
-import { mkdir, symlink, writeFile } from 'node:fs/promises'
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdir, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { systemClock } from '@sojourn/core'
-import { openRegion, type Region, type RegionOptions } from '@sojourn/region'
+import { type StorageEngine, systemClock } from '@sojourn/core'
+import { isListening } from '@sojourn/net'
+import { hostRegion, openRegion, type Region, type RegionOptions } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
-import { afterEach, describe, expect, it } from 'vitest'
+import { levelEngine, lockDirectory } from '@sojourn/store'
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { closeOpened, refuses, temporary } from '../support/replica.js'
 import { Opened } from '../support/serve.js'
 import { mountSmall } from '../support/small-disk.js'
@@ -80,6 +83,64 @@ describe('[PROC-3] a directory of a replica', () => {
   })
 })
 
+describe('[PROC-3] a directory of several shards', () => {
+  it('is refused to a replica, also if an earlier version created it', async () => {
+    const location = await place()
+    await (await enter(location, { shards: 4 })).close()
+    // Earlier versions compare this name with that of their region.
+    expect(JSON.parse(await readFile(join(location, 'region'), 'utf8')).region).toMatch(/^eu .*openRegion/)
+    await rm(join(location, 'region'))
+    const before = await readdir(location)
+    await expect(openReplica({ region: 'eu', location })).rejects.toThrow('4 shards. Open it with openRegion')
+    expect(await readdir(location)).toEqual(before)
+  })
+})
+
+describe('[PROC-2] a process counts as dead', () => {
+  it('only if that is certain, and not when it is too busy to accept connections', async () => {
+    const path = join(await temporary(), 'paused.sock')
+    const program = `require('net').createServer().listen({ path: process.argv[1], backlog: 1 }, () => console.log())`
+    const child = spawn(process.execPath, ['-e', program, path])
+    onTestFinished(() => void child.kill('SIGKILL'))
+    await once(child.stdout, 'data')
+    child.kill('SIGSTOP')
+    for (let probe = 0; probe < 10; probe++) expect(await isListening(path)).toBe(true)
+    child.kill('SIGKILL')
+    await once(child, 'exit')
+    expect(await isListening(path)).toBe(false)
+  })
+
+  it('but its socket stays while it may be about to listen', async () => {
+    const location = await place()
+    const sockets = join(location, 'processes')
+    await mkdir(sockets, { recursive: true })
+    for (const name of ['0a.sock', '0b.sock']) await writeFile(join(sockets, name), '')
+    await utimes(join(sockets, '0b.sock'), 0, 0)
+    expect((await enter(location)).status().processes).toHaveLength(1)
+    expect((await readdir(sockets)).filter((name) => /^0.\.sock/.test(name))).toEqual(['0a.sock'])
+  })
+})
+
+describe('[FAULT-2] a directory that is deleted while it is open', () => {
+  it('is reported, and the process keeps out of a new one', async () => {
+    const location = await place()
+    const old = await enter(location)
+    const faults: string[] = []
+    old.on('fault', ({ message }) => faults.push(message))
+    await old.create({ n: 1 })
+    await rm(location, { recursive: true })
+    // The files of another process, because LevelDB opens a path once in this one.
+    const files = { shards: '1', 'owner.1': '{"pid":1}', 'processes/owner-of-0': '0a' }
+    for (const part of ['processes', 'rows']) await mkdir(join(location, part), { recursive: true })
+    for (const [name, text] of Object.entries(files)) await writeFile(join(location, name), text)
+    await until(() => old.refresh().then(() => faults.length > 0), 'a fault')
+    expect(faults[0]).toContain(`${location} was deleted or replaced`)
+    await old.close()
+    for (const [name, text] of Object.entries(files)) expect(await readFile(join(location, name), 'utf8')).toBe(text)
+    expect(await readdir(join(location, 'rows'))).toEqual([])
+  })
+})
+
 describe('[REGION-1] the directory of a region', () => {
   it('is refused to another region, whether or not it is open', async () => {
     const location = await place()
@@ -115,6 +176,26 @@ describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () =>
     small!.free()
     await until(() => second.increment(id, '/n').catch(() => undefined), 'a write')
     expect((await first.get(id))?.data.n).toBe(2)
+  })
+
+  it('[LOCK-2] can open a shard whose owner it could not note while the disk was full', async () => {
+    const location = join(small!.directory, 'takeover')
+    const filling: StorageEngine = {
+      open: (...place) => levelEngine.open(...place).finally(() => small!.fill(0)),
+    }
+    await refuses(hostRegion({ region: 'eu', location }, { engine: filling }), 'STORE_FAILED')
+    small!.free()
+    expect(await (await enter(location)).count()).toBe(0)
+  })
+
+  it('[LOCK-2] can lock a directory that it could not lock while the disk was full', async () => {
+    const location = join(small!.directory, 'lock')
+    await mkdir(location)
+    small!.fill(0)
+    expect(() => lockDirectory(location)).toThrow('ENOSPC')
+    small!.free()
+    expect(await readdir(location)).toEqual([])
+    lockDirectory(location).release()
   })
 
   it('is refused a read-only directory at once', async () => {

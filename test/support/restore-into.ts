@@ -30,6 +30,7 @@ export const restoreInto = async (location: string): Promise<void> => {
 
   const restore = () => sojourn(['restore', file], { SOJOURN_LOCATION: location })
   expect(await restore()).toMatchObject({ code: 0, stdout: expect.stringMatching(/^the database: \d+ rows of "eu"/) })
+  expect(await restore()).toMatchObject({ code: 2, stderr: expect.stringMatching(/contains a region already/) })
   const embedded = openRegion({ region: 'eu', location, secret: SECRET })
   expect(await codeOf(embedded)).toMatchObject({ code: 'INVALID_OPTION', option: 'location' })
 

@@ -155,3 +155,20 @@ it('[BACKUP-3] a restored replica without peers waits for the operator, and says
   expect(readiness.mayOpen).toBe(false)
   expect(readiness.reasons()).toEqual([expect.stringMatching(/sojourn end --all.*restoredDangerouslyServeAtOnce/)])
 })
+
+it('[BACKUP-3] waits for each shard: the commits of a busy one do not count for one that hangs', () => {
+  const shards = [{ links: { us: link('lagging', 5) } }, { links: { us: link('lagging', 5) } }]
+  const readiness = new Readiness({
+    clock: steppedClock(),
+    replica: () => ({ links: {}, clock: { isTrusted: true, offBy: 0 }, takenAt: [] }),
+    shards: () => shards,
+    peerWaitMs: 0,
+    awaitsAll: true,
+    isRemoved: () => false,
+  })
+  expect(readiness.reasons()).toEqual(['catching up with "us", 10 commits to come'])
+  shards[0]!.links.us = link('live', 0, 100)
+  expect(readiness.reasons()).toEqual(['catching up with "us", 5 commits to come'])
+  shards[1]!.links.us = link('live', 0, 5)
+  expect(readiness.mayOpen).toBe(true)
+})

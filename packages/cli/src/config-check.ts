@@ -91,7 +91,7 @@ const startWarnings = (config: Config): string[] => {
   const warn = (about: object | string, message?: unknown): void => {
     warnings.push(typeof about === 'string' ? about : `${Object.values(about).join()} ${message}`)
   }
-  warnOf(config, { info: () => {}, warn }, false)
+  warnOf(config, { info: () => {}, warn })
   const short = shortTimeout(config.settings.session)
   if (short !== undefined) warnings.push(`session.${short}`)
   const period = shortPeriod(config.settings)

@@ -206,8 +206,11 @@ export const dialLocally = (path: string, handler: ConnectionHandler, maxFrameBy
   return connection
 }
 
+const NOBODY_LISTENS = ['ECONNREFUSED', 'ENOENT', 'ENOTSOCK']
+
 /**
- * True if a process listens at this path.
+ * False if it is certain that no process listens at this path. A paused process with a full backlog still does, and a
+ * shortage of file descriptors proves nothing.
  * @example if (!(await isListening('./data/processes/1.sock'))) removeProcess()
  */
 export const isListening = (path: string): Promise<boolean> =>
@@ -217,5 +220,5 @@ export const isListening = (path: string): Promise<boolean> =>
       socket.destroy()
       resolve(true)
     })
-    socket.once('error', () => resolve(false))
+    socket.once('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(!NOBODY_LISTENS.includes(code)))
   })

@@ -1,5 +1,5 @@
 /** Shares a directory between the processes of one machine. */
-import { existsSync, linkSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, linkSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   type Clock,
@@ -14,18 +14,31 @@ import {
   SojournError,
   type Storage,
   type StorageEngine,
+  warnOnce,
 } from '@sojourn/core/internal'
 import { isListening } from '@sojourn/net'
-import { levelEngine, makePrivateDirectory, refuseForeign } from '@sojourn/store'
+import {
+  levelEngine,
+  makePrivateDirectory,
+  markDivided,
+  readIfThere,
+  refuseForeign,
+  refuseServerDirectory,
+  restoredNoteOf,
+  shardsAt,
+  shardsFileOf,
+  writeWhole,
+} from '@sojourn/store'
+import { RESTORED } from './restored-region.js'
 
 /** Contains a socket for each process, and the name of the owner of each shard. */
 const PROCESSES = 'processes'
 const SOCKET = /^([0-9a-f]+)\.sock$/
-/** Contains the number of shards. A directory without it has one. */
-const SHARDS = 'shards'
 
 /** A process that opens or closes a shard holds its lock for less. Beyond it, the holder is not of the region. */
 const LOCKED_MS = 10_000
+/** A new socket refuses connections until its process listens, so only an older one is removed. */
+const NEW_SOCKET_MS = 10_000
 
 /** The folder of a region's directory with the sockets of its processes. */
 export const processesIn = (location: string): string => join(location, PROCESSES)
@@ -37,11 +50,22 @@ export const processesIn = (location: string): string => join(location, PROCESSE
  */
 export const directoryEngine = (engine: StorageEngine = levelEngine): SharedEngine => ({
   async connect(location, options) {
+    refuseServerDirectory(location)
     makePrivateDirectory(location)
     makePrivateDirectory(processesIn(location))
     return new SharedDirectory(location, shardsIn(location, options), engine, options)
   },
 })
+
+/** The notes of a region, as files in its directory. @param writer a name that no other process has */
+export const notesIn = (location: string, writer: string): NonNullable<SharedStorage['notes']> => {
+  const pathOf = (name: string) => (name === RESTORED && restoredNoteOf(location)) || join(location, `${name}.note`)
+  return {
+    read: async (name) => readIfThere(pathOf(name)),
+    write: async (name, text) =>
+      text === undefined ? rmSync(pathOf(name), { force: true }) : writeWhole(pathOf(name), text, writer),
+  }
+}
 
 /** Storage that one process uses alone: in memory, or in an engine of the application. */
 export const aloneEngine = (engine: StorageEngine = levelEngine): SharedEngine => ({
@@ -64,7 +88,10 @@ export const aloneEngine = (engine: StorageEngine = levelEngine): SharedEngine =
 class SharedDirectory implements SharedStorage {
   readonly shards: number
   readonly leaseMs = undefined
+  readonly notes: SharedStorage['notes']
   readonly #location: string
+  /** Changes if the directory is deleted or replaced. */
+  readonly #identity: string | undefined
   readonly #engine: StorageEngine
   readonly #region: string
   readonly #member: Member
@@ -79,7 +106,22 @@ class SharedDirectory implements SharedStorage {
     this.#region = options.region
     this.#member = options.member
     this.#clock = options.clock
+    this.notes = notesIn(location, this.#member.id)
+    this.#identity = identityOf(location)
     refuseForeign(this.#placeOf(0), this.#region)
+    if (shards > 1) markDivided(location, this.#region, this.#member.id)
+  }
+
+  get #isGone(): boolean {
+    return identityOf(this.#location) !== this.#identity
+  }
+
+  /** @throws STORE_FAILED, so that this process keeps out of a new directory of the same name */
+  #checkPresent(): void {
+    if (!this.#isGone) return
+    const text = `${this.#location} was deleted or replaced while this process had it open. Its sessions are lost when the process ends, and processes that start now do not share them. Restart all processes of the region`
+    warnOnce('SOJOURN_DIRECTORY_GONE', text)
+    throw new SojournError('STORE_FAILED', text)
   }
 
   #placeOf(shard: number): string {
@@ -87,10 +129,13 @@ class SharedDirectory implements SharedStorage {
   }
 
   async renew(): Promise<Roster> {
+    this.#checkPresent()
     const names = readdirSync(processesIn(this.#location)).flatMap((name) => SOCKET.exec(name)?.[1] ?? [])
     const members = await Promise.all(names.sort().map((name) => this.#live(name)))
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
-    const owners = Array.from({ length: this.shards }, (_, shard) => byId.get(this.#ownerOf(shard) ?? ''))
+    const owners = Array.from({ length: this.shards }, (_, shard) =>
+      byId.get(readIfThere(this.#ownerFile(shard)) ?? ''),
+    )
     for (const [shard, owner] of owners.entries()) if (owner) this.#lockedSince.delete(shard)
     return { members: [...byId.values()], owners }
   }
@@ -100,7 +145,8 @@ class SharedDirectory implements SharedStorage {
     if (id === this.#member.id) return member
     const path = join(processesIn(this.#location), `${id}.sock`)
     if (await isListening(path)) return member
-    rmSync(path, { force: true })
+    const createdAt = statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
+    if (Math.abs(this.#clock.now() - createdAt) > NEW_SOCKET_MS) rmSync(path, { force: true })
     return undefined
   }
 
@@ -108,15 +154,8 @@ class SharedDirectory implements SharedStorage {
     return join(processesIn(this.#location), `owner-of-${shard}`)
   }
 
-  #ownerOf(shard: number): string | undefined {
-    try {
-      return readFileSync(this.#ownerFile(shard), 'utf8')
-    } catch {
-      return undefined
-    }
-  }
-
   async open(shard: number): Promise<OpenedStorage | undefined> {
+    this.#checkPresent()
     let storage: Storage
     try {
       storage = await this.#engine.open(this.#placeOf(shard), this.#region)
@@ -131,11 +170,17 @@ class SharedDirectory implements SharedStorage {
     const file = this.#ownerFile(shard)
     const isReleased = !existsSync(file)
     const draft = `${file}.${this.#member.id}`
-    writeFileSync(draft, this.#member.id)
-    renameSync(draft, file)
+    try {
+      writeFileSync(draft, this.#member.id)
+      renameSync(draft, file)
+    } catch (cause) {
+      await storage.close()
+      rmSync(draft, { force: true })
+      throw new SojournError('STORE_FAILED', `${file} cannot be written (${(cause as Error).message})`, { cause })
+    }
     const close = async () => {
       // Removed while the store is still locked, so that it cannot be the next owner's.
-      rmSync(file, { force: true })
+      if (!this.#isGone) rmSync(file, { force: true })
       await storage.close()
     }
     const { journal, rows, place: files, isEmptied } = storage
@@ -148,13 +193,17 @@ class SharedDirectory implements SharedStorage {
 /** The address of a process whose socket has this name. */
 const addressOf = (id: string): string => `ws://${id}:0`
 
+const identityOf = (location: string): string | undefined => {
+  const stats = statSync(shardsFileOf(location), { bigint: true, throwIfNoEntry: false })
+  return stats && `${stats.ino} ${stats.mtimeNs}`
+}
+
 /** The number of shards of a directory, recorded at the first opening. @throws INVALID_OPTION if another one is given */
 const shardsIn = (location: string, { shards: given, member }: SharedStorageOptions): number => {
-  const file = join(location, SHARDS)
+  const file = shardsFileOf(location)
   if (!existsSync(file)) {
-    const isStore = existsSync(join(location, 'journal')) || existsSync(join(location, 'rows'))
     const draft = `${file}.${member.id}`
-    writeFileSync(draft, String(isStore ? 1 : (given ?? 1)))
+    writeWhole(draft, String(shardsAt(location) ?? given ?? 1))
     try {
       linkSync(draft, file)
     } catch {
@@ -162,9 +211,8 @@ const shardsIn = (location: string, { shards: given, member }: SharedStorageOpti
     }
     rmSync(draft, { force: true })
   }
-  const shards = Number(readFileSync(file, 'utf8'))
-  if (!Number.isInteger(shards) || shards < 1)
-    throw new SojournError('STORE_FORMAT', `${file} does not contain a number of shards`)
+  const shards = shardsAt(location)
+  if (shards === undefined) throw new SojournError('STORE_FAILED', `${file} cannot be created as a hard link`)
   if (given !== undefined && given !== shards)
     refuseOption('shards', `is ${given}, but ${location} was created with ${shards}. The number cannot change`)
   return shards

@@ -1,6 +1,7 @@
 /** Creates a region from a copy of its shards. */
 import {
   type Row,
+  refuseOption,
   type SharedStorage,
   SojournError,
   type StorageEngine,
@@ -10,7 +11,7 @@ import {
 import { copiesIn, type FillOptions, fillStore, levelEngine } from '@sojourn/store'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
-import { noteRestored } from './restored-region.js'
+import { isRestored, noteRestored } from './restored-region.js'
 
 export interface FillRegionOptions extends FillOptions {
   readonly region: string
@@ -35,6 +36,17 @@ const renewing = async function* (rows: AsyncIterable<readonly Row[]>, storage: 
     }
     yield chunk
   }
+}
+
+/** Checked before anything is written. @throws INVALID_OPTION, STORE_CORRUPT */
+const refuseUsed = async (storage: SharedStorage): Promise<void> => {
+  const { members, owners } = await storage.renew()
+  const first = members.length > 1 || owners.some(Boolean) ? undefined : await storage.open(0)
+  if (first === undefined)
+    return refuseOption('location', 'the region is running, or has crashed. Stop it, and give an empty location')
+  const hasRun = first.journal.head > 0
+  await first.close()
+  if (hasRun || (await isRestored(storage))) refuseOption('location', 'the database contains a region already')
 }
 
 /**
@@ -62,24 +74,14 @@ export const fillRegion = async (
     random: systemRandom,
   })
   try {
-    const { members, owners } = await storage.renew()
-    if (database && (members.length > 1 || owners.some(Boolean)))
-      throw new SojournError(
-        'INVALID_OPTION',
-        'location: the region is running, or has crashed. Stop it, and give an empty location',
-        { option: 'location' },
-      )
+    if (database) {
+      await refuseUsed(storage)
+      await noteRestored(storage)
+    }
     let [count, shard] = [0, 0]
     for await (const copy of copiesIn(rows)) {
       const opening = shard < shards ? await storage.open(shard) : undefined
       if (opening === undefined) break
-      if (database && shard === 0) {
-        if (opening.journal.head > 0)
-          throw new SojournError('INVALID_OPTION', 'location: the database contains a region already', {
-            option: 'location',
-          })
-        await noteRestored(storage)
-      }
       count += await fillStore(around({ open: async () => opening }), name, renewing(copy, storage), options)
       shard++
     }

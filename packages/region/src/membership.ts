@@ -1,4 +1,5 @@
 /** Makes this process a member of a region: listens for the other members, and connects to the storage. */
+import type { Member, SharedStorage } from '@sojourn/core/internal'
 import { openShard } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 import { Grants } from './grants.js'
@@ -20,6 +21,24 @@ interface MemberHooks {
   readonly failed: (error: unknown) => void
 }
 
+/** Connects to the storage, unless this process must keep out of the region. */
+const enter = async (
+  settings: RegionSettings,
+  host: RegionHost,
+  member: Member,
+  failed: MemberHooks['failed'],
+): Promise<SharedStorage> => {
+  const location = String(settings.location)
+  const storage = await settings.engine.connect(location, { ...settings, member, lost: failed })
+  try {
+    await checkRestored(storage, location, host.awaitsRestored)
+    return storage
+  } catch (error) {
+    await storage.close()
+    throw error
+  }
+}
+
 /** The process takes its first shards at `shards.ready()`. */
 export const joinRegion = async (
   settings: RegionSettings,
@@ -27,7 +46,7 @@ export const joinRegion = async (
   { replicaOptions, opened, failed }: MemberHooks,
 ) => {
   let shards: Shards | undefined
-  const { clock, random, engine } = settings
+  const { clock, random } = settings
   const { around = (engine) => engine } = host
   const id = Buffer.from(random.bytes(8)).toString('hex')
   const links = new RegionLinks(settings, () => shards!, failed)
@@ -44,8 +63,7 @@ export const joinRegion = async (
   // The next owner of a shard does not know the copies, so they end before the lease.
   const mayGrant = () => shards?.isHeld(GRANT_MS) === true && shards.all.every(({ isOpen }) => isOpen)
   const member = { id, address: await processes.listen(served, { watches: grants.watches, mayGrant }) }
-  const connecting = engine.connect(String(settings.location), { ...settings, member, lost: failed })
-  const storage = await checkRestored(connecting, host.awaitsRestored).catch((error: unknown) =>
+  const storage = await enter(settings, host, member, failed).catch((error: unknown) =>
     processes.close().then(() => Promise.reject(error)),
   )
   shards = new Shards({

@@ -1,19 +1,20 @@
-/** The note in a database that was filled from a backup, because its sessions may have ended since. */
+/** The note in a region that was filled from a backup, because its sessions may have ended since. */
 import { type SharedStorage, SojournError } from '@sojourn/core/internal'
+import { refuseRestored } from '@sojourn/store'
 
-const NOTE = 'restored'
+export const RESTORED = 'restored'
 const INCOMPLETE = 'incomplete'
 
 /** Notes that the sessions are being restored, or, with the time of the backup, that they were. */
 export const noteRestored = async ({ notes }: SharedStorage, takenAt?: number): Promise<void> => {
   if (notes === undefined)
     throw new SojournError('INVALID_OPTION', 'location: this database cannot take backups', { option: 'location' })
-  await notes.write(NOTE, takenAt === undefined ? INCOMPLETE : `${takenAt}`)
+  await notes.write(RESTORED, takenAt === undefined ? INCOMPLETE : `${takenAt}`)
 }
 
 /** True until {@link forgetRestored}. @throws STORE_CORRUPT if the restore has not finished */
 export const isRestored = async ({ notes }: SharedStorage): Promise<boolean> => {
-  const note = await notes?.read(NOTE)
+  const note = await notes?.read(RESTORED)
   if (note === INCOMPLETE)
     throw new SojournError(
       'STORE_CORRUPT',
@@ -22,24 +23,20 @@ export const isRestored = async ({ notes }: SharedStorage): Promise<boolean> => 
   return note !== undefined
 }
 
-export const forgetRestored = async ({ notes }: SharedStorage): Promise<void> => notes?.write(NOTE, undefined)
+export const forgetRestored = async ({ notes }: SharedStorage): Promise<void> => notes?.write(RESTORED, undefined)
 
 /**
  * Refuses a restored region to a process that would serve it at once.
  * @param awaits true for a process that accepts nobody until {@link forgetRestored}
- * @throws INVALID_OPTION, STORE_CORRUPT, and the error of the connection
+ * @throws INVALID_OPTION, STORE_CORRUPT
  */
-export const checkRestored = async (connecting: Promise<SharedStorage>, awaits = false): Promise<SharedStorage> => {
-  const storage = await connecting
-  try {
-    if (!(await isRestored(storage)) || awaits) return storage
-    throw new SojournError(
-      'INVALID_OPTION',
-      'location is a database that was restored from a backup: sessions that ended since would show again. Run `sojourn serve` with it until it is ready, for it waits until the peers have reported what ended',
-      { option: 'location' },
-    )
-  } catch (error) {
-    await storage.close()
-    throw error
-  }
+export const checkRestored = async (storage: SharedStorage, location: string, awaits = false): Promise<void> => {
+  if (!(await isRestored(storage)) || awaits) return
+  // For a directory, the error names its paths.
+  refuseRestored(location)
+  throw new SojournError(
+    'INVALID_OPTION',
+    'location is a database that was restored from a backup: sessions that ended since would show again. Run `sojourn serve` with it until it is ready, for it waits until the peers have reported what ended',
+    { option: 'location' },
+  )
 }

@@ -1,34 +1,10 @@
-/** Reads and writes small files safely. */
-import {
-  accessSync,
-  closeSync,
-  constants,
-  existsSync,
-  fchmodSync,
-  fsyncSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  type Stats,
-  statSync,
-  writeSync,
-} from 'node:fs'
+/** Checks and measures files. */
+import { accessSync, constants, existsSync, type Stats, statSync } from 'node:fs'
 import { readdir, rename, stat, statfs, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { SojournError } from '@sojourn/core/internal'
 
 /** True if one of the paths exists. */
 export const isThere = (...paths: readonly string[]): boolean => paths.some((path) => existsSync(path))
-
-/** The text of a file, or undefined if it does not exist. @throws STORE_FAILED */
-export const readIfThere = (path: string): string | undefined => {
-  try {
-    return readFileSync(path, 'utf8')
-  } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw new SojournError('STORE_FAILED', `${path} cannot be read (${(cause as Error).message})`, { cause })
-  }
-}
 
 /** Mode bits that give access to users other than the owner. */
 export const OTHERS = { all: 0o007, groupToo: 0o077 } as const
@@ -56,43 +32,10 @@ const isReadOnly = (path: string): boolean => {
   }
 }
 
-/** Writes a file atomically and syncs it. @throws STORE_FAILED */
-export const writeWhole = (path: string, text: string): void => {
-  try {
-    const draft = `${path}.new`
-    const file = openSync(draft, 'w', 0o600)
-    try {
-      // A draft left by a crash keeps its former mode otherwise.
-      fchmodSync(file, 0o600)
-      writeSync(file, text)
-      fsyncSync(file)
-    } finally {
-      closeSync(file)
-    }
-    renameSync(draft, path)
-    syncDirectory(dirname(path))
-  } catch (cause) {
-    throw new SojournError('STORE_FAILED', `${path} cannot be written (${(cause as Error).message})`, { cause })
-  }
-}
-
 /** Replaces a file without blocking the process. A power failure may lose it. @throws the system's error */
 export const writeUnsynced = async (path: string, text: string): Promise<void> => {
   await writeFile(`${path}.new`, text, { mode: 0o600 })
   await rename(`${path}.new`, path)
-}
-
-/** Syncs a directory, so that new names in it survive a power failure. Ignored where it is not supported. */
-export const syncDirectory = (path: string): void => {
-  let directory: number | undefined
-  try {
-    directory = openSync(path, 'r')
-    fsyncSync(directory)
-  } catch {
-    // Windows cannot open directories.
-  } finally {
-    if (directory !== undefined) closeSync(directory)
-  }
 }
 
 /** The total size of a directory's files at any depth, ignoring files that are deleted meanwhile. */

@@ -2,6 +2,7 @@
 import { VERSION as BUILD } from '@sojourn/core/internal'
 
 export { fillRegion } from '@sojourn/region'
+export { syncDirectory, writeWhole } from '@sojourn/store'
 export { AdminClient } from './admin/client.js'
 export { type CompareOptions, compareRegions, differingText, verdictOf } from './admin/compare.js'
 export { checkBackup, decodeBackup } from './backup/format.js'
@@ -12,7 +13,6 @@ export { type Config, type ConfigInput, loadArchiveUrl, loadConfig, loadPart } f
 export { settingsTable } from './config/reference.js'
 export { shownDestination } from './config/sinks.js'
 export { strangeVariables } from './config/sources.js'
-export { syncDirectory, writeWhole } from './files.js'
 export { checkKeyFiles } from './identity/keys.js'
 export { placesIn } from './places.js'
 export { warnOf } from './warnings.js'

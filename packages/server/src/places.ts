@@ -1,6 +1,6 @@
 /** The layout of a server's data directory. */
 import { join } from 'node:path'
-import { IN_MEMORY } from '@sojourn/store'
+import { holdsSessions, IN_MEMORY } from '@sojourn/store'
 import { isThere } from './files.js'
 
 /** Paths in the directory that `data` names. */
@@ -16,15 +16,15 @@ export interface Places {
 }
 
 /**
- * If `openReplica` created the directory, its store is at the top level, and the server continues to use it.
+ * If an app created the directory, its store is at the top level, and the server continues to use it.
  * @example placesIn('/var/lib/sojourn').store // '/var/lib/sojourn/store'
  */
 export const placesIn = (data: string): Places => {
   if (data === IN_MEMORY) return { store: IN_MEMORY, members: undefined, restored: undefined, history: undefined }
   const below = join(data, 'store')
-  const isReplica = !isThere(below) && isThere(join(data, 'rows'), join(data, 'CURRENT'))
+  const isApp = !isThere(below) && holdsSessions(data)
   return {
-    store: isReplica ? data : below,
+    store: isApp ? data : below,
     members: join(data, 'members.json'),
     restored: join(data, 'restored.json'),
     history: join(data, 'history.json'),

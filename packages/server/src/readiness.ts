@@ -1,10 +1,12 @@
 /** Decides if a server should receive requests. */
 import type { Clock, ErrorCode } from '@sojourn/core/internal'
-import type { ReplicaStatus } from '@sojourn/replica'
+import type { LinkStatus, ReplicaStatus } from '@sojourn/replica'
 
 export interface ReadinessOptions {
   readonly clock: Clock
   readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt'>
+  /** The shards that must catch up, always in the same order. Default: the replica. */
+  readonly shards?: (() => readonly Pick<ReplicaStatus, 'links'>[]) | undefined
   /** A peer without a link after this time counts as offline. */
   readonly peerWaitMs: number
   /** True for a restored store, which must wait until every peer has reported the ends since the backup. */
@@ -50,9 +52,9 @@ export const NOBODY_KNOWS =
 export class Readiness {
   readonly #options: ReadinessOptions
   readonly #startedAt: number
-  /** Peers with which the replica has caught up since the start. */
+  /** The links that have caught up since the start, by shard and peer. */
   readonly #met = new Set<string>()
-  /** The sequence to reach for each peer: the end of its feed when it was first heard. */
+  /** The sequence to reach for each link: the end of the peer's feed when it was first heard. */
   readonly #goals = new Map<string, number>()
   #caughtUp = false
   /** True if another process runs as this region and holds the links. */
@@ -120,18 +122,20 @@ export class Readiness {
   }
 
   #missing(): string[] {
-    const { clock, replica, peerWaitMs, awaitsAll, owners } = this.#options
+    const { clock, replica, shards = () => [replica()], peerWaitMs, awaitsAll, owners } = this.#options
     const others = owners?.()
     if (others) return [...others]
     const waits = awaitsAll || clock.monotonic() - this.#startedAt < peerWaitMs
-    const links = Object.entries(replica().links)
-    if (awaitsAll && links.length === 0) return [NOBODY_KNOWS]
-    return links.flatMap(([region, { state, toReceive, held }]) => {
+    const all = shards()
+    const peers = [...new Set(all.flatMap(({ links }) => Object.keys(links)))]
+    if (awaitsAll && peers.length === 0) return [NOBODY_KNOWS]
+    return peers.flatMap((region) => {
       const name = JSON.stringify(region)
-      const missing = state === 'down' ? undefined : this.#toGoal(region, toReceive, held)
-      if (missing === 0) this.#met.add(region)
-      if (this.#met.has(region)) return []
-      if (state !== 'down') return `catching up with ${name}${missing ? `, ${missing} commits to come` : ''}`
+      const behind = all.flatMap(({ links }, shard) => this.#behind(`${shard} ${region}`, links[region]))
+      if (behind.length === 0) return []
+      const commits = behind.reduce((sum, { commits }) => sum + commits, 0)
+      if (!behind.some(({ isDown }) => isDown))
+        return `catching up with ${name}${commits ? `, ${commits} commits to come` : ''}`
       if (!waits) return []
       return awaitsAll
         ? `restored from a backup, and ${name} has not reported what ended since`
@@ -139,15 +143,23 @@ export class Readiness {
     })
   }
 
+  /** Empty once the link has caught up. Each shard has its own goal, because a busy one must not hide one that hangs. */
+  #behind(name: string, link: LinkStatus | undefined): { readonly isDown: boolean; readonly commits: number }[] {
+    const isDown = link === undefined || link.state === 'down'
+    const commits = isDown ? undefined : this.#toGoal(name, link.toReceive, link.held)
+    if (commits === 0) this.#met.add(name)
+    return this.#met.has(name) ? [] : [{ isDown, commits: commits ?? 0 }]
+  }
+
   /**
    * The number of commits to receive until the goal of a peer; undefined before the peer was heard. The goal is fixed,
    * because with continuous writes there are always commits on their way.
    */
-  #toGoal(region: string, toReceive: number | undefined, held = 0): number | undefined {
+  #toGoal(name: string, toReceive: number | undefined, held = 0): number | undefined {
     if (toReceive === undefined) return undefined
     // The goal is lower if the peer has lost its store and started anew.
-    const goal = Math.min(this.#goals.get(region) ?? Number.POSITIVE_INFINITY, held + toReceive)
-    this.#goals.set(region, goal)
+    const goal = Math.min(this.#goals.get(name) ?? Number.POSITIVE_INFINITY, held + toReceive)
+    this.#goals.set(name, goal)
     return Math.max(0, goal - held)
   }
 }

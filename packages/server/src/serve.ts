@@ -1,5 +1,4 @@
 /** Runs a replica as a server process. */
-import { existsSync, rmSync } from 'node:fs'
 import { type Clock, systemClock, VERSION } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { forgetRestored, isRestored } from '@sojourn/region'
@@ -104,7 +103,7 @@ class Server {
   readonly #tls: { readonly [name in ListenerName]: TlsFiles }
   readonly #tokens: Tokens
   readonly #places: Places
-  #isRestored: boolean
+  #isRestored = false
   readonly #throttle: LogThrottle
   readonly #regions: Regions
   readonly #metrics: Metrics
@@ -125,10 +124,9 @@ class Server {
     this.#tls = allCertificatesOf(settings)
     this.#tokens = new Tokens(config.readTokens())
     this.#places = placesIn(config.location === undefined ? settings.data : IN_MEMORY)
-    const { members, restored } = this.#places
+    const { members } = this.#places
     if (members !== undefined) makePrivateDirectory(settings.data)
-    this.#isRestored = restored !== undefined && existsSync(restored)
-    warnOf(config, log, this.#isRestored)
+    warnOf(config, log)
     reportMemory(config, log)
     this.#throttle = new LogThrottle(log, clock)
     logCertificates(this.#tls, this.#throttle)
@@ -281,10 +279,11 @@ class Server {
     const owners = new Owners(opened.region, opened.whole, clock)
     const all = (await isRestored(opened.region.storage)) ? await WholeStatus.of(opened.whole, clock) : undefined
     if (all) warnOfRestored(this.#config, this.#log)
-    this.#isRestored ||= all !== undefined
+    this.#isRestored = all !== undefined
     const readiness = new Readiness({
       clock,
-      replica: () => all?.latest ?? opened.own.status(),
+      replica: () => opened.own.status(),
+      shards: all && (() => all.ofShards),
       peerWaitMs: settings.readyPeerWait,
       awaitsAll: this.#isRestored && !settings.restoredDangerouslyServeAtOnce,
       isRemoved: () => members.isRemoved,
@@ -316,10 +315,7 @@ class Server {
   }
 
   async #openClients(): Promise<ClientListener | undefined> {
-    if (this.#isRestored) {
-      if (this.#places.restored !== undefined) rmSync(this.#places.restored, { force: true })
-      await forgetRestored(this.#opened.region.storage)
-    }
+    if (this.#isRestored) await forgetRestored(this.#opened.region.storage)
     await this.#protocols.open(this.#opened, () => this.#regions.members.list().length)
     const { clients } = this.#config.settings
     if (clients.port === undefined) return undefined

@@ -9,8 +9,7 @@ import type { Logger } from './log.js'
 import { describeMemory, memoryNeed, memoryShortages } from './memory.js'
 import { NOBODY_KNOWS } from './readiness.js'
 
-/** @param isRestored the store comes from a backup and has not served anybody yet */
-export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>, isRestored: boolean): void => {
+export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
   const { settings } = config
   const { links, clients, admin, identity, redis, memcached, restoredDangerouslyServeAtOnce } = settings
   for (const [name, { host, port, tls }] of Object.entries({ links, clients, admin, identity, redis, memcached }))
@@ -32,7 +31,6 @@ export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>, isRes
   for (const option of openKeyFiles(settings))
     log.warn({ option }, 'is a file of secret keys that other users of this machine can open')
   if (restoredDangerouslyServeAtOnce) log.warn('serves a restored backup at once, so ended sessions may show again')
-  if (isRestored) warnOfRestored(config, log)
 }
 
 /** The store comes from a backup and has not served anybody yet. */

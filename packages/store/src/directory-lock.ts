@@ -14,7 +14,6 @@ import {
   statSync,
   truncateSync,
   writeFileSync,
-  writeSync,
 } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -103,7 +102,7 @@ const claim = (directory: string): DirectoryLock => {
       const number = (latest?.number ?? 0) + 1
       if (!publish(draft.path, join(directory, `${PREFIX}${number}`), text)) continue
       // If there is a higher number, another process was faster and has removed the claim on which this one was based.
-      if (latestClaim(directory)?.number === number) return held(directory, number, latest, draft.descriptor)
+      if (latestClaim(directory)?.number === number) return held(directory, { number, text }, latest, draft.descriptor)
     }
   } catch (error) {
     closeSync(draft.descriptor)
@@ -122,13 +121,18 @@ const claim = (directory: string): DirectoryLock => {
 const writeDraft = (directory: string, text: string): { readonly path: string; readonly descriptor: number } => {
   for (let n = 0; ; n++) {
     const path = join(directory, `${PREFIX}draft.${process.pid}.${n}`)
+    let descriptor: number | undefined
     try {
-      const descriptor = openSync(path, 'wx', 0o600)
-      writeSync(descriptor, text)
+      descriptor = openSync(path, 'wx', 0o600)
+      writeFileSync(descriptor, text)
       return { path, descriptor }
     } catch (error) {
+      // The disk is full. A draft that stayed open would count as a claim.
+      if (descriptor !== undefined) closeSync(descriptor)
       // It belongs to another thread, or to a process that was killed.
-      if (codeOf(error) !== 'EEXIST' || n >= MAX_TRIES) throw error
+      if (codeOf(error) === 'EEXIST' && n < MAX_TRIES) continue
+      if (descriptor !== undefined) rmSync(path, { force: true })
+      throw error
     }
   }
 }
@@ -153,8 +157,17 @@ const publish = (draft: string, path: string, text: string): boolean => {
   }
 }
 
-const held = (directory: string, number: number, takenOver: Claim | undefined, descriptor: number): DirectoryLock => {
+const held = (
+  directory: string,
+  { number, text }: Pick<Claim, 'number' | 'text'>,
+  takenOver: Claim | undefined,
+  descriptor: number,
+): DirectoryLock => {
   const path = join(directory, `${PREFIX}${number}`)
+  const inodeOfClaim = () => statSync(path, { bigint: true, throwIfNoEntry: false })?.ino
+  const inode = inodeOfClaim()
+  // If the directory is deleted and created anew, another claim gets the same name. Some file systems renumber inodes.
+  const isOurs = () => inodeOfClaim() === inode || readOr(() => readFileSync(path, 'utf8')) === text
   let isConfirmed = false
   let isReleased = false
   return {
@@ -165,15 +178,15 @@ const held = (directory: string, number: number, takenOver: Claim | undefined, d
     },
     get isTaken() {
       // A new owner removes this claim. One that was refused does not.
-      return !existsSync(path) && (latestClaim(directory)?.number ?? 0) > number
+      return !isOurs() && existsSync(directory) && latestClaim(directory) !== undefined
     },
     release() {
       if (isReleased) return
       isReleased = true
       try {
+        if (!isOurs()) return
         // Truncated instead of replaced, which works on a full disk, too.
-        if (isConfirmed || !takenOver?.text) truncateSync(path)
-        else giveBack(path, takenOver.text)
+        if (isConfirmed || !takenOver?.text || !giveBack(path, takenOver.text)) truncateSync(path)
       } catch {
         // The directory is gone or the disk refuses. The claim ends when this process exits or closes the file.
       } finally {
@@ -183,10 +196,17 @@ const held = (directory: string, number: number, takenOver: Claim | undefined, d
   }
 }
 
-const giveBack = (path: string, text: string): void => {
+/** Returns false if the disk refuses. */
+const giveBack = (path: string, text: string): boolean => {
   const draft = `${path}.draft`
-  writeFileSync(draft, text, { mode: 0o600 })
-  renameSync(draft, path)
+  try {
+    writeFileSync(draft, text, { mode: 0o600 })
+    renameSync(draft, path)
+    return true
+  } catch {
+    rmSync(draft, { force: true })
+    return false
+  }
 }
 
 /** Removes outdated claims, and drafts of processes that were killed. */

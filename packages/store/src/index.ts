@@ -1,6 +1,7 @@
 /** The entry point of `@sojourn/store`. */
 /// <reference types="node" preserve="true" />
 export type { Commit, Committed, TransactOptions } from './commit.js'
+export { holdsSessions, refuseServerDirectory, shardsAt, shardsFileOf } from './directory-layout.js'
 export { type DirectoryLock, lockDirectory } from './directory-lock.js'
 export type { Encryption, KeyProvider, KeyRing, RingKey } from './encryption/key-ring.js'
 export { type EncryptionStatus, Rekey } from './encryption/rekey.js'
@@ -20,5 +21,7 @@ export { makePrivateDirectory } from './private-directory.js'
 export { copyOfRecords, type EncodedRecord, recordsIn } from './record-copy.js'
 export type { Entry, Journaled, Reading } from './record-reader.js'
 export { RecordStore, type RecordStoreOptions } from './record-store.js'
-export { refuseForeign } from './region-marker.js'
+export { markDivided, refuseForeign } from './region-marker.js'
+export { refuseRestored, restoredNoteOf } from './restored-note.js'
+export { readIfThere, syncDirectory, writeWhole } from './small-files.js'
 export { copiesIn, type FillOptions, fillStore } from './snapshot.js'

@@ -1,33 +1,27 @@
 /** Records the region of a store in its directory, so that a copy is not opened as another region. */
-import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { SojournError } from '@sojourn/core/internal'
+import { writeWhole } from './small-files.js'
 
 /** A line of JSON with the region and the CRC-32 of its name. */
-const MARKER = 'region'
-/** Every directory with a store contains one of these, in all versions. */
-const SIGNS = [MARKER, 'rows', 'CURRENT']
-/** The subdirectory in which `sojourn serve` keeps the store. */
-const SERVER_STORE = 'store'
+export const MARKER = 'region'
 
 /**
  * A store continues its earlier feeds. If it were opened as another region, third regions would discard the feed that
  * the true region still writes.
  * @param directory the store's directory, locked by this process
  * @returns true if it already belonged to this region
- * @throws STORE_FOREIGN if it belongs to another region; INVALID_OPTION if the store is one level below; STORE_FAILED
+ * @throws STORE_FOREIGN if it belongs to another region; STORE_FAILED
  */
 export const claimRegion = (directory: string, region: string): boolean => {
   const path = join(directory, MARKER)
   try {
     const owner = read(path)
     if (owner === region) return true
-    if (owner === undefined) {
-      refuseServerDirectory(directory)
-      write(path, region)
-    } else if (bareName(owner) === region) write(path, region)
-    else throw foreign(directory, owner, region)
+    if (owner !== undefined && bareName(owner) !== region) throw foreign(directory, owner, region)
+    write(path, region)
     return owner !== undefined
   } catch (cause) {
     if (cause instanceof SojournError) throw cause
@@ -45,17 +39,16 @@ export const refuseForeign = (directory: string, region: string): void => {
   if (owner !== undefined && bareName(owner) !== region) throw foreign(directory, owner, region)
 }
 
-const holdsStore = (directory: string): boolean => SIGNS.some((name) => existsSync(join(directory, name)))
-
-/** A new store beside that of a server would be empty, and all users would be logged out. */
-const refuseServerDirectory = (directory: string): void => {
-  const store = join(directory, SERVER_STORE)
-  if (holdsStore(directory) || !holdsStore(store)) return
-  throw new SojournError(
-    'INVALID_OPTION',
-    `location is ${JSON.stringify(directory)}, the data directory of a server, which keeps its store in ${JSON.stringify(store)}. Give that one`,
-    { option: 'location' },
-  )
+/**
+ * Marks a directory of several shards. Earlier versions would begin an empty store in it; they refuse it as that of
+ * another region, and show this name.
+ * @example markDivided('./data/eu', 'eu', member.id)
+ * @throws STORE_FAILED
+ */
+export const markDivided = (directory: string, region: string, writer: string): void => {
+  const path = join(directory, MARKER)
+  const name = `${region} (divided into shards, which only openRegion opens)`
+  if (read(path) !== name) write(path, name, writer)
 }
 
 /** Earlier versions included the quotes and spaces of an env file in the name. */
@@ -87,15 +80,5 @@ const read = (path: string): string | undefined => {
   }
 }
 
-/** Written atomically and synced before the store is created. */
-const write = (path: string, region: string): void => {
-  const draft = `${path}.new`
-  const file = openSync(draft, 'w', 0o600)
-  try {
-    writeSync(file, `${JSON.stringify({ region, crc: crc32(region) })}\n`)
-    fsyncSync(file)
-  } finally {
-    closeSync(file)
-  }
-  renameSync(draft, path)
-}
+const write = (path: string, region: string, writer?: string): void =>
+  writeWhole(path, `${JSON.stringify({ region, crc: crc32(region) })}\n`, writer)

@@ -1,8 +1,9 @@
 /** Records the activity and the history of a region, together with its other servers. */
 import { isSojournError, type Timer } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
+import { readIfThere } from '@sojourn/store'
 import type { Activity, AdminAnswer } from '@sojourn/wire'
-import { diskUsage, readIfThere, writeUnsynced } from '../files.js'
+import { diskUsage, writeUnsynced } from '../files.js'
 import { givenMemory } from '../given-memory.js'
 import type { LogThrottle } from '../log-throttle.js'
 import type { Part } from '../part.js'

@@ -1,8 +1,8 @@
 /** The current list of regions. */
 import { SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
+import { readIfThere, writeWhole } from '@sojourn/store'
 import type { Member, MemberEntry } from '@sojourn/wire'
-import { readIfThere, writeWhole } from '../files.js'
 import { checkMember, joinEntries, parseEntries } from './entry.js'
 
 /** The replica's functions for adding and removing regions. */

@@ -1,7 +1,6 @@
 /** The status of all shards, wherever they run, for a restored region: it accepts clients when all have caught up. */
 import type { Clock } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/wire'
-import { joinStatuses } from './joined-status.js'
 import type { ServerCalls } from './server-calls.js'
 import type { WholeRegion } from './whole-region.js'
 
@@ -11,10 +10,10 @@ const PAUSE_MS = 250
 export class WholeStatus {
   readonly #whole: WholeRegion<ServerCalls>
   readonly #clock: Clock
-  #latest: ReplicaStatus
+  #latest: readonly ReplicaStatus[]
   #isAsking = false
 
-  private constructor(whole: WholeRegion<ServerCalls>, clock: Clock, latest: ReplicaStatus) {
+  private constructor(whole: WholeRegion<ServerCalls>, clock: Clock, latest: readonly ReplicaStatus[]) {
     this.#whole = whole
     this.#clock = clock
     this.#latest = latest
@@ -25,8 +24,8 @@ export class WholeStatus {
     return new WholeStatus(whole, clock, await statusOf(whole))
   }
 
-  /** At most a moment old. */
-  get latest(): ReplicaStatus {
+  /** In the order of their numbers, and at most a moment old. */
+  get ofShards(): readonly ReplicaStatus[] {
     if (!this.#isAsking) {
       this.#isAsking = true
       const again = () =>
@@ -43,7 +42,5 @@ export class WholeStatus {
   }
 }
 
-const statusOf = async (whole: WholeRegion<ServerCalls>): Promise<ReplicaStatus> => {
-  const statuses = [...(await whole.onShards('status', [])).values()]
-  return joinStatuses(statuses[0]!.region, statuses)
-}
+const statusOf = async (whole: WholeRegion<ServerCalls>): Promise<readonly ReplicaStatus[]> =>
+  [...(await whole.onShards('status', []))].sort(([a], [b]) => a - b).map(([, status]) => status)

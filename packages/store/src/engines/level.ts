@@ -2,6 +2,7 @@
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { StorageEngine } from '@sojourn/core/internal'
+import { refuseDivided, refuseServerDirectory } from '../directory-layout.js'
 import { type DirectoryLock, lockDirectory } from '../directory-lock.js'
 import { type Migration, migrateDirectory, warnOfMigration } from '../migration/flat-directory.js'
 import { makeFilesPrivate, makePrivateDirectory } from '../private-directory.js'
@@ -42,6 +43,8 @@ const open = async (
   migrating: (migration: Migration) => void,
 ): Promise<CompleteStorage> => {
   if (location === IN_MEMORY) return openMemory()
+  refuseDivided(location)
+  refuseServerDirectory(location)
   makePrivateDirectory(location)
   const lock = lockDirectory(location)
   try {

@@ -1,9 +1,10 @@
 /** Converts a directory of version 0.1.0, whose LevelDB files are at the top level, when it is opened. */
-import { closeSync, existsSync, fsyncSync, openSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Row, SojournError } from '@sojourn/core/internal'
 import { LevelRows } from '../engines/level-rows.js'
 import { makePrivateDirectory } from '../private-directory.js'
+import { syncDirectory } from '../small-files.js'
 import { type MigrationProgress, migratedRows } from './flat-rows.js'
 
 /** LevelDB's main file. It is renamed when the converted rows are on the disk. */
@@ -96,16 +97,3 @@ const usedByBoth = (directory: string): SojournError =>
     `${directory} was converted from version 0.1.0, and then version 0.1.0 was run in it again: it holds two stores. To keep the sessions of this ` +
       'version, move the files CURRENT and MANIFEST-* away. To keep those of 0.1.0, move the folders rows and journal away',
   )
-
-/** Makes new names durable. */
-const syncDirectory = (path: string): void => {
-  let descriptor: number | undefined
-  try {
-    descriptor = openSync(path, 'r')
-    fsyncSync(descriptor)
-  } catch {
-    // Windows cannot open directories.
-  } finally {
-    if (descriptor !== undefined) closeSync(descriptor)
-  }
-}

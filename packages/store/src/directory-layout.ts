@@ -1,0 +1,61 @@
+/** Tells the kinds of data directories apart, so that no empty store is begun beside the real one. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { refuseOption, SojournError } from '@sojourn/core/internal'
+import { MARKER } from './region-marker.js'
+import { readIfThere } from './small-files.js'
+
+/** Every directory with a store contains one of these, in all versions. */
+const SIGNS = [MARKER, 'rows', 'CURRENT']
+/** The subdirectory in which `sojourn serve` keeps the store. */
+export const SERVER_STORE = 'store'
+
+/**
+ * The file with the number of shards, which `openRegion` writes.
+ * @example shardsFileOf('./data/eu') // 'data/eu/shards'
+ */
+export const shardsFileOf = (directory: string): string => join(directory, 'shards')
+
+/**
+ * The number of shards in a directory; undefined if it holds no sessions yet.
+ * @example shardsAt('./data/eu') ?? 1
+ * @throws STORE_FORMAT, STORE_FAILED
+ */
+export const shardsAt = (directory: string): number | undefined => {
+  const file = shardsFileOf(directory)
+  const text = existsSync(file) ? readIfThere(file) : undefined
+  if (text === undefined) return hasSigns(directory) ? 1 : undefined
+  const shards = Number(text)
+  if (Number.isInteger(shards) && shards >= 1) return shards
+  throw new SojournError('STORE_FORMAT', `${file} does not contain a number of shards`)
+}
+
+const hasSigns = (directory: string): boolean => SIGNS.some((name) => existsSync(join(directory, name)))
+
+/**
+ * True if a directory holds one store or several shards.
+ * @example holdsSessions('./data/eu')
+ */
+export const holdsSessions = (directory: string): boolean => hasSigns(directory) || (shardsAt(directory) ?? 1) > 1
+
+/**
+ * Refuses the data directory of a server as a location.
+ * @example refuseServerDirectory('/var/lib/sojourn')
+ * @throws INVALID_OPTION
+ */
+export const refuseServerDirectory = (directory: string): void => {
+  const store = join(directory, SERVER_STORE)
+  if (holdsSessions(directory) || !holdsSessions(store)) return
+  throw new SojournError(
+    'INVALID_OPTION',
+    `location is ${JSON.stringify(directory)}, the data directory of a server, which keeps its store in ${JSON.stringify(store)}. Give that one`,
+    { option: 'location' },
+  )
+}
+
+/** @throws INVALID_OPTION if the directory has several shards */
+export const refuseDivided = (directory: string): void => {
+  const shards = shardsAt(directory) ?? 1
+  if (shards > 1)
+    refuseOption('location', `${JSON.stringify(directory)} holds a region of ${shards} shards. Open it with openRegion`)
+}
