@@ -41,7 +41,7 @@ const ERRORS = {
   FRAME_INVALID: [400, 'A peer sent an invalid frame. Check that it runs Sojourn.'],
   FRAME_TOO_LARGE: [413, 'A peer sent a frame larger than limits.maxFrameBytes. Set the same limits in all regions.'],
   FRAME_UNEXPECTED: [500, 'The other side sent a frame out of turn. If it recurs, report a bug.'],
-  OPTIONS_DIFFER: [500, 'A peer has other values for options that must be the same in all regions. The message names them.'],
+  OPTIONS_DIFFER: [500, 'A peer or another process has other values for options that must be the same everywhere. The message names them.'],
   LINK_UNREACHABLE: [500, 'The peer cannot be reached. Check the address, and that the peer runs.'],
   LINK_VERSION: [500, 'The two sides have no protocol version in common. Upgrade the older one.'],
   LINK_SECRET: [500, 'The peer has another link secret. Set the same in all regions.'],

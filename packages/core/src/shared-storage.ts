@@ -5,7 +5,7 @@ import type { Clock, Random, Storage } from './ports.js'
 export interface Member {
   /** Random, and new at each start. */
   readonly id: string
-  /** The address at which other processes reach it. */
+  /** The address at which other processes reach it. Its query, of up to 300 characters, describes its settings. */
   readonly address: string
 }
 

@@ -31,8 +31,9 @@ import {
 } from '@sojourn/store'
 import { RESTORED } from './restored-region.js'
 
-/** Contains a socket for each process, and the name of the owner of each shard. */
+/** Contains the socket and the address of each process, and the name of the owner of each shard. */
 const PROCESSES = 'processes'
+const ADDRESS = /^([0-9a-f]+)\.address$/
 const SOCKET = /^([0-9a-f]+)\.sock$/
 
 /** A process that opens or closes a shard holds its lock for less. Beyond it, the holder is not of the region. */
@@ -58,7 +59,7 @@ export const directoryEngine = (engine: StorageEngine = levelEngine): SharedEngi
 })
 
 /** The notes of a region, as files in its directory. @param writer a name that no other process has */
-export const notesIn = (location: string, writer: string): NonNullable<SharedStorage['notes']> => {
+export const notesIn = (location: string, writer?: string): NonNullable<SharedStorage['notes']> => {
   const pathOf = (name: string) => (name === RESTORED && restoredNoteOf(location)) || join(location, `${name}.note`)
   return {
     read: async (name) => readIfThere(pathOf(name)),
@@ -99,6 +100,9 @@ class SharedDirectory implements SharedStorage {
   /** The shards that are locked although no process of the region runs them, and since when. */
   readonly #lockedSince = new Map<number, number>()
 
+  /** The other processes whose address was read. A process that closes removes its file before its socket. */
+  readonly #known = new Map<string, Member>()
+
   constructor(location: string, shards: number, engine: StorageEngine, options: SharedStorageOptions) {
     this.shards = shards
     this.#location = location
@@ -110,6 +114,8 @@ class SharedDirectory implements SharedStorage {
     this.#identity = identityOf(location)
     refuseForeign(this.#placeOf(0), this.#region)
     if (shards > 1) markDivided(location, this.#region, this.#member.id)
+    const { id, address } = this.#member
+    if (address !== '') publish(this.#addressFile(id), address, id)
   }
 
   get #isGone(): boolean {
@@ -130,7 +136,11 @@ class SharedDirectory implements SharedStorage {
 
   async renew(): Promise<Roster> {
     this.#checkPresent()
-    const names = readdirSync(processesIn(this.#location)).flatMap((name) => SOCKET.exec(name)?.[1] ?? [])
+    const files = readdirSync(processesIn(this.#location))
+    const names = files.flatMap((name) => SOCKET.exec(name)?.[1] ?? [])
+    for (const id of files.flatMap((name) => ADDRESS.exec(name)?.[1] ?? []))
+      if (!existsSync(this.#socketFile(id))) rmSync(this.#addressFile(id), { force: true })
+    for (const id of this.#known.keys()) if (!names.includes(id)) this.#known.delete(id)
     const members = await Promise.all(names.sort().map((name) => this.#live(name)))
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
     const owners = Array.from({ length: this.shards }, (_, shard) =>
@@ -141,13 +151,28 @@ class SharedDirectory implements SharedStorage {
   }
 
   async #live(id: string): Promise<Member | undefined> {
-    const member = { id, address: addressOf(id) }
-    if (id === this.#member.id) return member
-    const path = join(processesIn(this.#location), `${id}.sock`)
-    if (await isListening(path)) return member
+    if (id === this.#member.id) return this.#member
+    const path = this.#socketFile(id)
+    if (await isListening(path)) return this.#known.get(id) ?? this.#read(id)
     const createdAt = statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
     if (Math.abs(this.#clock.now() - createdAt) > NEW_SOCKET_MS) rmSync(path, { force: true })
     return undefined
+  }
+
+  /** A process of an earlier version has no address file, and one that starts has none yet. */
+  #read(id: string): Member {
+    const address = readIfThere(this.#addressFile(id))
+    if (address === undefined) return { id, address: `ws://${id}:0` }
+    this.#known.set(id, { id, address })
+    return { id, address }
+  }
+
+  #socketFile(id: string): string {
+    return join(processesIn(this.#location), `${id}.sock`)
+  }
+
+  #addressFile(id: string): string {
+    return join(processesIn(this.#location), `${id}.address`)
   }
 
   #ownerFile(shard: number): string {
@@ -169,14 +194,11 @@ class SharedDirectory implements SharedStorage {
     this.#lockedSince.delete(shard)
     const file = this.#ownerFile(shard)
     const isReleased = !existsSync(file)
-    const draft = `${file}.${this.#member.id}`
     try {
-      writeFileSync(draft, this.#member.id)
-      renameSync(draft, file)
-    } catch (cause) {
+      publish(file, this.#member.id, this.#member.id)
+    } catch (error) {
       await storage.close()
-      rmSync(draft, { force: true })
-      throw new SojournError('STORE_FAILED', `${file} cannot be written (${(cause as Error).message})`, { cause })
+      throw error
     }
     const close = async () => {
       // Removed while the store is still locked, so that it cannot be the next owner's.
@@ -187,11 +209,22 @@ class SharedDirectory implements SharedStorage {
     return { journal, rows, place: files, isEmptied, isReleased, close }
   }
 
-  async close(): Promise<void> {}
+  async close(): Promise<void> {
+    rmSync(this.#addressFile(this.#member.id), { force: true })
+  }
 }
 
-/** The address of a process whose socket has this name. */
-const addressOf = (id: string): string => `ws://${id}:0`
+/** Writes a file that others see whole or not at all, and that no restart needs. @throws STORE_FAILED */
+const publish = (file: string, text: string, writer: string): void => {
+  const draft = `${file}.${writer}`
+  try {
+    writeFileSync(draft, text, { mode: 0o600 })
+    renameSync(draft, file)
+  } catch (cause) {
+    rmSync(draft, { force: true })
+    throw new SojournError('STORE_FAILED', `${file} cannot be written (${(cause as Error).message})`, { cause })
+  }
+}
 
 const identityOf = (location: string): string | undefined => {
   const stats = statSync(shardsFileOf(location), { bigint: true, throwIfNoEntry: false })

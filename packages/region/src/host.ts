@@ -12,6 +12,8 @@ export interface RegionHost {
   readonly around?: (engine: StorageEngine) => StorageEngine
   /** True if it accepts nobody while the region `isRestored`. Default: such a region is refused. */
   readonly awaitsRestored?: boolean
+  /** True for a command, which runs shards only while no app does. */
+  readonly isCommand?: boolean
   /** Called when this process begins to hand a shard over, and no longer hears of changes of its sessions. */
   readonly leaving?: () => void
   /** Called whenever the roster was read, which is at least every few seconds. */

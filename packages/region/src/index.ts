@@ -4,6 +4,7 @@ import type { RegionHost } from './host.js'
 import type { RegionOptions } from './options.generated.js'
 import { resolveRegion } from './options.js'
 import { Region } from './region.js'
+import { notedSession } from './session-note.js'
 
 /**
  * Joins a region: all processes with the same `location` are one region, and each has the whole session API.
@@ -21,6 +22,13 @@ export const openRegion = async (options: RegionOptions): Promise<Region> => Reg
  */
 export const hostRegion = async (options: RegionOptions, host: RegionHost): Promise<Region> =>
   Region.open(await resolveRegion(options, host), host)
+
+/**
+ * @internal Like `openRegion`, for a command: it is a guest while an app runs, and has the app's options of `session`.
+ * @example const sessions = await visitRegion({ region: 'eu', location: './data/eu' })
+ */
+export const visitRegion = async (options: RegionOptions): Promise<Region> =>
+  hostRegion({ session: await notedSession(options.location), ...options }, { isCommand: true })
 
 export { fillRegion } from './fill-region.js'
 export type { RegionHost } from './host.js'

@@ -1,8 +1,9 @@
 /** Makes this process a member of a region: listens for the other members, and connects to the storage. */
-import type { Member, SharedStorage } from '@sojourn/core/internal'
+import type { Clock, Member, SharedStorage } from '@sojourn/core/internal'
 import { openShard } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 import { Grants } from './grants.js'
+import { Guests } from './guests.js'
 import type { RegionHost } from './host.js'
 import { RegionLinks } from './links/region-links.js'
 import type { RegionSettings } from './options.js'
@@ -10,6 +11,8 @@ import type { OwnShard } from './own-shard.js'
 import { Processes } from './processes.js'
 import { checkRestored } from './restored-region.js'
 import { ServedShards } from './served-shards.js'
+import { noteSession } from './session-note.js'
+import { marksOf, withMarks } from './setting-marks.js'
 import { limitsOfShard } from './shard-limits.js'
 import { idOfShard } from './shard-number.js'
 import { Shards } from './shards.js'
@@ -39,7 +42,23 @@ const enter = async (
   }
 }
 
-/** The process takes its first shards at `shards.ready()`. */
+/** A process that has crashed stays in the roster of a database for up to this many leases. */
+const LISTED_LEASES = 2
+
+/** Resolves when all shards run. @throws INVALID_OPTION if the settings conflict with those of live processes */
+const admitted = async (shards: Shards, guests: Guests, clock: Clock, untilMs: number): Promise<void> => {
+  const waitMs = LISTED_LEASES * (shards.storage.leaseMs ?? 0)
+  const refuseAt = clock.monotonic() + waitMs
+  await shards.ready(untilMs)
+  if (!guests.refusal) return
+  while (guests.refusal) {
+    if (clock.monotonic() >= refuseAt) throw guests.refusal
+    await shards.changed()
+  }
+  await shards.ready(untilMs + waitMs)
+}
+
+/** The process takes its first shards at `ready()`. */
 export const joinRegion = async (
   settings: RegionSettings,
   host: RegionHost,
@@ -63,7 +82,9 @@ export const joinRegion = async (
   // The next owner of a shard does not know the copies, so they end before the lease.
   const mayGrant = () => shards?.isHeld(GRANT_MS) === true && shards.all.every(({ isOpen }) => isOpen)
   const member = { id, address: await processes.listen(served, { watches: grants.watches, mayGrant }) }
-  const storage = await enter(settings, host, member, failed).catch((error: unknown) =>
+  const marks = marksOf(settings.shared, host.isCommand === true)
+  const guests = new Guests({ marks, needsSecret: settings.secret !== '', clock, failed })
+  const storage = await enter(settings, host, withMarks(member, marks), failed).catch((error: unknown) =>
     processes.close().then(() => Promise.reject(error)),
   )
   shards = new Shards({
@@ -71,6 +92,7 @@ export const joinRegion = async (
     member,
     clock,
     grants,
+    rolesIn: (roster) => guests.rolesIn(roster),
     openReplica: (shard, opening, isOwner) =>
       openShard(
         {
@@ -92,6 +114,7 @@ export const joinRegion = async (
     opened: (own) => {
       own.replica.on('committed', (keys) => served.changed('committed', keys))
       own.replica.on('refused', (keys) => served.changed('refused', keys))
+      if (own.number === 0 && !host.isCommand && !shards!.mayLose) noteSession(storage, settings.shared.session).catch(failed)
       opened(own)
     },
     leaving: () => host.leaving?.(),
@@ -101,5 +124,5 @@ export const joinRegion = async (
     },
     failed,
   })
-  return { shards, processes, links }
+  return { shards, processes, links, ready: (untilMs: number) => admitted(shards, guests, clock, untilMs) }
 }

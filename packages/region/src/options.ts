@@ -22,6 +22,7 @@ import { type LinkSettings, linkSettings } from './links/settings.js'
 import { REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
 import { localSockets, networkSockets, ownAddress, type ProcessSockets } from './process-sockets.js'
+import type { SharedSettings } from './setting-marks.js'
 
 export interface RegionSettings {
   readonly region: string
@@ -43,6 +44,7 @@ export interface RegionSettings {
   /** Copies that all other processes may keep of the sessions of this one. */
   readonly maxGrantsInAll: number
   readonly links: LinkSettings
+  readonly shared: SharedSettings
   readonly lifetimes: Lifetimes
   /** Undefined without a limit. */
   readonly maxPerSubject: number | undefined
@@ -64,7 +66,7 @@ const read = settingsReader(REGION_OPTIONS, 'openRegion')
 export const resolveRegion = async (given: RegionOptions, host: RegionHost = {}): Promise<RegionSettings> => {
   const settings = read(given)
   // Checked here, too, because this process may get its first shard much later.
-  eventSettings(settings, given.archive, 1)
+  const events = eventSettings(settings, given.archive, 1)
   const { region, location, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
@@ -92,6 +94,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     maxGrantBytes: processes.maxGrantBytes,
     maxGrantsInAll: processes.maxGrantsInAll,
     links,
+    shared: { ...settings, session, sinks: events.isOn ? events.sinks.map(({ name }) => name) : undefined },
     lifetimes: {
       idleTimeoutMs: session.idleTimeout,
       maxLifetimeMs: session.maxLifetime,

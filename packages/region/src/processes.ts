@@ -1,5 +1,4 @@
 /** Connects this process with the others of its region. */
-import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, openProcessClient } from '@sojourn/client'
 import type { Clock, Member, Random } from '@sojourn/core/internal'
 import { GRANT_MS } from '@sojourn/wire'
@@ -8,6 +7,7 @@ import { type ClientListener, type Granting, listenForClients } from './clients/
 import type { TokenBook } from './clients/tokens.js'
 import { type AnswerRequest, answering, askProcess } from './process-requests.js'
 import type { ProcessSockets } from './process-sockets.js'
+import { type ProcessSecrets, type ProcessToken, processToken } from './process-token.js'
 import type { ServedShards } from './served-shards.js'
 
 /** Each `sessionsOf` counts as a scan, and a process makes as many at a time as it has requests. */
@@ -18,21 +18,16 @@ const TOKEN = /^([^ ]*)(?: (\d{1,3}))?$/
 const tokenFor = (secret: string, shard: number | undefined): string =>
   shard === undefined ? secret : `${secret} ${shard}`
 
-const isSame = (a: string, b: string): boolean =>
-  a.length === b.length && timingSafeEqual(Buffer.from(a), Buffer.from(b))
-
 /** How long a process that has left may take to answer open calls. */
 const LAST_ANSWERS_MS = 500
 /** Pings within the time of a grant, so that one that is late ends no grant. */
 const HEARTBEATS = 4
 
-export interface ProcessesOptions {
+export interface ProcessesOptions extends ProcessSecrets {
   /** Undefined for a region of one process. */
   readonly sockets: ProcessSockets | undefined
   readonly host: string
   readonly port: number
-  /** The secret of the region, with which processes recognise each other. Empty if the sockets are private. */
-  readonly secret: string
   readonly timeoutMs: number
   /** See `RegionSettings`. */
   readonly maxGrants: number
@@ -49,13 +44,13 @@ export interface ProcessesOptions {
 
 export class Processes {
   readonly #options: ProcessesOptions
-  readonly #token: string
+  readonly #token: ProcessToken
   readonly #clients = new Map<string, Client>()
   #listener: ClientListener | undefined
 
   constructor(options: ProcessesOptions) {
     this.#options = options
-    this.#token = options.secret === '' ? '' : hash('sha256', `processes ${options.secret}`, 'base64url')
+    this.#token = processToken('processes', options)
   }
 
   /** Serves the shards of this process to the others. Returns the address of this process. @throws INVALID_OPTION */
@@ -65,7 +60,7 @@ export class Processes {
     const tokens: TokenBook = {
       check: (presented) => {
         const [, token = '', shard = ''] = TOKEN.exec(presented) ?? []
-        return isSame(token, this.#token) ? { name: shard, scope: 'admin' } : undefined
+        return this.#token.accepts(token) ? { name: shard, scope: 'admin' } : undefined
       },
     }
     const isMember = (token: string) => tokens.check(token) !== undefined
@@ -97,7 +92,7 @@ export class Processes {
     const { sockets, timeoutMs, maxGrants, maxGrantBytes, clock, random, changed } = this.#options
     const client = openProcessClient({
       url: address,
-      token: tokenFor(this.#token, shard),
+      token: tokenFor(this.#token.own, shard),
       timeout: timeoutMs,
       // Another process may have taken the shard over, so the router decides where to wait.
       whenUnavailable: 'fail',
@@ -113,7 +108,7 @@ export class Processes {
   /** Sends a request to another process. @throws its error; CONNECTION_LOST */
   ask({ address }: Member, request: unknown): AsyncGenerator<Uint8Array> {
     const { sockets, timeoutMs, clock } = this.#options
-    return askProcess({ dial: sockets!.dial, clock, token: this.#token, connectTimeoutMs: timeoutMs }, address, request)
+    return askProcess({ dial: sockets!.dial, clock, token: this.#token.own, connectTimeoutMs: timeoutMs }, address, request)
   }
 
   /** Closes the connections to processes that have left. Calls that they do not answer soon fail. */

@@ -94,7 +94,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal Use `openRegion`. */
   static async open(settings: RegionSettings, host: RegionHost = {}): Promise<Region> {
     let region: Region | undefined
-    const { shards, processes, links } = await joinRegion(settings, host, {
+    const { shards, processes, links, ready } = await joinRegion(settings, host, {
       replicaOptions: () => region!.#replica,
       opened: (own) => region!.#watch(own),
       failed: (error) => (region ? region.#events.failed(error) : undefined),
@@ -102,7 +102,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     region = new Region(settings, shards, processes, links)
     try {
       await links.listen()
-      await shards.ready(settings.clock.monotonic() + OPEN_TIMEOUT_MS)
+      await ready(settings.clock.monotonic() + OPEN_TIMEOUT_MS)
       await links.check((...asked) => processes.ask(...asked))
       return region
     } catch (error) {

@@ -11,6 +11,7 @@ import {
 } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import type { Grants } from './grants.js'
+import type { Roles } from './guests.js'
 import { OwnShard } from './own-shard.js'
 import { hasSurplus, isShort, sharesOf } from './shares.js'
 
@@ -32,6 +33,7 @@ export interface ShardsOptions {
   readonly member: Member
   readonly clock: Clock
   readonly grants: Grants
+  readonly rolesIn: (roster: Roster) => Roles
   readonly openReplica: (shard: number, storage: Storage, isOwner: () => boolean) => Promise<Replica>
   readonly opened: (shard: OwnShard) => void
   /** A shard takes no more calls, and another process will open it. */
@@ -52,6 +54,8 @@ export class Shards {
   readonly #former = new Map<number, string>()
   readonly #errors = new Map<number, unknown>()
   #roster: Roster = { members: [], owners: [] }
+  #runners: Roster = this.#roster
+  #isGuest = false
   #heldUntil = 0
   #timer: Timer | undefined
   #running: Promise<void> | undefined
@@ -73,7 +77,7 @@ export class Shards {
 
   /** The shards of each process if they are evenly divided. */
   get fairShare(): number {
-    return Math.ceil(this.count / Math.max(1, this.#roster.members.length))
+    return Math.ceil(this.count / Math.max(1, this.#runners.members.length))
   }
 
   /** This process. */
@@ -147,7 +151,8 @@ export class Shards {
         this.#running = undefined
         this.#readAt = this.#options.clock.monotonic()
         this.#notify()
-        const isAwaited = this.#isPoked || this.#freeSince.size > 0 || isShort(this.member.id, this.#roster)
+        const isUneven = this.#isGuest ? this.all.length > 0 : isShort(this.member.id, this.#runners)
+        const isAwaited = this.#isPoked || this.#freeSince.size > 0 || isUneven
         if (!this.#isClosed) this.#later(isAwaited ? this.#retryMs : this.#intervalMs)
       })
   }
@@ -177,10 +182,13 @@ export class Shards {
   async #turn(): Promise<void> {
     const { storage, clock, member } = this.#options
     const askedAt = clock.monotonic()
-    const { members, owners } = await storage.renew()
+    const { roster, runners, isGuest } = this.#options.rolesIn(await storage.renew())
+    const { members, owners } = roster
     // A shard that this process is still opening has no owner yet.
     const isOpen = (owner: Member | undefined, shard: number) => owner?.id !== member.id || this.#own[shard]
     this.#roster = { members, owners: owners.map((owner, shard) => (isOpen(owner, shard) ? owner : undefined)) }
+    this.#runners = { ...runners, owners: runners.owners.map((owner, shard) => owner && this.#roster.owners[shard]) }
+    this.#isGuest = isGuest
     // This roster may be older than the lease of a shard. But after a lapse, only a lease that it lists is certain.
     if (!this.isHeld())
       for (const [shard, owner] of owners.entries()) if (owner?.id !== member.id) this.#expired.add(shard)
@@ -189,7 +197,15 @@ export class Shards {
       if (this.#expired.has(own.number) || (own.openedAt < askedAt && owners[own.number]?.id !== member.id))
         this.#lose(own)
     for (const [shard, owner] of owners.entries()) if (owner) this.#former.set(shard, owner.id)
-    if (!this.#isClosing) this.#balance()
+    if (this.#isClosing) return
+    if (isGuest) this.#giveAway()
+    else this.#balance()
+  }
+
+  /** A guest runs no shard. */
+  #giveAway(): void {
+    this.#freeSince.clear()
+    for (const own of this.all) if (!this.#busy.has(own.number) && this.#busy.size < MAX_MOVING) this.#leave(own)
   }
 
   /** True while no other process can have taken a shard of this one over. @param forMs true for so long, at least */
@@ -202,7 +218,7 @@ export class Shards {
     const isFree = (shard: number) => !owners[shard] && !this.#own[shard] && !this.#busy.has(shard)
     const free = owners.flatMap((_, shard) => (isFree(shard) ? shard : []))
     for (const shard of this.#freeSince.keys()) if (!free.includes(shard)) this.#freeSince.delete(shard)
-    const mine = sharesOf(member.id, free, this.#roster, this.#former)
+    const mine = sharesOf(member.id, free, this.#runners, this.#former)
     for (const shard of free) {
       const since = this.#freeSince.get(shard) ?? now
       this.#freeSince.set(shard, since)
@@ -211,7 +227,7 @@ export class Shards {
     }
     if (free.length > 0 || this.#busy.size > 0) return
     const last = this.all.at(-1)
-    if (last && hasSurplus(member.id, this.#roster)) this.#leave(last)
+    if (last && hasSurplus(member.id, this.#runners)) this.#leave(last)
   }
 
   /** Opens a free shard, unless another process is faster. */

@@ -45,6 +45,7 @@ export interface Addresses {
   readonly [region: string]: string | null
 }
 
+const SECRET_RULE = secretOption(textRule(`at least ${MIN_SECRET_CHARS} characters`, (text) => text.length >= MIN_SECRET_CHARS))
 const REGION = textRule(REGION_NAMES, isRegionName)
 
 /** The rule for region names with addresses. `null` is valid if the address rule accepts it. */
@@ -177,14 +178,19 @@ export const REPLICA_OPTIONS = {
   ),
   secret: shared(
     optional(
-      secretOption(textRule(`at least ${MIN_SECRET_CHARS} characters`, (text) => text.length >= MIN_SECRET_CHARS)),
+      SECRET_RULE,
       'The shared secret of links',
       'none',
     ),
   ),
+  acceptedSecret: optional(
+    SECRET_RULE,
+    'A second secret that peers and other processes may use, while you rotate `secret`',
+    'none',
+  ),
   subjectKey: shared(
     optional(
-      secretOption(textRule(`at least ${MIN_SECRET_CHARS} characters`, (text) => text.length >= MIN_SECRET_CHARS)),
+      SECRET_RULE,
       'The key that hashes and encrypts subjects. Never change it',
       'the `secret`',
     ),

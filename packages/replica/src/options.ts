@@ -154,6 +154,7 @@ export const resolveOptions = (
       return peers.size + 1
     },
     secret: secret ?? '',
+    acceptedSecret: others.acceptedSecret,
     sharedOptions: hashShared(REPLICA_OPTIONS, settings),
     certificates,
     idleTimeoutMs: session.idleTimeout,

@@ -3,7 +3,7 @@ import type { Config } from './config/load.js'
 import { eventOptions } from './config/sinks.js'
 
 /** All options except directory, peers and ports. @throws INVALID_OPTION if the key ring cannot be read */
-export const replicaOptions = ({ settings, from, secret, subjectKey, readKeys }: Config) => {
+export const replicaOptions = ({ settings, from, secret, acceptedSecret, subjectKey, readKeys }: Config) => {
   const encryption = readKeys()
   const { region, links, reuse, consistency, fsync, erasureInterval, maxClockSkew, purgeGrace, limits } = settings
   const { heartbeat, timeout, maxReconnectDelay, digestInterval, maxVersion } = links
@@ -13,6 +13,7 @@ export const replicaOptions = ({ settings, from, secret, subjectKey, readKeys }:
     region,
     ...(links.port !== undefined && { listen: { host: links.host, port: links.port } }),
     ...(secret !== undefined && { secret }),
+    ...(acceptedSecret !== undefined && { acceptedSecret }),
     ...(subjectKey !== undefined && { subjectKey }),
     reuse,
     ...(encryption !== undefined && { encryption }),

@@ -22,7 +22,7 @@ export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void
     if (dangerouslyAllowAnyone) log.warn({ listener: name }, 'accepts anyone without a token')
   if ([clients, redis, memcached].every(({ port }) => port === undefined))
     log.info({}, 'accepts no clients. Set clients.port (--clients-port) to let apps connect')
-  for (const option of ['secret', 'subjectKey'] as const)
+  for (const option of ['secret', 'acceptedSecret', 'subjectKey'] as const)
     if (config[option] !== undefined && bareText(config[option]) !== config[option])
       log.warn(
         { option },

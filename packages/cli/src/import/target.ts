@@ -45,8 +45,8 @@ export const openTarget = async ({ flags, env }: Pick<Call<typeof TARGET_FLAGS>,
     return { sessions, close: () => sessions.close() }
   }
   const { region, keys } = loadPart(configInput(flags, env))
-  const { openRegion } = await import('@sojourn/region')
+  const { visitRegion } = await import('@sojourn/region')
   const subjectKey = env.SOJOURN_SUBJECT_KEY ?? env.SOJOURN_SECRET
-  const sessions = await openRegion({ region, location: location!, subjectKey, encryption: keys })
+  const sessions = await visitRegion({ region, location: location!, subjectKey, encryption: keys })
   return { sessions, close: () => sessions.close() }
 }

@@ -1,5 +1,5 @@
 /** Links the shards that this process runs to those of other regions, and passes on links for shards that it does not run. */
-import { createHmac, hash, timingSafeEqual } from 'node:crypto'
+import { createHmac } from 'node:crypto'
 import type { Connection, ConnectionHandler, Listener, Transport } from '@sojourn/core/internal'
 import { CertificateWatch, type ReplicaOptions } from '@sojourn/replica'
 import { type LinkShard, linkShard, shardRefusal, shardUrl } from '@sojourn/wire'
@@ -7,6 +7,7 @@ import type { RegionSettings } from '../options.js'
 import { moved } from '../own-shard.js'
 import type { AnswerRequest } from '../process-requests.js'
 import type { ProcessSockets } from '../process-sockets.js'
+import { type ProcessToken, processToken } from '../process-token.js'
 import type { Shards } from '../shards.js'
 import { IncomingLink, type LinkHost } from './incoming-link.js'
 import { LinkListener, RETRY_MS } from './link-listener.js'
@@ -29,16 +30,18 @@ export class RegionLinks implements LinkHost {
   readonly #certificates: CertificateWatch
   /** The replicas that run here, by the numbers of their shards. */
   readonly #replicas = new Map<number, Accept>()
+  readonly #token: ProcessToken
   readonly token: string
   /** The sockets between processes, which also carry links. Undefined for a region of one process. */
   readonly sockets: ProcessSockets | undefined
 
   constructor(settings: RegionSettings, shards: () => Shards, failed: (error: unknown) => void) {
-    const { clock, secret, sockets, links } = settings
+    const { clock, sockets, links } = settings
     const { listen: at, transport, transportOptions, certificates } = links
     this.#settings = settings
     this.#shards = shards
-    this.token = secret === '' ? '' : hash('sha256', `links ${secret}`, 'base64url')
+    this.#token = processToken('links', settings)
+    this.token = this.#token.own
     this.sockets =
       sockets &&
       withRelayedLinks(sockets, transportOptions.maxFrameBytes, (header, connection) => this.#take(header, connection))
@@ -98,7 +101,7 @@ export class RegionLinks implements LinkHost {
   }
 
   /** The options for the links of a shard's replica. */
-  optionsOf(shard: number): Pick<ReplicaOptions, 'listen' | 'secret' | 'subjectKey' | 'tls'> {
+  optionsOf(shard: number): Pick<ReplicaOptions, 'listen' | 'secret' | 'acceptedSecret' | 'subjectKey' | 'tls'> {
     const { replica, links } = this.#settings
     const { secret, listen } = links
     if (secret === undefined) return { tls: undefined }
@@ -106,6 +109,7 @@ export class RegionLinks implements LinkHost {
       // The transport has the certificates.
       tls: undefined,
       secret: secretOf(secret, this.#nameOf(shard)),
+      acceptedSecret: replica.acceptedSecret && secretOf(replica.acceptedSecret, this.#nameOf(shard)),
       subjectKey: replica.subjectKey ?? secret,
       // Another process may accept links for this shard.
       listen: listen ?? { port: 0 },
@@ -153,8 +157,7 @@ export class RegionLinks implements LinkHost {
 
   /** Accepts a link from another process of this region. */
   #take(header: RelayHeader, connection: Connection): ConnectionHandler {
-    const [shown, token] = [Buffer.from(header.token), Buffer.from(this.token)]
-    const isKnown = shown.length === token.length && timingSafeEqual(shown, token)
+    const isKnown = this.#token.accepts(header.token)
     if (isKnown) connection.authenticated?.()
     const handler = isKnown ? this.accept(header.shard, relayedConnection(connection, header)) : undefined
     if (handler) return handler

@@ -27,6 +27,8 @@ export interface HandshakeOptions {
   readonly connection: Connection
   readonly region: string
   readonly secret: string
+  /** The other side may prove this one instead. */
+  readonly acceptedSecret: string | undefined
   readonly random: Random
   /** The expected region; undefined for an incoming connection. */
   readonly dials: string | undefined
@@ -157,7 +159,8 @@ export class Handshake {
   }
 
   #check(proof: string, role: keyof Transcript): void {
-    if (!sameProof(proof, prove(this.#options.secret, role, this.#transcript!)))
+    const { secret, acceptedSecret = secret } = this.#options
+    if (![secret, acceptedSecret].some((each) => sameProof(proof, prove(each, role, this.#transcript!))))
       throw new SojournError('LINK_SECRET', `the region ${quoted(this.#peer)} does not know the secret`)
     this.#options.authenticated()
   }

@@ -19,6 +19,7 @@ export interface LinksOptions {
   readonly region: string
   readonly peers: ReadonlyMap<string, string | null>
   readonly secret: string
+  readonly acceptedSecret: string | undefined
   /** The protocol versions of this side. */
   readonly speech: Speech
   readonly sharedOptions: OptionHashes
@@ -252,11 +253,12 @@ export class Links {
   }
 
   #handshake(connection: Connection, dials: string | undefined, ready: (peer: Met) => void): Handshake {
-    const { region, secret, speech, random, peers, hello } = this.#options
+    const { region, secret, acceptedSecret, speech, random, peers, hello } = this.#options
     return new Handshake({
       connection,
       region,
       secret,
+      acceptedSecret,
       speech,
       random,
       dials,

@@ -31,6 +31,8 @@ export interface Config {
   readonly location: string | readonly string[] | undefined
   /** The secret of the links; undefined without links. */
   readonly secret: string | undefined
+  /** A second secret that others may use. */
+  readonly acceptedSecret?: string | undefined
   /** The key for hashing subjects; if undefined, the secret is used. */
   readonly subjectKey: string | undefined
   /** Reads the token file anew. @throws INVALID_OPTION */
@@ -127,6 +129,7 @@ export const loadConfig = (input: ConfigInput): Config => {
     }
   }
   const secret = attempt(() => readSecret(settings, 'secret'))
+  const acceptedSecret = attempt(() => readSecret(settings, 'acceptedSecret'))
   const subjectKey = attempt(() => readSecret(settings, 'subjectKey'))
   const location = attempt(() => readLocation(settings))
   if (location !== undefined && secret === undefined)
@@ -137,7 +140,7 @@ export const loadConfig = (input: ConfigInput): Config => {
   if (tokens) attempt(() => needTokens(settings, new Tokens(tokens).size))
   for (const check of input.checks?.(settings) ?? []) attempt(check)
   if (faults.length > 0) refuse(faults)
-  return { settings, from, location, secret, subjectKey, readTokens, readKeys }
+  return { settings, from, location, secret, acceptedSecret, subjectKey, readTokens, readKeys }
 }
 
 /**
@@ -282,7 +285,7 @@ const contradictions = (settings: Settings, given: Source): string[] => {
     ...shared.map(({ option, what }) => `${where(option)} ${what}${option === 'secret' ? SECRET_WAYS : ''}`),
     ...profileFaults(settings, where),
     ...portFaults({ links, clients, admin, identity, redis, memcached }),
-    ...givenTwice(given, ['location', 'secret', 'subjectKey', 'tokens', 'encryptionKeys']),
+    ...givenTwice(given, ['location', 'secret', 'acceptedSecret', 'subjectKey', 'tokens', 'encryptionKeys']),
     ...identityFaults(identity, where),
   ]
 }

@@ -129,6 +129,8 @@ export const SERVER_OPTIONS = {
   },
   secret: REPLICA_OPTIONS.secret,
   secretFile: optional(FILE_RULE, 'A file with the `secret` of links'),
+  acceptedSecret: REPLICA_OPTIONS.acceptedSecret,
+  acceptedSecretFile: optional(FILE_RULE, 'A file with the `acceptedSecret`'),
   subjectKey: REPLICA_OPTIONS.subjectKey,
   subjectKeyFile: optional(FILE_RULE, 'A file with the `subjectKey`'),
   tokens: optional(TOKENS, 'Tokens of clients and operators: `name:scope:token`, separated by spaces, commas or lines'),

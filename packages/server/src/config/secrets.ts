@@ -40,7 +40,7 @@ const checkKeysFile = (path: string): void => {
 }
 
 /** Secrets from the environment, or from a file that a setting names. */
-type SecretName = 'secret' | 'subjectKey'
+type SecretName = 'secret' | 'acceptedSecret' | 'subjectKey'
 
 export const readSecret = (settings: Settings, name: SecretName): string | undefined => {
   const option = `${name}File` as const

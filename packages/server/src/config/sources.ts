@@ -24,7 +24,7 @@ export const bareText = (text: string): string => {
 }
 
 /** These are used unchanged, with a warning, because links and stored subjects depend on every character. */
-const LITERAL: readonly string[] = ['secret', 'subjectKey']
+const LITERAL: readonly string[] = ['secret', 'acceptedSecret', 'subjectKey']
 
 /** An earlier start may have created a directory with quotes in its name, which must be found again. */
 const meant = ({ path }: Setting, given: string): string =>

@@ -26,6 +26,7 @@ const TIMEOUT_MS = 5_000
 export interface GossipOptions {
   readonly members: Members
   readonly secret: string
+  readonly acceptedSecret?: string | undefined
   readonly clock: Clock
   readonly credentials: () => TlsOptions
   /**
@@ -163,14 +164,15 @@ export class Gossip {
     return hostOf === undefined || members.list().some((member) => member.region === region)
   }
 
-  #prove(role: 'request' | 'response', body: string): string {
-    return createHmac('sha256', this.#options.secret).update(`sojourn members ${role}\0${body}`).digest('hex')
+  #prove(role: 'request' | 'response', body: string, secret = this.#options.secret): string {
+    return createHmac('sha256', secret).update(`sojourn members ${role}\0${body}`).digest('hex')
   }
 
   #check(role: 'request' | 'response', body: string, { headers }: IncomingMessage): void {
     const given = Buffer.from(String(headers[PROOF_HEADER] ?? ''))
-    const good = Buffer.from(this.#prove(role, body))
-    if (given.length !== good.length || !timingSafeEqual(given, good))
+    const { secret, acceptedSecret = secret } = this.#options
+    const proofs = [secret, acceptedSecret].map((each) => Buffer.from(this.#prove(role, body, each)))
+    if (!proofs.some((good) => given.length === good.length && timingSafeEqual(given, good)))
       throw new SojournError('LINK_SECRET', `a ${role} about regions does not prove the secret`)
   }
 }

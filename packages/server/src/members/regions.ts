@@ -54,7 +54,7 @@ export class Regions implements Part {
 
   start(): void {
     const { config, clock, credentials, hostOf, throttle, region } = this.#options
-    const { secret } = config
+    const { secret, acceptedSecret } = config
     const { members } = this
     members.serve(region())
     void this.#share()
@@ -62,6 +62,7 @@ export class Regions implements Part {
     const gossip = new Gossip({
       members,
       secret,
+      acceptedSecret,
       clock,
       credentials,
       hostOf,

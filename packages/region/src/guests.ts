@@ -1,0 +1,123 @@
+/**
+ * Decides which processes run shards. The others are guests, which only make calls: commands while an app runs, and
+ * processes whose settings are not those of the region (ADR 44). Each process decides alone, from the same roster.
+ */
+import { type Clock, type Member, type Roster, SojournError } from '@sojourn/core/internal'
+import { conflictOf, differences, type Marks, marksIn, withoutMarks } from './setting-marks.js'
+
+/** A roster, and what follows from the settings of its members. */
+export interface Roles {
+  readonly roster: Roster
+  /** The roster without the guests, whose shards count as free. */
+  readonly runners: Roster
+  /** True if this process is one. */
+  readonly isGuest: boolean
+}
+
+/** Processes with the same settings. */
+interface Group {
+  readonly marks: Marks
+  readonly ids: string[]
+}
+
+const isCommand = (member: Member | undefined): boolean => member !== undefined && marksIn(member)?.role === 'command'
+
+const groupsOf = (members: readonly Member[]): Group[] => {
+  const groups: Group[] = []
+  for (const member of members) {
+    const marks = marksIn(member)
+    if (marks?.role !== 'app') continue
+    const group = groups.find((each) => differences(each.marks, marks).length === 0)
+    if (group) group.ids.push(member.id)
+    else groups.push({ marks, ids: [member.id] })
+  }
+  return groups
+}
+
+/**
+ * The processes whose settings are those of the region: those that run the most shards, or else have set the most
+ * options. A larger group replaces them, so that the last process of a rolling restart does not get all shards.
+ */
+const rulingIn = ({ members, owners }: Roster, needsSecret: boolean): Group | undefined => {
+  const shardsOf = ({ ids }: Group) => owners.filter((owner) => owner && ids.includes(owner.id)).length
+  const optionsOf = ({ marks }: Group) => differences(marks, {}).length
+  const [first, ...others] = groupsOf(members).sort((a, b) => shardsOf(b) - shardsOf(a) || optionsOf(b) - optionsOf(a))
+  if (first === undefined || owners.length === 1) return first
+  return others
+    .filter(({ marks }) => conflictOf(marks, first.marks, needsSecret) === undefined)
+    .reduce((largest, group) => (group.ids.length > largest.ids.length ? group : largest), first)
+}
+
+const CONFLICTS = {
+  secret:
+    'differs from that of the running processes of the region. To rotate it, first give them the new one as acceptedSecret',
+  subjectKey:
+    'differs from that of the running processes of the region, and must never change. Its default is the secret: to rotate that, set subjectKey to the old secret',
+  encryption: 'is set in some processes of the region and not in others. Give all the same keys',
+} as const
+
+/** A guest is reported after this time, when the app has its listeners and a passing difference is over. */
+const REPORT_AFTER_MS = 2_000
+
+export interface GuestsOptions {
+  /** Those of this process. */
+  readonly marks: Marks
+  /** True if the processes recognise each other by their secret. */
+  readonly needsSecret: boolean
+  readonly clock: Clock
+  readonly failed: (error: unknown) => void
+}
+
+export class Guests {
+  readonly #options: GuestsOptions
+  /** The settings of the region, if they differ from those of this process. */
+  #others: Marks | undefined
+  /** When to report the difference, monotonic. Infinite once it was reported. */
+  #reportAt: number | undefined
+
+  constructor(options: GuestsOptions) {
+    this.#options = options
+  }
+
+  /** @param listed as the storage has it, with marks */
+  rolesIn(listed: Roster): Roles {
+    const { marks, needsSecret } = this.#options
+    const ruling = rulingIn(listed, needsSecret)
+    const hasApp = !listed.members.every(isCommand)
+    const runs = (member: Member) =>
+      isCommand(member) ? !hasApp : marksIn(member) === undefined || ruling?.ids.includes(member.id) === true
+    const differs = marks.role === 'app' && ruling !== undefined && differences(marks, ruling.marks).length > 0
+    this.#noteDifference(differs ? ruling.marks : undefined)
+    const among = (isMember: (member: Member) => boolean, isOwner = isMember): Roster => ({
+      members: listed.members.filter(isMember).map(withoutMarks),
+      owners: listed.owners.map((owner) => (owner && isOwner(owner) ? withoutMarks(owner) : undefined)),
+    })
+    const isApp = marks.role === 'app'
+    return {
+      // The calls of an app wait until a command has given its shards away.
+      roster: among(
+        () => true,
+        (owner) => !(isApp && isCommand(owner)),
+      ),
+      runners: among(runs),
+      isGuest: isApp ? differs : hasApp,
+    }
+  }
+
+  #noteDifference(others: Marks | undefined): void {
+    const { marks, clock, failed } = this.#options
+    this.#others = others
+    this.#reportAt = others && (this.#reportAt ?? clock.monotonic() + REPORT_AFTER_MS)
+    if (others === undefined || clock.monotonic() < this.#reportAt!) return
+    this.#reportAt = Number.POSITIVE_INFINITY
+    const text = `other processes of the region have other values for ${differences(marks, others).join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
+    failed(new SojournError('OPTIONS_DIFFER', text))
+  }
+
+  /** The reason why this process cannot be even a guest, by the last roster. */
+  get refusal(): SojournError | undefined {
+    const { marks, needsSecret } = this.#options
+    const option = this.#others && conflictOf(marks, this.#others, needsSecret)
+    return option && new SojournError('INVALID_OPTION', `${option}: ${CONFLICTS[option]}`, { option })
+  }
+}

@@ -1,0 +1,75 @@
+/** Marks of the settings that all processes of a region must share. Each process shows its own in the roster. */
+import { hash } from 'node:crypto'
+import { defaultsOf, type Member } from '@sojourn/core/internal'
+import { SESSION_OPTIONS } from '@sojourn/replica/options'
+
+/** By the name of the option, for those that are set. */
+export type Marks = { readonly [option: string]: string | undefined }
+
+/** Enough to notice a difference, and too few to confirm a guess of a secret. */
+const MARK_DIGITS = 4
+
+export interface SharedSettings {
+  readonly secret: string | undefined
+  readonly acceptedSecret: string | undefined
+  readonly subjectKey: string | undefined
+  readonly encryption: unknown
+  /** With durations in milliseconds. */
+  readonly session: { readonly [option: string]: unknown }
+  /** The names of the sinks, including the archive. Undefined if no events are recorded. */
+  readonly sinks: readonly string[] | undefined
+}
+
+const textOf = (value: unknown): string | undefined => JSON.stringify(Array.isArray(value) ? value.toSorted() : value)
+
+/** The options of `session` that differ from their defaults. */
+export const changedIn = (session: SharedSettings['session']): SharedSettings['session'] => {
+  const defaults: SharedSettings['session'] = defaultsOf(SESSION_OPTIONS)
+  return Object.fromEntries(Object.entries(session).filter(([name, value]) => textOf(value) !== textOf(defaults[name])))
+}
+
+export const marksOf = (settings: SharedSettings, isCommand: boolean): Marks => {
+  if (isCommand) return { role: 'command' }
+  const { secret, acceptedSecret, subjectKey = secret, encryption, session, sinks } = settings
+  const values = [
+    // The keys may differ, because they are replaced one process at a time.
+    ...Object.entries({ secret, acceptedSecret, subjectKey, encryption: encryption && true, events: sinks }),
+    ...Object.entries(changedIn(session)).map(([name, value]) => [`session.${name}`, value] as const),
+  ]
+  const markOf = (value: unknown) => hash('sha256', `setting ${textOf(value)}`).slice(0, MARK_DIGITS)
+  const marks = values.flatMap(([name, value]) => (value === undefined ? [] : [[name, markOf(value)]]))
+  return { role: 'app', ...Object.fromEntries(marks) }
+}
+
+const QUERY = '/?'
+
+/** The marks are the query of the address, which every engine stores and earlier versions ignore. */
+export const withMarks = ({ id, address }: Member, marks: Marks): Member => ({
+  id,
+  address: `${address}${QUERY}${new URLSearchParams(marks as Record<string, string>)}`,
+})
+
+export const withoutMarks = ({ id, address }: Member): Member => ({ id, address: address.split(QUERY)[0]! })
+
+/** Undefined for a process of an earlier version. */
+export const marksIn = ({ address }: Member): Marks | undefined => {
+  const [, query] = address.split(QUERY)
+  return query === undefined ? undefined : Object.fromEntries(new URLSearchParams(query))
+}
+
+/** The options for which two processes would run a shard differently. */
+export const differences = (a: Marks, b: Marks): string[] =>
+  Object.keys({ ...a, ...b }).filter((name) => name !== 'acceptedSecret' && a[name] !== b[name])
+
+const accepts = ({ secret, acceptedSecret }: Marks, other: Marks): boolean =>
+  other.secret === secret || other.secret === acceptedSecret
+
+/**
+ * The option that keeps two processes from being one region, if there is one.
+ * @param needsSecret true if the processes recognise each other by their secret
+ */
+export const conflictOf = (a: Marks, b: Marks, needsSecret: boolean) => {
+  if (needsSecret && !(accepts(a, b) && accepts(b, a))) return 'secret'
+  if (a.subjectKey && b.subjectKey && a.subjectKey !== b.subjectKey) return 'subjectKey'
+  return a.encryption === b.encryption ? undefined : 'encryption'
+}
