@@ -24,10 +24,13 @@ const directory = async () => {
 
 /** Lets every process read the roster until they run these numbers of shards. */
 const untilRunning = (regions: readonly Region[], counts: readonly number[]) =>
-  until(async () => {
-    for (const region of regions) await region.refresh()
-    return regions.every((region, at) => region.replicas.size === counts[at])
-  }, `the processes to run ${counts.join(', ')} shards`)
+  until(
+    async () => {
+      for (const region of regions) await region.refresh()
+      return regions.every((region, at) => region.replicas.size === counts[at])
+    },
+    `the processes to run ${counts.join(', ')} shards`,
+  )
 
 /** No shard moves although every process has seen the others several times. */
 const expectStaying = async (regions: readonly Region[], counts: readonly number[]) => {

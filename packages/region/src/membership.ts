@@ -114,7 +114,8 @@ export const joinRegion = async (
     opened: (own) => {
       own.replica.on('committed', (keys) => served.changed('committed', keys))
       own.replica.on('refused', (keys) => served.changed('refused', keys))
-      if (own.number === 0 && !host.isCommand && !shards!.mayLose) noteSession(storage, settings.shared.session).catch(failed)
+      if (own.number === 0 && !host.isCommand && !shards!.mayLose)
+        noteSession(storage, settings.shared.session).catch(failed)
       opened(own)
     },
     leaving: () => host.leaving?.(),

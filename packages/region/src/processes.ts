@@ -108,7 +108,11 @@ export class Processes {
   /** Sends a request to another process. @throws its error; CONNECTION_LOST */
   ask({ address }: Member, request: unknown): AsyncGenerator<Uint8Array> {
     const { sockets, timeoutMs, clock } = this.#options
-    return askProcess({ dial: sockets!.dial, clock, token: this.#token.own, connectTimeoutMs: timeoutMs }, address, request)
+    return askProcess(
+      { dial: sockets!.dial, clock, token: this.#token.own, connectTimeoutMs: timeoutMs },
+      address,
+      request,
+    )
   }
 
   /** Closes the connections to processes that have left. Calls that they do not answer soon fail. */

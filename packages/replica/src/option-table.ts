@@ -45,7 +45,9 @@ export interface Addresses {
   readonly [region: string]: string | null
 }
 
-const SECRET_RULE = secretOption(textRule(`at least ${MIN_SECRET_CHARS} characters`, (text) => text.length >= MIN_SECRET_CHARS))
+const SECRET_RULE = secretOption(
+  textRule(`at least ${MIN_SECRET_CHARS} characters`, (text) => text.length >= MIN_SECRET_CHARS),
+)
 const REGION = textRule(REGION_NAMES, isRegionName)
 
 /** The rule for region names with addresses. `null` is valid if the address rule accepts it. */
@@ -176,24 +178,14 @@ export const REPLICA_OPTIONS = {
     {},
     'All other regions, with their addresses (`ws://` or `wss://`), or `null` for one that is not dialed from here',
   ),
-  secret: shared(
-    optional(
-      SECRET_RULE,
-      'The shared secret of links',
-      'none',
-    ),
-  ),
+  secret: shared(optional(SECRET_RULE, 'The shared secret of links', 'none')),
   acceptedSecret: optional(
     SECRET_RULE,
     'A second secret that peers and other processes may use, while you rotate `secret`',
     'none',
   ),
   subjectKey: shared(
-    optional(
-      SECRET_RULE,
-      'The key that hashes and encrypts subjects. Never change it',
-      'the `secret`',
-    ),
+    optional(SECRET_RULE, 'The key that hashes and encrypts subjects. Never change it', 'the `secret`'),
   ),
   reuse: option(
     choiceRule(['refuse', 'end'] as const),
