@@ -5,6 +5,7 @@ import type { Replica } from '@sojourn/replica'
 import { ClassicLevel } from 'classic-level'
 import { describe, expect, test } from 'vitest'
 import { contents, openRegions } from '../support/region.js'
+import { refuses } from '../support/replica.js'
 import { compareUntil, flipIn, journalAt, make, rowsAt } from '../support/rot.js'
 import { seeded } from '../support/seeded.js'
 import { until } from '../support/until.js'
@@ -53,6 +54,40 @@ const expectWhole = async (regions: { all: readonly Replica[] }) => {
 }
 
 describe('a corrupt record', () => {
+  test('[QUO-3] that a lagging region has repaired counts for no majority until all have answered, also after a restart', async () => {
+    await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
+    const [updated, ended] = (await make(regions.a, 2)) as [string, string]
+    await regions.settled()
+    await regions.shut('c')
+    await regions.a.update(updated, { n: 'new' }, { write: 'majority', timeout: '30s' })
+    await regions.a.end(ended, { write: 'majority', timeout: '30s' })
+    for (const name of ['a', 'b'] as const) await regions.shut(name)
+    await rewrite(regions.location('a'), 'r', (value) => flip(value, 12))
+    await regions.reopen('c')
+    const read = (name: 'a' | 'c', id: string) => regions[name].get(id, { read: 'majority', timeout: '30s' })
+    const isLinked = (from: 'a' | 'c', to: string) => regions[from].status().links[to]!.state === 'live'
+    for (let start = 0; start < 2; start++) {
+      await regions.reopen('a')
+      await until(() => isLinked('a', 'c') && isLinked('c', 'a'), 'the link')
+      for (const id of [updated, ended]) {
+        expect((await until(() => regions.a.get(id).catch(() => undefined), 'the repair')).data.n).not.toBe('new')
+        for (const name of ['a', 'c'] as const) await refuses(read(name, id), 'QUORUM_UNMET')
+      }
+    }
+    await regions.reopen('b')
+    const isCounted = (id: string) =>
+      regions.a.get(id, { read: 'all' }).then(
+        () => true,
+        () => false,
+      )
+    for (const id of [updated, ended]) await until(() => isCounted(id), 'an answer of all')
+    await regions.shut('b')
+    await regions.reopen('a')
+    await until(() => isLinked('a', 'c') && isLinked('c', 'a'), 'the link')
+    expect((await read('c', updated))?.data.n).toBe('new')
+    expect(await read('a', ended)).toBeUndefined()
+  })
+
   test('[ROT-1] whichever byte it is: noticed, reported, and healed by a peer', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     // One session for each byte of a record.

@@ -119,6 +119,10 @@ export const certificatesOf = (tls: Tls, region: string, peers: Iterable<string>
   return { files, reloadIntervalMs: reloadInterval, transport: { tls: files, hostOf } }
 }
 
+/** The option that needs links, if any. */
+const linkedBy = (listen: object | undefined, { size }: ReadonlyMap<string, unknown>): string | undefined =>
+  listen ? 'listen' : size > 0 ? 'peers' : undefined
+
 /**
  * @param newId creates ids of sessions
  * @param isOwner returns false if another process may have taken the store over
@@ -135,8 +139,7 @@ export const resolveOptions = (
   warnOfShort(shortTimeout(given.session ?? {}) ?? shortPeriod(given))
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
   const peers = new Map(Object.entries(settings.peers))
-  const linked = listen ? 'listen' : peers.size > 0 ? 'peers' : undefined
-  refuseFaults(optionFaults({ ...settings, session }, secret === undefined ? linked : undefined))
+  refuseFaults(optionFaults({ ...settings, session }, secret === undefined ? linkedBy(listen, peers) : undefined))
   for (const use of ['read', 'write'] as const) regionsNeeded(consistency[use], peers.size + 1, `consistency.${use}`)
   if (tls && ports.transport) refuseOption('tls', 'the transport in ports.transport does not use it. Give one of them')
   const { clock = systemClock, random = systemRandom, storage } = ports

@@ -98,14 +98,7 @@ export class Runtime {
     this.outbox = new Outbox(this)
     const shared = { store, events: this.events, outbox: this.outbox, failed }
     this.reaper = new Reaper({ ...shared, clock, purgeGraceMs: settings.purgeGraceMs })
-    this.healing = new Healing({
-      clock,
-      links: () => this.links,
-      found: (key) => {
-        this.totals.corrupt++
-        this.events.emit('fault', { code: 'STORE_CORRUPT', message: `the stored record ${key} cannot be read` })
-      },
-    })
+    this.healing = this.#makeHealing()
     this.automaticEnds = new AutomaticEnds({ ...shared, settings })
     this.subjects = new Subjects({
       ...settings,
@@ -171,6 +164,22 @@ export class Runtime {
         if (link?.peer === peer) link.send(ask)
       },
       repair,
+      doubts: this.store.doubts,
+    })
+  }
+
+  #makeHealing(): Healing {
+    const { peers, ports, timeoutMs } = this.settings
+    return new Healing({
+      clock: ports.clock,
+      links: () => this.links,
+      found: (key) => {
+        this.totals.corrupt++
+        this.events.emit('fault', { code: 'STORE_CORRUPT', message: `the stored record ${key} cannot be read` })
+      },
+      doubts: this.store.doubts,
+      peers,
+      confirm: (key) => this.reads.consult(key, 'linked', timeoutMs),
     })
   }
 
@@ -254,6 +263,7 @@ export class Runtime {
       throw error
     }
     runtime.#reportRecovery()
+    runtime.healing.confirmLater()
     runtime.reaper.start()
     runtime.digests.start()
     runtime.#certificates.start()
@@ -283,7 +293,7 @@ export class Runtime {
     for (const { key, entry } of commits) {
       if (entry) this.totals.commits++
       else this.actors.removed(key)
-      if (this.healing.healed(key) && entry) this.totals.repaired.corrupt++
+      if (this.healing.healed(key, !entry) && entry) this.totals.repaired.corrupt++
     }
     this.reaper.poke()
     for (const link of this.links) link.pump()

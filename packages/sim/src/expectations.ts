@@ -100,7 +100,11 @@ export const isSeenByQuorum = (history: History, observer: Observer, op: Operati
   op.outcome === 'ok' &&
   op.returnedAt! < observer.at &&
   op.need + observer.need > Math.max(op.members, observer.members) &&
-  losers(history.losses, op, observer.lossesUntil).size === 0
+  losers(history.losses.filter(isUnnoticed), op, observer.lossesUntil).size === 0 &&
+  losers(history.losses, op, observer.lossesUntil).size < op.need
+
+/** A region notices a corrupt row, and then does not count for that session. Other losses leave no trace. */
+const isUnnoticed = ({ what, key }: Loss): boolean => what !== 'rot' || key === undefined
 
 /**
  * An edit is purged with an expired session. If another region renews the session later, the edit is lost unless it

@@ -1,6 +1,7 @@
 /** Writes changed records from the journal to the rows in the background, then drops that part of the journal. */
 import type { Clock, Journal, Limits, Rows, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
+import type { Doubts } from './doubts.js'
 import type { JournalCommit } from './journal-entry.js'
 import type { JournalReaders } from './journal-readers.js'
 import type { JournalWriter } from './journal-writer.js'
@@ -31,6 +32,7 @@ export interface CheckpointOptions {
   readonly limits: Pick<Limits, 'checkpointBytes' | 'checkpointRows' | 'maxUncheckpointedBytes'>
   readonly writer: Pick<JournalWriter<JournalCommit>, 'head' | 'fenced' | 'fence'>
   readonly readers: Pick<JournalReaders, 'isKeeping' | 'noted' | 'drop'>
+  readonly doubts: Pick<Doubts, 'save'>
   /** The state to store when the rows contain everything up to an entry. */
   readonly state: (checkpoint: number) => StoreState
   readonly failed: (error: unknown) => void
@@ -235,7 +237,7 @@ export class Checkpoint {
   }
 
   async #write(keys: readonly SessionKey[]): Promise<void> {
-    const { journal, rows } = this.#options
+    const { journal, rows, doubts } = this.#options
     const taken = keys.flatMap((key) => {
       const unchecked = this.#unchecked.get(key)
       return unchecked ? [[key, unchecked] as const] : []
@@ -246,6 +248,8 @@ export class Checkpoint {
     })
     // After a power failure, a row must not contain commits that the journal has lost.
     await journal.sync()
+    const saving = doubts.save()
+    if (saving) await saving
     await rows.write(writes, false)
     this.totals.rows += writes.length
     for (const [key, unchecked] of taken) {

@@ -41,6 +41,7 @@ export class RecordStore {
   readonly recovered: Recovered
   readonly tail: JournalTail
   readonly notes: Parts<Pending>['notes']
+  readonly doubts: Parts<Pending>['doubts']
   /** The named readers of the journal. */
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>
   readonly #options: RecordStoreOptions
@@ -62,6 +63,7 @@ export class RecordStore {
     this.recovered = recovered
     this.notes = parts.notes
     this.readers = parts.readers
+    this.doubts = parts.doubts
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
     this.#head = this.#committed = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
@@ -330,6 +332,7 @@ export class RecordStore {
   markCorrupt(key: SessionKey): void {
     const { clock, maxLifetimeMs, corrupt } = this.#options
     this.#index.markCorrupt(key, clock.now() + longestLifeMs(maxLifetimeMs))
+    this.doubts.add(key)
     corrupt(key)
   }
 

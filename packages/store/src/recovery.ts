@@ -10,6 +10,7 @@ import {
   takeItem,
 } from '@sojourn/core/internal'
 import type { Checkpoint } from './checkpoint.js'
+import type { Doubts } from './doubts.js'
 import type { SessionIndex } from './index/session-index.js'
 import { droppedIndexCopy, readIndexCopy } from './index-copy.js'
 import { decodeEntry, type EntryContent, type JournalCommit } from './journal-entry.js'
@@ -98,6 +99,7 @@ interface RecoveryOptions {
   readonly storage: Storage
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
+  readonly doubts: Pick<Doubts, 'add'>
   readonly state: NotedState | undefined
   readonly now: number
   /** The time when an unreadable record is given up, milliseconds since the epoch. */
@@ -173,7 +175,10 @@ class Recovery {
       return this.#scan()
     }
     if (await readIndexCopy(storage.rows, index, state.indexRows)) {
-      for (const key of index.corruptKeys()) this.#corrupt.add(key)
+      for (const key of index.corruptKeys()) {
+        this.#corrupt.add(key)
+        this.#options.doubts.add(key)
+      }
       return
     }
     index.clear()
@@ -213,7 +218,8 @@ class Recovery {
 
   /** An unreadable record is kept in the index, so that it is requested from peers, and finally removed. */
   #lose(key: SessionKey, sequence: number): void {
-    const { index, checkpoint, corruptDueAt } = this.#options
+    const { index, checkpoint, doubts, corruptDueAt } = this.#options
+    doubts.add(key)
     this.#corrupt.add(key)
     index.putCorrupt(key, sequence, corruptDueAt)
     if (checkpoint.has(key)) checkpoint.put(key, undefined)

@@ -3,6 +3,7 @@ import type { Clock, Held, Limits, Random, SessionKey, SojournError, StorageEngi
 import { isSojournError, longestLifeMs } from '@sojourn/core/internal'
 import { Checkpoint } from './checkpoint.js'
 import type { Annotator, Commit } from './commit.js'
+import { Doubts } from './doubts.js'
 import { type CompleteStorage, completeStorage } from './engines/complete.js'
 import { Erasure } from './erasure.js'
 import { handOver, takeOver } from './handover.js'
@@ -62,6 +63,7 @@ export interface Parts<C extends JournalCommit> {
   readonly storage: CompleteStorage
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
+  readonly doubts: Doubts
   readonly readers: JournalReaders
   readonly notes: JournalNotes<Annotator>
   readonly erasure: Erasure
@@ -128,19 +130,14 @@ const partsOf = async <C extends JournalCommit>(
     head: () => writer.head,
     maxBytes: limits.maxHeldJournalBytes,
   })
+  const doubts = await Doubts.open(rows)
   const checkpoint = new Checkpoint(
-    { journal, rows, clock, limits, writer, readers, state: owner.stateAt, failed },
+    { journal, rows, clock, limits, writer, readers, doubts, state: owner.stateAt, failed },
     state?.checkpoint ?? 0,
   )
   const now = clock.now()
-  const recovered = await recover({
-    storage,
-    index,
-    checkpoint,
-    state,
-    now,
-    corruptDueAt: now + longestLifeMs(maxLifetimeMs),
-  })
+  const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
+  const recovered = await recover({ storage, index, checkpoint, doubts, state, now, corruptDueAt })
   const inherited = await takeOver(storage, index, recovered)
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
@@ -155,7 +152,7 @@ const partsOf = async <C extends JournalCommit>(
     failed,
   })
   await erasure.start()
-  return { storage, index, checkpoint, readers, notes, erasure, writer, recovered, incarnation, inherited }
+  return { storage, index, checkpoint, doubts, readers, notes, erasure, writer, recovered, incarnation, inherited }
 }
 
 /**
@@ -164,7 +161,7 @@ const partsOf = async <C extends JournalCommit>(
  * @param handover data for the next process
  */
 export const closeParts = async <C extends JournalCommit>(
-  { storage, index, writer, checkpoint, erasure, incarnation }: Parts<C>,
+  { storage, index, writer, checkpoint, doubts, erasure, incarnation }: Parts<C>,
   stateAt: (checkpoint: number, indexRows: number) => StoreState,
   handover?: () => Uint8Array | undefined,
 ): Promise<void> => {
@@ -172,6 +169,7 @@ export const closeParts = async <C extends JournalCommit>(
   try {
     await writer.close()
     await checkpoint.close()
+    await doubts.save()
     const state = stateAt(writer.head, await writeIndexCopy(storage.rows, index))
     const left = handOver(storage, index, incarnation.actor, writer.head, handover?.())
     await storage.rows.write([{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...left], true)

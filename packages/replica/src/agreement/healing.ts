@@ -1,10 +1,14 @@
-/** Requests corrupt records from peers until one has supplied them. */
-import type { Clock, SessionKey } from '@sojourn/core/internal'
+/** Requests corrupt records from peers until one has supplied them, and then from all, which may have more (ADR 45). */
+import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Want } from '@sojourn/wire'
 
 /** The limit of keys in one request. Further corrupt records are repaired by comparing digests. */
 const HEALED_AT_A_TIME = 1_024
+
+/** Records in doubt for which the peers are asked at the same time, and the pause until the next attempt. */
+const CONFIRMED_AT_A_TIME = 64
+const CONFIRM_MS = 1_000
 
 /** The part of a link that is needed here. */
 interface HealingLink {
@@ -17,6 +21,10 @@ export interface HealingOptions {
   readonly links: () => Iterable<HealingLink>
   /** Called once for each corrupt record, until it is healed. */
   readonly found: (key: SessionKey) => void
+  readonly doubts: RecordStore['doubts']
+  readonly peers: ReadonlyMap<string, unknown>
+  /** Asks all peers for a record, which ends the doubt if they answer. */
+  readonly confirm: (key: SessionKey) => Promise<unknown>
 }
 
 export class Healing {
@@ -25,6 +33,8 @@ export class Healing {
   readonly #corrupt = new Set<SessionKey>()
   /** Keys found in this turn, which are requested together. */
   #found: SessionKey[] = []
+  /** Set while records are in doubt. */
+  #confirming: Timer | undefined
   #closed = false
 
   constructor(options: HealingOptions) {
@@ -33,6 +43,7 @@ export class Healing {
 
   /** Reports a corrupt record once, and requests it from every peer. */
   corrupt(key: SessionKey): void {
+    this.confirmLater()
     if (this.#corrupt.has(key) || this.#closed) return
     const { clock, links, found } = this.#options
     this.#corrupt.add(key)
@@ -44,18 +55,41 @@ export class Healing {
     })
   }
 
+  /** Asks the peers for the records in doubt, until there are none. */
+  confirmLater(): void {
+    const { clock, doubts } = this.#options
+    if (this.#confirming || this.#closed || doubts.size === 0) return
+    this.#confirming = clock.after(CONFIRM_MS, async () => {
+      await this.#confirm()
+      this.#confirming = undefined
+      this.confirmLater()
+    })
+  }
+
+  async #confirm(): Promise<void> {
+    const { doubts, peers, links, confirm } = this.#options
+    if (peers.size === 0) for (const key of doubts.keys()) doubts.remove(key)
+    const isLinkedWithAll = () => [...links()].length >= peers.size
+    const keys = isLinkedWithAll() ? [...doubts.keys()] : []
+    // A question that is refused, for example by an overload, is asked again in the next round.
+    while (keys.length > 0 && !this.#closed && isLinkedWithAll())
+      await Promise.allSettled(keys.splice(-CONFIRMED_AT_A_TIME).map(confirm))
+  }
+
   /** Requests all missing records over a new link. */
   askAll(link: HealingLink): void {
     ask([link], this.#corrupt)
   }
 
   /** Called after a commit or removal of a record. Returns true if it had been corrupt. */
-  healed(key: SessionKey): boolean {
+  healed(key: SessionKey, isRemoved: boolean): boolean {
+    if (isRemoved) this.#options.doubts.remove(key)
     return this.#corrupt.delete(key)
   }
 
   close(): void {
     this.#closed = true
+    this.#confirming?.cancel()
   }
 }
 

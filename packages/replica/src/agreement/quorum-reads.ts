@@ -1,16 +1,23 @@
 /** Asks other regions for one session: for quorum reads, for healing, and before ending an unknown session. */
 import type { Clock, SessionKey, Tally, Timer } from '@sojourn/core/internal'
 import { answer, fail, SojournError, startTally, verdict } from '@sojourn/core/internal'
-import type { Journaled } from '@sojourn/store'
+import type { Journaled, RecordStore } from '@sojourn/store'
 import type { Ask, Records, Tell } from '@sojourn/wire'
 import type { Peer } from '../peering/handshake.js'
 import { type RecordRepair, versionOf } from './record-repair.js'
+
+/** How an answer counts, by the state of the peer's record. One in doubt counts later, or never. */
+const COUNTS = { sure: answer, unsure: (tally: Tally) => tally, unreadable: fail }
 
 interface Question {
   readonly key: SessionKey
   /** The version held here when the question was sent. */
   readonly version: string | undefined
+  /** Set if the record here is in doubt. */
+  readonly finding: number | undefined
   tally: Tally
+  /** Peers whose answer was applied. */
+  readonly heard: Map<string, keyof typeof COUNTS>
   /** Peers that have not answered. */
   readonly silent: Set<Peer>
   /** Answers whose records are not on the disk yet. */
@@ -31,6 +38,7 @@ export interface QuorumReadsOptions {
   readonly ask: (peer: Peer, ask: Ask) => void
   /** Applies answers; resolves when their records are in the journal. */
   readonly repair: Pick<RecordRepair, 'held' | 'isTooLarge' | 'take'>
+  readonly doubts: RecordStore['doubts']
 }
 
 export class QuorumReads {
@@ -49,6 +57,7 @@ export class QuorumReads {
   /**
    * Asks every linked region. Resolves when enough regions, including this one, have answered and their records are on
    * the disk here, when that has become impossible, or after `timeoutMs`. The tally has the verdict.
+   * A record in doubt counts only when all regions have answered, because then none has more.
    * @param level the number of regions; `linked` for all that can be asked
    * @throws OVERLOADED
    */
@@ -64,7 +73,7 @@ export class QuorumReads {
     timeoutMs: number,
     caller: object | undefined,
   ): Promise<Tally> {
-    const { clock, region, peers, linkTo, maxPending } = this.#options
+    const { clock, region, peers, linkTo, maxPending, doubts } = this.#options
     if (this.#asked.size >= maxPending)
       throw new SojournError('OVERLOADED', `${maxPending} reads wait for other regions (limits.maxPendingQuorums)`, {
         limit: maxPending,
@@ -78,7 +87,10 @@ export class QuorumReads {
     }
     const isCorrupt = held.state === 'corrupt'
     const need = level === 'linked' ? silent.size + (isCorrupt ? 0 : 1) : level
-    const tally = away.reduce(fail, startTally(need, peers.size + 1, region, isCorrupt))
+    const finding = doubts.findingOf(key)
+    const own = startTally(need, peers.size + 1, region, isCorrupt)
+    const isUnsure = finding !== undefined && level !== 'linked'
+    const tally = away.reduce(fail, isUnsure ? { ...own, answered: [], failed: away.length > 0 ? [region] : [] } : own)
     if (verdict(tally) !== 'open') return Promise.resolve(tally)
     const request = ++this.#lastRequest
     return new Promise((resolve) => {
@@ -91,7 +103,10 @@ export class QuorumReads {
         timer.release()
         resolve(verdictOf)
       }
-      const question: Question = { key, version: versionOf(held), tally, silent, taking: 0, timer, caller, settle }
+      const question: Question = {
+        ...{ key, version: versionOf(held), finding, tally, silent, taking: 0 },
+        ...{ heard: new Map(), timer, caller, settle },
+      }
       this.#asked.set(request, question)
       for (const asked of silent) this.#ask(asked, request, question)
     })
@@ -118,20 +133,31 @@ export class QuorumReads {
     const question = this.#asked.get(reply.request)
     if (!question?.silent.delete(peer)) return undefined
     const { region } = peer
-    if (reply.what === 'corrupt' || this.#options.repair.isTooLarge(reply)) {
+    if (this.#options.repair.isTooLarge(reply)) {
       this.#count(reply.request, question, fail(question.tally, region))
       return undefined
     }
     let count = fail
     question.taking++
     try {
-      const lacking = await this.#options.repair.take(region, question.key, reply)
-      count = answer
+      const state = reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
+      const lacking = state === 'unreadable' ? undefined : await this.#options.repair.take(region, question.key, reply)
+      question.heard.set(region, state)
+      count = COUNTS[state]
       return lacking
     } finally {
       question.taking--
-      this.#count(reply.request, question, count(question.tally, region))
+      this.#count(reply.request, question, this.#beyondDoubt(question, count(question.tally, region)))
     }
+  }
+
+  /** Counts the records in doubt, once every peer was heard. */
+  #beyondDoubt({ key, finding, heard }: Question, tally: Tally): Tally {
+    const { region, peers, doubts } = this.#options
+    if (![...peers.keys()].every((peer) => heard.has(peer))) return tally
+    if (finding !== undefined) doubts.remove(key, finding)
+    const unsure = [...heard].flatMap(([peer, state]) => (state === 'unsure' ? peer : []))
+    return [...(finding === undefined ? [] : [region]), ...unsure].reduce(answer, tally)
   }
 
   /** Stops waiting for a region whose link is down. */

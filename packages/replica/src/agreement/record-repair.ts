@@ -43,6 +43,9 @@ export class RecordRepair {
   async answer({ request, key, version }: Ask): Promise<Tell> {
     const held = await this.held(key)
     const reply = (what: Tell['what'], record?: Uint8Array): Tell => ({ type: 'tell', request, what, record })
+    // A record in doubt must not count for a quorum, but may have writes that the peer lacks.
+    if (this.#options.store.doubts.findingOf(key) !== undefined)
+      return reply('corrupt', held.state === 'held' ? held.encoded : undefined)
     if (held.state !== 'held') return reply(held.state === 'corrupt' ? 'corrupt' : 'none')
     return versionOf(held) === version ? reply('same') : reply('record', held.encoded)
   }
@@ -52,7 +55,7 @@ export class RecordRepair {
     const { limits, intake, repaired } = this.#options
     if (reply.what === 'same') return undefined
     let theirs: string | undefined
-    if (reply.what === 'record' && reply.record) {
+    if (reply.record) {
       theirs = recordVersion(decodeRecord(reply.record, limits))
       const before = versionOf(await this.held(key))
       await intake.join([{ key, record: reply.record }], region)
