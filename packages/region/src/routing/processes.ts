@@ -1,12 +1,11 @@
 /** Connects this process with the others of its region. */
 import { type Client, openProcessClient } from '@sojourn/client'
 import type { Clock, Member, Random } from '@sojourn/core/internal'
+import type { TokenBook } from '@sojourn/gateway'
+import { type ClientListener, type Granting, listenForClients, WEIGHTS } from '@sojourn/gateway'
 import { GRANT_MS } from '@sojourn/wire'
-import { WEIGHTS } from './clients/limits.js'
-import { type ClientListener, type Granting, listenForClients } from './clients/listener.js'
-import type { TokenBook } from './clients/tokens.js'
+import type { ProcessSockets } from '../process-sockets.js'
 import { type AnswerRequest, answering, askProcess } from './process-requests.js'
-import type { ProcessSockets } from './process-sockets.js'
 import { type ProcessSecrets, type ProcessToken, processToken } from './process-token.js'
 import type { ServedShards } from './served-shards.js'
 
