@@ -2,6 +2,8 @@
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { connect } from '@sojourn/client'
+import { sessionKey } from '@sojourn/core/internal'
 import { RedisStore } from 'connect-redis'
 import { createClient } from 'redis'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -14,10 +16,41 @@ const ADA = '{"user":"ada","cart":{}}'
 const ADA_WITH_TEA = '{"user":"ada","cart":{"tea":1}}'
 const ADA_WITH_JAM = '{"user":"ada","cart":{"jam":2}}'
 const ADA_WITH_BOTH = { user: 'ada', cart: { tea: 1, jam: 2 } }
+/** The hashes that these libraries send. */
+const SCRIPTS = {
+  phpRelease: 'b70c2384248f88e6b75b9f89241a180f856ad852',
+  aspNetSet: '3915ee22fda531a1d5661f2523d0443fd35ff0a4',
+}
+/** By version: obtain, refresh, time to live, release; and the replies for success and failure. */
+const REDISLOCK = [
+  [
+    '0.9',
+    '80a1b5f2cfccec3b7119ba7721d2127682b691a7',
+    'a7aba3bc5d6e99b3003da8b9d80a63b9f4092ecf',
+    '6484da7d58920897fdc22b7f9afd1a3d47524ea8',
+    'cf0e94b2e9ffc7e04395cf88f7583fc309985910',
+    ':1',
+    ':0',
+  ],
+  [
+    '0.10',
+    'eb0c00d98f6f33b4262419a509002884540f30be',
+    '5a22d7e8431313862816d4416b5e46dd70fc340d',
+    '66e1084c2d842a7e8c271925aae90219fac4e129',
+    '9470c810040e272ee6c579d8d4331aaf6332a7b1',
+    '+OK',
+    null,
+  ],
+] as const
+const MERGE = { 'keyspace.merge': '*' }
+const FINAL = { 'keyspace.final': '*' }
 const BOB = '{"user":"bob"}'
 
 const save = (client: RawClient, value: string) => client.call('SET', 'k', value, 'EX', 3_600)
 const load = (client: RawClient) => client.call('GET', 'k')
+
+const transact = async (client: RawClient, ...commands: (string | number)[][]) =>
+  (await Promise.all([['MULTI'], ...commands, ['EXEC']].map((words) => client.call(...words)))).at(-1)
 
 const temporary = async () => {
   const directory = await mkdtemp(join(tmpdir(), 'sojourn-keys-'))
@@ -37,26 +70,35 @@ const twoRegions = async (flags: Flags = {}) => {
   return { ...regions, a: await redisOf(regions.eu), b: await redisOf(regions.us) }
 }
 
-describe('[KEYS-2] JSON objects and hashes merge', () => {
-  it.each(['two connections', 'one connection'])('for concurrent requests on %s', async (kind) => {
-    const { a, b } = await oneServer()
-    const other = kind === 'one connection' ? a : b
-    await save(a, ADA)
-    await Promise.all([load(a), load(other)])
-    await save(a, ADA_WITH_TEA)
-    await save(other, ADA_WITH_JAM)
-    expect(await load(a)).toBe('{"user":"ada","cart":{"jam":2,"tea":1}}')
+it('[KEYS-2] a string is one value: what a pool writes is what it reads', async () => {
+  const { a, b } = await oneServer()
+  await Promise.all([save(a, '{}'), load(a)])
+  await save(b, BOB)
+  await load(b)
+  await save(a, '{}')
+  expect(await load(b)).toBe('{}')
+})
+
+describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
+  it('for concurrent requests, and the fields that nobody has changed keep their text', async () => {
+    const { a, b } = await oneServer(MERGE)
+    const common = '{"price": 10.0, "id": 12345678901234567891, "url": "\\/", "9": 1, "1": [ 1e3 ]'
+    await Promise.all([save(a, `${common}, "n": 1}`), load(a)])
+    await load(b)
+    await save(a, `${common}, "n": 1.0, "a": 2.50}`)
+    await save(b, `${common}, "n": 1, "b": 1}`)
+    expect(await load(a)).toBe(`${common}, "n": 1.0, "b": 1,"a":2.50}`)
   })
 
   it('against the latest read of a shared connection, so that a removed field never stays', async () => {
-    const { a } = await oneServer()
+    const { a } = await oneServer(MERGE)
     await Promise.all([save(a, ADA), load(a), load(a), save(a, ADA_WITH_TEA), load(a), save(a, ADA_WITH_JAM)])
     expect(await load(a)).toBe(ADA_WITH_JAM)
   })
 
   it('but a write without a read replaces the value, as does one to a key in keyspace.whole', async () => {
-    const { a, b } = await oneServer({ 'keyspace.whole': 'w*' })
-    await Promise.all([save(a, ADA), load(a), save(a, ADA_WITH_TEA), save(a, ADA)])
+    const { a, b } = await oneServer({ ...MERGE, 'keyspace.whole': 'w*' })
+    await Promise.all([save(a, ADA), load(a), load(a), save(a, ADA_WITH_TEA), save(a, ADA)])
     expect(await load(a)).toBe(ADA)
     await Promise.all([a.call('SET', 'w', ADA), a.call('GET', 'w')])
     await b.call('SET', 'w', ADA_WITH_TEA)
@@ -64,8 +106,20 @@ describe('[KEYS-2] JSON objects and hashes merge', () => {
     expect(await a.call('GET', 'w')).toBe(ADA_WITH_JAM)
   })
 
+  it.each([{}, MERGE])('as earlier versions have stored them, with %j', async (flags) => {
+    const { a, server } = await oneServer({ ...flags, 'clients.port': '0' })
+    const sessions = await connect({ url: server.url('clients', 'ws'), token: TOKENS.write })
+    onTestFinished(() => sessions.close())
+    const value = '{"user":"ada", "price":10.0, "cart":{"tea":1}, "flash":[]}'
+    const json = { user: 'ada', price: 10, cart: { tea: 1, jam: [2] } }
+    await sessions.create({ $db: 0, value, json }, { id: 'key:0:k' })
+    expect(await load(a)).toBe('{"user":"ada", "price":10.0, "cart":{"tea":1,"jam":[2]}}')
+    await save(a, BOB)
+    expect(await load(a)).toBe(BOB)
+  })
+
   it('between regions and protocols; of opaque values, one wins', async () => {
-    const { a, b, us, apart } = await twoRegions()
+    const { a, b, us, apart } = await twoRegions(MERGE)
     await Promise.all([save(a, ADA), a.call('HSET', 'h', 'old', 1, 'kept', 1), a.call('SET', 'o', 'old')])
     await apart(async () => {
       await Promise.all([save(a, ADA_WITH_TEA), a.call('HDEL', 'h', 'old'), a.call('SET', 'o', '\x80eu')])
@@ -79,7 +133,7 @@ describe('[KEYS-2] JSON objects and hashes merge', () => {
   })
 
   it('JSON that is too large or deep to merge is kept whole, up to the size of a session', async () => {
-    const { a } = await oneServer()
+    const { a } = await oneServer(MERGE)
     for (const value of [`{"a":"${'x'.repeat(60_000)}"}`, `${'{"a":'.repeat(9_000)}1${'}'.repeat(9_000)}`]) {
       await save(a, value)
       expect(await load(a)).toBe(value)
@@ -89,8 +143,8 @@ describe('[KEYS-2] JSON objects and hashes merge', () => {
 })
 
 describe('[KEYS-3] a deleted key', () => {
-  it('drops the write of a connection that read the ended session, also into a new one', async () => {
-    const { a, b, server } = await oneServer()
+  it('in keyspace.unpooled drops the write of a connection that read the ended session, also into a new one', async () => {
+    const { a, b, server } = await oneServer({ 'keyspace.unpooled': 'k' })
     await Promise.all([save(a, 'old'), load(a)])
     await b.call('DEL', 'k')
     expect([await save(a, 'late'), await load(b)]).toEqual(['+OK', null])
@@ -102,30 +156,71 @@ describe('[KEYS-3] a deleted key', () => {
     expect(server.status().protocols?.lateWrites).toBe(2)
   })
 
-  it.each([
-    ['JSON', ADA, ADA_WITH_TEA, BOB],
-    ['binary', '\x81\xa4user\xa3ada', '\x82\xa4user\xa3ada\xa1n\x01', '\x81\xa4user\xa3bob'],
-  ])('drops its former %s data on shared and pooled connections, and takes other data', async (_, old, late, fresh) => {
+  it.each(['PHPREDIS_SESSION:k', 'memc.sess.key.k'])('does so by default for %s', async (key) => {
     const { a, b } = await oneServer()
-    await Promise.all([save(a, old), load(a), a.call('DEL', 'k'), load(a)])
-    for (const client of [a, b]) expect([await save(client, late), await load(client)]).toEqual(['+OK', null])
-    await Promise.all([save(a, fresh), load(a), save(a, late)])
-    expect(await load(b)).toBe(fresh)
+    await Promise.all([a.call('SET', key, 'user|s:3:"ada";'), a.call('GET', key)])
+    await b.call('DEL', key)
+    await b.call('GET', key)
+    expect([await a.call('SET', key, 'user|s:3:"ada";n|i:1;'), await b.call('GET', key)]).toEqual(['+OK', null])
   })
 
-  it('takes its former data with NX, from PHP, as plain text, and after the window', async () => {
-    const { a, clock } = await oneServer()
-    const again = async (value: string, options: string[], afterMs = 0) => {
-      await Promise.all([a.call('SET', 'k', value, 'NX'), load(a), a.call('DEL', 'k')])
-      clock.advance(afterMs)
-      await a.call('SET', 'k', value, ...options)
-      expect(await a.call('GETDEL', 'k')).toBe(value)
+  it('otherwise takes any write on any connection, even its former value', async () => {
+    const { a, b } = await oneServer()
+    for (const client of [a, b]) {
+      await Promise.all([save(a, ADA), load(a)])
+      await b.call('DEL', 'k')
+      await save(client, ADA)
+      expect(await b.call('GETDEL', 'k')).toBe(ADA)
     }
-    await again(ADA, ['NX'])
-    await again('user|s:3:"ada";', ['EX', '3600'])
-    await again('hello, world', [])
-    await again(ADA, [], 300_001)
   })
+
+  it('in keyspace.unpooled takes a write after a new read, its own deletion, or the window', async () => {
+    const { a, b, clock, server } = await oneServer({ 'keyspace.unpooled': 'k' })
+    const admin = await redisOf(server, TOKENS.admin)
+    const cases = [
+      [a, () => b.call('DEL', 'k').then(() => load(a))],
+      [a, () => a.call('DEL', 'k')],
+      [admin, () => admin.call('FLUSHDB')],
+      [a, () => b.call('DEL', 'k').then(() => clock.advance(300_001))],
+    ] as const
+    for (const [client, end] of cases) {
+      await Promise.all([save(client, ADA), load(client)])
+      await end()
+      await save(client, ADA)
+      expect(await load(b)).toBe(ADA)
+    }
+  })
+
+  it.each([{}, MERGE, FINAL])('is replaced, not ended, by a write in the same transaction, with %j', async (flags) => {
+    const { a, b, server } = await oneServer(flags)
+    await Promise.all([
+      a.call('HSET', 'h', 'user', 'ada', 'flash', 1),
+      a.call('EXPIRE', 'h', 600),
+      a.call('HGETALL', 'h'),
+    ])
+    expect(await transact(a, ['DEL', 'h'], ['EXISTS', 'h'], ['HSET', 'h', 'user', 'ada'])).toEqual([':1', ':0', ':1'])
+    expect([await b.call('HGETALL', 'h'), await b.call('TTL', 'h')]).toEqual([['user', 'ada'], ':-1'])
+    await Promise.all([save(a, ADA), load(a)])
+    await save(b, ADA_WITH_TEA)
+    await transact(a, ['DEL', 'k'], ['SET', 'k', ADA_WITH_JAM])
+    expect([await load(b), server.status().replica.tombstones]).toEqual([ADA_WITH_JAM, 0])
+    await transact(a, ['DEL', 'k'], ['SET', 'k', BOB], ['DEL', 'k'])
+    expect([await load(b), server.status().replica.tombstones]).toEqual([null, 1])
+  })
+
+  it.each(['expired', 'unknown'])(
+    'in keyspace.final is not one that has expired; its successor is final, also if the first session is %s',
+    async (state) => {
+      const { a, b, server } = await oneServer({ ...FINAL, purgeGrace: state === 'expired' ? '1d' : '1s' })
+      const inspect = () => server.ask('/inspect', { token: TOKENS.admin, body: { handle: sessionKey('key:0:k') } })
+      await a.call('SET', 'k', ADA, 'PX', 1)
+      await until(async () => (await load(a)) === null, 'the expiry')
+      await save(a, BOB)
+      await until(async () => (await (await inspect()).text()).includes(`"${state}"`), state)
+      expect([await load(b), await b.call('DEL', 'k')]).toEqual([BOB, ':1'])
+      expect([await save(a, BOB), await load(b)]).toEqual(['+OK', null])
+    },
+  )
 
   it('takes nothing, however late, if it is in keyspace.final', async () => {
     const { a, b, clock } = await oneServer({ 'keyspace.final': 'k*' })
@@ -135,8 +230,8 @@ describe('[KEYS-3] a deleted key', () => {
     expect(await b.call('SETNX', 'k', BOB)).toMatch(/keyspace\.final/)
   })
 
-  it('does not come back under its old name after RENAME', async () => {
-    const { a, b } = await oneServer({ shards: '4' })
+  it('in keyspace.unpooled does not come back under its old name after RENAME', async () => {
+    const { a, b } = await oneServer({ shards: '4', 'keyspace.unpooled': '*' })
     await Promise.all([a.call('HSET', 'old', 'cart', 'tea'), a.call('HGETALL', 'old')])
     await b.call('RENAME', 'old', 'new')
     await a.call('HSET', 'old', 'late', 1)
@@ -180,7 +275,7 @@ describe('[KEYS-3] a deleted key', () => {
 })
 
 it('[KEYS-1] a key expires unless it is renewed, and can then be set again', async () => {
-  const { a, b, clock } = await oneServer({ 'keyspace.readWindow': '1d' })
+  const { a, b, clock } = await oneServer({ ...MERGE, 'keyspace.readWindow': '1d' })
   await save(a, ADA)
   clock.advance(3_000_000)
   expect([await a.call('EXPIRE', 'k', 3_600), await a.call('TTL', 'k')]).toEqual([':1', ':3600'])
@@ -207,8 +302,7 @@ describe('[KEYS-4] order and quorums', () => {
     const { a, b } = await oneServer()
     await Promise.all([save(a, '1'), a.call('WATCH', 'k')])
     await save(b, '0')
-    const twice = async (client: RawClient) =>
-      (await Promise.all([['MULTI'], ['INCR', 'k'], ['DECR', 'k'], ['EXEC']].map((words) => client.call(...words))))[3]
+    const twice = (client: RawClient) => transact(client, ['INCR', 'k'], ['DECR', 'k'])
     expect(await twice(a)).toBe('*-1')
     expect(await Promise.all([a, b, a, b].map(twice))).toEqual(Array(4).fill([':1', ':0']))
   })
@@ -216,14 +310,12 @@ describe('[KEYS-4] order and quorums', () => {
   it('locks expire, are released by their owner only, are limited, and are never stored', async () => {
     const { a, clock, server } = await oneServer({ 'keyspace.maxLocks': '1' })
     const lock = (key: string) => a.call('SET', key, 'mine', 'NX', 'EX', 200)
-    const script = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end"
     expect([await lock('a_LOCK'), await lock('a_LOCK')]).toEqual(['+OK', null])
     expect(await lock('b_LOCK')).toMatch(/keyspace\.maxLocks/)
     clock.advance(200_000)
     expect(await lock('b_LOCK')).toBe('+OK')
-    expect(await a.call('EVAL', script, 1, 'b_LOCK', 'yours')).toBe(':0')
-    expect(await a.call('EVALSHA', String(await a.call('SCRIPT', 'LOAD', script)), 1, 'b_LOCK', 'mine')).toBe(':1')
-    expect(await a.call('EVAL', 'return 1', 0)).toMatch(/runs no Lua/)
+    const release = (owner: string) => a.call('EVALSHA', SCRIPTS.phpRelease, 1, 'b_LOCK', owner)
+    expect([await release('yours'), await release('mine')]).toEqual([':0', ':1'])
     expect(server.status().replica.totals.commits).toBe(0)
   })
 
@@ -253,6 +345,31 @@ describe('[KEYS-4] order and quorums', () => {
     const [end, rest] = (await b.call('SCAN', cursor, 'COUNT', 100)) as [string, string[]]
     expect([end, first.length, rest.length, new Set([...first, ...rest]).size]).toEqual(['0', 10, 21, 31])
     expect(await a.call('MGET', ...first, ...rest)).not.toContain(null)
+  })
+})
+
+describe('[KEYS-6] scripts', () => {
+  it.each(REDISLOCK)(
+    'of redislock %s keep a lock for its owner',
+    async (_, obtain, refresh, left, release, yes, no) => {
+      const { a } = await oneServer()
+      const run = (sha: string, ...args: (string | number)[]) => a.call('EVALSHA', sha, 1, 'ticket.lock', ...args)
+      const take = (value: string) => run(obtain, value, 2, 600_000)
+      expect([await take('me'), await take('us'), await take('me+data')]).toEqual(['+OK', null, '+OK'])
+      expect([await run(refresh, 'us', 1), await run(refresh, 'me+data', 9_000_000)]).toEqual([no, yes])
+      expect(await run(left, 'me+data')).toMatch(/^:[89]\d{6}$/)
+      expect([await run(release, 'us'), await run(release, 'me+data'), await take('us')]).toEqual([no, yes, '+OK'])
+    },
+  )
+
+  it("of ASP.NET's RedisCache sets a session with its expiry; others are refused", async () => {
+    const { a } = await oneServer()
+    expect(await a.call('EVALSHA', SCRIPTS.aspNetSet, 1, 'k', -1, 12_000, 1_200, '\x02\xff')).toBe(':1')
+    expect(await a.call('HMGET', 'k', 'absexp', 'sldexp', 'data')).toEqual(['-1', '12000', '\x02\xff'])
+    expect(await a.call('TTL', 'k')).toMatch(/^:1[12]\d\d$/)
+    expect(await a.call('EVALSHA', SCRIPTS.aspNetSet, 1, 'k', -1)).toMatch(/takes a key and 4 arguments/)
+    expect(await a.call('EVALSHA', '0'.repeat(40), 0)).toMatch(/^-NOSCRIPT/)
+    expect(await a.call('EVAL', 'return 1', 0)).toMatch(/runs no Lua/)
   })
 })
 

@@ -1,4 +1,6 @@
 /** The listeners for Redis's and Memcached's protocols: tokens, TLS, limits, metrics and shutdown. */
+
+import { once } from 'node:events'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
@@ -6,12 +8,22 @@ import type { Activity } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import type { Caller } from '../../packages/protocols/src/dialogue.js'
 import { Input } from '../../packages/protocols/src/input.js'
-import { COMMANDS as MEMCACHED } from '../../packages/protocols/src/memcached/dialogue.js'
+import { OPERATIONS } from '../../packages/protocols/src/memcached/binary.js'
+import { COMMANDS as MEMCACHED } from '../../packages/protocols/src/memcached/text-dialogue.js'
 import { COMMANDS as REDIS } from '../../packages/protocols/src/redis/commands.js'
 import { Parser } from '../../packages/protocols/src/redis/parser.js'
 import { addUp } from '../../packages/server/src/shards/joined-status.js'
 import { CertificateDirectory } from '../support/certificates.js'
-import { encoded, memcachedOf, portOf, RawClient, redisOf, serveProtocols, serveRegions } from '../support/protocols.js'
+import {
+  encoded,
+  memcachedOf,
+  packed,
+  portOf,
+  RawClient,
+  redisOf,
+  serveProtocols,
+  serveRegions,
+} from '../support/protocols.js'
 import { steppedClock } from '../support/regions.js'
 import { runs } from '../support/runs.js'
 import { seeded } from '../support/seeded.js'
@@ -66,6 +78,33 @@ describe('[KEYS-7] access', () => {
     await expect(client.say('get token=wrong@k')).rejects.toThrow(/TOKEN_REFUSED/)
   })
 
+  it('binary Memcached takes it by SASL, or from a prefix of keys; each command needs its scope', async () => {
+    const client = new RawClient(await portOf(await serveProtocols(), 'memcached'))
+    const allowed = async () => {
+      const labels = new Set<string>()
+      for (const [opcode, { label, extraBytes, name }] of OPERATIONS) {
+        const packet = { opcode, extras: '00'.repeat(extraBytes[0]!), key: name === 'key' ? 'k' : '' }
+        if (label !== 'quit' && label !== 'mn' && (await client.send(packet))[0]?.status !== 0x20) labels.add(label)
+      }
+      return [...labels].join(' ')
+    }
+    const sasl = async (token: string) =>
+      (await client.send({ opcode: 0x21, key: 'PLAIN', value: `\0app\0${token}` }))[0]
+    expect(await sasl('wrong')).toMatchObject({ status: 0x20, value: expect.stringContaining('TOKEN_REFUSED') })
+    expect(await allowed()).toBe('version sasl')
+    expect(await sasl(TOKENS.read)).toMatchObject({ status: 0 })
+    expect(await allowed()).toBe('get version stats sasl')
+    const key = `token=${TOKENS.write}@k`
+    const set = { opcode: 0x11, key, extras: '0000000500000000', value: 'v' }
+    expect(await client.send(set, { opcode: 0x0c, key, opaque: 7 }, { opcode: 0x00, key: 'k' })).toMatchObject([
+      { key, value: 'v', extras: '00000005', opaque: 7 },
+      { value: 'v' },
+    ])
+    expect(await client.send({ ...set, value: 'x'.repeat(70_000), opaque: 8 })).toMatchObject([
+      { status: 3, opaque: 8 },
+    ])
+  })
+
   it.each(['redis', 'memcached'] as const)('%s checks client certificates, and drops a removed token', async (name) => {
     await using certificates = await CertificateDirectory.open()
     const paths = await certificates.issue('eu')
@@ -107,15 +146,31 @@ describe('[KEYS-8] bounds', () => {
       ['redis', 'POST / HTTP/1.1\r\n\r\nSET k v\r\n', /HTTP\r\n$/],
       ['memcached', 'set k 0 0 9999999999\r\n', /maxCommandBytes/],
       ['memcached', 'set a b 0 0 7\r\nversion\r\n', /format\r\n$/],
-      ['memcached', '\x80\x00', /sess_binary_protocol/],
     ] as const) {
       const client = await CLIENTS[name](server)
+      client.socket.write(bytes, 'latin1')
+      expect(await client.closed).toMatch(cause)
+    }
+    for (const [bytes, cause] of [
+      [packed({ opcode: 0x01, value: 'x'.repeat(5_000) }).slice(0, 24), /before authentication/],
+      [packed({ opcode: 0x00, key: 'k' }).replace('\x00\x01', '\x00\x09'), /shorter than its key/],
+      [`${packed({ opcode: 0x0a })}${'get k\r\n'.repeat(4)}`, /does not begin with 0x80/],
+    ] as const) {
+      const client = new RawClient(await portOf(server, 'memcached'))
       client.socket.write(bytes, 'latin1')
       expect(await client.closed).toMatch(cause)
     }
     const stranger = new RawClient(await portOf(server, 'redis'))
     stranger.socket.write('*1\r\n$5000\r\n')
     expect(await stranger.closed).toMatch(/before authentication/)
+  })
+
+  it.each(['maxHandshakes', 'maxHandshakesPerAddress'])('the client and the log learn of %s', async (limit) => {
+    const server = await serveProtocols({ [`redis.limits.${limit}`]: '1' })
+    const first = new RawClient(await portOf(server, 'redis'))
+    await once(first.socket, 'connect')
+    expect(await (await redisOf(server)).call('PING')).toBe('+PONG')
+    for (const told of [await first.closed, server.log.join()]) expect(told).toContain(`(redis.limits.${limit})`)
   })
 
   it('half a command or a missing token times out; an idle client stays', async () => {
@@ -151,7 +206,11 @@ describe('[KEYS-8] bounds', () => {
   it('connections, their memory, replies, transactions and remembered reads are limited', async () => {
     const limits = { maxConnections: 2, maxBytesInAll: 30_000, maxCommandBytes: 50_000, maxReplyBytes: 2_000 }
     const flags = Object.entries(limits).map(([name, value]) => [`redis.limits.${name}`, String(value)])
-    const server = await serveProtocols({ ...Object.fromEntries(flags), 'keyspace.maxReadBytes': '5000' })
+    const server = await serveProtocols({
+      ...Object.fromEntries(flags),
+      'keyspace.maxReadBytes': '2000',
+      'keyspace.merge': '*',
+    })
     const [small, large] = [await redisOf(server), await redisOf(server)]
     expect(await (await redisOf(server)).call('AUTH', TOKENS.write)).toMatch(/maxConnections/)
     large.socket.write(encoded('ECHO', 'x'.repeat(40_000)).slice(0, -1))
@@ -159,7 +218,8 @@ describe('[KEYS-8] bounds', () => {
     expect(statusOf(server).errors).toEqual({ OVERLOADED: 3 })
     for (let key = 0; key < 9; key++)
       await Promise.all([small.call('SET', key, 'x'.repeat(900)), small.call('GET', key)])
-    expect(server.status().protocols!.readBytes).toBeLessThan(5_000)
+    expect(server.status().protocols!.readBytes).toBeLessThan(2_000)
+    expect(server.status().protocols!.evictedReads).toBeGreaterThan(0)
     expect(await small.call('MGET', 1, 1, 1)).toMatch(/maxReplyBytes/)
     expect(await small.call('WATCH', ...Array(200).fill('k'))).toMatch(/maxCommandBytes/)
     expect(await small.call('GET', 'k'.repeat(481))).toMatch(/at most 480/)
@@ -183,13 +243,24 @@ describe('[KEYS-8] bounds', () => {
   it('no arguments cause an internal error', async () => {
     const server = await serveProtocols()
     const [redis, memcached] = [await redisOf(server, TOKENS.admin), await memcachedOf(server, TOKENS.admin)]
-    const { below } = seeded(2)
+    const binary = new RawClient(await portOf(server, 'memcached'))
+    await binary.send({ opcode: 0x09, key: `token=${TOKENS.admin}@k` })
+    const { below, bytes } = seeded(2)
+    const hex = (count: number) => Buffer.from(bytes(count)).toString('hex')
     const pick = (all: readonly string[]) => all[below(all.length)]!
     const words =
       'k k x_LOCK 0 1 -1 99999999999999 __proto__ [ \\ \xff {"a":{}} EX get info match v c T1 N0 C1 M'.split(' ')
     const args = () => Array.from({ length: below(5) }, () => pick(words))
     for (let round = 0; round < runs(2_000); round++) {
       await redis.call(pick([...REDIS.keys()].filter((name) => name !== 'quit')), ...args())
+      const [opcode, { extraBytes }] = [...OPERATIONS][below(OPERATIONS.size)]!
+      if (![0x07, 0x17, 0x0a].includes(opcode))
+        await binary.send({
+          opcode,
+          extras: hex(extraBytes[0]!),
+          key: pick(['', 'k', 'x_LOCK']),
+          value: pick(['', '1']),
+        })
       await memcached.say([pick(['gats', 'incr', 'touch', 'delete', 'stats', 'mg', 'md', 'ma']), ...args()].join(' '))
     }
     expect(server.log.filter((line) => line.includes('unexpected'))).toEqual([])
@@ -224,6 +295,15 @@ it('[KEYS-6] the console and `sojourn activity` show commands, with their failur
   }, 'a sample with the last command')
   expect(calls).toMatchObject({ 'redis set': { count: 2, errors: 1 }, 'redis incr': { count: 1, errors: 0 } })
   expect(Object.values(calls['redis set']!.seconds).reduce((sum, count) => sum + count)).toBe(2)
+})
+
+it('[KEYS-6] INFO reports keys and memory in the form that redis_exporter reads', async () => {
+  const client = await redisOf(await serveProtocols())
+  expect(await client.call('INFO', 'keyspace')).toBe('# Keyspace\r\n')
+  await client.call('MSET', 'a', 1, 'b', 2)
+  expect(await client.call('INFO')).toMatch(
+    /^# Memory\r\nused_memory:[1-9]\d{6,}\r$.*^db0:keys=2,expires=2,avg_ttl=0\r$/ms,
+  )
 })
 
 it('[KEYS-6] commands are counted, and the manual lists each', async () => {

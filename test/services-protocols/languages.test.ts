@@ -9,8 +9,8 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '../support/browser.js'
 import { has, output } from '../support/program.js'
-import { serveRegions } from '../support/protocols.js'
-import { type Server, TOKENS } from '../support/servers.js'
+import { redisOf, serveProtocols, serveRegions } from '../support/protocols.js'
+import { type Flags, type Server, TOKENS } from '../support/servers.js'
 import { hasService } from '../support/services.js'
 import { ROOT } from '../support/sources.js'
 
@@ -32,26 +32,35 @@ const php = (page: string, ...settings: string[]): App => [
   page,
 ]
 const PHP_REDIS = ['session.save_handler=redis', `session.save_path="tcp://${variable('REDIS')}?auth=${TOKENS.write}"`]
-const PHP_MEMCACHED = [
-  'session.save_handler=memcached',
-  `session.save_path="${variable('MEMCACHED')}"`,
-  'memcached.sess_binary_protocol=Off',
-  `memcached.sess_prefix="token=${TOKENS.write}@memc.sess.key."`,
-]
+const PHP_MEMCACHED = ['session.save_handler=memcached', `session.save_path="${variable('MEMCACHED')}"`]
+const PHP_PREFIX = `memcached.sess_prefix="token=${TOKENS.write}@memc.sess.key."`
+const PHP_SASL = ['memcached.sess_sasl_username=shop', `memcached.sess_sasl_password=${TOKENS.write}`]
 const EXPRESS: App = ['node', 'app.mjs', 'ioredis']
 
-const APPS: { readonly [name: string]: App } = {
-  'Express with connect-redis and ioredis': EXPRESS,
-  'Express with connect-redis and node-redis': ['node', 'app.mjs'],
-  'PHP with php-redis': php('app.php', ...PHP_REDIS),
-  'PHP with php-redis and locking': php('app.php', ...PHP_REDIS, 'redis.session.locking_enabled=1'),
-  'PHP with php-memcached': php('app.php', ...PHP_MEMCACHED),
-  'Django with redis-py': ['python', 'django_app.py', 'redis'],
-  'Django with pymemcache': ['python', 'django_app.py', 'memcached'],
-  'Flask-Session with redis-py': ['python', 'flask_app.py'],
-  'Rack with redis-rack': ['ruby', 'app.rb'],
-  'scs with go-redis': ['go'],
-  'Spring Session with Lettuce': ['java'],
+const FINAL = { 'keyspace.final': '*' }
+
+/** With the settings under which the manual promises that a logout holds. */
+const APPS: { readonly [name: string]: readonly [App, Flags?] } = {
+  'Express with connect-redis and ioredis': [EXPRESS, FINAL],
+  'Express with connect-redis and node-redis': [['node', 'app.mjs'], FINAL],
+  'PHP with php-redis': [php('app.php', ...PHP_REDIS), {}],
+  'PHP with php-redis and locking': [php('app.php', ...PHP_REDIS, 'redis.session.locking_enabled=1'), {}],
+  'PHP in strict mode': [php('app.php', ...PHP_REDIS, 'session.use_strict_mode=1'), FINAL],
+  'PHP with php-memcached': [php('app.php', ...PHP_MEMCACHED, PHP_PREFIX), {}],
+  'PHP with php-memcached and SASL': [php('app.php', ...PHP_MEMCACHED, ...PHP_SASL), {}],
+  'PHP with php-memcached in text': [
+    php('app.php', ...PHP_MEMCACHED, PHP_PREFIX, 'memcached.sess_binary_protocol=Off'),
+    {},
+  ],
+  'Laravel with php-redis': [php('laravel.php'), { 'keyspace.unpooled': '*' }],
+  'Django with redis-py': [['python', 'django_app.py', 'redis'], FINAL],
+  'Django with pymemcache': [['python', 'django_app.py', 'memcached'], FINAL],
+  'Flask-Session with redis-py': [['python', 'flask_app.py'], FINAL],
+  'Starlette with a pool of redis-py': [['python', 'starlette_app.py']],
+  'Rack with redis-rack': [['ruby', 'app.rb'], FINAL],
+  'Rails with Dalli': [['ruby', 'rails_app.rb'], FINAL],
+  'scs with go-redis': [['go'], FINAL],
+  'Spring Session with Lettuce': [['java'], FINAL],
 }
 
 const redisUrlOf = (server: Server) => server.url('redis', 'redis').replace('//', `//default:${TOKENS.write}@`)
@@ -98,42 +107,59 @@ const openGate = async () => {
   return { gate, url: `http://127.0.0.1:${(gate.address() as AddressInfo).port}/` }
 }
 
-describe.each(['reusable', 'final'])('[KEYS-1] with %s keys, a login and a logout reach the other region', (kind) => {
-  const isFinal = kind === 'final'
-  const flags = isFinal ? { 'keyspace.final': '*' } : {}
+/** Runs an app in each of two regions. */
+const openSites = async (app: App, flags: Flags) => {
+  const { settled, ...regions } = await serveRegions(flags)
+  const { gate, url } = await openGate()
+  const [eu, us] = await Promise.all([start(app, regions.eu, url), start(app, regions.us, url)])
+  const visit = async (browser: Browser, page: string) => {
+    const text = await (await browser.request('GET', page)).text()
+    await settled()
+    return text
+  }
+  const logIn = async (browser = new Browser()) => {
+    await visit(browser, `${eu}/visit`)
+    expect(await visit(browser, `${eu}/login`)).toBe('user=ada')
+    expect(await visit(browser, `${us}/me`)).toBe('user=ada')
+    return browser
+  }
+  const expectGone = async (browser: Browser) => {
+    for (const site of [eu, us]) expect(await visit(browser.copy(), `${site}/me`)).toBe('user=')
+  }
+  return { eu, us, gate, visit, logIn, expectGone, admin: await redisOf(regions.us, TOKENS.admin), settled }
+}
 
-  for (const [name, [language, ...args]] of Object.entries(APPS))
-    it.skipIf(!installed.has(language))(`${name}; [KEYS-3] also after a slow request`, async () => {
-      const isPhp = language === 'php'
-      const app: App = [language, ...(isPhp && isFinal ? ['-d', 'session.use_strict_mode=1'] : []), ...args]
-      const { settled, ...regions } = await serveRegions(flags)
-      const { gate, url } = await openGate()
-      const [eu, us] = await Promise.all([start(app, regions.eu, url), start(app, regions.us, url)])
-      const visit = async (browser: Browser, page: string) => {
-        const text = await (await browser.request('GET', page)).text()
-        await settled()
-        return text
+for (const [name, [app, protecting]] of Object.entries(APPS))
+  describe.skipIf(!installed.has(app[0]))(name, () => {
+    it('[KEYS-1] logs in, out and in again with default settings, also with the cookie of an ended session', async () => {
+      const { eu, us, visit, logIn, expectGone, admin, settled } = await openSites(app, {})
+      const browser = new Browser()
+      for (const site of [us, eu]) {
+        await logIn(browser)
+        expect(await visit(browser.copy(), `${site}/logout`)).toBe('user=')
+        await expectGone(browser)
       }
-      const expectGone = async (browser: Browser) => {
-        for (const site of [eu, us]) expect(await visit(browser.copy(), `${site}/me`)).toBe('user=')
-      }
-      const logIn = async () => {
-        const browser = new Browser()
+      await logIn(browser)
+      expect(await admin.call('FLUSHALL')).toBe('+OK')
+      await settled()
+      await expectGone(browser)
+      await logIn(browser)
+      if (!app.includes('app.php')) return
+      await visit(browser, `${eu}/logout`)
+      await visit(browser, `${eu}/login-with-same-id`)
+      expect(await visit(browser, `${us}/me`)).toBe('user=ada')
+    })
+
+    if (protecting === undefined) return
+    it(`[KEYS-3] with ${JSON.stringify(protecting)}, a slow request cannot undo a logout`, async () => {
+      const { eu, us, gate, visit, logIn, expectGone } = await openSites(app, protecting)
+      const browser = new Browser()
+      // PHP's server answers one request at a time.
+      for (const site of app[0] === 'php' ? [us] : [us, eu]) {
         await visit(browser, `${eu}/visit`)
         const guest = browser.copy()
-        expect(await visit(browser, `${eu}/login`)).toBe('user=ada')
-        expect(await visit(browser, `${us}/me`)).toBe('user=ada')
+        await logIn(browser)
         await expectGone(guest)
-        return browser
-      }
-
-      const first = await logIn()
-      expect(await visit(first.copy(), `${us}/logout`)).toBe('user=')
-      await expectGone(first)
-
-      // PHP's server answers one request at a time.
-      for (const site of isPhp ? [us] : [us, eu]) {
-        const browser = await logIn()
         const slow = visit(browser.copy(), `${eu}/slow`)
         const [, held] = await once(gate, 'request')
         await visit(browser.copy(), `${site}/logout`)
@@ -142,26 +168,30 @@ describe.each(['reusable', 'final'])('[KEYS-1] with %s keys, a login and a logou
         await slow
         await expectGone(browser)
       }
-
-      if (!isPhp) return
-      await visit(first, `${eu}/login-with-same-id`)
-      expect(await visit(first, `${us}/me`)).toBe('user=ada')
+      await logIn(browser)
     })
-
-  it.skipIf(!hasRedis)('redis-cli', async () => {
-    const { eu, us, settled } = await serveRegions(flags)
-    const cli = (server: Server, ...args: string[]) => output('redis-cli', ['-u', redisUrlOf(server), ...args])
-    expect(await cli(eu, 'SET', 'sess:1', '{"user":"Zoë"}', 'EX', '1800')).toBe('OK')
-    await settled()
-    expect(await cli(us, '-3', 'GET', 'sess:1')).toBe('{"user":"Zoë"}')
-    expect(await cli(us, 'DEL', 'sess:1')).toBe('1')
-    await settled()
-    expect(await cli(eu, 'EXISTS', 'sess:1')).toBe('0')
   })
+
+it.skipIf(!hasRedis)('[KEYS-1] redis-cli sets a key in one region, and deletes it in the other', async () => {
+  const { eu, us, settled } = await serveRegions()
+  const cli = (server: Server, ...args: string[]) => output('redis-cli', ['-u', redisUrlOf(server), ...args])
+  expect(await cli(eu, 'SET', 'sess:1', '{"user":"Zoë"}', 'EX', '1800')).toBe('OK')
+  await settled()
+  expect(await cli(us, '-3', 'GET', 'sess:1')).toBe('{"user":"Zoë"}')
+  expect(await cli(us, 'DEL', 'sess:1')).toBe('1')
+  await settled()
+  expect(await cli(eu, 'EXISTS', 'sess:1')).toBe('0')
+})
+
+it.skipIf(!installed.has('python'))('[KEYS-4] the lock of redis-py is taken, extended and released', async () => {
+  const url = redisUrlOf(await serveProtocols())
+  expect(await output('env', [`REDIS_URL=${url}`, SCRIPT, 'run', 'python', 'locks.py'])).toBe(
+    'True False True 3000 True 1000\nTrue 5000 None True False',
+  )
 })
 
 it.skipIf(!installed.has('php'))('[KEYS-2] a PHP page and an Express app share one cart over two regions', async () => {
-  const { eu, us, apart, settled } = await serveRegions()
+  const { eu, us, apart, settled } = await serveRegions({ 'keyspace.merge': 'sess:*' })
   const [shop, page] = await Promise.all([start(EXPRESS, eu), start(php('cart.php'), us)])
   const browser = new Browser()
   await (await browser.request('GET', `${shop}/login`)).text()

@@ -35,8 +35,8 @@ libraries() {
     fail "the libraries for $language are missing. Install $*, or set INSTALL=1"
 }
 
-has_php() { php -r 'exit(extension_loaded("redis") && extension_loaded("memcached") ? 0 : 1);'; }
-has_ruby() { ruby -r rack -r rack/handler/webrick -r rack/session/redis -e ''; }
+has_php() { php -r 'require "Illuminate/autoload.php"; exit(extension_loaded("redis") && extension_loaded("memcached") ? 0 : 1);' >/dev/null; }
+has_ruby() { ruby -r rack -r rack/handler/webrick -r rack/session/redis -r rack/session/dalli -r rails -e ''; }
 build_java() {
   mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
     -DincludeScope=runtime -DoutputDirectory="$built" && javac -proc:none -cp "$built/*" -d "$built" App.java
@@ -44,8 +44,8 @@ build_java() {
 
 case $1-$language in
   check-node) ;;
-  check-php) libraries has_php php-cli php-redis php-memcached ;;
-  check-ruby) libraries has_ruby ruby ruby-redis-rack ruby-webrick ;;
+  check-php) libraries has_php php-cli php-redis php-memcached php-laravel-framework ;;
+  check-ruby) libraries has_ruby ruby ruby-redis-rack ruby-webrick ruby-dalli ruby-connection-pool ruby-railties ;;
   check-python) need pip3 python3-pip && once python3 -m pip install --target "$built" -r requirements.txt ;;
   check-go) need go golang-go && once env CGO_ENABLED=0 go build -buildvcs=false -o "$built/app" . ;;
   check-java) need javac default-jdk-headless && need mvn maven && once build_java ;;

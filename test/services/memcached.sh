@@ -2,13 +2,13 @@
 # A private Memcached server for tests.
 #
 #   memcached.sh start   prints the URL
-#   memcached.sh check   fails if Memcached is not installed
+#   memcached.sh check   fails if Memcached or its protocol checker is not installed
 #   memcached.sh stop    ends it and removes its files
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 mkdir -p "$dir"
 
 case ${1:-} in
-  check) need memcached memcached ;;
+  check) need memcached memcached && need memccapable libmemcached-tools ;;
   start)
     need memcached memcached
     # With the port -1, it picks a free one and writes it to the file.

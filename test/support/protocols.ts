@@ -64,6 +64,47 @@ export const fieldsOf = (items: Reply[]): { [field: string]: Reply } =>
 export const encoded = (...words: (string | number)[]): string =>
   `*${words.length}\r\n${words.map((word) => `$${String(word).length}\r\n${word}\r\n`).join('')}`
 
+export interface Packet {
+  readonly opcode: number
+  readonly status?: number
+  readonly opaque?: number
+  readonly cas?: bigint
+  /** In hex. */
+  readonly extras?: string
+  readonly key?: string
+  readonly value?: string
+}
+
+const NOOP = 0x0a
+
+export const packed = ({ opcode, opaque = 0, cas = 0n, extras = '', key = '', value = '' }: Packet): string => {
+  const head = Buffer.concat([Buffer.from([0x80, opcode]), Buffer.alloc(22), Buffer.from(extras, 'hex')])
+  head.writeUInt16BE(key.length, 2)
+  head.writeUInt8(extras.length / 2, 4)
+  head.writeUInt32BE(extras.length / 2 + key.length + value.length, 8)
+  head.writeUInt32BE(opaque, 12)
+  head.writeBigUInt64BE(cas, 16)
+  return head.toString('latin1') + key + value
+}
+
+const unpacked = (text: string, from: number): Parsed<Packet> => {
+  const bytes = Buffer.from(text.slice(from), 'latin1')
+  const end = bytes.length < 24 ? Number.POSITIVE_INFINITY : 24 + bytes.readUInt32BE(8)
+  if (bytes.length < end) return undefined
+  const keyAt = 24 + bytes[4]!
+  const valueAt = keyAt + bytes.readUInt16BE(2)
+  const packet = {
+    opcode: bytes[1]!,
+    status: bytes.readUInt16BE(6),
+    opaque: bytes.readUInt32BE(12),
+    cas: bytes.readBigUInt64BE(16),
+    extras: bytes.toString('hex', 24, keyAt),
+    key: bytes.toString('latin1', keyAt, valueAt),
+    value: bytes.toString('latin1', valueAt, end),
+  }
+  return [packet, from + end]
+}
+
 /** Texts are Latin-1. Closes at the end of the test. */
 export class RawClient {
   readonly socket: Socket
@@ -101,6 +142,18 @@ export class RawClient {
   /** Sends a Redis command. */
   call(...words: (string | number)[]): Promise<Reply> {
     return this.#ask(encoded(...words), parse)
+  }
+
+  /** Sends packets of Memcached's binary protocol, and returns all their responses. */
+  send(...packets: Packet[]): Promise<Packet[]> {
+    return this.#ask([...packets, { opcode: NOOP }].map(packed).join(''), (text) => {
+      const responses: Packet[] = []
+      for (let next = unpacked(text, 0); next; next = unpacked(text, next[1])) {
+        if (next[0].opcode === NOOP) return [responses, next[1]]
+        responses.push(next[0])
+      }
+      return undefined
+    })
   }
 
   /** Sends lines to Memcached, and returns all their replies. */

@@ -28,7 +28,8 @@ export interface Caller {
   /** The limit for the next command, which is low before authentication. */
   readonly maxCommandBytes: number
   readonly isAuthenticated: boolean
-  readonly server: { readonly connections: number; readonly uptimeSeconds: number }
+  /** `accepted` connections and `commands` are totals. */
+  readonly server: { readonly [figure in 'connections' | 'accepted' | 'commands' | 'uptimeSeconds']: number }
   /** @throws TOKEN_REFUSED, OVERLOADED */
   authenticate(token: Bytes): void
   /** @throws TOKEN_REFUSED, SCOPE_REFUSED */

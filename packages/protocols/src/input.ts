@@ -59,6 +59,11 @@ export class Input {
     return this.#take(count, count + 2)
   }
 
+  /** Takes bytes; undefined if they are incomplete. */
+  bytes(count: number): Bytes | undefined {
+    return this.length < count ? undefined : this.#take(count, count)
+  }
+
   #take(count: number, consumed: number): Bytes {
     let bytes = ''
     // For the short names and lengths in commands, a loop is faster than a native call.

@@ -50,6 +50,8 @@ export class ProtocolListener {
       limits,
       server: () => ({
         connections: this.#admitted,
+        accepted: this.#accepted,
+        commands: [...this.#commands.values()].reduce((sum, each) => sum + each, 0),
         uptimeSeconds: Math.floor((clock.monotonic() - startedAt) / 1_000),
       }),
       admit: (socket) => this.#admit(socket),
@@ -67,9 +69,14 @@ export class ProtocolListener {
     this.#server = files.createStreamServer(limits.maxSilenceMs)
     this.#budget = new ConnectionBudget({ max: limits.maxHandshakes, maxPerAddress: limits.maxHandshakesPerAddress })
     this.#budget.watch(this.#server)
-    this.#server.on('connection', (socket) =>
-      this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket))),
-    )
+    this.#server.on('connection', (socket) => {
+      this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)))
+      // Within a TLS handshake, only the log can have the reason.
+      this.#budget.refuseWith(socket, () => {
+        this.#host.failed(this.#tooManyHandshakes())
+        socket.destroy()
+      })
+    })
     this.#server.on(files.credentials.cert ? 'secureConnection' : 'connection', (socket) => this.#accept(socket))
   }
 
@@ -118,6 +125,7 @@ export class ProtocolListener {
   #accept(socket: Socket): void {
     const connection = new Connection(++this.#accepted, socket, this.#host)
     this.#connections.add(connection)
+    this.#budget.refuseWith(socket, () => connection.abort(this.#tooManyHandshakes()))
     // A reset is the usual end of a client's process. `close` follows.
     socket.on('error', () => {}).once('close', () => this.#connections.delete(connection))
     try {
@@ -125,6 +133,19 @@ export class ProtocolListener {
     } catch (error) {
       connection.abort(error)
     }
+  }
+
+  #tooManyHandshakes(): SojournError {
+    const { maxHandshakes, maxHandshakesPerAddress } = this.#host.limits
+    const isFull = this.#budget.status.connections >= maxHandshakes
+    const [limit, name, from] = isFull
+      ? [maxHandshakes, 'maxHandshakes', '']
+      : [maxHandshakesPerAddress, 'maxHandshakesPerAddress', ' from this address']
+    return new SojournError(
+      'OVERLOADED',
+      `${limit} newer connections${from} have sent no token yet (${this.#name}.limits.${name})`,
+      { limit },
+    )
   }
 
   #admit(socket: Socket): void {

@@ -8,7 +8,13 @@ const PATTERNS = textsRule('patterns of keys, such as sess:*, separated by comma
 
 export const KEYSPACE_OPTIONS = {
   final: option(PATTERNS, [], 'Keys that cannot be set again after they were deleted'),
-  whole: option(PATTERNS, [], 'Keys whose JSON values are replaced as a whole instead of merged'),
+  unpooled: option(
+    PATTERNS,
+    ['PHPREDIS_SESSION:*', 'memc.sess.key.*'],
+    'Keys of apps that save a session on the connection that has read it. Their late writes are dropped',
+  ),
+  merge: option(PATTERNS, [], 'Keys whose JSON objects merge field by field. They also count as unpooled'),
+  whole: option(PATTERNS, [], 'Exceptions from `keyspace.merge`'),
   locks: option(
     PATTERNS,
     ['*_LOCK', 'memc.sess.key.lock.*'],
@@ -19,7 +25,7 @@ export const KEYSPACE_OPTIONS = {
     [],
     'Prefixes that `SCAN` shows, besides the default ones of session libraries',
   ),
-  readWindow: option(DURATION_RULE, '5m', 'How long a read is remembered, for merges and to recognize late writes'),
+  readWindow: option(DURATION_RULE, '5m', 'How long the read of an unpooled key is remembered'),
   maxReadBytes: limit(64 * MB, 'Bytes of remembered reads. Beyond it, the oldest are forgotten'),
   maxLocks: limit(4_096, 'Locks in one shard. Beyond it: `OVERLOADED`'),
 }
@@ -28,8 +34,8 @@ export type KeyspaceSettings = SettingsOf<typeof KEYSPACE_OPTIONS>
 
 export const PROTOCOL_LIMITS = {
   maxConnections: limit(1_024, 'Authenticated connections. Beyond it: `OVERLOADED`'),
-  maxHandshakes: limit(256, 'Unauthenticated connections. A new one closes the oldest'),
-  maxHandshakesPerAddress: limit(128, 'Unauthenticated connections from one address (IPv6: one /64 network)'),
+  maxHandshakes: limit(1_024, 'Unauthenticated connections. A new one closes the oldest'),
+  maxHandshakesPerAddress: limit(512, 'Unauthenticated connections from one address (IPv6: one /64 network)'),
   maxSilenceMs: limit(15_000, 'Milliseconds that a client may take to authenticate, or to complete a command'),
   maxCommandBytes: limit(MB, 'Bytes of one command or transaction, plus 32 for each argument'),
   maxReplyBytes: limit(4 * MB, 'Bytes of a reply with several values'),

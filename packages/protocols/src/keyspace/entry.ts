@@ -30,11 +30,18 @@ export interface Entry extends Item {
   readonly version: string
 }
 
-/**
- * `save` stores the result of a request: it merges, and is dropped if it is late. `swap` stores a value only if the entry
- * is still the one on which the command decided. Without `ttlMs`, the expiry stays.
- */
-export type Write = Item & { readonly kind: 'save' | 'swap'; readonly ttlMs?: number | undefined }
+export interface Write extends Item {
+  /**
+   * `save` stores the result of a request, and is dropped if it is late. `swap` stores a value only if the entry is
+   * still the one on which the command decided.
+   */
+  readonly kind: 'save' | 'swap'
+  /** Without it, the expiry stays. */
+  readonly ttlMs?: number | undefined
+  /** True if it also replaces the fields that others have written since the connection's read. */
+  readonly isWhole?: boolean
+}
+
 export type Change = Write | { readonly kind: 'expire'; readonly ttlMs: number } | { readonly kind: 'delete' }
 
 export const DELETE: Change = { kind: 'delete' }

@@ -48,10 +48,7 @@ export class Generations {
 
   /** The live session of a key. */
   find(key: Key): MaybePromise<KeySession | undefined> {
-    return andThen(
-      this.#sessions.getNow<Stored>(key.id),
-      (first) => first ?? (this.#options.isFinal(key.name) ? undefined : this.#findLater(key)),
-    )
+    return andThen(this.#sessions.getNow<Stored>(key.id), (first) => first ?? this.#findLater(key))
   }
 
   /** The ids of the live later sessions, the newest last. */
@@ -69,15 +66,16 @@ export class Generations {
     return newest === undefined ? undefined : this.#sessions.getNow<Stored>(newest)
   }
 
-  /** Returns `live` if another server has created a session or is about to, and `ended` for a used final key. */
+  /** Returns `live` if another server has created a session or is about to, and `ended` for a deleted final key. */
   async create(key: Key, data: Stored, idleTimeout: Duration): Promise<KeySession | 'live' | 'ended'> {
     try {
       return await this.#sessions.create(data, { id: key.id, idleTimeout })
     } catch (error) {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
       if (error.state === 'live') return 'live'
+      if (error.state === 'ended' && this.#options.isFinal(key.name)) return 'ended'
     }
-    return this.#options.isFinal(key.name) ? 'ended' : this.#createLater(key, data, idleTimeout)
+    return this.#createLater(key, data, idleTimeout)
   }
 
   /** Under a lock, because servers of the region that reuse a key at the same time would each create a session. */
@@ -100,6 +98,7 @@ export class Generations {
   /** Ends all sessions of a key, including those that have not arrived. Returns true if one was live here. */
   async end(key: Key): Promise<boolean> {
     const later = await this.#laterIds(key)
+    if (later.length > 0 && this.#options.isFinal(key.name)) await this.#restoreFirst(key)
     // An unmet quorum of one end must not prevent the others.
     const ends = Promise.all([key.id, ...later].map((id) => this.#sessions.end(id)))
     const [wasFirstLive] = await ends.catch(() => [])
@@ -110,7 +109,20 @@ export class Generations {
     return (await ends).includes(true)
   }
 
+  /** The end of its first session makes a key final. If that has expired and was purged, there is nothing to end. */
+  async #restoreFirst({ id }: Key): Promise<void> {
+    await this.#sessions.create({ value: '' }, { id, write: 'local' }).catch((error: unknown) => {
+      if (!isSojournError(error, 'SESSION_EXISTS')) throw error
+    })
+  }
+
   async hasEnded(handle: string): Promise<boolean> {
     return (await this.#options.ask({ call: 'inspect', handle })).state === 'ended'
+  }
+
+  /** False if the session has only expired, or has given way to another region's session of the same key. */
+  async wasDeleted(handle: string): Promise<boolean> {
+    const { state, cause } = await this.#options.ask({ call: 'inspect', handle })
+    return state === 'ended' && cause !== 'displaced'
   }
 }

@@ -5,15 +5,19 @@ import { DELETE, type Decide, type Entry, type EntryStore, type Key } from './en
 import type { Keyspace } from './keyspace.js'
 import { handleIn } from './listing.js'
 import { RecentWrites } from './recent-writes.js'
+import { Replacements } from './replacements.js'
 import { SessionStore } from './session-store.js'
 
 const MAX_ATTEMPTS = 100
+/** Deleting a key may take a round trip to other regions, so many are deleted at a time. */
+const DELETED_AT_ONCE = 128
 
 export class Keys {
   readonly space: Keyspace
   readonly writes: RecentWrites
   readonly #sessions: SessionStore
   readonly #aliases: EntryStore
+  #transaction: Replacements | undefined
 
   constructor(space: Keyspace, needAdmin: () => void) {
     this.#aliases = aliasStore(space, needAdmin)
@@ -24,7 +28,7 @@ export class Keys {
 
   #storeOf({ name }: Key): EntryStore {
     if (handleIn(name) !== undefined) return this.#aliases
-    return this.space.isLock(name) ? this.space.locks : this.#sessions
+    return this.space.isLock(name) ? this.space.locks : (this.#transaction ?? this.#sessions)
   }
 
   /** For commands that give the value to the client, which may save it later. */
@@ -51,9 +55,14 @@ export class Keys {
     })
   }
 
-  /** Renews a key and reads it. In the other order, the renewal would mark the read as finished. */
+  /** Renews a key. This is no read, so a late write that follows stays late. */
+  touch(key: Key, ttlMs: number): MaybePromise<Entry | undefined> {
+    return this.change(key, (entry) => [entry, entry && { kind: 'expire', ttlMs }])
+  }
+
+  /** Renews a key and reads it. */
   async renew(key: Key, ttlMs: number): Promise<Entry | undefined> {
-    const found = await this.change(key, (entry) => [entry, entry && { kind: 'expire', ttlMs }])
+    const found = await this.touch(key, ttlMs)
     return ttlMs > 0 ? this.read(key, (entry) => entry) : found
   }
 
@@ -64,7 +73,35 @@ export class Keys {
     return (await this.space.sessions.endHandle(handle, { reason: 'revoked' })).ended > 0
   }
 
+  /** Runs commands in which a deletion and a later write of a key are a replacement. No others may run meanwhile. */
+  async transact<R>(commands: () => Promise<R>): Promise<R> {
+    const transaction = new Replacements(this.#sessions)
+    this.#transaction = transaction
+    const result = await commands().finally(() => {
+      this.#transaction = undefined
+    })
+    await this.deleteAll(transaction.deleted)
+    return result
+  }
+
+  /** Returns the number of keys that existed. */
+  async deleteAll(keys: readonly Key[]): Promise<number> {
+    const left = [...new Map(keys.map((key) => [key.id, key])).values()]
+    let deleted = 0
+    while (left.length > 0) {
+      const existed = await Promise.all(left.splice(0, DELETED_AT_ONCE).map((key) => this.delete(key)))
+      deleted += existed.filter(Boolean).length
+    }
+    return deleted
+  }
+
+  /** @param db undefined for all databases */
+  async flush(db: number | undefined): Promise<void> {
+    await this.space.listing.flush(db)
+    this.#sessions.forgetReads()
+  }
+
   close(): void {
-    this.#sessions.close()
+    this.#sessions.forgetReads()
   }
 }

@@ -40,7 +40,8 @@ export class Keyspace {
   readonly listing: Listing
   readonly locks: EntryStore
   readonly isLock: Matcher
-  readonly isWhole: Matcher
+  readonly isMerged: Matcher
+  readonly isUnpooled: Matcher
 
   constructor(options: KeyspaceOptions) {
     const { sessions, ask, settings = readOptions(KEYSPACE_OPTIONS, {}), clock = systemClock } = options
@@ -61,7 +62,9 @@ export class Keyspace {
       random: options.random ?? systemRandom,
     })
     this.isLock = anyOf(settings.locks)
-    this.isWhole = anyOf(settings.whole)
+    const [merges, isWhole, isUnpooled] = [anyOf(settings.merge), anyOf(settings.whole), anyOf(settings.unpooled)]
+    this.isMerged = (name) => merges(name) && !isWhole(name)
+    this.isUnpooled = (name) => isUnpooled(name) || this.isMerged(name)
   }
 
   /** The time by the clock that ends sessions. */

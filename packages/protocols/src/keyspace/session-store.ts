@@ -2,6 +2,7 @@
 import {
   andThen,
   attempt,
+  type Data,
   type Duration,
   isPlainObject,
   isSojournError,
@@ -12,20 +13,16 @@ import {
 } from '@sojourn/core/internal'
 import { type Change, type Entry, type EntryStore, FOREVER, type Key, type Purpose, type Write } from './entry.js'
 import type { KeySession } from './generations.js'
-import { bringsBack, mayShareConnection } from './inheritance.js'
 import type { Keyspace } from './keyspace.js'
-import type { Reader, Snapshot } from './reads.js'
+import type { Reader } from './reads.js'
 import type { RecentWrites } from './recent-writes.js'
 import { type Bytes, type Hash, type Stored, toStored, valueIn } from './values.js'
-
-/** Limits the time for one write. If more values of ended sessions were read, the write counts as late. */
-const MAX_COMPARED = 16
 
 /** Aborts an update. It never leaves this file. */
 const OUTDATED = new Error('another server has changed the key')
 
 /** Computes its parts on demand, because most commands need one of them. */
-class SessionEntry implements Entry, Snapshot {
+class SessionEntry implements Entry {
   readonly session: KeySession
   readonly handle: string
   readonly #maxLifetimeMs: number
@@ -38,10 +35,6 @@ class SessionEntry implements Entry, Snapshot {
 
   get value(): Bytes | Hash {
     return valueIn(this.session.data)
-  }
-
-  get json() {
-    return this.session.data.json
   }
 
   get flags() {
@@ -83,29 +76,50 @@ export class SessionStore implements EntryStore<SessionEntry> {
     const { generations, reads, maxLifetimeMs } = this.#space
     return andThen(generations.find(key), (session) => {
       const entry = session && new SessionEntry(session, maxLifetimeMs)
-      if (entry && purpose === 'read') reads.add(this.#reader, key.id, entry)
+      if (entry && purpose === 'read') this.#remember(key, entry)
       else if (purpose !== 'change') reads.learn(this.#reader, key.id, entry?.handle)
       return entry
     })
   }
 
   apply(key: Key, entry: SessionEntry | undefined, change: Change): MaybePromise<boolean> {
-    const { reads } = this.#space
     if (change.kind === 'delete') return this.#delete(key, entry)
-    const read = reads.take(this.#reader, key.id)
     if (change.kind === 'expire') return this.#renew(entry!, change.ttlMs)
-    // Several libraries save in every request, even if nothing has changed.
-    const isSame = change.kind === 'save' && entry?.value === change.value && (entry.flags ?? 0) === (change.flags ?? 0)
-    if (isSame && change.ttlMs !== undefined)
-      return andThen(this.#renew(entry, change.ttlMs), (isLive) => isLive || this.#dropIfEnded(entry))
-    const earlier = change.kind === 'save' ? reads.ofOtherSessions(key.id, entry?.handle) : []
-    return andThen(earlier.length > 0 && this.#isLate(key, entry, change, earlier), (isLate) =>
-      isLate ? this.#drop() : this.#write(key, entry, change, read, !this.#space.isWhole(key.name)),
-    )
+    const { reads, generations } = this.#space
+    const read = reads.last(this.#reader, key.id)
+    if (read === undefined) return this.#set(key, entry, change, undefined)
+    const { handle, fields } = read
+    read.fields = undefined
+    if (handle === entry?.handle) return this.#set(key, entry, change, change.isWhole ? undefined : fields)
+    // The request has read another session. If that was deleted, the write is late.
+    return andThen(change.kind === 'save' && generations.wasDeleted(handle), (isLate) => {
+      if (isLate) return this.#drop()
+      reads.learn(this.#reader, key.id, undefined)
+      return this.#set(key, entry, change, undefined)
+    })
   }
 
-  close(): void {
+  forgetReads(): void {
     for (const read of this.#reader.values()) this.#space.reads.forget(read)
+  }
+
+  #remember({ id, name }: Key, { handle, session, value }: SessionEntry): void {
+    const { reads, isUnpooled } = this.#space
+    if (!isUnpooled(name)) return
+    reads.add(this.#reader, id, {
+      handle,
+      fields: session.data.fields,
+      textBytes: typeof value === 'string' ? value.length : 0,
+    })
+  }
+
+  /** @param base the fields that the request has read */
+  #set(key: Key, entry: SessionEntry | undefined, write: Write, base: Data | undefined): MaybePromise<boolean> {
+    // Several libraries save in every request, even if nothing has changed.
+    const isSame = write.kind === 'save' && entry?.value === write.value && (entry.flags ?? 0) === (write.flags ?? 0)
+    if (isSame && write.ttlMs !== undefined)
+      return andThen(this.#renew(entry, write.ttlMs), (isLive) => isLive || this.#dropIfDeleted(entry))
+    return this.#write(key, entry, write, base, this.#space.isMerged(key.name))
   }
 
   #renew({ session }: SessionEntry, ttlMs: number): MaybePromise<boolean> {
@@ -120,20 +134,6 @@ export class SessionStore implements EntryStore<SessionEntry> {
     return wasLive || entry === undefined
   }
 
-  /** True if the write comes from a request that read a session that has ended since. */
-  async #isLate(key: Key, entry: Entry | undefined, write: Write, earlier: readonly Snapshot[]): Promise<boolean> {
-    const { generations, reads } = this.#space
-    const last = reads.last(this.#reader, key.id)
-    if (last && last.handle !== entry?.handle && (await generations.hasEnded(last.handle))) return true
-    if (!mayShareConnection(write)) return false
-    const ended = new Set<string>()
-    for (const handle of new Set(earlier.map((each) => each.handle)))
-      if (await generations.hasEnded(handle)) ended.add(handle)
-    if (ended.size === 0) return false
-    const values = [...new Set(earlier.filter(({ handle }) => ended.has(handle)).map(({ value }) => value))]
-    return values.length > MAX_COMPARED || values.some(bringsBack(write.value, entry?.value))
-  }
-
   /** The client is told that the write succeeded, as if it had arrived just before the logout. */
   #drop(): true {
     this.#space.dropped()
@@ -141,8 +141,8 @@ export class SessionStore implements EntryStore<SessionEntry> {
   }
 
   /** For a session that vanished during a write. If it has only expired, the write is repeated. */
-  async #dropIfEnded({ handle }: Entry): Promise<boolean> {
-    return (await this.#space.generations.hasEnded(handle)) && this.#drop()
+  async #dropIfDeleted({ handle }: Entry): Promise<boolean> {
+    return (await this.#space.generations.wasDeleted(handle)) && this.#drop()
   }
 
   #wrote({ id }: KeySession): true {
@@ -154,21 +154,21 @@ export class SessionStore implements EntryStore<SessionEntry> {
     key: Key,
     entry: SessionEntry | undefined,
     write: Write,
-    read: Snapshot | undefined,
+    base: Data | undefined,
     isMerged: boolean,
   ): MaybePromise<boolean> {
     const next = toStored(write, this.#space.listing.labelOf(key), isMerged)
     const made = attempt(() =>
       entry === undefined
         ? this.#create(key, next, write)
-        : andThen(this.#replace(entry.session, next, write, read), (session) => this.#wrote(session)),
+        : andThen(this.#replace(entry.session, next, write, base), (session) => this.#wrote(session)),
     )
     if (!(made instanceof Promise)) return made
     return made.catch(async (error: unknown) => {
       if (error === OUTDATED) return false
-      if (isSojournError(error, 'SESSION_NOT_FOUND')) return write.kind === 'save' && this.#dropIfEnded(entry!)
+      if (isSojournError(error, 'SESSION_NOT_FOUND')) return write.kind === 'save' && this.#dropIfDeleted(entry!)
       const mayFitWhole = isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA')
-      if (next.json && mayFitWhole) return this.#write(key, entry, write, read, false)
+      if (next.fields && mayFitWhole) return this.#write(key, entry, write, base, false)
       throw error
     })
   }
@@ -176,29 +176,23 @@ export class SessionStore implements EntryStore<SessionEntry> {
   async #create(key: Key, next: Stored, { kind, ttlMs = FOREVER }: Write): Promise<boolean> {
     const created = await this.#space.generations.create(key, next, this.#idleTimeout(ttlMs))
     if (created === 'live') return false
-    if (created !== 'ended') {
-      this.#space.reads.learn(this.#reader, key.id, created.handle)
-      return this.#wrote(created)
-    }
+    if (created !== 'ended') return this.#wrote(created)
     if (kind === 'save') return this.#drop()
-    throw new SojournError(
-      'SESSION_EXISTS',
-      'the key was deleted or has expired, and cannot be used again (keyspace.final)',
-    )
+    throw new SojournError('SESSION_EXISTS', 'the key was deleted, and cannot be used again (keyspace.final)')
   }
 
   #replace(
-    { id, handle, data }: KeySession,
+    { id, data }: KeySession,
     next: Stored,
     { kind, ttlMs }: Write,
-    read: Snapshot | undefined,
+    base: Data | undefined,
   ): MaybePromise<KeySession> {
     const { sessions } = this.#space
     const touch = ttlMs !== undefined
     const idleTimeout = touch ? this.#idleTimeout(ttlMs) : undefined
     if (kind === 'save') {
-      const json = next.json && data.json && read?.handle === handle ? read.json : undefined
-      return sessions.replaceNow(id, next, { touch, idleTimeout, base: json ? { ...data, json } : data })
+      const fields = next.fields && data.fields && base
+      return sessions.replaceNow(id, next, { touch, idleTimeout, base: fields ? { ...data, fields } : data })
     }
     const swap = (draft: Stored) => {
       if (!sameValue(draft, data)) throw OUTDATED

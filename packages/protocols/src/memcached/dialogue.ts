@@ -1,149 +1,40 @@
-/** Turns the commands of a Memcached client into requests. */
-import { messageOf, SojournError } from '@sojourn/core/internal'
-import {
-  answered,
-  type Caller,
-  checkCommandSize,
-  type Dialogue,
-  oneLine,
-  PART_BYTES,
-  type Request,
-  refuseHttp,
-} from '../dialogue.js'
-import { detached, type Input } from '../input.js'
-import { type Key, keyOf } from '../keyspace/entry.js'
-import { type Bytes, bytesOf } from '../keyspace/values.js'
-import { BAD_FORMAT, type Command, refuse, unsignedIn } from './items.js'
-import { META_COMMANDS } from './meta.js'
-import { TEXT_COMMANDS } from './text.js'
-
-export const COMMANDS: ReadonlyMap<string, Command> = new Map(Object.entries({ ...TEXT_COMMANDS, ...META_COMMANDS }))
-
-const MAX_KEY_BYTES = 250
-const BINARY_MAGIC = 0x80
-/** Session libraries cannot authenticate in the text protocol, but all of them can put a prefix before keys. */
-const TOKEN_PREFIX = /^token=([^@]*)@/
-const CLIENT_ERRORS = ['TOKEN_REFUSED', 'SCOPE_REFUSED', 'FRAME_INVALID', 'INVALID_DATA']
-
-/** The first line of a command. */
-interface Head {
-  readonly name: string
-  readonly command: Command
-  readonly args: readonly Bytes[]
-  readonly names: readonly Bytes[]
-  readonly isQuiet: boolean
-  /** The length of the value, if one follows. */
-  readonly length: number | undefined
-  readonly bytes: number
-}
+/** Chooses between Memcached's text and binary protocols, by the first byte of a connection. */
+import type { SojournError } from '@sojourn/core/internal'
+import type { Caller, Dialogue, Request } from '../dialogue.js'
+import type { Input } from '../input.js'
+import type { Bytes } from '../keyspace/values.js'
+import { BinaryDialogue, REQUEST_MAGIC } from './binary-dialogue.js'
+import { TextDialogue } from './text-dialogue.js'
 
 /**
- * The text and meta protocols.
+ * The text, meta and binary protocols.
  * @example new ProtocolListener({ name: 'memcached', dialogue: MemcachedDialogue, keyspace, tokens })
  */
 export class MemcachedDialogue implements Dialogue {
   readonly #caller: Caller
-  #head: Head | undefined
-  /** The last token that this connection has presented in a key. */
-  #token: Bytes | undefined
+  #spoken: Dialogue
+  #isChosen = false
 
   constructor(caller: Caller) {
     this.#caller = caller
+    this.#spoken = new TextDialogue(caller)
   }
 
   get isPartial(): boolean {
-    return this.#head !== undefined
+    return this.#spoken.isPartial
   }
 
   get heldBytes(): number {
-    return this.#head?.bytes ?? 0
+    return this.#spoken.heldBytes
   }
 
   printError(error: SojournError | undefined): Bytes {
-    if (error === undefined) return 'SERVER_ERROR internal error; see the log of the server\r\n'
-    if (error.code === 'COMMAND_REFUSED') return `CLIENT_ERROR ${messageOf(error)}\r\n`
-    // Clients recognize these words.
-    if (error.code === 'SESSION_TOO_LARGE') return 'SERVER_ERROR object too large for cache\r\n'
-    return `${CLIENT_ERRORS.includes(error.code) ? 'CLIENT' : 'SERVER'}_ERROR ${oneLine(bytesOf(error.message))}\r\n`
+    return this.#spoken.printError(error)
   }
 
   next(input: Input): Request | undefined {
-    if (this.#head === undefined) {
-      if (input.first === BINARY_MAGIC)
-        throw new SojournError(
-          'FRAME_INVALID',
-          'the binary protocol is not supported. In PHP, set memcached.sess_binary_protocol = Off',
-        )
-      const line = input.line(this.#caller.maxCommandBytes)
-      if (line === undefined) return undefined
-      this.#head = this.#parse(line)
-      if (this.#head === undefined) return answered('unknown', 'ERROR\r\n')
-    }
-    const head = this.#head
-    const value = head.length === undefined ? '' : input.block(head.length)
-    if (value === undefined) return undefined
-    this.#head = undefined
-    try {
-      return this.#request(head, value)
-    } catch (error) {
-      return answered(head.name, this.#failed(head, error))
-    }
-  }
-
-  /** @throws if the end of a value is unknown, because its bytes would be taken for commands */
-  #parse(line: Bytes): Head | undefined {
-    refuseHttp(line)
-    const [name = '', ...args] = line.split(' ').filter((word) => word !== '')
-    const command = COMMANDS.get(name)
-    if (command === undefined) return undefined
-    const { arity, range, lengthAt, takesNoreply = false } = command
-    const isQuiet = takesNoreply && args.length > arity[0] && args.at(-1) === 'noreply'
-    if (isQuiet) args.pop()
-    if (args.length < arity[0] || args.length > arity[1]) return lengthAt === undefined ? undefined : refuse(BAD_FORMAT)
-    const length = lengthAt === undefined ? undefined : Number(unsignedIn(args[lengthAt]!, 64))
-    const isBase64 = name in META_COMMANDS && args.includes('b', 1)
-    const names = args
-      .slice(...range)
-      .map((key) => this.#withoutToken(isBase64 ? Buffer.from(key, 'base64').toString('latin1') : key))
-    const bytes = line.length + args.length * PART_BYTES
-    checkCommandSize(bytes + (length ?? 0), this.#caller)
-    return { name, command, args, names, isQuiet, length, bytes }
-  }
-
-  /** Authenticates with the token in a key, if there is one. */
-  #withoutToken(key: Bytes): Bytes {
-    const [prefix = '', token] = TOKEN_PREFIX.exec(key) ?? []
-    if (token !== undefined && token !== this.#token) {
-      this.#token = detached(token)
-      this.#caller.authenticate(this.#token)
-    }
-    return key.slice(prefix.length)
-  }
-
-  #request(head: Head, value: Bytes): Request {
-    const { name, command, args, names, isQuiet, bytes } = head
-    const caller = this.#caller
-    // As with `memcached --auth-file`: the value of the first `set` is a user name and a password.
-    if (name === 'set' && !caller.isAuthenticated) {
-      caller.authenticate(value.slice(value.indexOf(' ') + 1))
-      return answered(name, isQuiet ? '' : 'STORED\r\n')
-    }
-    if (command.scope) caller.need(command.scope)
-    const all = names.map((key): Key => (key.length > MAX_KEY_BYTES ? refuse(BAD_FORMAT) : keyOf(0, detached(key))))
-    const run = async () => {
-      try {
-        const reply = await command.run({ args, value, all, key: all[0]!, keys: caller.keys, caller })
-        return isQuiet || reply === undefined ? '' : `${reply}\r\n`
-      } catch (error) {
-        return this.#failed(head, error)
-      }
-    }
-    return { name, bytes: bytes + value.length, keys: all, isBarrier: all.length !== 1, run }
-  }
-
-  /** After `noreply`, a client would take an error for the reply to its next command. */
-  #failed({ isQuiet }: Head, error: unknown): Bytes {
-    const reply = this.#caller.failed(error)
-    return isQuiet ? '' : reply
+    if (!this.#isChosen && input.first === REQUEST_MAGIC) this.#spoken = new BinaryDialogue(this.#caller)
+    this.#isChosen ||= input.length > 0
+    return this.#spoken.next(input)
   }
 }

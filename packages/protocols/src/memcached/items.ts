@@ -1,6 +1,6 @@
 /** The operations that Memcached's text and meta commands share. */
 import { hash } from 'node:crypto'
-import { type MaybePromise, SojournError } from '@sojourn/core/internal'
+import { type MaybePromise, SojournError, VERSION } from '@sojourn/core/internal'
 import type { Scope } from '@sojourn/region/clients'
 import type { Caller } from '../dialogue.js'
 import { type Decide, type Entry, FOREVER, type Key } from '../keyspace/entry.js'
@@ -33,6 +33,8 @@ export interface Command {
 
 export type Commands = { readonly [name: string]: Command }
 
+/** Clients choose their commands by it. */
+export const MEMCACHED_VERSION = '1.6.0'
 export const ANY = Number.POSITIVE_INFINITY
 /** Larger expiries are Unix times. */
 const MAX_RELATIVE_SECONDS = 30 * 86_400
@@ -43,8 +45,11 @@ export const refuse = (text: string): never => {
   throw new SojournError('COMMAND_REFUSED', text)
 }
 
+const isUnsigned = (text: Bytes, bits: number): boolean =>
+  /^\d{1,20}$/.test(text) && BigInt(text) >> BigInt(bits) === 0n
+
 export const unsignedIn = (text: Bytes, bits: number, otherwise = BAD_FORMAT): bigint =>
-  /^\d{1,20}$/.test(text) && BigInt(text) >> BigInt(bits) === 0n ? BigInt(text) : refuse(otherwise)
+  isUnsigned(text, bits) ? BigInt(text) : refuse(otherwise)
 
 export const ttlIn = ({ space }: Keys, text: Bytes, otherwise = BAD_FORMAT): number => {
   const seconds = /^-?\d{1,10}$/.test(text) ? Number(text) : refuse(otherwise)
@@ -61,6 +66,33 @@ export const casOf = (entry: Entry): bigint =>
 export const retrieve = (keys: Keys, key: Key, ttlMs: number | undefined): MaybePromise<Entry | undefined> =>
   ttlMs === undefined ? keys.read(key, (entry) => entry) : keys.renew(key, ttlMs)
 
+/**
+ * Also returns the item that was written, if any. It has the command's own value, even if another server has changed
+ * the key since: its CAS value must not match a value that the client has never seen.
+ */
+export const writeItem = async <R>(keys: Keys, key: Key, decide: Decide<R>): Promise<[R, Entry | undefined]> => {
+  const [reply, change] = await keys.change(key, (entry) => {
+    const decision = decide(entry)
+    return [decision, decision[1]]
+  })
+  if (!(change && 'value' in change)) return [reply, undefined]
+  const { handle = '', version = '', ttlMs = 0 } = (await keys.change(key, (entry) => [entry])) ?? {}
+  return [reply, { value: change.value, flags: change.flags, handle, version, ttlMs }]
+}
+
+export const flush = (keys: Keys, isDelayed: boolean): Promise<void> =>
+  isDelayed ? refuse('flush_all takes no delay') : keys.flush(0)
+
+export const statsOf = async ({ server, keys: { space } }: Caller): Promise<[name: string, value: string][]> =>
+  Object.entries({
+    uptime: server.uptimeSeconds,
+    time: Math.floor(space.now() / 1_000),
+    version: MEMCACHED_VERSION,
+    sojourn_version: VERSION,
+    curr_connections: server.connections,
+    curr_items: await space.sessions.count(),
+  }).map(([name, value]) => [name, String(value)])
+
 export type Mode = 'set' | 'add' | 'replace' | 'append' | 'prepend'
 export type Outcome = 'STORED' | 'NOT_STORED' | 'EXISTS' | 'NOT_FOUND'
 
@@ -74,6 +106,8 @@ export const store =
     const value = mode === 'append' ? stringOf(entry!) + item.value : item.value + stringOf(entry!)
     return ['STORED', { kind: 'swap', value, flags: entry!.flags }]
   }
+
+export const isCounter = (entry: Entry): boolean => isUnsigned(stringOf(entry).trim(), 64)
 
 /** Increments wrap around at 64 bits, and decrements stop at 0. */
 export const added = (entry: Entry, step: bigint) => {

@@ -15,6 +15,7 @@ import {
   stringOf,
   ttlIn,
   unsignedIn,
+  writeItem,
 } from './items.js'
 
 const BAD_TOKEN = 'bad token in command line format'
@@ -93,10 +94,10 @@ const ms = async (call: Call) => {
   const flags = new Flags(call, 2, 'cCFMT')
   const mode = MODES.get(flags.mode ?? 'S') ?? refuse('invalid mode for ms M token')
   const item = { value, flags: Number(flags.number('F', 32) ?? 0), ttlMs: flags.ttlMs('T') ?? FOREVER }
-  const code = CODES[await keys.change(key, store(mode, item, flags.number('C')))]
-  return code === 'HD' && args.includes('c', 2)
-    ? keys.peek(key, (entry) => flags.reply(code, entry))
-    : flags.reply(code)
+  const decide = store(mode, item, flags.number('C'))
+  if (!args.includes('c', 2)) return flags.reply(CODES[await keys.change(key, decide)])
+  const [outcome, written] = await writeItem(keys, key, decide)
+  return flags.reply(CODES[outcome], written)
 }
 
 const md = (call: Call) => {
@@ -111,16 +112,11 @@ const ma = async (call: Call) => {
   const flags = new Flags(call, 1, 'ctvCDJMNT')
   const step = (SIGNS.get(flags.mode ?? 'I') ?? refuse('invalid mode for ma M token')) * (flags.number('D') ?? 1n)
   const initial = { kind: 'swap', value: String(flags.number('J') ?? 0), ttlMs: flags.ttlMs('N') } as const
-  const result = await keys.change<'EX' | 'NF' | { value: Bytes }>(key, (entry) => {
+  const [code, written] = await writeItem(keys, key, (entry) => {
     if (entry ? flags.conflictsWith(entry) : initial.ttlMs === undefined) return [entry ? 'EX' : 'NF']
-    const next = entry ? { ...added(entry, step), ttlMs: flags.ttlMs('T') } : initial
-    return [next, next]
+    return ['HD', entry ? { ...added(entry, step), ttlMs: flags.ttlMs('T') } : initial]
   })
-  if (typeof result === 'string') return flags.reply(result)
-  // Another server may have counted on since, so the reply has this command's own sum.
-  return keys.peek(key, ({ handle = '', version = '', ttlMs = 0 }: Partial<Entry> = {}) =>
-    flags.reply('HD', { ...result, handle, version, ttlMs }),
-  )
+  return flags.reply(code, written)
 }
 
 const meta = (scope: Command['scope'], run: Command['run']): Command => ({ scope, arity: [1, ANY], range: [0, 1], run })

@@ -1,5 +1,4 @@
 /** The commands of Memcached's text protocol. */
-import { VERSION } from '@sojourn/core/internal'
 import { inTurn, replyMeter } from '../dialogue.js'
 import {
   ANY,
@@ -8,17 +7,18 @@ import {
   type Command,
   type Commands,
   casOf,
+  flush,
+  MEMCACHED_VERSION,
   type Mode,
   refuse,
   retrieve,
+  statsOf,
   store,
   stringOf,
   ttlIn,
   unsignedIn,
 } from './items.js'
 
-/** Clients choose their commands by it. */
-const MEMCACHED_VERSION = '1.6.0'
 const BAD_EXPIRY = 'invalid exptime argument'
 
 const retrieval = ({ hasCas = false, renews = false }): Command => ({
@@ -85,31 +85,22 @@ export const TEXT_COMMANDS: Commands = {
   cas: storage('set', 5),
   incr: arithmetic(1n),
   decr: arithmetic(-1n),
-  touch: change([2, 2], ({ keys, key, args }) => {
-    const ttlMs = ttlIn(keys, args[1]!, BAD_EXPIRY)
-    return keys.change(key, (entry) => (entry ? ['TOUCHED', { kind: 'expire', ttlMs }] : ['NOT_FOUND']))
-  }),
+  touch: change([2, 2], async ({ keys, key, args }) =>
+    (await keys.touch(key, ttlIn(keys, args[1]!, BAD_EXPIRY))) ? 'TOUCHED' : 'NOT_FOUND',
+  ),
   delete: change([1, 2], async ({ keys, key, args: [, delay = '0'] }) => {
     if (delay !== '0') refuse(`${BAD_FORMAT}.  Usage: delete <key> [noreply]`)
     return (await keys.delete(key)) ? 'DELETED' : 'NOT_FOUND'
   }),
   flush_all: keyless('admin', 1, async ({ keys, args: [delay = '0'] }) => {
-    if (delay !== '0') refuse('flush_all takes no delay')
-    await keys.space.listing.flush(0)
+    await flush(keys, delay !== '0')
     return 'OK'
   }),
-  stats: keyless('read', 0, async ({ keys: { space }, caller: { server } }) => {
-    const stats = {
-      uptime: server.uptimeSeconds,
-      time: Math.floor(space.now() / 1_000),
-      version: MEMCACHED_VERSION,
-      sojourn_version: VERSION,
-      curr_connections: server.connections,
-      curr_items: await space.sessions.count(),
-    }
-    return [...Object.entries(stats).map((stat) => `STAT ${stat.join(' ')}`), 'END'].join('\r\n')
-  }),
-  verbosity: keyless('read', 1, () => 'OK'),
-  version: keyless(undefined, 0, () => `VERSION ${MEMCACHED_VERSION}`),
-  quit: keyless(undefined, 0, ({ caller }) => void caller.quit()),
+  stats: keyless('read', 0, async ({ caller }) =>
+    [...(await statsOf(caller)).map((stat) => `STAT ${stat.join(' ')}`), 'END'].join('\r\n'),
+  ),
+  verbosity: keyless('read', 1, ({ args }) => (args.length > 0 ? 'OK' : 'ERROR')),
+  // These two ignore further words, even `noreply`.
+  version: { ...keyless(undefined, ANY, () => `VERSION ${MEMCACHED_VERSION}`), takesNoreply: false },
+  quit: keyless(undefined, ANY, ({ caller }) => void caller.quit()),
 }

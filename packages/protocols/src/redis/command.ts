@@ -35,6 +35,8 @@ export interface Signature {
   /** Undefined if the command is allowed before authentication. */
   readonly scope: Scope | undefined
   readonly range?: KeyRange | undefined
+  /** In place of `range`: the position of the number of keys, which follow it. */
+  readonly keyCountAt?: number
 }
 
 export interface Command extends Signature {

@@ -24,7 +24,7 @@ const scan = async ({ keys, settings, args: [from, ...rest] }: Call) => {
 
 const flush = async ({ keys, args }: Call, db: number | undefined) => {
   if (!/^(?:a?sync)?$/i.test(args.join())) syntaxError()
-  await keys.space.listing.flush(db)
+  await keys.flush(db)
   return OK
 }
 

@@ -61,7 +61,8 @@ export class RedisDialogue implements Dialogue {
   }
 
   #request(name: string, command: Command | Signature, words: readonly Bytes[]): Request {
-    const { arity, scope, range } = command
+    const { arity, scope, keyCountAt: at } = command
+    const range: KeyRange | undefined = at ? [at + 1, at + Math.max(0, Number(words[at]) || 0), 1] : command.range
     const caller = this.#caller
     const settings = this.#settings
     const { bytes } = this.#parser

@@ -5,7 +5,7 @@ import type { Bytes, Hash } from '../keyspace/values.js'
 import { type Call, type Commands, integerIn, pairsOf, reads, sumOf, writes, wrongArity, wrongType } from './command.js'
 import { OK, type Reply } from './replies.js'
 
-const hashOf = (entry: Entry | undefined): Hash => {
+export const hashOf = (entry: Entry | undefined): Hash => {
   const value = entry?.value ?? new Map()
   return typeof value === 'string' ? wrongType() : value
 }

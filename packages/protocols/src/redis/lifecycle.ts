@@ -4,9 +4,6 @@ import { FOREVER, type Key } from '../keyspace/entry.js'
 import { ALL_KEYS, type Call, type Commands, reads, shown, type TimeUnit, ttlIn, writes } from './command.js'
 import { OK, refuse, status } from './replies.js'
 
-/** Deleting a key may take a round trip to other regions, so many are deleted at a time. */
-const DELETED_AT_ONCE = 128
-
 const CONDITIONS = new Map<string, (currentMs: number, nextMs: number) => boolean>([
   ['nx', (current) => current === FOREVER],
   ['xx', (current) => current !== FOREVER],
@@ -34,19 +31,7 @@ const timeToLive = (unitMs: number) =>
     keys.peek(key, (entry) => (!entry ? -2 : entry.ttlMs === FOREVER ? -1 : Math.round(entry.ttlMs / unitMs))),
   )
 
-const del = writes(
-  -2,
-  async ({ keys, all }) => {
-    const left = [...new Map(all.map((key) => [key.id, key])).values()]
-    let deleted = 0
-    while (left.length > 0)
-      deleted += (await Promise.all(left.splice(0, DELETED_AT_ONCE).map((key) => keys.delete(key)))).filter(
-        Boolean,
-      ).length
-    return deleted
-  },
-  ALL_KEYS,
-)
+const del = writes(-2, ({ keys, all }) => keys.deleteAll(all), ALL_KEYS)
 
 /** The two keys may be in different shards. The copy is made first, so that a failure in between loses nothing. */
 const rename = async ({ keys, all }: Call, mayReplace: boolean): Promise<boolean> => {

@@ -1,36 +1,43 @@
-/** There is no Lua. The script with which clients release a lock is recognized, and run natively. */
+/** There is no Lua. The scripts of some libraries are recognized by their hash, and run natively. */
 import { hash } from 'node:crypto'
-import { DELETE } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
-import { type Call, type Commands, keyless, unknownSubcommand, writes } from './command.js'
+import { type Call, type Command, type Commands, integerIn, keyless, unknownSubcommand } from './command.js'
+import { KNOWN_SCRIPTS } from './known-scripts.js'
 import { refuse } from './replies.js'
-import { stringOf } from './strings.js'
 
-/** As php-redis sends it. */
-const RELEASE = 'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end'
-const RELEASE_SHA = hash('sha1', RELEASE)
+/** Copies of a script differ in their indentation and quotes. */
+const normalized = (script: Bytes): Bytes => script.replace(/\s/g, '').replaceAll("'", '"').toLowerCase()
+const sha1 = (script: Bytes): string => hash('sha1', Buffer.from(script, 'latin1'))
 
-const normalized = (script: Bytes): string => script.replace(/\s/g, '').replaceAll("'", '"').toLowerCase()
-const isRelease = (script: Bytes): boolean => normalized(script) === normalized(RELEASE)
-const isKnown = (sha: Bytes): boolean => sha.toLowerCase() === RELEASE_SHA
-const noLua = (): never => refuse('Sojourn runs no Lua, except the script that deletes a key if it has a given value')
+/** The hash under which every server knows a script. */
+const recognize = (script: Bytes): string =>
+  [script, normalized(script)].map(sha1).find((each) => KNOWN_SCRIPTS.has(each)) ??
+  refuse(`Sojourn runs no Lua, and ${sha1(script)} is not among the scripts that it knows`)
 
-const release = ({ keys, key, args: [, count, , owner] }: Call) =>
-  count === '1' && owner !== undefined
-    ? keys.change(key, (entry) => (stringOf(entry) === owner ? [1, DELETE] : [0]))
-    : refuse('the script takes one key and one argument')
+const evaluate = (shaOf: (text: Bytes) => string): Command => ({
+  arity: -3,
+  scope: 'write',
+  keyCountAt: 2,
+  run(call: Call) {
+    const [text, count, ...rest] = call.args
+    const keyCount = integerIn(count!)
+    if (keyCount < 0) refuse("Number of keys can't be negative")
+    if (keyCount > rest.length) refuse("Number of keys can't be greater than number of args")
+    const script = KNOWN_SCRIPTS.get(shaOf(text!)) ?? refuse('No matching script. Please use EVAL.', 'NOSCRIPT')
+    const args = rest.slice(call.all.length)
+    if (call.all.length === 0 || args.length < script.arity)
+      refuse(`the script takes a key and ${script.arity} arguments`)
+    return script.run({ ...call, args })
+  },
+})
 
 export const SCRIPT_COMMANDS: Commands = {
-  eval: writes(-3, (call) => (isRelease(call.args[0]!) ? release(call) : noLua()), [3, 3, 1]),
-  evalsha: writes(
-    -3,
-    (call) => (isKnown(call.args[0]!) ? release(call) : refuse('No matching script. Please use EVAL.', 'NOSCRIPT')),
-    [3, 3, 1],
-  ),
+  eval: evaluate(recognize),
+  evalsha: evaluate((sha) => sha.toLowerCase()),
   script: keyless('write', -2, (call) => {
     const [subcommand, ...rest] = call.args
-    if (/^exists$/i.test(subcommand!)) return rest.map((sha) => Number(isKnown(sha)))
-    if (/^load$/i.test(subcommand!)) return isRelease(rest.join()) ? RELEASE_SHA : noLua()
+    if (/^exists$/i.test(subcommand!)) return rest.map((sha) => Number(KNOWN_SCRIPTS.has(sha.toLowerCase())))
+    if (/^load$/i.test(subcommand!)) return recognize(rest.join())
     return unknownSubcommand(call)
   }),
 }

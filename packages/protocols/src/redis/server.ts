@@ -1,5 +1,4 @@
 /** The commands about the connection and the server. */
-import { VERSION } from '@sojourn/core/internal'
 import { glob } from '../keyspace/glob.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
@@ -13,10 +12,9 @@ import {
   wrongArity,
 } from './command.js'
 import { DATABASES } from './databases.js'
+import { info, REDIS_VERSION } from './info.js'
 import { OK, type Reply, refuse, status } from './replies.js'
 
-/** Clients choose their commands by it. */
-const REDIS_VERSION = '7.0.0'
 const PONG = status('PONG')
 
 /** The settings that tools ask for. */
@@ -60,29 +58,6 @@ const client = (call: Call): Reply => {
     default:
       return unknownSubcommand(call)
   }
-}
-
-const info = ({ args, caller: { server }, settings }: Call): Reply => {
-  const sections = {
-    Server: {
-      redis_version: REDIS_VERSION,
-      sojourn_version: VERSION,
-      redis_mode: 'standalone',
-      uptime_in_seconds: server.uptimeSeconds,
-    },
-    Clients: { connected_clients: server.connections },
-    Persistence: { loading: 0 },
-    Replication: { role: 'master' },
-    Cluster: { cluster_enabled: 0 },
-  }
-  const asked = args.length === 0 ? ['all'] : args.map((arg) => arg.toLowerCase())
-  const text = Object.entries(sections)
-    .filter(([title]) => [title.toLowerCase(), 'all', 'default', 'everything'].some((name) => asked.includes(name)))
-    .map(([title, fields]) =>
-      [`# ${title}`, ...Object.entries(fields).map((field) => field.join(':')), ''].join('\r\n'),
-    )
-    .join('\r\n')
-  return settings.version === 3 ? { printed: `=${text.length + 4}\r\ntxt:${text}\r\n` } : text
 }
 
 const wait = ({ args, keys: { space, writes } }: Call): Promise<Reply> => {

@@ -95,15 +95,17 @@ export class Transaction {
       for (const { key, version } of watched)
         if ((await keys.peek(key, versionOf)) !== version) return settings.version === 3 ? '_\r\n' : '*-1\r\n'
       const counted = replyMeter(this.#caller)
-      const replies = await inTurn(queue, async (request) => {
-        try {
-          const reply = await request.run()
-          // A write that has succeeded says so, even beyond the limit.
-          return /^[+:]/.test(reply) ? reply : counted(reply)
-        } catch (error) {
-          return this.#caller.failed(error)
-        }
-      })
+      const replies = await keys.transact(() =>
+        inTurn(queue, async (request) => {
+          try {
+            const reply = await request.run()
+            // A write that has succeeded says so, even beyond the limit.
+            return /^[+:]/.test(reply) ? reply : counted(reply)
+          } catch (error) {
+            return this.#caller.failed(error)
+          }
+        }),
+      )
       return `*${replies.length}\r\n${replies.join('')}`
     }
     return {

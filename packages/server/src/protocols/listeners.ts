@@ -17,7 +17,15 @@ const DIALOGUES = { redis: RedisDialogue, memcached: MemcachedDialogue }
 type Protocol = keyof typeof DIALOGUES
 
 /** Session libraries often hide errors, so these are logged. Their messages contain nothing that a client has sent. */
-const LOGGED = ['TOKEN_REFUSED', 'SCOPE_REFUSED', 'FRAME_INVALID', 'FRAME_TOO_LARGE', 'OVERLOADED', 'SESSION_TOO_LARGE']
+const LOGGED = [
+  'TOKEN_REFUSED',
+  'SCOPE_REFUSED',
+  'FRAME_INVALID',
+  'FRAME_TOO_LARGE',
+  'OVERLOADED',
+  'SESSION_TOO_LARGE',
+  'TIMEOUT',
+]
 
 /** Clients try optional commands whenever they connect. */
 const isFailure = (error: unknown): boolean => !isSojournError(error, 'COMMAND_REFUSED')
@@ -102,7 +110,8 @@ export class ProtocolListeners {
 
   #dropped(): void {
     this.#lateWrites++
-    const message = 'dropped a write that would have brought back a deleted key'
+    const message =
+      'dropped a write that would have brought back a deleted key. If logins fail, keyspace.final, keyspace.unpooled or keyspace.merge does not fit the app'
     this.#options.throttle.write({ name: 'late write', level: 'info', body: {}, message })
   }
 
@@ -112,7 +121,12 @@ export class ProtocolListeners {
     if (!isSojournError(error)) throttle.unexpected(error)
     else if (LOGGED.includes(error.code)) {
       const body = { listener, why: error.path === undefined ? error.message : error.code }
-      throttle.write({ name: `${listener} ${error.code}`, level: 'warn', body, message: 'refused a client' })
+      throttle.write({
+        name: `${listener} ${error.code} ${error.limit}`,
+        level: 'warn',
+        body,
+        message: 'refused a client',
+      })
     }
   }
 }

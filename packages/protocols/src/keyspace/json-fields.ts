@@ -1,0 +1,109 @@
+/**
+ * The fields of a JSON object, in a form that merges. Values stay text, because parsing and printing would change
+ * numbers such as `10.0` and 64-bit ids.
+ */
+import { type Data, isPlainObject, sameValue } from '@sojourn/core/internal'
+import { jsonIn } from '@sojourn/net'
+
+/** Deeper objects are one value, so that no function here recurses further. */
+const MAX_DEPTH = 16
+
+const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"/.source
+const TOKENS = new RegExp(`${STRING}|[{}[\\],:]|[^\\s{}[\\],:"]+`, 'g')
+const STRINGS_AND_SPACES = new RegExp(`${STRING}|\\s+`, 'g')
+
+/** Sessions cannot have a field `__proto__`. */
+export const toField = (name: string): string => name.replace(/^_*__proto__$/, '_$&')
+export const fromField = (field: string): string => field.replace(/^_(_*__proto__)$/, '$1')
+
+/** A value as it was written. `before` has its name, and `after` the spaces up to the next comma. */
+interface Written {
+  readonly before: string
+  readonly text: string
+  readonly after: string
+  /** By field, if it is an object. Of two with the same name, the last one counts. */
+  readonly members: ReadonlyMap<string, Written> | undefined
+}
+
+/** Undefined unless the text is a JSON object. */
+const parse = (json: string): Written | undefined => {
+  if (!/^\s*\{/.test(json) || jsonIn(json) === undefined) return undefined
+  const tokens = [...json.matchAll(TOKENS)]
+  let at = 0
+  const endOfLast = () => tokens[at - 1]!.index + tokens[at - 1]![0].length
+  const takeMembers = (depth: number) => {
+    const members = new Map<string, Written>()
+    while (tokens[at++]![0] !== '}') {
+      if (tokens[at]![0] === '}') continue
+      const [from, name] = [endOfLast(), JSON.parse(tokens[at]![0])]
+      at += 2
+      members.set(toField(name), take(from, depth))
+    }
+    return members
+  }
+  const skip = (): undefined => {
+    let open = 0
+    do {
+      const [token] = tokens[at++]!
+      if (token === '{' || token === '[') open++
+      else if (token === '}' || token === ']') open--
+    } while (open > 0)
+  }
+  const take = (from: number, depth: number): Written => {
+    const { 0: first, index: start } = tokens[at]!
+    const members = first === '{' && depth < MAX_DEPTH ? takeMembers(depth + 1) : skip()
+    const end = endOfLast()
+    const after = json.slice(end, tokens[at]?.index)
+    return { before: json.slice(from, start), text: json.slice(start, end), after, members }
+  }
+  return take(0, 0)
+}
+
+/** Without the spaces and escapes in which serializers differ, so that printing a value again is no change. */
+const normalized = (text: string): string =>
+  text.replace(STRINGS_AND_SPACES, (part) => (part[0] === '"' ? JSON.stringify(JSON.parse(part)) : ''))
+
+const toData = ({ text, members }: Written): Data | string =>
+  members ? Object.fromEntries([...members].map(([field, each]) => [field, toData(each)])) : normalized(text)
+
+/** Nested objects, whose other values are JSON texts. Undefined unless the text is a JSON object. */
+export const fieldsIn = (json: string): Data | undefined => {
+  const written = parse(json)
+  return written && (toData(written) as Data)
+}
+
+/** How the values other than objects are stored. */
+interface Leaves {
+  isSame(text: string, stored: unknown): boolean
+  print(stored: unknown): string
+}
+
+export const TEXT_LEAVES: Leaves = { isSame: (text, stored) => normalized(text) === stored, print: String }
+/** Those of earlier versions. */
+export const PARSED_LEAVES: Leaves = {
+  isSame: (text, stored) => sameValue(JSON.parse(text), stored),
+  print: JSON.stringify,
+}
+
+const patch = (written: Written | undefined, merged: unknown, leaves: Leaves): string => {
+  if (!isPlainObject(merged))
+    return written && leaves.isSame(written.text, merged) ? written.text : leaves.print(merged)
+  if (written && !written.members && leaves.isSame(written.text, merged)) return written.text
+  const members = written?.members ?? new Map<string, Written>()
+  const fields = new Set([...members.keys(), ...Object.keys(merged)])
+  let isChanged = !written?.members
+  const parts = [...fields].flatMap((field) => {
+    const old = members.get(field)
+    const text = Object.hasOwn(merged, field) ? patch(old, merged[field], leaves) : undefined
+    isChanged ||= text !== old?.text
+    if (text === undefined) return []
+    return old ? old.before + text + old.after : `${JSON.stringify(fromField(field))}:${text}`
+  })
+  return isChanged ? `{${parts.join(',')}}` : written!.text
+}
+
+/** Puts merged fields into the text of the last write. The rest keeps its order, spaces, escapes and digits. */
+export const withFields = (json: string, merged: Data, leaves: Leaves): string => {
+  const written = parse(json)
+  return written ? written.before + patch(written, merged, leaves) + written.after : json
+}

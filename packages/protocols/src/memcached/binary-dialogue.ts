@@ -1,0 +1,155 @@
+/** Turns the packets of Memcached's binary protocol into requests. */
+import { messageOf, SojournError } from '@sojourn/core/internal'
+import { answered, type Caller, checkCommandSize, type Dialogue, type Request } from '../dialogue.js'
+import { detached, type Input } from '../input.js'
+import { type Bytes, bytesOf } from '../keyspace/values.js'
+import { FAILURES, OPERATIONS, type Operation, type Packet, type Response } from './binary.js'
+import { keyNamed, tokenRemover } from './key-names.js'
+
+export const REQUEST_MAGIC = 0x80
+const RESPONSE_MAGIC = 0x81
+const HEADER_BYTES = 24
+
+interface Header {
+  readonly opcode: number
+  readonly keyBytes: number
+  readonly extraBytes: number
+  readonly bodyBytes: number
+  /** The client finds its request by it. */
+  readonly opaque: number
+  readonly cas: bigint
+}
+
+/** @throws FRAME_INVALID */
+const headerIn = (bytes: Buffer): Header => {
+  const [keyBytes, extraBytes, bodyBytes] = [bytes.readUInt16BE(2), bytes[4]!, bytes.readUInt32BE(8)]
+  if (bytes[0] !== REQUEST_MAGIC) throw new SojournError('FRAME_INVALID', 'a packet does not begin with 0x80')
+  if (keyBytes + extraBytes > bodyBytes) throw new SojournError('FRAME_INVALID', 'a packet is shorter than its key')
+  return {
+    opcode: bytes[1]!,
+    keyBytes,
+    extraBytes,
+    bodyBytes,
+    opaque: bytes.readUInt32BE(12),
+    cas: bytes.readBigUInt64BE(16),
+  }
+}
+
+const print = (to: Pick<Header, 'opcode' | 'opaque'>, response: Response): Bytes => {
+  const { status = 0, extras = '', name = '', value = '', cas = 0n } = response
+  const header = Buffer.alloc(HEADER_BYTES)
+  header[0] = RESPONSE_MAGIC
+  header[1] = to.opcode
+  header.writeUInt16BE(name.length, 2)
+  header[4] = extras.length
+  header.writeUInt16BE(status, 6)
+  header.writeUInt32BE(extras.length + name.length + value.length, 8)
+  header.writeUInt32BE(to.opaque, 12)
+  header.writeBigUInt64BE(cas, 16)
+  return header.toString('latin1') + extras + name + value
+}
+
+const STATUS_BY_CODE: { readonly [code: string]: Response } = {
+  TOKEN_REFUSED: FAILURES.AUTH,
+  SCOPE_REFUSED: FAILURES.AUTH,
+  SESSION_TOO_LARGE: FAILURES.TOO_LARGE,
+  FRAME_TOO_LARGE: FAILURES.TOO_LARGE,
+  COMMAND_REFUSED: FAILURES.INVALID,
+  FRAME_INVALID: FAILURES.INVALID,
+  INVALID_DATA: FAILURES.INVALID,
+}
+
+const failureOf = (error: SojournError | undefined): Response => {
+  if (error === undefined) return FAILURES.INTERNAL
+  const value = bytesOf(error.code === 'COMMAND_REFUSED' ? messageOf(error) : error.message)
+  return { ...(STATUS_BY_CODE[error.code] ?? FAILURES.INTERNAL), value }
+}
+
+const fits = ({ extraBytes, name, hasValue }: Operation, header: Header): boolean =>
+  extraBytes.includes(header.extraBytes) &&
+  (name === 'any' || header.keyBytes > 0 === (name === 'key')) &&
+  (hasValue || header.bodyBytes === header.extraBytes + header.keyBytes)
+
+export class BinaryDialogue implements Dialogue {
+  readonly heldBytes = 0
+  readonly #caller: Caller
+  readonly #withoutToken: (name: Bytes) => Bytes
+  /** That of the packet whose body is incomplete. */
+  #header: Header | undefined
+  /** The request that an error answers. */
+  #failing = { opcode: 0, opaque: 0 }
+
+  constructor(caller: Caller) {
+    this.#caller = caller
+    this.#withoutToken = tokenRemover(caller)
+  }
+
+  get isPartial(): boolean {
+    return this.#header !== undefined
+  }
+
+  printError(error: SojournError | undefined): Bytes {
+    return print(this.#failing, failureOf(error))
+  }
+
+  next(input: Input): Request | undefined {
+    if (this.#header === undefined) {
+      const bytes = input.bytes(HEADER_BYTES)
+      if (bytes === undefined) return undefined
+      this.#header = this.#failing = headerIn(Buffer.from(bytes, 'latin1'))
+      checkCommandSize(HEADER_BYTES + this.#header.bodyBytes, this.#caller)
+    }
+    const header = this.#header
+    const body = input.bytes(header.bodyBytes)
+    if (body === undefined) return undefined
+    this.#header = undefined
+    const operation = OPERATIONS.get(header.opcode)
+    if (operation === undefined) return answered('unknown', print(header, FAILURES.UNKNOWN))
+    if (!fits(operation, header)) return answered(operation.label, print(header, FAILURES.INVALID))
+    const [keyAt, valueAt] = [header.extraBytes, header.extraBytes + header.keyBytes]
+    const name = body.slice(keyAt, valueAt)
+    // A wrong token closes the connection.
+    const bareName = operation.name === 'key' ? this.#withoutToken(name) : undefined
+    const parts = { extras: Buffer.from(body.slice(0, keyAt), 'latin1'), name, value: detached(body.slice(valueAt)) }
+    try {
+      return this.#request(header, operation, parts, bareName)
+    } catch (error) {
+      return answered(operation.label, this.#failed(header, error))
+    }
+  }
+
+  #request(
+    header: Header,
+    operation: Operation,
+    parts: Pick<Packet, 'extras' | 'name' | 'value'>,
+    bareName: Bytes | undefined,
+  ): Request {
+    const { label, scope, unsaid } = operation
+    const caller = this.#caller
+    if (scope) caller.need(scope)
+    const keys = bareName === undefined ? [] : [keyNamed(bareName)]
+    const run = async () => {
+      try {
+        const responses = await operation.run({
+          ...parts,
+          cas: header.cas || undefined,
+          key: keys[0]!,
+          keys: caller.keys,
+          caller,
+        })
+        return [responses]
+          .flat()
+          .map((each) => ((each.status ?? 0) === unsaid ? '' : print(header, each)))
+          .join('')
+      } catch (error) {
+        return this.#failed(header, error)
+      }
+    }
+    return { name: label, bytes: HEADER_BYTES + header.bodyBytes, keys, isBarrier: keys.length === 0, run }
+  }
+
+  #failed(header: Header, error: unknown): Bytes {
+    this.#failing = header
+    return this.#caller.failed(error)
+  }
+}

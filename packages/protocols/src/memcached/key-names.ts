@@ -1,0 +1,25 @@
+/** The keys of a Memcached client. Not all session libraries can authenticate, but all can put a prefix before keys. */
+import type { Caller } from '../dialogue.js'
+import { detached } from '../input.js'
+import { type Key, keyOf } from '../keyspace/entry.js'
+import type { Bytes } from '../keyspace/values.js'
+import { BAD_FORMAT, refuse } from './items.js'
+
+const MAX_KEY_BYTES = 250
+const TOKEN_PREFIX = /^token=([^@]*)@/
+
+/** Returns a function that removes the token from a name, if there is one, and authenticates the caller with it. */
+export const tokenRemover = (caller: Caller): ((name: Bytes) => Bytes) => {
+  let last: Bytes | undefined
+  return (name) => {
+    const [prefix = '', token] = TOKEN_PREFIX.exec(name) ?? []
+    if (token !== undefined && token !== last) {
+      last = detached(token)
+      caller.authenticate(last)
+    }
+    return name.slice(prefix.length)
+  }
+}
+
+export const keyNamed = (name: Bytes): Key =>
+  name.length > MAX_KEY_BYTES ? refuse(BAD_FORMAT) : keyOf(0, detached(name))

@@ -1,0 +1,69 @@
+/** `INFO`, with the fields that clients and redis_exporter read. */
+import { VERSION } from '@sojourn/core/internal'
+import type { Keyspace } from '../keyspace/keyspace.js'
+import type { Call } from './command.js'
+import type { Reply } from './replies.js'
+
+/** Clients choose their commands by it. */
+export const REDIS_VERSION = '7.0.0'
+/** Clients send `INFO` when they connect, and must not wait for a shard that has no server. */
+const MAX_COUNT_MS = 500
+const ALL_SECTIONS = ['all', 'default', 'everything']
+
+type Fields = { readonly [name: string]: string | number }
+
+/** Sessions are not counted by database, and each has a deadline. */
+const keyspaceOf = async ({ sessions, clock }: Keyspace): Promise<Fields> => {
+  const keys = await new Promise<number>((resolve) => {
+    const timer = clock.after(MAX_COUNT_MS, () => resolve(0))
+    sessions
+      .count()
+      .then(resolve, () => resolve(0))
+      .finally(() => timer.cancel())
+  })
+  return keys > 0 ? { db0: `keys=${keys},expires=${keys},avg_ttl=0` } : {}
+}
+
+const SECTIONS: { readonly [title: string]: (call: Call) => Fields | Promise<Fields> } = {
+  Server: ({ caller }) => ({
+    redis_version: REDIS_VERSION,
+    sojourn_version: VERSION,
+    redis_mode: 'standalone',
+    uptime_in_seconds: caller.server.uptimeSeconds,
+  }),
+  Clients: ({ caller }) => ({ connected_clients: caller.server.connections, maxclients: caller.limits.maxConnections }),
+  Memory: () => {
+    const bytes = process.memoryUsage.rss()
+    const human = `${(bytes / 2 ** 20).toFixed(2)}M`
+    // No key is evicted for lack of memory, so there is no `maxmemory` to run into.
+    return {
+      used_memory: bytes,
+      used_memory_human: human,
+      used_memory_rss: bytes,
+      maxmemory: 0,
+      maxmemory_policy: 'noeviction',
+    }
+  },
+  Persistence: () => ({ loading: 0 }),
+  Stats: ({ caller: { server } }) => ({
+    total_connections_received: server.accepted,
+    total_commands_processed: server.commands,
+    evicted_keys: 0,
+  }),
+  Replication: () => ({ role: 'master' }),
+  Cluster: () => ({ cluster_enabled: 0 }),
+  Keyspace: ({ keys }) => keyspaceOf(keys.space),
+}
+
+export const info = async (call: Call): Promise<Reply> => {
+  const asked = call.args.map((arg) => arg.toLowerCase())
+  const isAll = asked.length === 0 || ALL_SECTIONS.some((name) => asked.includes(name))
+  const sections = Object.entries(SECTIONS)
+    .filter(([title]) => isAll || asked.includes(title.toLowerCase()))
+    .map(async ([title, fieldsOf]) => {
+      const lines = Object.entries(await fieldsOf(call)).map((field) => field.join(':'))
+      return [`# ${title}`, ...lines, ''].join('\r\n')
+    })
+  const text = (await Promise.all(sections)).join('\r\n')
+  return call.settings.version === 3 ? { printed: `=${text.length + 4}\r\ntxt:${text}\r\n` } : text
+}

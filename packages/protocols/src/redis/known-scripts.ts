@@ -1,0 +1,118 @@
+/** What the scripts of lock and session libraries do, by the SHA-1 of their text or of its normalized form. */
+import { inTurn } from '../dialogue.js'
+import { type Change, DELETE, type Entry, FOREVER } from '../keyspace/entry.js'
+import { type Call, type Command, integerIn, ttlIn } from './command.js'
+import { hashOf } from './hashes.js'
+import { OK, type Reply } from './replies.js'
+import { stringOf } from './strings.js'
+
+/** The `args` of its call are those after the keys, and `arity` is their number. */
+type Script = Pick<Command, 'arity' | 'run'>
+
+const expiry = (call: Call, text: string) => ({ kind: 'expire', ttlMs: ttlIn(call, 'px', text, -FOREVER) }) as const
+const pttlOf = ({ ttlMs }: Entry): number => (ttlMs === FOREVER ? -1 : ttlMs)
+
+/** Acts on a lock whose value is the first argument. */
+const ifHeld = (
+  arity: number,
+  act: (lock: Entry, call: Call) => readonly [Reply, (Change | undefined)?],
+  otherwise: Reply = 0,
+): Script => ({
+  arity,
+  run: (call) =>
+    call.keys.change(call.key, (entry) => (stringOf(entry) === call.args[0] ? act(entry!, call) : [otherwise])),
+})
+
+/** Newer versions of redis-py leave a lock alone, where older ones let it expire at once. */
+const unlessOver = (change: ReturnType<typeof expiry>, mayEnd: boolean) =>
+  mayEnd || change.ttlMs > 0 ? change : undefined
+
+const release = ifHeld(1, () => [1, DELETE])
+const refresh = (mayEnd: boolean) => ifHeld(2, (_, call) => [1, unlessOver(expiry(call, call.args[1]!), mayEnd)])
+const extend = (mayEnd: boolean) =>
+  ifHeld(3, ({ ttlMs: leftMs }, call) => {
+    if (leftMs === FOREVER) return [0]
+    const ttlMs = expiry(call, call.args[1]!).ttlMs + (call.args[2] === '0' ? leftMs : 0)
+    return [1, unlessOver({ kind: 'expire', ttlMs }, mayEnd)]
+  })
+
+/** Acts on several locks if all have the first argument as their value. */
+const ifAllHeld = (arity: number, act: (locks: readonly Entry[], call: Call) => Promise<Reply> | Reply): Script => ({
+  arity,
+  async run(call) {
+    const locks = await inTurn(call.all, (key) => call.keys.peek(key, (entry) => entry))
+    return locks.every((lock) => lock?.value === call.args[0]) ? act(locks as Entry[], call) : null
+  },
+})
+
+/** Another server may have taken a lock since it was read. */
+const changeAll = async ({ keys, all, args }: Call, change: Change): Promise<Reply> => {
+  await inTurn(all, (key) => keys.change(key, (entry) => [null, entry?.value === args[0] ? change : undefined]))
+  return OK
+}
+
+const shortestTtl = (locks: readonly Entry[]): number => {
+  const shortest = locks.reduce((least, { ttlMs }) => Math.min(least, ttlMs), FOREVER)
+  return shortest === FOREVER ? 0 : shortest
+}
+
+/** Takes locks that are all free, or all begin with the caller's token. The arguments: value, token length, time. */
+const obtain: Script = {
+  arity: 3,
+  async run(call) {
+    const { keys, all, args } = call
+    const lock = { kind: 'swap', value: args[0]!, ttlMs: ttlIn(call, 'px', args[2]!) } as const
+    const token = lock.value.slice(0, Number(integerIn(args[1]!)))
+    const isOwn = (entry: Entry | undefined) => stringOf(entry)?.startsWith(token) ?? false
+    const found = await inTurn(all, (key) => keys.peek(key, (entry) => entry))
+    if (found.some(Boolean) && !found.every(isOwn)) return null
+    const taken = await inTurn(all, (key) =>
+      keys.change(key, (entry) => (entry && !isOwn(entry) ? [false] : [true, lock])),
+    )
+    if (taken.every(Boolean)) return OK
+    await changeAll(call, DELETE)
+    return null
+  },
+}
+
+/** The arguments: absolute expiry, sliding expiry, seconds to live or -1, data. */
+const setCacheEntry: Script = {
+  arity: 4,
+  run(call) {
+    const [absolute, sliding, seconds, data] = call.args as [string, string, string, string]
+    const ttlMs = seconds === '-1' ? undefined : ttlIn(call, 'ex', seconds, -FOREVER)
+    return call.keys.change(call.key, (entry) => {
+      const value = new Map(hashOf(entry)).set('absexp', absolute).set('sldexp', sliding).set('data', data)
+      return [1, { kind: 'save', value, ttlMs }]
+    })
+  },
+}
+
+export const KNOWN_SCRIPTS: ReadonlyMap<string, Script> = new Map([
+  // php-redis, and all normalized copies, such as Laravel's
+  ['b70c2384248f88e6b75b9f89241a180f856ad852', release],
+  ['436c6eb9061c0fd6bb5eb9f0ccd80873a070bd03', release],
+  // redis-py 3.5 to 7, and the two that differ in 8
+  ['c3f8721cbb97f72bc19e972846bd7aaf91901658', release],
+  ['a4e8783852e6b949f9ef3a97212805108459a890', extend(true)],
+  ['1cac51482acf5858da00f6d685d68f886cd6b6b2', refresh(true)],
+  ['f335028e570b0f7f958d558097d9857b8dd9b09b', extend(false)],
+  ['86adac77e1e4eac7090cbbe12386ad98a2b4124c', refresh(false)],
+  // redislock 0.7 to 0.9
+  ['80a1b5f2cfccec3b7119ba7721d2127682b691a7', obtain],
+  ['cf0e94b2e9ffc7e04395cf88f7583fc309985910', release],
+  ['a7aba3bc5d6e99b3003da8b9d80a63b9f4092ecf', refresh(true)],
+  ['6484da7d58920897fdc22b7f9afd1a3d47524ea8', ifHeld(1, (lock) => [pttlOf(lock)], -3)],
+  // redislock 0.10
+  ['eb0c00d98f6f33b4262419a509002884540f30be', obtain],
+  ['9470c810040e272ee6c579d8d4331aaf6332a7b1', ifAllHeld(1, (_, call) => changeAll(call, DELETE))],
+  ['5a22d7e8431313862816d4416b5e46dd70fc340d', ifAllHeld(2, (_, call) => changeAll(call, expiry(call, call.args[1]!)))],
+  ['66e1084c2d842a7e8c271925aae90219fac4e129', ifAllHeld(1, shortestTtl)],
+  // RedisCache of ASP.NET Core, with HSET and with HMSET: with LF, with CR LF, and normalized
+  ['241ff9be272d2cc7ea3ff7a9c556b75e143d4c26', setCacheEntry],
+  ['3915ee22fda531a1d5661f2523d0443fd35ff0a4', setCacheEntry],
+  ['ae9dc73df6d9bfb7e34f3bb7ea845b3092fc098a', setCacheEntry],
+  ['19d6145c6bb04ad20392ffe92c1a0d333ed7564e', setCacheEntry],
+  ['2cf3a5ca51adf9b3b3500002e73e176dc3c54e26', setCacheEntry],
+  ['61fc0a9e58efe76b1e2bc9ca97f31e9110fe015d', setCacheEntry],
+])
