@@ -58,6 +58,25 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     await expect(connect(server.at({ username: 'app', ...schema('newer') }))).rejects.toThrow(/lacks a right/)
   })
 
+  it('[STORE-20] needs one free connection for a process', async () => {
+    await server.execute(
+      `create role small login password '${server.password}' connection limit 1`,
+      'create schema small authorization small',
+    )
+    expect(await use(server.at({ username: 'small', search: '?schema=small' }))).toBe(1)
+  })
+
+  it('[STORE-20] frees a shard that did not open', async () => {
+    const location = server.at({ search: '?prefix=broken_' })
+    const [a, b] = [await connect(location, 'a'), await connect(location, 'b')]
+    await server.execute('alter table broken_journal rename to away')
+    await expect(a.open(0)).rejects.toThrow(/broken_journal/)
+    await server.execute('alter table away rename to broken_journal')
+    expect((await a.renew()).owners[0]).toBeUndefined()
+    await (await b.open(0))!.close()
+    await Promise.all([a.close(), b.close()])
+  })
+
   it('shares a region with others, which must keep their order', async () => {
     const both = ['one', 'two'].map((schema) => server.at({ search: `?schema=${schema}` }))
     const [a, b] = [await connect(both.join(','), 'a'), await connect(both.join(','), 'b')]

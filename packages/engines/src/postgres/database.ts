@@ -5,8 +5,8 @@ import { type LogEnd, refusalOf } from '../shared/fencing.js'
 import { Gathered } from '../shared/gathered.js'
 import { type Lane, Lanes } from '../shared/lanes.js'
 import { pages } from '../shared/pages.js'
-import { isPassing } from './failure.js'
-import { postgresLeases } from './leases.js'
+import { isAtLimit, isPassing } from './failure.js'
+import { PostgresLeases } from './leases.js'
 import { nameOf, type PostgresLocation } from './location.js'
 import type { PostgresSettings } from './options.js'
 import { packed } from './packed.js'
@@ -31,14 +31,17 @@ export class PostgresDatabase implements Database {
 
   constructor(location: PostgresLocation, driver: Driver, limits: PostgresSettings, region: SharedStorageOptions) {
     const { clock, random } = region
-    const { maxWaiting, connections } = limits
+    const { maxWaiting } = limits
     this.#clock = clock
     this.#tables = tablesOf(location)
     this.name = `the tables ${this.#tables.region} …`
     this.#sql = statementsFor(this.#tables)
     this.#open = () => PostgresSession.open({ driver, location, limits, clock })
-    this.#lanes = new Lanes({ limits, clock, random, name: nameOf(location), open: this.#open, isPassing }, connections)
-    this.leases = postgresLeases(this.#lanes, this.#sql, region)
+    this.#lanes = new Lanes(
+      { limits, clock, random, name: nameOf(location), open: this.#open, isPassing, isAtLimit },
+      location.connections ?? limits.connections,
+    )
+    this.leases = new PostgresLeases(this.#lanes, this.#sql, region)
     this.#compactions = new Gathered({
       ...{ clock, maxWaiting, maxTrips: 1, maxItems: maxWaiting, maxBytes: 0 },
       sizeOf: () => 0,

@@ -11,7 +11,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   '42501': 'the user lacks a right. Grant CREATE and USAGE on the schema, or make the user the owner of the tables',
   '25006': 'the server is read-only. Give the address of the primary',
   '53100': 'the disk of the server is full',
-  '53300': 'the server has no free connection. Raise its max_connections',
+  '53300': 'the server has no free connection. Raise its limit, or give the other processes ?connections=1',
   '57014': 'the statement took too long',
 }
 
@@ -26,6 +26,8 @@ export const isPassing = (error: unknown): boolean => {
     ? error instanceof Error && /^Connection terminated|not queryable|timeout expired/.test(error.message)
     : PASSING.test(code) || LOST_CONNECTION.test(code)
 }
+
+export const isAtLimit = (error: unknown): boolean => isSojournError(error) && codeOf(error.cause) === '53300'
 
 /** @param name the server, such as `PostgreSQL at db.example.net:5432` */
 export const failureOf = (error: unknown, name: string): SojournError => {

@@ -1,6 +1,6 @@
 /** Leases in PostgreSQL, which expire by the clock of the server. */
 import type { Member, SharedStorageOptions } from '@sojourn/core/internal'
-import type { Leases, ShardEnd } from '../shared/database.js'
+import type { Leases, Opening, Renewal, ShardEnd } from '../shared/database.js'
 import type { Lanes } from '../shared/lanes.js'
 import type { PostgresSession } from './session.js'
 import type { Statements } from './statements.js'
@@ -8,15 +8,31 @@ import type { Statements } from './statements.js'
 /** A member, or the owner of a shard. */
 type RosterRow = Member & (ShardEnd | { readonly shard: null })
 
-export const postgresLeases = (
-  lanes: Lanes<PostgresSession>,
-  sql: Statements,
-  { member, leaseMs }: SharedStorageOptions,
-): Leases => ({
-  async renew(_open, timeoutMs) {
-    const rows = await lanes.run(
+export class PostgresLeases implements Leases {
+  readonly #lanes: Lanes<PostgresSession>
+  readonly #sql: Statements
+  readonly #region: SharedStorageOptions
+  /** The runs of the shards that are open or opening. Only their leases are renewed, so any other one expires. */
+  readonly #runs = new Set<string>()
+
+  constructor(lanes: Lanes<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
+    this.#lanes = lanes
+    this.#sql = sql
+    this.#region = region
+  }
+
+  async renew(_open: unknown, timeoutMs: number): Promise<Renewal> {
+    const { member, leaseMs } = this.#region
+    const rows = await this.#lanes.run(
       'reads',
-      (session) => session.query<RosterRow>(sql.renew, [member.id, member.address, leaseMs, session.timeline]),
+      (session) =>
+        session.query<RosterRow>(this.#sql.renew, [
+          member.id,
+          member.address,
+          leaseMs,
+          session.timeline,
+          [...this.#runs],
+        ]),
       timeoutMs,
     )
     const leases = rows.filter((row) => row.shard !== null)
@@ -25,26 +41,41 @@ export const postgresLeases = (
       owners: new Map(leases.map(({ shard, id, address }) => [shard, { id, address }])),
       ends: leases.filter(({ id }) => id === member.id),
     }
-  },
+  }
 
-  async open(shard, run) {
+  async open(shard: number, run: string): Promise<Opening | undefined> {
+    this.#runs.add(run)
+    try {
+      const opening = await this.#take(shard, run)
+      if (opening === undefined) this.#runs.delete(run)
+      return opening
+    } catch (error) {
+      // Not awaited: if the database does not answer, the lease expires.
+      this.release({ shard, run }).catch(() => {})
+      throw error
+    }
+  }
+
+  async #take(shard: number, run: string): Promise<Opening | undefined> {
+    const { member, leaseMs } = this.#region
     const values = [shard, run, member.id, member.address, leaseMs]
-    const [journal, rows] = await lanes.run('reads', (session) =>
-      session.query<{ number: number; place: string }>(sql.open, [...values, session.timeline]),
+    const [journal, rows] = await this.#lanes.run('reads', (session) =>
+      session.query<{ number: number; place: string }>(this.#sql.open, [...values, session.timeline]),
     )
     if (journal === undefined || rows === undefined) return undefined
-    const [size] = await lanes.run('bulk', (session) =>
-      session.query<{ first: number | null; bytes: number }>(sql.size, [shard]),
+    const [size] = await this.#lanes.run('bulk', (session) =>
+      session.query<{ first: number | null; bytes: number }>(this.#sql.size, [shard]),
     )
     const first = size!.first ?? journal.number + 1
     return { shard, run, place: rows.place, head: journal.number, written: rows.number, first, bytes: size!.bytes }
-  },
+  }
 
-  async release({ shard, run }) {
-    await lanes.run('reads', (session) => session.query(sql.release, [shard, run]))
-  },
+  async release({ shard, run }: Pick<Opening, 'shard' | 'run'>): Promise<void> {
+    this.#runs.delete(run)
+    await this.#lanes.run('reads', (session) => session.query(this.#sql.release, [shard, run]))
+  }
 
-  async leave() {
-    await lanes.run('reads', (session) => session.query(sql.leave, [member.id]))
-  },
-})
+  async leave(): Promise<void> {
+    await this.#lanes.run('reads', (session) => session.query(this.#sql.leave, [this.#region.member.id]))
+  }
+}

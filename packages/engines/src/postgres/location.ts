@@ -16,13 +16,24 @@ export interface PostgresLocation {
   /** The beginning of all table names. */
   readonly prefix: string
   readonly applicationName: string
+  /** Undefined for the engine's option. */
+  readonly connections: number | undefined
 }
 
 const SSL_MODES = ['disable', 'require', 'verify-ca', 'verify-full'] as const
 export type SslMode = (typeof SSL_MODES)[number]
 
 const STANDARD_PORT = 5432
-const PARAMETERS = ['sslmode', 'sslrootcert', 'schema', 'prefix', 'application_name', 'host', 'port'] as const
+const PARAMETERS = [
+  'sslmode',
+  'sslrootcert',
+  'schema',
+  'prefix',
+  'application_name',
+  'host',
+  'port',
+  'connections',
+] as const
 /** PostgreSQL cuts longer names. Bytes. */
 const MAX_NAME_BYTES = 63
 
@@ -41,7 +52,10 @@ export const parseLocation = (location: string): PostgresLocation => {
     throw refuse(`schema must have 1 to ${MAX_NAME_BYTES} bytes`)
   const sslmode = parameters.get('sslmode')
   if (sslmode !== undefined && !isSslMode(sslmode)) throw refuse(`sslmode must be one of ${SSL_MODES.join(', ')}`)
+  const connections = parameters.get('connections')
+  if (connections !== undefined && !/^[123]$/.test(connections)) throw refuse('connections must be 1, 2 or 3')
   return {
+    connections: connections === undefined ? undefined : Number(connections),
     hosts: hostsOf(authority, parameters),
     user,
     password,

@@ -87,14 +87,17 @@ const regionStatements = (tables: Tables, { members, leases, heads, journal, not
     from head order by part`,
   size: `select min(number)::float8 as first, coalesce(sum(octet_length(bytes)), 0)::float8 as bytes
     from ${journal} where shard = $1`,
-  /** Returns the live members, and the owners of the shards. Those of this process have the ends of their logs. */
+  /**
+   * Renews the leases of the given runs. Returns the live members, and the owners of the shards. Those of this process
+   * have the ends of their logs.
+   */
   renew: `with failover as (${noteFailover(tables, '$4')}),
     me as (
       insert into ${members} values ($1, $2, clock_timestamp() + $3 * interval '1 ms')
       on conflict (id) do update set expires = excluded.expires returning id),
     mine as (
       update ${leases} set expires = clock_timestamp() + $3 * interval '1 ms'
-      where member = $1 and expires > clock_timestamp() returning shard)
+      where member = $1 and run = any($5::text[]) and expires > clock_timestamp() returning shard)
     select null::int as shard, id, address, null as run, null::float8 as head, null::float8 as written
       from ${members} where expires > clock_timestamp() and id <> $1
     union all select null, id, $2, null, null, null from me

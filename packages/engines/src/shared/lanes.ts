@@ -5,12 +5,24 @@ import { type Call, Line, type LineOptions, type Session } from './line.js'
 const LANES = ['appends', 'reads', 'bulk'] as const
 export type Lane = (typeof LANES)[number]
 
+interface LanesOptions<S extends Session> extends LineOptions<S> {
+  /** True if the server has refused a connection because it has too many. */
+  readonly isAtLimit?: (error: unknown) => boolean
+}
+
 export class Lanes<S extends Session> {
   readonly #lines: readonly Line<S>[]
 
   /** @param connections with fewer than three, the last lanes share one */
-  constructor(options: LineOptions<S>, connections: number = LANES.length) {
-    this.#lines = Array.from({ length: connections }, () => new Line(options))
+  constructor(options: LanesOptions<S>, connections: number = LANES.length) {
+    // One connection is enough for all lanes, so a process that can take shards can also run them.
+    const share = (error: unknown): S => {
+      const shared = options.isAtLimit?.(error) ? this.#lines.find(({ session }) => session)?.session : undefined
+      if (shared === undefined) throw error
+      return shared
+    }
+    const open = () => options.open().catch(share)
+    this.#lines = Array.from({ length: connections }, () => new Line({ ...options, open }))
   }
 
   /** See {@link Line.run}. */

@@ -53,6 +53,11 @@ export class Line<S extends Session> {
     this.#backoff = new Backoff({ random, minMs: limits.minBackoffMs, maxMs: limits.maxBackoffMs, leastShare: 0.5 })
   }
 
+  /** Undefined unless it is connected. */
+  get session(): S | undefined {
+    return this.#session?.isOpen ? this.#session : undefined
+  }
+
   /**
    * Calls with an open connection, and again after a passing error. So a call must have the same effect if it is
    * executed several times, or once more after it has failed.
