@@ -80,4 +80,6 @@ export interface SharedEngine {
    * belongs to another region; STORE_FORMAT, STORE_FAILED
    */
   connect(location: string, options: SharedStorageOptions): Promise<SharedStorage>
+  /** The IP address from which this machine reaches the storage. Undefined if it is unknown. */
+  sourceAddress?(location: string, clock: Clock): Promise<string | undefined>
 }

@@ -18,7 +18,8 @@ export const mongodbEngine = (options: EngineOptions = {}): SharedEngine => {
   const limits = resolveEngine(options, 'mongodbEngine')
   return engineOf(
     limits,
-    async (address, region) => new MongoDatabase(parseLocation(address), await loadDriver(), limits, region),
+    parseLocation,
+    async (location, region) => new MongoDatabase(location, await loadDriver(), limits, region),
   )
 }
 

@@ -1,9 +1,10 @@
 /** Parses the URL of a MongoDB database. All parameters but `prefix` belong to the driver. */
-import { hostOf, parseAddress } from '../shared/address.js'
+import { type Host, hostOf, parseAddress } from '../shared/address.js'
 
 export interface MongoLocation {
   /** For the driver. */
   readonly url: string
+  readonly hosts: readonly Host[]
   /** The servers, without user and password. */
   readonly name: string
   readonly database: string
@@ -22,10 +23,10 @@ export const parseLocation = (location: string): MongoLocation => {
     'mongodb+srv',
   ])
   // Checked here, because the driver would quote the whole URL.
-  for (const host of authority.split(',')) hostOf(host, STANDARD_PORT)
-  const hosts = authority || 'localhost'
+  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
+  const servers = authority || 'localhost'
   const login = [user ?? '', ...(password === undefined ? [] : [password])].map(encodeURIComponent).join(':')
   const query = new URLSearchParams([...parameters].filter(([name]) => name !== 'prefix'))
-  const url = `${scheme}://${login && `${login}@`}${hosts}/${encodeURIComponent(path ?? '')}?${query}`
-  return { url, name: `MongoDB at ${hosts}`, database: path ?? 'sojourn', prefix }
+  const url = `${scheme}://${login && `${login}@`}${servers}/${encodeURIComponent(path ?? '')}?${query}`
+  return { url, hosts, name: `MongoDB at ${servers}`, database: path ?? 'sojourn', prefix }
 }

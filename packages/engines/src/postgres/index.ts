@@ -19,7 +19,8 @@ export const postgresEngine = (options: PostgresOptions = {}): SharedEngine => {
   const limits = resolvePostgres(options)
   return engineOf(
     limits,
-    async (address, region) => new PostgresDatabase(parseLocation(address), await loadDriver(), limits, region),
+    parseLocation,
+    async (location, region) => new PostgresDatabase(location, await loadDriver(), limits, region),
   )
 }
 

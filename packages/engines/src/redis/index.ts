@@ -18,7 +18,8 @@ export const redisEngine = (options: EngineOptions = {}): SharedEngine => {
   const limits = resolveEngine(options, 'redisEngine')
   return engineOf(
     limits,
-    async (address, region) => new RedisDatabase(parseLocation(address), await loadDriver(), limits, region),
+    parseLocation,
+    async (location, region) => new RedisDatabase(location, await loadDriver(), limits, region),
   )
 }
 

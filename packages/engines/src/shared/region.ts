@@ -1,8 +1,11 @@
 /** A region in a database: its members, and the shards that this process has opened. */
 import type { OpenedStorage, Roster, SharedEngine, SharedStorage, SharedStorageOptions } from '@sojourn/core/internal'
 import { refuseOption, SojournError } from '@sojourn/core/internal'
+import { sourceAddress } from '@sojourn/net'
+import type { Host } from './address.js'
 import { hex } from './bytes.js'
 import type { Database, RegionNote } from './database.js'
+import { LATE, within } from './deadline.js'
 import type { EngineSettings } from './options.js'
 import { spreadOver } from './spread.js'
 import { type Requests, requestsTo, ShardStorage } from './storage.js'
@@ -21,17 +24,25 @@ const MIN_RENEWAL_MS = 500
 /** Several addresses are joined with commas, which also separate the hosts of one address. */
 const NEXT_ADDRESS = /,(?=[a-z+]+:\/\/)/i
 
-export const engineOf = (
+export const engineOf = <L extends { readonly hosts: readonly Host[] }>(
   limits: EngineSettings,
-  databaseAt: (address: string, region: SharedStorageOptions) => Promise<Database>,
+  parse: (address: string) => L,
+  databaseAt: (location: L, region: SharedStorageOptions) => Promise<Database>,
 ): SharedEngine => ({
+  async sourceAddress(location, clock) {
+    // A path names a Unix socket.
+    const first = parse(location.split(NEXT_ADDRESS)[0]!).hosts.find(({ host }) => !host.startsWith('/'))
+    const address = first && (await within(clock, limits.connectTimeoutMs, sourceAddress(first.host, first.port)))
+    return address === LATE ? undefined : address
+  },
+
   async connect(location, options) {
     const { region, shards = NEW_REGION_SHARDS } = options
     if (!Number.isInteger(Math.log2(shards)) || shards > MAX_SHARDS)
       throw wrongShards(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
     const addresses = location.split(NEXT_ADDRESS)
     return spreadOver(addresses.length, async ({ index, count }) => {
-      const database = await databaseAt(addresses[index]!, options)
+      const database = await databaseAt(parse(addresses[index]!), options)
       try {
         const wanted = { format: FORMAT, region, shards, server: `${index + 1} of ${count}` }
         const stored = await database.prepare(wanted)

@@ -1,0 +1,30 @@
+/** Finds the address from which this machine reaches another one. */
+import { createSocket } from 'node:dgram'
+import { lookup } from 'node:dns/promises'
+
+/** Connecting a UDP socket only consults the routing table, and sends nothing. */
+const sourceOf = (address: string, family: number, port: number): Promise<string | undefined> => {
+  const socket = createSocket(family === 6 ? 'udp6' : 'udp4').unref()
+  return new Promise<string | undefined>((resolve) => {
+    socket.on('error', () => resolve(undefined)).on('connect', () => resolve(socket.address().address))
+    socket.connect(port, address)
+  }).finally(() => socket.close())
+}
+
+/**
+ * The local address that a connection to the host has. Undefined without a route, or for an unknown name.
+ * @example await sourceAddress('db.example.net', 5432) // '10.0.2.7'
+ */
+export const sourceAddress = async (host: string, port: number): Promise<string | undefined> => {
+  for (const { address, family } of await lookup(host, { all: true }).catch(() => [])) {
+    const source = await sourceOf(address, family, port)
+    if (source !== undefined) return source
+  }
+  return undefined
+}
+
+/**
+ * True for loopback and link-local addresses, which other machines cannot be expected to reach.
+ * @example isLocalAddress('169.254.172.2') // true
+ */
+export const isLocalAddress = (address: string): boolean => /^(127\.|169\.254\.|::1$|fe[89ab].:)/i.test(address)
