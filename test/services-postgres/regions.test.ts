@@ -91,6 +91,16 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
     await expect(plain.get(id)).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) })
   })
 
+  it('[PROC-20] names the address of a process that cannot be reached', async () => {
+    const options = { region: 'eu', location: location('far'), secret: SECRET, shards: 1 }
+    // Another program listens there.
+    const advertise = `127.0.0.1:${server.port}`
+    await using owner = await openRegion({ ...options, processes: { host: '127.0.0.1', advertise, lease: '1m' } })
+    await using other = await openRegion({ ...options, processes: { host: '127.0.0.1', timeout: '1s', lease: '1m' } })
+    const { id } = await owner.create({})
+    await expect(other.get(id)).rejects.toThrow(new RegExp(`${advertise} runs shard 0.*processes.advertise`))
+  })
+
   it('[STORE-1] keeps its sessions when processes join, leave and crash', async () => {
     const crashing = `
       import { openRegion } from 'sojourn/region'

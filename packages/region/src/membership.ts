@@ -5,6 +5,7 @@ import { Grants } from './grants.js'
 import type { RegionHost } from './host.js'
 import { RegionLinks } from './links/region-links.js'
 import type { RegionSettings } from './options.js'
+import { advertisedUrl } from './own-address.js'
 import type { OwnShard } from './own-shard.js'
 import { Processes } from './processes.js'
 import { checkRestored } from './restored-region.js'
@@ -43,7 +44,8 @@ export const joinRegion = async (
   const grants = new Grants(clock, settings.maxGrants)
   // The next owner of a shard does not know the copies, so they end before the lease.
   const mayGrant = () => shards?.isHeld(GRANT_MS) === true && shards.all.every(({ isOpen }) => isOpen)
-  const member = { id, address: await processes.listen(served, { watches: grants.watches, mayGrant }) }
+  const listening = await processes.listen(served, { watches: grants.watches, mayGrant })
+  const member = { id, address: advertisedUrl(listening, settings.advertise) }
   const connecting = engine.connect(String(settings.location), { ...settings, member, lost: failed })
   const storage = await checkRestored(connecting, host.awaitsRestored).catch((error: unknown) =>
     processes.close().then(() => Promise.reject(error)),

@@ -16,6 +16,7 @@ import {
 } from '@sojourn/core/internal'
 import { PORTS, REPLICA_OPTIONS } from '@sojourn/replica/options'
 import { MAX_SHARDS } from '@sojourn/wire'
+import { isAdvertised } from './own-address.js'
 import type { ProcessSockets } from './process-sockets.js'
 
 const MB = 1024 * 1024
@@ -52,8 +53,13 @@ export const REGION_OPTIONS = {
     {
       host: optional(
         textRule('a host name or an IP address of this machine'),
-        'The address at which the other processes of the region reach this one. With a directory, they use a Unix socket',
-        'the first address of a network interface',
+        'The address on which this process listens for the others of its region. With a directory, they use a Unix socket',
+        'the one from which it reaches the database, unless that is loopback or link-local',
+      ),
+      advertise: optional(
+        textRule('host, host:port or [IPv6 address]:port', isAdvertised),
+        'The address that the other processes dial, for example behind NAT',
+        '`host` and `port`',
       ),
       port: option(wholeRule(0, 65_535), 0, 'The port; 0 picks a free one'),
       lease: option(

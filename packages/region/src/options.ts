@@ -21,7 +21,8 @@ import type { RegionHost } from './host.js'
 import { type LinkSettings, linkSettings } from './links/settings.js'
 import { REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
-import { localSockets, networkSockets, ownAddress, type ProcessSockets } from './process-sockets.js'
+import { ownAddress } from './own-address.js'
+import { localSockets, networkSockets, type ProcessSockets } from './process-sockets.js'
 
 export interface RegionSettings {
   readonly region: string
@@ -33,6 +34,8 @@ export interface RegionSettings {
   readonly sockets: ProcessSockets | undefined
   readonly host: (id: string) => string
   readonly port: number
+  /** Undefined if the others dial the address of the listener. */
+  readonly advertise?: string | undefined
   /** Authenticates the processes to each other. Empty if only they can reach the sockets. */
   readonly secret: string
   readonly leaseMs: number
@@ -107,7 +110,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   }
 }
 
-type Place = Pick<RegionSettings, 'engine' | 'sockets' | 'host' | 'secret'>
+type Place = Pick<RegionSettings, 'engine' | 'sockets' | 'host' | 'advertise' | 'secret'>
 
 /**
  * Chooses the storage, and the sockets that fit it, by the location.
@@ -119,18 +122,19 @@ const placeOf = async (
   sockets: ProcessSockets,
   engine?: StorageEngine,
 ): Promise<Place> => {
-  const host = () => processes.host ?? ownAddress()
-  if (ports.shared) return { engine: ports.shared, sockets, host, secret: secret ?? '' }
-  const database = await databaseEngine(location)
+  const database = ports.shared ?? (await databaseEngine(location))
   if (database) {
-    if (secret === undefined)
+    if (secret === undefined && !ports.shared)
       refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
-    return { engine: database, sockets, host, secret: secret! }
+    const own = async () => ownAddress(await database.sourceAddress?.(String(location), ports.clock ?? systemClock))
+    const host = processes.host ?? (await own())
+    const advertise = processes.advertise ?? (['0.0.0.0', '::'].includes(host) ? await own() : undefined)
+    return { engine: database, sockets, host: () => host, advertise, secret: secret ?? '' }
   }
   if (typeof location !== 'string') refuseOption('location', 'is an array, and only databases can share a region')
   const directory = location as string
   if (directory === IN_MEMORY || ports.storage)
-    return { engine: aloneEngine(ports.storage), sockets: undefined, host, secret: '' }
+    return { engine: aloneEngine(ports.storage), sockets: undefined, host: (id) => id, secret: '' }
   return {
     engine: directoryEngine(engine),
     sockets: localSockets(processesIn(directory)),

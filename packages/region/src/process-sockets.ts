@@ -1,5 +1,4 @@
 /** Connects the processes of a region: over Unix sockets on one machine, over the network otherwise. */
-import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import type { Dial } from '@sojourn/client'
 import type { Clock } from '@sojourn/core/internal'
@@ -39,9 +38,3 @@ export const networkSockets = (clock: Clock, tls?: TlsFiles): ProcessSockets => 
     return dialWebSocket(secure ? url.replace(/^ws:/, 'wss:') : url, handler, given)
   },
 })
-
-/** The first address by which other machines reach this one. */
-export const ownAddress = (): string =>
-  Object.values(networkInterfaces())
-    .flatMap((addresses) => addresses ?? [])
-    .find(({ internal, family }) => !internal && family === 'IPv4')?.address ?? '127.0.0.1'

@@ -160,6 +160,12 @@ export class Router {
 
   #unavailable(shard: number): SojournError {
     const { shards, timeoutMs } = this.#options
+    const owner = shards.mayLose ? shards.otherOwner(shard) : undefined
+    if (owner)
+      return new SojournError(
+        'UNAVAILABLE',
+        `the process at ${owner.address} runs shard ${shard}, but did not answer within ${timeoutMs} ms. If that address cannot be reached from here, set its processes.host or processes.advertise`,
+      )
     const cause = shards.errorOf(shard)
     const why = cause instanceof Error ? `: ${cause.message}` : ''
     return new SojournError('UNAVAILABLE', `no process ran shard ${shard} within ${timeoutMs} ms${why}`, { cause })

@@ -1,0 +1,35 @@
+/** Chooses the address under which the other processes of a region know this one. */
+import { networkInterfaces } from 'node:os'
+import { isLocalAddress } from '@sojourn/net'
+
+const ADVERTISED = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i
+
+/**
+ * The address by which other machines most likely reach this one.
+ * @param source the address from which it reaches their common database
+ */
+export const ownAddress = (source?: string, interfaces = networkInterfaces()): string => {
+  const ofInterfaces = Object.values(interfaces)
+    .flatMap((addresses) => addresses ?? [])
+    .flatMap(({ internal, family, address }) => (!internal && family === 'IPv4' ? address : []))
+  const candidates = source === undefined ? ofInterfaces : [source, ...ofInterfaces]
+  return candidates.find((address) => !isLocalAddress(address)) ?? ofInterfaces[0] ?? '127.0.0.1'
+}
+
+/** True for `host`, `host:port` and `[IPv6 address]:port`. */
+export const isAdvertised = (text: string): boolean => {
+  const [, host, port] = ADVERTISED.exec(text) ?? []
+  return host !== undefined && (port === undefined || (Number(port) >= 1 && Number(port) <= 65_535))
+}
+
+/**
+ * @param listening the URL of the listener
+ * @param advertise replaces its host, and its port if it has one
+ */
+export const advertisedUrl = (listening: string, advertise: string | undefined): string => {
+  if (advertise === undefined) return listening
+  const port = listening.slice(listening.lastIndexOf(':') + 1)
+  // Only an IPv6 address without brackets does not match.
+  const [, host = `[${advertise}]`, ownPort = port] = ADVERTISED.exec(advertise) ?? []
+  return `ws://${host}:${ownPort}`
+}
