@@ -1,7 +1,7 @@
 /** Verified peer certificates, and the regions for which they are valid. */
 import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
-import type { TLSSocket } from 'node:tls'
+import { checkServerIdentity, type TLSSocket } from 'node:tls'
 import { quoted } from '@sojourn/core/internal'
 
 /**
@@ -57,3 +57,14 @@ const CLIENT_USAGES = ['1.3.6.1.5.5.7.3.2', '2.5.29.37.0']
 export const isForClients = ({ keyUsage }: X509Certificate): boolean =>
   // Undefined without key usages, although the types say otherwise.
   (keyUsage as string[] | undefined)?.some((usage) => CLIENT_USAGES.includes(usage)) !== false
+
+/**
+ * A `checkServerIdentity` that also accepts a certificate for one of other names.
+ * @example tls.connect({ host: '10.0.2.7', checkServerIdentity: checkIdentityOr(['cache.example.net']) })
+ */
+export const checkIdentityOr =
+  (names: readonly string[]): typeof checkServerIdentity =>
+  (host, certificate) =>
+    names.some((name) => checkServerIdentity(name, certificate) === undefined)
+      ? undefined
+      : checkServerIdentity(host, certificate)

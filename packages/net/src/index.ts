@@ -3,7 +3,7 @@
 export { AdmittedConnections } from './admitted-connections.js'
 export { Backoff, type BackoffOptions, jittered } from './backoff.js'
 export { dialStream } from './byte-stream.js'
-export { certificateRefusal, type HostOf, verifiedCertificate } from './certificate.js'
+export { certificateRefusal, checkIdentityOr, type HostOf, verifiedCertificate } from './certificate.js'
 export { ConnectionBudget, type UnauthenticatedStatus } from './connection-budget.js'
 export { type Fetch, systemFetch } from './fetch.js'
 export { FrameBatch, type FrameBatchOptions } from './frame-batch.js'
