@@ -74,6 +74,16 @@ describe('[SINK-2] a webhook', () => {
     expect(receiver.requests).toHaveLength(5)
   })
 
+  it.each([429, 502, 503, 504])('does not count %i as an attempt', async (status) => {
+    const receiver = await openReceiver()
+    receiver.answer = () => status
+    const sink = await opened(hook(receiver.url, { maxAttempts: 1 }))
+    await expect(sink.send([first])).rejects.toThrow(`${status}`)
+    receiver.answer = () => 204
+    expect(await sink.send([first])).toEqual([])
+    expect(receiver.accepted).toEqual([first])
+  })
+
   it('makes no request until Retry-After has passed', async () => {
     const receiver = await openReceiver()
     receiver.answer = (_, response) => response.setHeader('retry-after', '20') && 429

@@ -87,7 +87,7 @@ export const KAFKA_OPTIONS = {
   compression: option(choiceRule(['none', 'gzip', 'snappy', 'lz4'] as const), 'none', 'The compression of batches'),
   maxBatchBytes: limit(
     1_000_000,
-    "Bytes in one request, at most the topic's `max.message.bytes`. A larger event is rejected",
+    "Bytes in one request; less if the topic refuses that. An event above this or the topic's limit is rejected",
   ),
   records: option(
     FLAG_RULE,
@@ -149,7 +149,11 @@ export const WEBHOOK_OPTIONS = {
   allowPrivate: option(FLAG_RULE, false, 'Allow loopback, private and link-local addresses'),
   timeout: option(DURATION_RULE, '10s', 'How long a request may take'),
   concurrency: limit(8, 'Requests at the same time, each for another session', 256),
-  maxAttempts: optional(wholeRule(1), 'Error responses to one event after which it is rejected', 'no limit'),
+  maxAttempts: optional(
+    wholeRule(1),
+    'Error responses to one event after which it is rejected. 429 and 502 to 504 do not count',
+    'no limit',
+  ),
   ...CERTIFICATES,
 }
 

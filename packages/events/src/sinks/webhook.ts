@@ -18,6 +18,8 @@ import { settingsWithUrl } from './url.js'
 
 /** Statuses that blame the event. 400 is not among them, because many endpoints answer a wrong signature with it. */
 const REJECTING = [413, 422]
+/** Statuses that say nothing about the event: the endpoint is overloaded or away. */
+const UNAVAILABLE = [429, 502, 503, 504]
 const MAX_RETRY_AFTER_MS = 5 * 60_000
 /** Small batches let a slow endpoint finish one before the outbox gives up waiting. */
 const EVENTS_PER_CONNECTION = 16
@@ -75,6 +77,7 @@ export const webhookSink = (options: WebhookOptions): EventSink => {
       if (statusCode >= 200 && statusCode < 300) return undefined
       const reason = `answered ${statusCode}${headers.location ? ', and redirects are not followed' : ''}`
       if (headers['retry-after']) pausedUntil = clock.monotonic() + retryAfterMs(headers['retry-after'], clock.now())
+      if (UNAVAILABLE.includes(statusCode)) throw new SojournError('SINK_FAILED', reason)
       attempts.set(event, (attempts.get(event) ?? 0) + 1)
       if (REJECTING.includes(statusCode) || attempts.get(event)! >= maxAttempts) return reason
       throw new SojournError('SINK_FAILED', reason)
