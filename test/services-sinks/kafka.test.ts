@@ -108,6 +108,24 @@ describe.skipIf(!withKafka)('Kafka', () => {
     ])
   })
 
+  it("[SINK-1] splits a batch above the topic's limit, and rejects only an event that exceeds it alone", async () => {
+    const url = await createTopic({ 'max.message.bytes': '8000' })
+    const events = Array.from({ length: 60 }, (_, at) =>
+      sampleEvent(at, { data: { device: 'x'.repeat(at === 7 ? 9_000 : 900) } }),
+    )
+    expect(await (await opened(kafkaSink({ url }))).send(events)).toMatchObject([{ id: events[7]!.id }])
+    const stored = new Set((await eventsIn(url)).map(({ id }) => id))
+    expect(events.filter(({ id }) => !stored.has(id))).toEqual([events[7]])
+  })
+
+  it.each(['snappy', 'lz4'])('[SINK-6] reads the %s that a broker writes, as it does in a compaction', async (type) => {
+    const url = await createTopic({ 'compression.type': type })
+    // Several blocks in each partition.
+    const events = Array.from({ length: 30 }, (_, at) => sampleEvent(at, { data: { device: `${at} `.repeat(9_000) } }))
+    await (await opened(kafkaSink({ url }))).send(events)
+    expect(new Set(await eventsIn(url))).toEqual(new Set(events))
+  })
+
   it('[SINK-4] names a wrong password and a missing topic', async () => {
     await expect(opened(kafkaSink({ url: newTopic(), password: 'hunter2' }))).rejects.toThrow(
       /^(?!.*hunter2).*authentication/i,

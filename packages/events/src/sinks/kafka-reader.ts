@@ -3,6 +3,7 @@ import type * as Kafka from '@platformatic/kafka'
 import { type CloudEvent, SojournError, systemClock } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { Destination } from './destination.js'
+import { readFramedSnappy } from './kafka-snappy.js'
 import { kafkaTopic, loadKafka } from './kafka-topic.js'
 
 const FETCH_BYTES = 4 * 1024 * 1024
@@ -26,7 +27,8 @@ const eventsIn = ({ attributes, firstOffset, records }: Kafka.RecordsBatch, from
  */
 export const readKafka = async function* (url: string): AsyncGenerator<readonly CloudEvent[]> {
   const { topic, where, client } = kafkaTopic({ url })
-  const { Consumer, ListOffsetTimestamps } = await loadKafka()
+  const { Consumer, ListOffsetTimestamps, compressionsAlgorithms } = await loadKafka()
+  readFramedSnappy(compressionsAlgorithms.snappy)
   const source = new Destination(where, systemClock)
   const consumer = source.own(new Consumer({ ...client(), groupId: 'sojourn' }), (it) => it.close())
   const offsetsAt = (timestamp: bigint) =>

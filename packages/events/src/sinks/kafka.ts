@@ -12,6 +12,7 @@ const HEADERS = new Map([[Buffer.from('content-type'), Buffer.from(CONTENT_TYPE)
 /** More than the keys, headers and framing of one event. */
 const OVERHEAD_BYTES = 320
 const BROKER_DEFAULT = -1
+const TOO_LARGE = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']
 
 /**
  * Compaction keeps the last message of a key, which may come from a snapshot or a region that had not seen the end yet.
@@ -42,6 +43,34 @@ const ensureTopic = async (admin: Kafka.Admin, { topic, settings }: ReturnType<t
 }
 
 /**
+ * Sends a batch in requests, one at a time: with several in flight, the driver's sequence numbers get out of order.
+ * @param produce returns false if the request is too large for the topic
+ */
+const senderOf = (produce: (messages: Message[]) => Promise<boolean>, topic: string, maxBytes: number) => {
+  /** Halved after each refusal. A larger event goes alone. */
+  let requestBytes = maxBytes
+  return async (events: readonly CloudEvent[]): Promise<RejectedEvent[]> => {
+    const rejected: RejectedEvent[] = []
+    const waiting = events.flatMap((event) => {
+      const value = Buffer.from(JSON.stringify(event))
+      const bytes = value.length + OVERHEAD_BYTES
+      if (bytes <= maxBytes) return { id: event.id, bytes, messages: messagesOf(event, value, topic) }
+      rejected.push({ id: event.id, reason: `${bytes} bytes exceed maxBatchBytes` })
+      return []
+    })
+    while (waiting.length > 0) {
+      let { bytes } = waiting[0]!
+      let count = 1
+      while (count < waiting.length && bytes + waiting[count]!.bytes <= requestBytes) bytes += waiting[count++]!.bytes
+      if (await produce(waiting.slice(0, count).flatMap(({ messages }) => messages))) waiting.splice(0, count)
+      else if (count > 1) requestBytes = bytes / 2
+      else rejected.push({ id: waiting.shift()!.id, reason: `${bytes} bytes exceed the topic's max.message.bytes` })
+    }
+    return rejected
+  }
+}
+
+/**
  * Produces idempotently and with `acks=all`. The key is the session's handle.
  * @example kafkaSink({ url: 'kafka://broker-1:9092,broker-2:9092/sessions', types: ['elevated', 'ended'] })
  * @throws INVALID_OPTION
@@ -54,36 +83,30 @@ export const kafkaSink = (options: KafkaOptions): EventSink => {
     const admin = destination.own(new Admin(client()), (it) => it.close())
     await ensureTopic(admin, target)
     await admin.close()
-    const producer = new Producer({
-      ...client(),
-      idempotent: true,
-      acks: ProduceAcks.ALL,
-      compression: settings.compression,
-      // The partition that Java's client chooses for the handle.
-      partitioner: (message) => compatibilityPartitioner(message, (message.key as Buffer).subarray(0, 2 * KEY_BYTES)),
-    })
-    destination.own(producer, () => producer.close())
-    return async (events) => {
-      const rejected: RejectedEvent[] = []
-      const requests: Message[][] = []
-      let room = 0
-      for (const event of events) {
-        const value = Buffer.from(JSON.stringify(event))
-        const bytes = value.length + OVERHEAD_BYTES
-        if (bytes > settings.maxBatchBytes) {
-          rejected.push({ id: event.id, reason: `${bytes} bytes exceed maxBatchBytes` })
-          continue
-        }
-        if (bytes > room) {
-          requests.push([])
-          room = settings.maxBatchBytes
-        }
-        room -= bytes
-        requests.at(-1)!.push(...messagesOf(event, value, topic))
+    const newProducer = () =>
+      new Producer({
+        ...client(),
+        idempotent: true,
+        acks: ProduceAcks.ALL,
+        compression: settings.compression,
+        // The partition that Java's client chooses for the handle.
+        partitioner: (message) => compatibilityPartitioner(message, (message.key as Buffer).subarray(0, 2 * KEY_BYTES)),
+      })
+    let producer = newProducer()
+    destination.own(undefined, () => producer.close())
+    const produce = async (messages: Message[]): Promise<boolean> => {
+      try {
+        await producer.send({ messages })
+        return true
+      } catch (error) {
+        if (!TOO_LARGE.some((code) => (error as Kafka.GenericError).findBy?.('apiId', code))) throw error
+        // Other partitions may have taken their messages, which leaves the sequence numbers of this producer in doubt.
+        await producer.close()
+        destination.checkOpen()
+        producer = newProducer()
+        return false
       }
-      // One at a time: with several requests in flight, the driver's sequence numbers get out of order.
-      for (const messages of requests) await producer.send({ messages })
-      return rejected
     }
+    return senderOf(produce, topic, settings.maxBatchBytes)
   })
 }
