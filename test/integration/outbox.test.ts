@@ -9,6 +9,7 @@ import { parsePosition } from '@sojourn/wire'
 import { expect, it, onTestFinished } from 'vitest'
 import { calmPlan } from '../support/calm-plan.js'
 import { memorySink } from '../support/memory-sink.js'
+import { SECRET } from '../support/region.js'
 import { until } from '../support/until.js'
 
 const openDirectory = async (): Promise<string> => {
@@ -37,6 +38,25 @@ it('[EVENT-9] a start is a position, a time or a duration', () => {
   expect(parsePosition('e%3Au:5:3.7.1', 'e:u', now)).toEqual({ time: 5, places: { 3: { entry: 7, index: 1 } } })
   for (const text of ['', '42', 'yesterday', '2026-02-30', '2026-13-01', 'eu:5:0.0.0'])
     expect(() => parsePosition(text, 'eu', now), text).toThrow(/neither a position nor a time/)
+})
+
+it('[EVENT-2] an end without details has another id than one with them', async () => {
+  const sink = memorySink({ types: ['ended'] })
+  await using home = await openReplica({ region: 'eu', location: ':memory:' })
+  await using away = await openReplica({
+    region: 'us',
+    location: ':memory:',
+    secret: SECRET,
+    listen: { port: 0 },
+    peers: { eu: null },
+    events: [sink],
+  })
+  for (const region of [home, away]) await away.end((await region.create({})).id)
+  await until(() => sink.events.length === 2, 'the ends')
+  expect(sink.events.map(({ id, data }) => [id.slice(32), 'createdAt' in data])).toEqual([
+    ['-partial', false],
+    ['', true],
+  ])
 })
 
 it('[EVENT-1] the next owner of a shard delivers its backlog, over one connection for all shards', async () => {

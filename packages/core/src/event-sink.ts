@@ -27,6 +27,9 @@ export type EventKind = (typeof EVENT_KINDS)[number]
 
 export const EVENT_TYPE_PREFIX = 'sojourn.session.'
 
+/** Ends the id of an `ended` event without details. The event of a region that had the session has the id without it. */
+export const PARTIAL_SUFFIX = '-partial'
+
 /** The payload of an event. Times are in RFC 3339. Fields that do not apply are missing. */
 export interface EventData {
   /** The user who is logged in. */

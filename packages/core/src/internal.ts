@@ -97,7 +97,7 @@ export { spliceChange, spliceEdits } from './document-splice.js'
 export { durationMs, parseDuration, shortPeriod, shortTimeout, warnOfShort } from './duration.js'
 export * from './edge.js'
 export { httpStatusOf, parseError } from './errors.js'
-export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind } from './event-sink.js'
+export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind, PARTIAL_SUFFIX } from './event-sink.js'
 export {
   type Authentication,
   compareAuthentications,

@@ -1,5 +1,12 @@
 /** The entries of the archive, and the operations that each kind of database provides. */
-import { type CloudEvent, type Data, type EventData, eventKind, type SessionKey } from '@sojourn/core/internal'
+import {
+  type CloudEvent,
+  type Data,
+  type EventData,
+  eventKind,
+  PARTIAL_SUFFIX,
+  type SessionKey,
+} from '@sojourn/core/internal'
 
 /** The end of a session. Entries are never changed, so their order and repetition do not matter. Times are RFC 3339. */
 export interface ArchiveEntry {
@@ -69,8 +76,8 @@ export const entriesOf = (event: CloudEvent): ArchiveEntry[] => {
   const { state = eventKind(event), subject, reason, createdAt, device, auth, session: data } = event.data
   const type = ARCHIVED_TYPES.find((each) => each === state)
   if (type === undefined) return []
-  // A region that never had the session reports its end with the same id, which must not keep out the full entry.
-  const id = createdAt === undefined ? `${event.id}-partial` : event.id
+  // The state of an ended session has no details either.
+  const id = createdAt === undefined && !event.id.endsWith(PARTIAL_SUFFIX) ? event.id + PARTIAL_SUFFIX : event.id
   const time = new Date(event.time).toISOString()
   return [storable({ id, subject, handle, type, reason, time, createdAt, region, device, auth, data } as ArchiveEntry)]
 }

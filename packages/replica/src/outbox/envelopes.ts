@@ -1,6 +1,6 @@
 /** Turns facts into CloudEvents. */
 import type { CloudEvent, EventData, EventKind, SubjectHash } from '@sojourn/core/internal'
-import { dataFromJson, decodeDetails, EVENT_KINDS, EVENT_TYPE_PREFIX } from '@sojourn/core/internal'
+import { dataFromJson, decodeDetails, EVENT_KINDS, EVENT_TYPE_PREFIX, PARTIAL_SUFFIX } from '@sojourn/core/internal'
 import { eventId, type Fact } from './facts.js'
 import { type Selection, select } from './selection.js'
 
@@ -33,7 +33,9 @@ export class Envelopes {
 
   /** @param recordedAt the time for a fact that has none */
   event(fact: Fact, selection: Selection | undefined, recordedAt: number, position?: string): CloudEvent {
-    const { id, kind, key: subject, time = recordedAt } = fact
+    const { kind, key: subject, time = recordedAt } = fact
+    // Consumers drop repeated ids, and must not drop the event with the details.
+    const id = kind === 'ended' && fact.lifetime === undefined ? fact.id + PARTIAL_SUFFIX : fact.id
     if (time !== this.#last.time) this.#last = { time, text: timeText(time) }
     const { region } = this.#options
     const data = this.#data(fact, selection)

@@ -8,7 +8,9 @@ export interface Received {
   readonly sink: string
   readonly region: string
   readonly at: number
+  /** Without the suffix of a partial end. */
   readonly id: string
+  readonly isPartial: boolean
   readonly kind: string
   readonly handle: string
   readonly data: {
@@ -87,6 +89,8 @@ const nothingInvented = function* ({ attempts, received }: EventHistory): Iterab
   for (const event of received) {
     if (event.kind === 'expired' && event.at < deadlineOf(event))
       yield { rule: 'EVENT-2', what: `${transition(event)} came early` }
+    if (event.isPartial !== (event.kind === 'ended' && event.data.expiresAt === undefined))
+      yield { rule: 'EVENT-2', what: `${transition(event)} has an id that misstates whether it has details` }
     if (event.data.session?.secret !== undefined)
       yield { rule: 'EVENT-7', what: `${transition(event)} has data that is not allowed` }
   }

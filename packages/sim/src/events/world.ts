@@ -1,5 +1,5 @@
 /** Worlds whose regions deliver events to unreliable sinks, while they crash, are cut off, lose data and are removed. */
-import { type Clock, type CloudEvent, type EventSink, eventKind } from '@sojourn/core/internal'
+import { type Clock, type CloudEvent, type EventSink, eventKind, PARTIAL_SUFFIX } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
 import { planOfLogins, REGIONS } from '../login-plan.js'
 import type { LoginsResult } from '../logins.js'
@@ -76,7 +76,9 @@ class EventWorld {
       for (const event of fate === 'half' ? events.slice(0, events.length / 2) : events) {
         const { id, subject: handle = '', data } = event
         const at = regions.get(region)!.machine.clock.wall
-        this.#received.push({ sink: name, region, at, id, kind: eventKind(event), handle, data })
+        const isPartial = id.endsWith(PARTIAL_SUFFIX)
+        const transition = isPartial ? id.slice(0, -PARTIAL_SUFFIX.length) : id
+        this.#received.push({ sink: name, region, at, id: transition, isPartial, kind: eventKind(event), handle, data })
         this.#world.trace.report(region, `${name} gets ${eventKind(event)} of ${handle}: ${id} ${data.expiresAt ?? ''}`)
       }
       if (fate === 'half') throw new Error('the connection broke')
