@@ -9,7 +9,8 @@ spec:
   ports:
     - { name: clients, port: 7401, targetPort: clients }
 ---
-# Other regions link to any pod, which passes a link on to the one that runs the shard. Give it an external address.
+# Other regions link to any pod, which passes a link on to the one that runs the shard. Set up TLS before you
+# give it an external address.
 apiVersion: v1
 kind: Service
 metadata:
@@ -20,4 +21,15 @@ spec:
   selector: { app.kubernetes.io/name: sojourn }
   ports:
     - { name: peers, port: 7400, targetPort: peers }
+---
+# For operators and Prometheus, also at pods that are not ready. Never give it an external address.
+apiVersion: v1
+kind: Service
+metadata:
+  name: sojourn-admin
+  labels: { app.kubernetes.io/name: sojourn }
+spec:
+  publishNotReadyAddresses: true
+  selector: { app.kubernetes.io/name: sojourn }
+  ports:
     - { name: admin, port: 7402, targetPort: admin }

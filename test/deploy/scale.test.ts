@@ -100,6 +100,10 @@ describe('[DEPLOY-1] the manifests for Kubernetes with a database', () => {
     }
   })
 
+  it('have only links in the service that gets an external address', () => {
+    expect(find('Service', 'sojourn-peers').spec.ports).toMatchObject([{ targetPort: 'peers' }])
+  })
+
   it('scale the pods by CPU, to as many as there are shards', () => {
     const { scaleTargetRef, minReplicas, maxReplicas } = find('HorizontalPodAutoscaler', 'sojourn').spec
     expect(find(scaleTargetRef.kind, scaleTargetRef.name)).toBe(deployment)
