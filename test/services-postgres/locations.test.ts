@@ -1,30 +1,10 @@
 /** Ways to reach a PostgreSQL server, and settings of a server that would lose sessions. */
-import { isSojournError, type SharedStorage, systemClock, systemRandom } from '@sojourn/core/internal'
-import { postgresEngine } from '@sojourn/engines/postgres'
+import { isSojournError } from '@sojourn/core/internal'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { hasPostgres, PostgresServer } from '../support/postgres.js'
+import { connect, use } from '../support/postgres-region.js'
 
 const isThere = await hasPostgres()
-
-const connect = (location: string, id = 'a'): Promise<SharedStorage> =>
-  postgresEngine().connect(location, {
-    region: 'eu',
-    member: { id, address: 'ws://127.0.0.1:7400' },
-    shards: 4,
-    leaseMs: 600_000,
-    clock: systemClock,
-    random: systemRandom,
-  })
-
-/** Writes an entry to the first shard, and returns the number of entries. */
-const use = async (location: string): Promise<number> => {
-  const region = await connect(location)
-  const shard = (await region.open(0))!
-  await shard.journal.append(shard.journal.head, Buffer.from('entry'))
-  await shard.close()
-  await region.close()
-  return shard.journal.head
-}
 
 describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
   let server: PostgresServer

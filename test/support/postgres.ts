@@ -73,6 +73,11 @@ export class PostgresServer {
     await output('psql', [this.url, '--quiet', '--set=ON_ERROR_STOP=1', ...commands])
   }
 
+  /** The rows of a query as text, with `|` between columns. */
+  query(sql: string, url = this.url): Promise<string> {
+    return output('psql', [url, '--quiet', '--tuples-only', '--no-align', `--command=${sql}`])
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.run('stop')
     await rm(this.#directory, { recursive: true, force: true })

@@ -23,6 +23,15 @@ describe('[STORE-1] the location of a PostgreSQL database', () => {
     })
   })
 
+  it('[STORE-21] may have the parameters of psql and of an app', () => {
+    const others = 'target_session_attrs=read-write&keepalives_idle=30&connection_limit=1&gssencmode=disable'
+    const used = 'user=app&password=pw&dbname=shop&options=endpoint%3Da&connect_timeout=7&pgbouncer=true&connections=1'
+    expect(parseLocation(`postgres://db?${others}&${used}&sslrootcert=system`)).toMatchObject({
+      ...{ user: 'app', password: 'pw', database: 'shop', options: 'endpoint=a', connectTimeoutMs: 7_000 },
+      ...{ isPooled: true, connections: 1, sslmode: 'verify-full', sslrootcert: undefined },
+    })
+  })
+
   it('may have several hosts, also as parameters', () => {
     const hosts = (url: string) => parseLocation(url).hosts.map(({ host, port }) => `${host} ${port}`)
     expect(hosts('postgres://app:x@a:1,b,[::1]:3/shop')).toEqual(['a 1', 'b 5432', '::1 3'])
@@ -38,7 +47,11 @@ describe('[STORE-1] the location of a PostgreSQL database', () => {
     ['postgres://app:secret%zz@db/shop', /"%25"/],
     ['postgres://app:secret@db:port/shop', /\[IPv6 address\]:port/],
     ['postgres://app:secret@db:99999/shop', /1 to 65535/],
-    ['postgres://app:secret@db/shop?sslmode=on', /disable, require/],
+    ['postgres://app:secret@db/shop?sslmode=on', /disable, allow, prefer, require/],
+    ['postgres://app:secret@db/shop?sslmode=verify-ca', /needs sslrootcert/],
+    ['postgres://app:secret@db/shop?sslmode=require&sslrootcert=system', /needs sslmode=verify-full/],
+    ['postgres://app:secret@db/shop?sslmode=prefer&ssl=true', /asks for TLS/],
+    ['postgres://app:secret@db/shop?gssencmode=require', /gssencmode/],
     ['postgres://app:secret@db/shop?prefix=a-b', /a-z, 0-9/],
     ['postgres://app:secret@db/shop?schema=', /1 to 63 bytes/],
     ['postgres://app:secret@db/shop?max=3', /"max".*prefix/],

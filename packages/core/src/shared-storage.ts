@@ -69,6 +69,8 @@ export interface SharedStorageOptions {
   readonly leaseMs: number
   readonly clock: Clock
   readonly random: Random
+  /** Reads the location again, for the user and password of each new connection. */
+  readonly currentLocation?: (() => string) | undefined
   /** Called when the storage turns out to lack writes that it had confirmed. */
   readonly lost?: ((error: Error) => void) | undefined
 }

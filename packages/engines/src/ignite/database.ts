@@ -9,6 +9,7 @@ import { firstReady } from '../shared/first-ready.js'
 import { type Heartbeat, HeartbeatLeases, type HeartbeatStore, type Posted } from '../shared/heartbeats.js'
 import { type Lane, Lanes } from '../shared/lanes.js'
 import { uncertain } from '../shared/line.js'
+import type { Place } from '../shared/login.js'
 import type { EngineSettings } from '../shared/options.js'
 import { Cache } from './cache.js'
 import { IgniteConnection } from './connection.js'
@@ -46,9 +47,10 @@ export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
   readonly #lanes: Lanes<IgniteConnection>
   readonly #cache: Cache
 
-  constructor(location: IgniteLocation, limits: EngineSettings, region: SharedStorageOptions) {
+  constructor({ location, current }: Place<IgniteLocation>, limits: EngineSettings, region: SharedStorageOptions) {
     const { clock, random } = region
-    const dial = (host: Host) => () => IgniteConnection.open(host, location, clock, limits.connectTimeoutMs)
+    const dial = (host: Host) => async () =>
+      IgniteConnection.open(host, await current(), clock, limits.connectTimeoutMs)
     const open = () => firstReady(clock, location.hosts.map(dial), mayPass)
     const name = `Ignite at ${hostsText(location.hosts)}`
     this.name = `the keys ${location.prefix}… of the cache ${location.cache}`

@@ -16,8 +16,11 @@ const STANDARD_PORT = 10_800
  * @throws INVALID_OPTION, without the password
  */
 export const parseLocation = (location: string): IgniteLocation => {
-  const address = parseAddress(location, ['ignite', 'ignites'], ['prefix', ...TLS_PARAMETERS], KEY_PREFIX)
+  const address = parseAddress(location, ['ignite', 'ignites'], {
+    known: ['prefix', ...TLS_PARAMETERS],
+    prefixRule: KEY_PREFIX,
+  })
   const { user, password, prefix, authority, path: cache = 'sojourn' } = address
   const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
-  return { user, password, prefix, hosts, cache, tls: tlsOf(address, 'ignites') }
+  return { user, password, prefix, hosts, cache, tls: tlsOf(address, 'ignites', hosts) }
 }

@@ -22,6 +22,7 @@ import { groupBy } from '../shared/group-by.js'
 import { type Heartbeat, HeartbeatLeases, type HeartbeatStore, type Posted } from '../shared/heartbeats.js'
 import { type Lane, Lanes } from '../shared/lanes.js'
 import { type Call, uncertain } from '../shared/line.js'
+import type { Place } from '../shared/login.js'
 import type { EngineSettings } from '../shared/options.js'
 import { pages } from '../shared/pages.js'
 import { dropEntries, entriesAfter, extentOf } from './journal.js'
@@ -53,9 +54,14 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
   /** A position is tried with one content only, or parts of two writes could mix. So these must be opened again. */
   readonly #failed = new WeakSet<Opening>()
 
-  constructor(location: MongoLocation, driver: Driver, limits: EngineSettings, region: SharedStorageOptions) {
+  constructor(
+    { location, current }: Place<MongoLocation>,
+    driver: Driver,
+    limits: EngineSettings,
+    region: SharedStorageOptions,
+  ) {
     const { clock, random } = region
-    const open = () => new MongoSession(driver, location, limits, clock).connect()
+    const open = async () => new MongoSession(driver, await current(), limits, clock).connect()
     this.name = `the collections ${location.database}.${location.prefix}…`
     this.#lanes = new Lanes({ limits, clock, random, name: location.name, open, isPassing: mayPass })
     this.leases = new HeartbeatLeases(this, region, limits)

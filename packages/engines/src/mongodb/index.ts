@@ -19,7 +19,7 @@ export const mongodbEngine = (options: EngineOptions = {}): SharedEngine => {
   return engineOf(
     limits,
     parseLocation,
-    async (location, region) => new MongoDatabase(location, await loadDriver(), limits, region),
+    async (place, region) => new MongoDatabase(place, await loadDriver(), limits, region),
   )
 }
 

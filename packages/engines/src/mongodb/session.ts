@@ -17,6 +17,7 @@ export const loadDriver = async (): Promise<Driver> =>
 type CollectionName = 'notes' | 'heartbeats' | 'logs' | 'rows' | 'pieces'
 
 const DUPLICATE_KEY = 11_000
+const WRONG_PASSWORD = 18
 const MAX_CONNECTIONS = 8
 
 /** The server is unreachable, shuts down, or is no longer the primary. */
@@ -27,7 +28,8 @@ const PASSING_NAMES = /Network|ServerSelection|Pool|Closed|NotConnected|ExpiredS
 
 const ADVICE: Readonly<Record<string, string>> = {
   13: 'the user lacks a right. Grant the role readWrite on the database',
-  18: 'the password is wrong, or the user belongs to another database. Check the location, and its ?authSource=',
+  [WRONG_PASSWORD]:
+    'the password is wrong, or the user belongs to another database. Check the location, and its ?authSource=',
 }
 
 export class MongoSession implements Session {
@@ -45,7 +47,7 @@ export class MongoSession implements Session {
     this.#attemptMs = Math.min(connectTimeoutMs, Math.ceil(timeoutMs / 2))
     this.#location = location
     try {
-      this.#client = new driver(location.url, {
+      this.#client = new driver(location.urlFor(location), {
         // `Line` repeats, because it must know of every attempt.
         ...{ retryWrites: false, retryReads: false },
         ...{ connectTimeoutMS: connectTimeoutMs, socketTimeoutMS: timeoutMs },
@@ -82,7 +84,8 @@ export class MongoSession implements Session {
       return result
     } catch (error) {
       const failed = this.#failure(error)
-      if (mayPass(failed)) this.abort()
+      // The next client has the current password.
+      if (mayPass(failed) || (error as MongoBulkWriteError).code === WRONG_PASSWORD) this.abort()
       throw failed
     }
   }

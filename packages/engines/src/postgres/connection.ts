@@ -1,16 +1,20 @@
 /** A plain connection to PostgreSQL, so that the archive understands the same URLs as a region. */
 import type { Clock } from '@sojourn/core/internal'
+import { loadDriver } from './client.js'
 import { parseLocation } from './location.js'
 import { resolvePostgres } from './options.js'
-import { loadDriver, PostgresSession } from './session.js'
+import { PostgresSession } from './session.js'
+import { makePrivate, tableOf } from './tables.js'
 
 export interface PostgresConnection {
   /** From the parameters of the URL. */
   readonly schema: string | undefined
   readonly prefix: string
+  /** The quoted name of a table, with that schema and prefix. */
+  table(name: string): string
   query<R extends object>(text: string, values: readonly unknown[]): Promise<R[]>
-  /** Executes several statements in one transaction. */
-  execute(text: string): Promise<void>
+  /** Executes several statements in one transaction. @param created tables that only their owner may use afterwards */
+  execute(text: string, created?: readonly string[]): Promise<void>
   close(): void
 }
 
@@ -26,8 +30,9 @@ export const openPostgres = async (url: string, clock: Clock): Promise<PostgresC
   return {
     schema: location.schema,
     prefix: location.prefix,
-    query: (text, values) => session.query({ name: '', text }, values),
-    execute: (text) => session.execute(text),
+    table: (name) => tableOf(location, name),
+    query: (text, values) => session.query({ text }, values),
+    execute: (text, created) => session.execute(created ? `${text}; ${makePrivate(created)}` : text),
     close: () => session.abort(),
   }
 }

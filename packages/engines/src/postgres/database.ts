@@ -4,14 +4,16 @@ import type { Append, Database, Leases, LogWrite, Opening, RegionNote, RowKey } 
 import { type LogEnd, refusalOf } from '../shared/fencing.js'
 import { Gathered } from '../shared/gathered.js'
 import { type Lane, Lanes } from '../shared/lanes.js'
+import type { Place } from '../shared/login.js'
 import { pages } from '../shared/pages.js'
+import type { Driver } from './client.js'
 import { isAtLimit, isPassing } from './failure.js'
 import { PostgresLeases } from './leases.js'
 import { nameOf, type PostgresLocation } from './location.js'
 import type { PostgresSettings } from './options.js'
 import { packed } from './packed.js'
 import { prepareTables } from './schema.js'
-import { type Driver, PostgresSession } from './session.js'
+import { PostgresSession } from './session.js'
 import { JOURNAL, ROWS, type Statement, type Statements, statementsFor } from './statements.js'
 import { type Tables, tablesOf } from './tables.js'
 
@@ -29,14 +31,19 @@ export class PostgresDatabase implements Database {
   readonly #clock: Clock
   readonly #closed = new AbortController()
 
-  constructor(location: PostgresLocation, driver: Driver, limits: PostgresSettings, region: SharedStorageOptions) {
+  constructor(
+    { location, current }: Place<PostgresLocation>,
+    driver: Driver,
+    limits: PostgresSettings,
+    region: SharedStorageOptions,
+  ) {
     const { clock, random } = region
     const { maxWaiting } = limits
     this.#clock = clock
     this.#tables = tablesOf(location)
     this.name = `the tables ${this.#tables.region} …`
     this.#sql = statementsFor(this.#tables)
-    this.#open = () => PostgresSession.open({ driver, location, limits, clock })
+    this.#open = async () => PostgresSession.open({ driver, location: await current(), limits, clock })
     this.#lanes = new Lanes(
       { limits, clock, random, name: nameOf(location), open: this.#open, isPassing, isAtLimit },
       location.connections ?? limits.connections,
@@ -86,7 +93,8 @@ export class PostgresDatabase implements Database {
 
   async #refusals(session: PostgresSession, writes: readonly LogWrite[], part: number, isRepeat: boolean) {
     const shards = writes.map(({ opening }) => opening.shard)
-    const ends = await session.query<LogEnd & { shard: number }>(this.#sql.ends, [shards, part])
+    const ids = writes.map(({ id }) => id)
+    const ends = await session.query<LogEnd & { shard: number }>(this.#sql.ends, [shards, part, ids])
     return writes.map((write) =>
       refusalOf(
         write,
@@ -151,8 +159,7 @@ export class PostgresDatabase implements Database {
     signal.addEventListener('abort', abort)
     if (signal.aborted) abort()
     try {
-      await session.execute(`set statement_timeout = ${VACUUM_TIMEOUT_MS}`)
-      await session.execute(`vacuum ${this.#tables.rows}, ${this.#tables.journal}`)
+      await session.maintain(`vacuum ${this.#tables.rows}, ${this.#tables.journal}`, VACUUM_TIMEOUT_MS)
       await session.end()
     } catch (error) {
       if (!signal.aborted) throw error

@@ -1,6 +1,6 @@
 /** Turns errors of PostgreSQL and its driver into errors that say what to do. */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
-import { codeOf, LOST_CONNECTION } from '../shared/failure.js'
+import { codeOf, LOST_CONNECTION, mayPass } from '../shared/failure.js'
 
 /** The advice for an error, by its code. */
 const ADVICE: Readonly<Record<string, string>> = {
@@ -19,7 +19,7 @@ const ADVICE: Readonly<Record<string, string>> = {
 const PASSING = /^(08|57P|53300|40P01|40001|25006)/
 
 export const isPassing = (error: unknown): boolean => {
-  if (isSojournError(error)) return error.cause !== undefined && isPassing(error.cause)
+  if (isSojournError(error)) return mayPass(error) || (error.cause !== undefined && isPassing(error.cause))
   const code = codeOf(error)
   // The driver reports a lost connection without a code.
   return code === ''
@@ -27,7 +27,13 @@ export const isPassing = (error: unknown): boolean => {
     : PASSING.test(code) || LOST_CONNECTION.test(code)
 }
 
-export const isAtLimit = (error: unknown): boolean => isSojournError(error) && codeOf(error.cause) === '53300'
+/** Poolers have no code for it. */
+export const isAtLimit = (error: unknown): boolean =>
+  isSojournError(error) && (codeOf(error.cause) === '53300' || /max.?client/i.test(error.message))
+
+/** True if the handshake has failed, or `pg_hba.conf` refuses the connection with or without TLS. */
+export const mayNeedOtherTransport = (error: unknown): boolean =>
+  codeOf(error) === '28000' || !(isPassing(error) || 'severity' in Object(error))
 
 /** @param name the server, such as `PostgreSQL at db.example.net:5432` */
 export const failureOf = (error: unknown, name: string): SojournError => {

@@ -1,10 +1,10 @@
 /** The entry point of `@sojourn/engines/postgres`: a region whose processes share a PostgreSQL database. */
 import type { SharedEngine } from '@sojourn/core/internal'
 import { engineOf } from '../shared/region.js'
+import { loadDriver } from './client.js'
 import { PostgresDatabase } from './database.js'
 import { parseLocation } from './location.js'
 import { type PostgresOptions, resolvePostgres } from './options.js'
-import { loadDriver } from './session.js'
 
 export { openPostgres } from './connection.js'
 export { POSTGRES_OPTIONS, type PostgresOptions } from './options.js'
@@ -20,7 +20,7 @@ export const postgresEngine = (options: PostgresOptions = {}): SharedEngine => {
   return engineOf(
     limits,
     parseLocation,
-    async (location, region) => new PostgresDatabase(location, await loadDriver(), limits, region),
+    async (place, region) => new PostgresDatabase(place, await loadDriver(), limits, region),
   )
 }
 

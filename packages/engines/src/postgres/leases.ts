@@ -26,11 +26,10 @@ export class PostgresLeases implements Leases {
     const rows = await this.#lanes.run(
       'reads',
       (session) =>
-        session.query<RosterRow>(this.#sql.renew, [
+        session.query<RosterRow>(this.#sql.renew(session.timeline), [
           member.id,
           member.address,
           leaseMs,
-          session.timeline,
           [...this.#runs],
         ]),
       timeoutMs,
@@ -60,7 +59,7 @@ export class PostgresLeases implements Leases {
     const { member, leaseMs } = this.#region
     const values = [shard, run, member.id, member.address, leaseMs]
     const [journal, rows] = await this.#lanes.run('reads', (session) =>
-      session.query<{ number: number; place: string }>(this.#sql.open, [...values, session.timeline]),
+      session.query<{ number: number; place: string }>(this.#sql.open(session.timeline), values),
     )
     if (journal === undefined || rows === undefined) return undefined
     const [size] = await this.#lanes.run('bulk', (session) =>

@@ -1,7 +1,7 @@
 /** The tables of a region, and their creation. */
 import type { RegionNote } from '../shared/database.js'
 import type { PostgresSession } from './session.js'
-import type { Tables } from './tables.js'
+import { literal, makePrivate, TABLES, type Tables } from './tables.js'
 
 /** An advisory lock, taken while tables are created. Any constant. */
 const CREATION_LOCK = 0x50_4a_52_4e
@@ -38,12 +38,12 @@ const creation = (
     name text primary key, text text not null, since timestamptz not null default clock_timestamp());
   alter table ${tables.journal} alter bytes set storage external;
   alter table ${tables.rows} alter value set storage external;
-  insert into ${tables.region} values (true, ${format}, '${region.replaceAll("'", "''")}', ${shards}, '${server}')
+  insert into ${tables.region} values (true, ${format}, ${literal(region)}, ${shards}, '${server}')
     on conflict do nothing;
   insert into ${tables.leases} (shard) select generate_series(0, shards - 1) from ${tables.region} on conflict do nothing;
   insert into ${tables.heads} (shard, part, epoch, number)
     select shard, part, 0, 0 from ${tables.leases}, generate_series(0, 1) part on conflict do nothing;
-  insert into ${tables.notes} values ('timeline', '${timeline}', '-infinity') on conflict do nothing;`
+  insert into ${tables.notes} values ('timeline', ${timeline}, '-infinity') on conflict do nothing;`
 
 /**
  * Creates missing tables. Any number of processes may do it at the same time.
@@ -54,16 +54,21 @@ export const prepareTables = async (
   tables: Tables,
   wanted: RegionNote,
 ): Promise<RegionNote> => {
-  const [found] = await session.query<{ tables: boolean; schema: boolean }>(
-    { name: '', text: 'select to_regclass($1) is not null as tables, to_regnamespace($2) is not null as schema' },
-    // The latest table, which older versions have not created.
-    [tables.notes, tables.schema],
+  const [found] = await session.query<{ any: boolean; all: boolean; schema: boolean }>(
+    {
+      text: `select to_regclass($1) is not null as any, to_regclass($2) is not null as all,
+        to_regnamespace($3) is not null as schema`,
+    },
+    // Older versions have not created the notes.
+    [tables.region, tables.notes, tables.schema],
   )
   // Even `if not exists` needs the right to create a schema.
   const isSchemaMissing = tables.schema !== undefined && !found!.schema
-  if (!found!.tables) await session.execute(creation(tables, isSchemaMissing, wanted, session.timeline))
+  // Other roles may depend on their rights to existing tables.
+  const privacy = found!.any ? '' : makePrivate(TABLES.map((name) => tables[name]))
+  if (!found!.all) await session.execute(creation(tables, isSchemaMissing, wanted, session.timeline) + privacy)
   const [note] = await session.query<RegionNote>(
-    { name: '', text: `select format, region, shards, server from ${tables.region}` },
+    { text: `select format, region, shards, server from ${tables.region}` },
     [],
   )
   return note!

@@ -2,9 +2,9 @@
 import { PAGE_BYTES, PAGE_ROWS } from '../shared/pages.js'
 import type { Tables } from './tables.js'
 
-/** A prepared statement. */
 export interface Statement {
-  readonly name: string
+  /** A direct connection prepares a statement with a name only once. */
+  readonly name?: string
   readonly text: string
 }
 
@@ -44,7 +44,13 @@ const storageStatements = ({ heads, journal, rows, leases }: Tables) => ({
       from step, unnest($7::int[], $8::int[], $9::int[], $10::int[]) p(key, key_size, value, value_size)
       on conflict (shard, key) do update set value = excluded.value)
     select shard from step`,
-  ends: `select shard, run, number::float8 as number, last from ${heads} where shard = any($1::int[]) and part = $2`,
+  /**
+   * A write that finds its own id was committed, but its wait for the synchronous standby may have been cut off. So
+   * this touches its row: that commit waits until the standby has both.
+   */
+  ends: `with own as (
+      update ${heads} set last = last where shard = any($1::int[]) and part = $2 and last = any($3::text[]))
+    select shard, run, number::float8 as number, last from ${heads} where shard = any($1::int[]) and part = $2`,
   entries: `select number::float8 as number, bytes from (
     ${chunk(journal, 'number', 'bytes', 'and number > $2')}) entry order by 1`,
   drop: `with owner as (select shard from ${heads} where shard = $1 and part = ${JOURNAL} and run = $2),
@@ -61,7 +67,10 @@ const storageStatements = ({ heads, journal, rows, leases }: Tables) => ({
   release: `update ${leases} set member = null where shard = $1 and run = $2`,
 })
 
-/** Notes since when the server to which the process is connected is the primary. */
+/**
+ * Notes since when the server is the primary. Each statement asks for the timeline itself, because the connection to a
+ * pooler outlives a failover.
+ */
 const noteFailover = ({ notes }: Tables, timeline: string): string =>
   `update ${notes} set text = ${timeline}, since = clock_timestamp() where name = 'timeline' and text <> ${timeline}`
 
@@ -73,17 +82,17 @@ const regionStatements = (tables: Tables, { members, leases, heads, journal, not
    * A standby may lack the last leases, on which their owners still rely. So after a failover, it gives none until they
    * have expired.
    */
-  open: `with failover as (${noteFailover(tables, '$6')}),
+  open: (timeline: string) => `with failover as (${noteFailover(tables, timeline)}),
     lease as (
       update ${leases} set run = $2, member = $3, address = $4, expires = clock_timestamp() + $5 * interval '1 ms'
       where shard = $1 and (member is null or member = $3 or expires <= clock_timestamp())
         and exists (select from ${notes}
-          where name = 'timeline' and text = $6 and since <= clock_timestamp() - $5 * interval '1 ms')
+          where name = 'timeline' and text = ${timeline} and since <= clock_timestamp() - $5 * interval '1 ms')
       returning shard),
     head as (
-      update ${heads} h set run = $2, epoch = epoch + 1 from lease where h.shard = lease.shard returning part, number)
-    select number::float8 as number,
-      extract(epoch from pg_postmaster_start_time()) || ' ' || '${heads}'::regclass::oid as place
+      update ${heads} h set run = $2, epoch = epoch + 1 from lease where h.shard = lease.shard
+      returning part, number, h.tableoid as relation)
+    select number::float8 as number, extract(epoch from pg_postmaster_start_time()) || ' ' || relation as place
     from head order by part`,
   size: `select min(number)::float8 as first, coalesce(sum(octet_length(bytes)), 0)::float8 as bytes
     from ${journal} where shard = $1`,
@@ -91,13 +100,13 @@ const regionStatements = (tables: Tables, { members, leases, heads, journal, not
    * Renews the leases of the given runs. Returns the live members, and the owners of the shards. Those of this process
    * have the ends of their logs.
    */
-  renew: `with failover as (${noteFailover(tables, '$4')}),
+  renew: (timeline: string) => `with failover as (${noteFailover(tables, timeline)}),
     me as (
       insert into ${members} values ($1, $2, clock_timestamp() + $3 * interval '1 ms')
       on conflict (id) do update set expires = excluded.expires returning id),
     mine as (
       update ${leases} set expires = clock_timestamp() + $3 * interval '1 ms'
-      where member = $1 and run = any($5::text[]) and expires > clock_timestamp() returning shard)
+      where member = $1 and run = any($4::text[]) and expires > clock_timestamp() returning shard)
     select null::int as shard, id, address, null as run, null::float8 as head, null::float8 as written
       from ${members} where expires > clock_timestamp() and id <> $1
     union all select null, id, $2, null, null, null from me
@@ -111,12 +120,17 @@ const regionStatements = (tables: Tables, { members, leases, heads, journal, not
   leave: `delete from ${members} where id = $1 or expires < clock_timestamp()`,
 })
 
+type Texts = ReturnType<typeof storageStatements> & ReturnType<typeof regionStatements>
+
+/** Some depend on the session's expression for the timeline. */
 export type Statements = {
-  readonly [name in keyof ReturnType<typeof storageStatements> | keyof ReturnType<typeof regionStatements>]: Statement
+  readonly [name in keyof Texts]: Texts[name] extends string ? Statement : (timeline: string) => Statement
 }
 
 export const statementsFor = (tables: Tables): Statements => {
-  const texts = { ...storageStatements(tables), ...regionStatements(tables) }
-  const named = Object.entries(texts).map(([name, text]) => [name, { name: `sojourn_${name}`, text }])
+  const named = Object.entries({ ...storageStatements(tables), ...regionStatements(tables) }).map(([key, text]) => {
+    const name = `sojourn_${key}`
+    return [key, typeof text === 'string' ? { name, text } : (timeline: string) => ({ name, text: text(timeline) })]
+  })
   return Object.fromEntries(named) as Statements
 }

@@ -1,30 +1,33 @@
-/** The names of the tables of a region. */
+/** The names of the tables of a region, and the SQL that the region and the archive need to create theirs. */
 import type { PostgresLocation } from './location.js'
 
-export interface Tables {
-  /** Quoted. Undefined for the first one of the search path. */
-  readonly schema: string | undefined
-  readonly region: string
-  readonly members: string
-  readonly leases: string
-  readonly heads: string
-  readonly journal: string
-  readonly rows: string
-  readonly notes: string
-}
+export const TABLES = ['region', 'members', 'leases', 'heads', 'journal', 'rows', 'notes'] as const
+
+/** Quoted. The schema is undefined for the first one of the search path. */
+export type Tables = { readonly [name in (typeof TABLES)[number]]: string } & { readonly schema: string | undefined }
 
 const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`
 
-export const tablesOf = ({ schema, prefix }: PostgresLocation): Tables => {
-  const table = (name: string) => `${schema === undefined ? '' : `${quoted(schema)}.`}${quoted(prefix + name)}`
-  return {
-    schema: schema === undefined ? undefined : quoted(schema),
-    region: table('region'),
-    members: table('members'),
-    leases: table('leases'),
-    heads: table('heads'),
-    journal: table('journal'),
-    rows: table('rows'),
-    notes: table('notes'),
-  }
-}
+export const literal = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`
+
+/** The quoted name of a table, with its schema and prefix. */
+export const tableOf = ({ schema, prefix }: PostgresLocation, name: string): string =>
+  `${schema === undefined ? '' : `${quoted(schema)}.`}${quoted(prefix + name)}`
+
+export const tablesOf = (location: PostgresLocation): Tables => ({
+  ...(Object.fromEntries(TABLES.map((name) => [name, tableOf(location, name)])) as Tables),
+  schema: location.schema === undefined ? undefined : quoted(location.schema),
+})
+
+/**
+ * Revokes the rights that default privileges have given to other roles than the owner. Some hosts serve such a role to
+ * the public over HTTP.
+ */
+export const makePrivate = (tables: readonly string[]): string =>
+  `do ${literal(`declare granted record; begin
+    for granted in select distinct oid::regclass as name, grantee from pg_class, aclexplode(relacl)
+      where oid = any(array[${tables.map(literal)}]::regclass[]) and grantee <> relowner
+    loop
+      execute format('revoke all on %s from %s', granted.name,
+        case granted.grantee when 0 then 'public' else granted.grantee::regrole::text end);
+    end loop; end`)}`

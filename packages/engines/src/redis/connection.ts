@@ -69,6 +69,8 @@ export class RedisConnection implements Session {
       tls: location.tls(host.host),
       connectTimeout: limits.connectTimeoutMs,
       protocol: 2,
+      // IPv4 or IPv6.
+      family: 0,
       // `Line` reconnects and repeats, because it must know of every attempt.
       ...{ lazyConnect: true, retryStrategy: null, enableOfflineQueue: false, enableReadyCheck: false },
     })

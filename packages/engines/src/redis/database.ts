@@ -9,6 +9,7 @@ import { groupBy } from '../shared/group-by.js'
 import { type Heartbeat, HeartbeatLeases, type HeartbeatStore, type Posted } from '../shared/heartbeats.js'
 import { type Lane, Lanes } from '../shared/lanes.js'
 import { uncertain } from '../shared/line.js'
+import type { Place } from '../shared/login.js'
 import type { EngineSettings } from '../shared/options.js'
 import { pages } from '../shared/pages.js'
 import type { Driver, ScriptCall } from './connection.js'
@@ -26,10 +27,15 @@ export class RedisDatabase implements Database, HeartbeatStore<Opening> {
   /** The stored note of the region. */
   #note = ''
 
-  constructor(location: RedisLocation, driver: Driver, limits: EngineSettings, region: SharedStorageOptions) {
+  constructor(
+    { location, current }: Place<RedisLocation>,
+    driver: Driver,
+    limits: EngineSettings,
+    region: SharedStorageOptions,
+  ) {
     const { clock, random } = region
     const routes: Routes = new Map()
-    const open = () => RedisSession.open({ driver, location, limits, clock }, routes)
+    const open = async () => RedisSession.open({ driver, location: await current(), limits, clock }, routes)
     const name = `Redis at ${hostsText(location.hosts)}`
     this.name = `the keys ${location.prefix}… of database ${location.database}`
     this.#lanes = new Lanes({ limits, clock, random, name, open, isPassing: mayPass })

@@ -19,7 +19,7 @@ export const redisEngine = (options: EngineOptions = {}): SharedEngine => {
   return engineOf(
     limits,
     parseLocation,
-    async (location, region) => new RedisDatabase(location, await loadDriver(), limits, region),
+    async (place, region) => new RedisDatabase(place, await loadDriver(), limits, region),
   )
 }
 

@@ -18,24 +18,24 @@ const STANDARD_PORT = 6379
  * @throws INVALID_OPTION, without the password
  */
 export const parseLocation = (location: string): RedisLocation => {
-  const address = parseAddress(
-    location.replace(/^valkey/i, 'redis'),
-    ['redis', 'rediss'],
-    ['prefix', 'wait', ...TLS_PARAMETERS],
-    KEY_PREFIX,
-  )
+  const address = parseAddress(location.replace(/^valkey/i, 'redis'), ['redis', 'rediss'], {
+    known: ['prefix', 'wait', ...TLS_PARAMETERS],
+    ignored: /^family$/,
+    prefixRule: KEY_PREFIX,
+  })
   const { user, password, prefix, authority, path: database = '0' } = address
   const wait = address.parameters.get('wait') ?? '0'
   if (!/^\d{1,5}$/.test(database))
     throw refuse('the database of Redis is a number, as in redis://host/0. For a name, use ?prefix=')
   if (!/^\d$/.test(wait)) throw refuse('wait must be a number of replicas from 0 to 9')
+  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
   return {
     // As for redis-cli, a login without a colon is a password.
     ...(password === undefined ? { user: undefined, password: user } : { user, password }),
     prefix,
-    hosts: authority.split(',').map((host) => hostOf(host, STANDARD_PORT)),
+    hosts,
     database: Number(database),
-    tls: tlsOf(address, 'rediss'),
+    tls: tlsOf(address, 'rediss', hosts),
     wait: Number(wait),
   }
 }

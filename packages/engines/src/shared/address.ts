@@ -41,15 +41,19 @@ const decoded = (text: string, what: string): string => {
   }
 }
 
-/**
- * @param known the names of parameters; undefined if the driver checks them
- * @throws INVALID_OPTION, without the password
- */
+interface Dialect {
+  /** The names of parameters; undefined if the driver checks them. */
+  readonly known?: readonly string[]
+  /** Parameters that an app's address may have, and that are left out. */
+  readonly ignored?: RegExp
+  readonly prefixRule?: typeof NAME_PREFIX
+}
+
+/** @throws INVALID_OPTION, without the password */
 export const parseAddress = (
   location: string,
   schemes: readonly string[],
-  known?: readonly string[],
-  prefixRule = NAME_PREFIX,
+  { prefixRule = NAME_PREFIX, ...dialect }: Dialect,
 ): Address => {
   const [, given = '', login = '', authority = '', path = '', query = ''] = ADDRESS.exec(location.trim()) ?? []
   const scheme = given.toLowerCase()
@@ -58,7 +62,7 @@ export const parseAddress = (
       `use ${schemes[0]}://user:password@host:port/database. Encode "/", "?" and "#" in a password as %2F, %3F and %23`,
     )
   const [user = '', ...password] = login.split(':')
-  const parameters = parametersOf(query, known)
+  const parameters = parametersOf(query, dialect)
   const prefix = parameters.get('prefix') ?? prefixRule.standard
   if (!prefixRule.pattern.test(prefix)) throw refuse(`prefix must be 1 to 40 of ${prefixRule.allowed}`)
   return {
@@ -72,11 +76,12 @@ export const parseAddress = (
   }
 }
 
-const parametersOf = (query: string, known: readonly string[] | undefined): Map<string, string> => {
+const parametersOf = (query: string, { known, ignored }: Dialect): Map<string, string> => {
   const parameters = new Map<string, string>()
   for (const pair of query.split('&')) {
     if (pair === '') continue
     const [name = '', ...value] = pair.split('=')
+    if (ignored?.test(name)) continue
     if (known && !known.includes(name))
       throw refuse(`unknown parameter ${JSON.stringify(name.slice(0, 40))}. Known are ${known.join(', ')}`)
     parameters.set(name, decoded(value.join('='), name))

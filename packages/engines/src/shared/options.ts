@@ -1,5 +1,15 @@
 /** The options that all engines have. */
-import { DURATION_RULE, limit, option, settingsReader } from '@sojourn/core/internal'
+import {
+  DURATION_RULE,
+  FUNCTION_RULE,
+  limit,
+  option,
+  optional,
+  type SettingsOf,
+  secretOption,
+  settingsReader,
+  typedOption,
+} from '@sojourn/core/internal'
 import type { LineLimits } from './line.js'
 import type { EngineOptions } from './options.generated.js'
 
@@ -7,7 +17,14 @@ export type { EngineOptions }
 
 const MIN_RECONNECT_DELAY_MS = 50
 
+type Password = () => string | Promise<string>
+
 export const ENGINE_OPTIONS = {
+  password: optional(
+    secretOption(typedOption<Password>('() => string | Promise<string>', FUNCTION_RULE)),
+    'Called for each new connection: for a rotated password, or a token that expires',
+    'the one in the address',
+  ),
   timeout: option(
     DURATION_RULE,
     '10s',
@@ -21,9 +38,11 @@ export const ENGINE_OPTIONS = {
 /** Validated and complete, in milliseconds. */
 export interface EngineSettings extends LineLimits {
   readonly connectTimeoutMs: number
+  readonly password: Password | undefined
 }
 
-export const settingsOf = (options: Record<keyof typeof ENGINE_OPTIONS, number>): EngineSettings => ({
+export const settingsOf = (options: SettingsOf<typeof ENGINE_OPTIONS>): EngineSettings => ({
+  password: options.password,
   timeoutMs: options.timeout,
   connectTimeoutMs: options.connectTimeout,
   minBackoffMs: Math.min(MIN_RECONNECT_DELAY_MS, options.maxReconnectDelay),

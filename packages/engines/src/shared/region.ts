@@ -6,6 +6,7 @@ import type { Host } from './address.js'
 import { hex } from './bytes.js'
 import type { Database, RegionNote } from './database.js'
 import { LATE, within } from './deadline.js'
+import { type Login, type Place, placeOf } from './login.js'
 import type { EngineSettings } from './options.js'
 import { spreadOver } from './spread.js'
 import { type Requests, requestsTo, ShardStorage } from './storage.js'
@@ -24,10 +25,10 @@ const MIN_RENEWAL_MS = 500
 /** Several addresses are joined with commas, which also separate the hosts of one address. */
 const NEXT_ADDRESS = /,(?=[a-z+]+:\/\/)/i
 
-export const engineOf = <L extends { readonly hosts: readonly Host[] }>(
+export const engineOf = <L extends Login & { readonly hosts: readonly Host[] }>(
   limits: EngineSettings,
   parse: (address: string) => L,
-  databaseAt: (location: L, region: SharedStorageOptions) => Promise<Database>,
+  databaseAt: (place: Place<L>, region: SharedStorageOptions) => Promise<Database>,
 ): SharedEngine => ({
   async sourceAddress(location, clock) {
     // A path names a Unix socket.
@@ -42,7 +43,8 @@ export const engineOf = <L extends { readonly hosts: readonly Host[] }>(
       throw wrongShards(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
     const addresses = location.split(NEXT_ADDRESS)
     return spreadOver(addresses.length, async ({ index, count }) => {
-      const database = await databaseAt(parse(addresses[index]!), options)
+      const latest = () => parse((options.currentLocation?.() ?? location).split(NEXT_ADDRESS)[index] ?? '')
+      const database = await databaseAt(placeOf(parse(addresses[index]!), latest, limits, options.clock), options)
       try {
         const wanted = { format: FORMAT, region, shards, server: `${index + 1} of ${count}` }
         const stored = await database.prepare(wanted)

@@ -5,15 +5,15 @@ import { type ArchiveStore, type Erasure, entryOfRow, PRUNE_ENTRIES } from './st
 const COLUMNS = 'id, subject, handle, type, reason, time, created_at, region, device, auth, data'
 
 /** The lock is for processes that start together: `if not exists` alone fails for all but one of them. */
-const tablesOf = (table: string): string => `
+const tablesOf = (table: string, erasures: string, prefix: string): string => `
   select pg_advisory_xact_lock(hashtext('sojourn archive'));
   create table if not exists ${table} (
     id text primary key, subject text, handle text not null, type text not null, reason text,
     time timestamptz not null, created_at timestamptz, region text not null, device text, auth jsonb, data jsonb);
-  create index if not exists ${table}_subject on ${table} (subject, time) where subject is not null;
-  create index if not exists ${table}_handle on ${table} (handle, time);
-  create index if not exists ${table}_time on ${table} (time);
-  create table if not exists ${table}_erasures (hash text primary key, time timestamptz not null)`
+  create index if not exists ${prefix}archive_subject on ${table} (subject, time) where subject is not null;
+  create index if not exists ${prefix}archive_handle on ${table} (handle, time);
+  create index if not exists ${prefix}archive_time on ${table} (time);
+  create table if not exists ${erasures} (hash text primary key, time timestamptz not null)`
 
 const CONDITIONS = [
   ['subject', 'subject ='],
@@ -25,25 +25,33 @@ const CONDITIONS = [
 export const postgresStore = async (url: string, destination: Destination): Promise<ArchiveStore> => {
   const { openPostgres } = await import('@sojourn/engines/postgres')
   const connection = destination.own(await openPostgres(url, destination.clock), (it) => it.close())
-  const { schema, prefix, query, execute } = connection
-  const table = `${prefix}archive`
-  if (schema !== undefined) await query("select set_config('search_path', quote_ident($1), false)", [schema])
+  const { prefix, query, execute } = connection
+  const [table, erasures] = [connection.table('archive'), connection.table('archive_erasures')]
   const deleteSome = async (condition: string, value: unknown): Promise<number> => {
     const some = `select id from ${table} where ${condition} order by time limit ${PRUNE_ENTRIES}`
     return (await query(`delete from ${table} where id = any(array(${some})) returning 1`, [value])).length
   }
+  /**
+   * An earlier insert may be visible although no synchronous standby has it. Locking a row makes this commit wait for
+   * the standby, too, but needs the right to update.
+   */
+  const awaitStandby = async (id: string): Promise<void> => {
+    const rights = await query("select where has_table_privilege($1, 'update')", [table])
+    if (rights.length > 0) await query(`select from ${table} where id = $1 for key share`, [id])
+  }
   return {
     async create() {
       // A user who may only read and write existing tables must not run DDL at all.
-      const missing = await query('select where to_regclass($1) is null', [`${table}_erasures`])
-      if (missing.length > 0) await execute(tablesOf(table))
+      const missing = await query('select where to_regclass($1) is null', [erasures])
+      if (missing.length > 0) await execute(tablesOf(table, erasures, prefix), [table, erasures])
     },
     check: () => execute(`select from ${table} limit 0`),
     async insert(entries) {
       const rows = JSON.stringify(entries.map((entry) => ({ ...entry, created_at: entry.createdAt })))
       // Ordered, because two regions that insert the same entries could otherwise deadlock.
       const given = `select ${COLUMNS} from jsonb_populate_recordset(null::${table}, $1) order by id`
-      await query(`insert into ${table} (${COLUMNS}) ${given} on conflict do nothing`, [rows])
+      const added = await query(`insert into ${table} (${COLUMNS}) ${given} on conflict do nothing returning 1`, [rows])
+      if (added.length === 0) await awaitStandby(entries[0]!.id)
     },
     async find(wanted) {
       const used = CONDITIONS.filter(([name]) => wanted[name] !== undefined)
@@ -62,12 +70,9 @@ export const postgresStore = async (url: string, destination: Destination): Prom
       }
     },
     async noteErasure({ hash, time }) {
-      await query(`insert into ${table}_erasures values ($1, $2) on conflict (hash) do update set time = $2`, [
-        hash,
-        time,
-      ])
+      await query(`insert into ${erasures} values ($1, $2) on conflict (hash) do update set time = $2`, [hash, time])
     },
-    erasures: (hashes) => query<Erasure>(`select hash, time from ${table}_erasures where hash = any($1)`, [hashes]),
+    erasures: (hashes) => query<Erasure>(`select hash, time from ${erasures} where hash = any($1)`, [hashes]),
     prune: async (before) => (await deleteSome('time < $1', before)) === PRUNE_ENTRIES,
   }
 }

@@ -1,0 +1,47 @@
+/** The parameters of a PostgreSQL URL, and the variables that stand in for them, as for psql. */
+import { refuse } from '../shared/address.js'
+
+const VARIABLES = {
+  sslmode: 'PGSSLMODE',
+  sslrootcert: 'PGSSLROOTCERT',
+  sslcert: 'PGSSLCERT',
+  sslkey: 'PGSSLKEY',
+  channel_binding: 'PGCHANNELBINDING',
+}
+
+export const USED = [
+  ...(Object.keys(VARIABLES) as (keyof typeof VARIABLES)[]),
+  ...(['ssl', 'sslpassword', 'gssencmode', 'host', 'port', 'user', 'password', 'dbname', 'options'] as const),
+  ...(['application_name', 'connect_timeout', 'pgbouncer', 'schema', 'prefix', 'connections'] as const),
+]
+
+/** They tune an app's pool, or choose what the engine always does: it finds the primary, and keeps connections alive. */
+export const IGNORED =
+  /^(target_session_attrs|load_balance_hosts|keepalives\w*|tcp_user_timeout|client_encoding|fallback_application_name|sslcompression|sslnegotiation|sslsni|uselibpqcompat|connection_limit|pool_timeout|socket_timeout|statement_cache_size|pool|supa)$/
+
+type Name = (typeof USED)[number]
+
+export class Parameters {
+  readonly #given: ReadonlyMap<string, string>
+
+  constructor(given: ReadonlyMap<string, string>) {
+    this.#given = given
+  }
+
+  /** From the URL, or otherwise from the environment. */
+  text(name: Name): string | undefined {
+    const variable = this.#variable(name)
+    return variable === undefined ? this.#given.get(name) : process.env[variable] || undefined
+  }
+
+  /** @throws INVALID_OPTION, which names the parameter or its variable */
+  choice<C extends string>(name: Name, choices: readonly C[]): C | undefined {
+    const text = this.text(name) as C | undefined
+    if (text === undefined || choices.includes(text)) return text
+    throw refuse(`${this.#variable(name) ?? name} must be one of ${choices.join(', ')}`)
+  }
+
+  #variable(name: Name): string | undefined {
+    return this.#given.has(name) ? undefined : VARIABLES[name as keyof typeof VARIABLES]
+  }
+}

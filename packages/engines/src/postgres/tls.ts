@@ -1,0 +1,61 @@
+/** The TLS settings of a PostgreSQL location, with the meaning that they have for psql. */
+import type { ConnectionOptions } from 'node:tls'
+import { readText } from '@sojourn/net'
+import { refuse } from '../shared/address.js'
+import type { Parameters } from './parameters.js'
+
+/** `no-verify` is the driver's name for `require` without authorities. */
+const MODES = ['disable', 'allow', 'prefer', 'require', 'no-verify', 'verify-ca', 'verify-full'] as const
+
+export interface TlsSettings {
+  readonly sslmode: (typeof MODES)[number]
+  /** A file with trusted authorities. Undefined for those of Node.js. */
+  readonly sslrootcert: string | undefined
+  readonly sslcert: string | undefined
+  readonly sslkey: string | undefined
+  readonly sslpassword: string | undefined
+  readonly channelBinding: 'disable' | 'prefer' | 'require'
+}
+
+/** @throws INVALID_OPTION */
+export const tlsSettingsOf = (parameters: Parameters): TlsSettings => {
+  const root = parameters.text('sslrootcert')
+  const isSystem = root === 'system'
+  const channelBinding = parameters.choice('channel_binding', ['disable', 'prefer', 'require']) ?? 'disable'
+  const sslcert = parameters.text('sslcert')
+  const given = parameters.choice('sslmode', MODES)
+  const flag = parameters.choice('ssl', ['true', '1', 'false', '0'])
+  const isFlagged = flag === 'true' || flag === '1'
+  // Unlike psql, never fall back to plain text where another setting asks for TLS.
+  const isWanted = isFlagged || root !== undefined || sslcert !== undefined || channelBinding === 'require'
+  const standard = isSystem ? 'verify-full' : isWanted ? 'require' : flag === undefined ? 'prefer' : 'disable'
+  const sslmode = given ?? standard
+  if (isFlagged && ['disable', 'allow', 'prefer'].includes(sslmode))
+    throw refuse(`ssl=${flag} asks for TLS, but sslmode or PGSSLMODE is ${sslmode}. Set sslmode=require`)
+  // Anybody can get a certificate of a public authority, so only its name proves anything.
+  if (isSystem && sslmode !== 'verify-full') throw refuse('sslrootcert=system needs sslmode=verify-full')
+  if (sslmode === 'verify-ca' && root === undefined)
+    throw refuse('sslmode=verify-ca needs sslrootcert, a file with your authority. For a public one, use verify-full')
+  parameters.choice('gssencmode', ['disable', 'prefer'])
+  return {
+    ...{ sslmode, sslrootcert: isSystem ? undefined : root, channelBinding },
+    ...{ sslcert, sslkey: parameters.text('sslkey'), sslpassword: parameters.text('sslpassword') },
+  }
+}
+
+/** The ways to connect, in the order in which they are tried; false is plain text. Reads the files anew. */
+export const transportsOf = (settings: TlsSettings, host: string): (ConnectionOptions | false)[] => {
+  const { sslmode, sslrootcert, sslcert, sslkey, sslpassword } = settings
+  if (sslmode === 'disable' || host.startsWith('/')) return [false]
+  const secure: ConnectionOptions = {
+    ...(sslrootcert !== undefined && { ca: readText(sslrootcert, 'sslrootcert') }),
+    ...(sslcert !== undefined && { cert: readText(sslcert, 'sslcert') }),
+    ...(sslkey !== undefined && { key: readText(sslkey, 'sslkey') }),
+    ...(sslpassword !== undefined && { passphrase: sslpassword }),
+    ...(sslmode !== 'verify-full' && {
+      rejectUnauthorized: sslrootcert !== undefined && sslmode !== 'no-verify',
+      checkServerIdentity: () => undefined,
+    }),
+  }
+  return sslmode === 'allow' ? [false, secure] : sslmode === 'prefer' ? [secure, false] : [secure]
+}
