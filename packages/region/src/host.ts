@@ -8,6 +8,8 @@ export interface RegionHost {
   readonly engine?: StorageEngine
   /** The certificates of the processes. Default: those of the option `tls`. */
   readonly tls?: TlsFiles
+  /** See `SharedStorageOptions`. */
+  readonly currentLocation?: () => string
   /** Wraps the storage of each shard that this process runs, for example to measure it. */
   readonly around?: (engine: StorageEngine) => StorageEngine
   /** True if it accepts nobody while the region `isRestored`. Default: such a region is refused. */

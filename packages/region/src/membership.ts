@@ -29,7 +29,7 @@ export const joinRegion = async (
 ) => {
   let shards: Shards | undefined
   const { clock, random, engine } = settings
-  const { around = (engine) => engine } = host
+  const { around = (engine) => engine, currentLocation } = host
   const id = Buffer.from(random.bytes(8)).toString('hex')
   const links = new RegionLinks(settings, () => shards!, failed)
   const processes = new Processes({
@@ -46,7 +46,7 @@ export const joinRegion = async (
   const mayGrant = () => shards?.isHeld(GRANT_MS) === true && shards.all.every(({ isOpen }) => isOpen)
   const listening = await processes.listen(served, { watches: grants.watches, mayGrant })
   const member = { id, address: advertisedUrl(listening, settings.advertise) }
-  const connecting = engine.connect(String(settings.location), { ...settings, member, lost: failed })
+  const connecting = engine.connect(String(settings.location), { ...settings, member, currentLocation, lost: failed })
   const storage = await checkRestored(connecting, host.awaitsRestored).catch((error: unknown) =>
     processes.close().then(() => Promise.reject(error)),
   )

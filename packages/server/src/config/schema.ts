@@ -120,7 +120,10 @@ export const SERVER_OPTIONS = {
     DATABASES,
     'A database instead of `data`, shared by the servers of the region on any number of machines',
   ),
-  locationFile: optional(FILE_RULE, 'A file with the `location`'),
+  locationFile: optional(
+    FILE_RULE,
+    'A file with the `location`. Its user and password are read again for each connection',
+  ),
   shards: REGION_OPTIONS.shards,
   processes: REGION_OPTIONS.processes,
   peers: {

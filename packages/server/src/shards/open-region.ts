@@ -3,6 +3,7 @@ import { type Clock, type SessionApi, SojournError, type Transport } from '@sojo
 import type { TlsFiles } from '@sojourn/net'
 import { hostRegion, type Region } from '@sojourn/region'
 import type { Config } from '../config/load.js'
+import { readLocation } from '../config/secrets.js'
 import type { Logger } from '../log.js'
 import { MeteredSessions } from '../metered.js'
 import type { Metrics } from '../metrics.js'
@@ -67,6 +68,7 @@ export const openServedRegion = async ({
     },
     {
       engine: loggedEngine(log, clock),
+      currentLocation: () => String(readLocation(config.settings) ?? location),
       tls,
       around: (engine) => timedEngine(engine, clock, (write) => metrics.wrote(write)),
       awaitsRestored: true,
