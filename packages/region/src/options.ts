@@ -1,4 +1,5 @@
 /** Turns the options of a region into settings. */
+import { resolve } from 'node:path'
 import {
   type Clock,
   type Level,
@@ -68,7 +69,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   const settings = read(given)
   // Checked here, too, because this process may get its first shard much later.
   eventSettings(settings, given.archive, 1)
-  const { region, location, shards, processes, ports, consistency, limits } = settings
+  const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
   const {
@@ -85,7 +86,6 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   const place = await placeOf(settings, sockets, host.engine)
   return {
     region,
-    location,
     shards,
     ...place,
     port: processes.port,
@@ -110,7 +110,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   }
 }
 
-type Place = Pick<RegionSettings, 'engine' | 'sockets' | 'host' | 'advertise' | 'secret'>
+type Place = Pick<RegionSettings, 'location' | 'engine' | 'sockets' | 'host' | 'advertise' | 'secret'>
 
 /**
  * Chooses the storage, and the sockets that fit it, by the location.
@@ -122,6 +122,8 @@ const placeOf = async (
   sockets: ProcessSockets,
   engine?: StorageEngine,
 ): Promise<Place> => {
+  // At once, because the app may change its working directory.
+  const directory = resolve(String(location))
   const database = ports.shared ?? (await databaseEngine(location))
   if (database) {
     if (secret === undefined && !ports.shared)
@@ -129,13 +131,13 @@ const placeOf = async (
     const own = async () => ownAddress(await database.sourceAddress?.(String(location), ports.clock ?? systemClock))
     const host = processes.host ?? (await own())
     const advertise = processes.advertise ?? (['0.0.0.0', '::'].includes(host) ? await own() : undefined)
-    return { engine: database, sockets, host: () => host, advertise, secret: secret ?? '' }
+    return { location, engine: database, sockets, host: () => host, advertise, secret: secret ?? '' }
   }
   if (typeof location !== 'string') refuseOption('location', 'is an array, and only databases can share a region')
-  const directory = location as string
-  if (directory === IN_MEMORY || ports.storage)
-    return { engine: aloneEngine(ports.storage), sockets: undefined, host: (id) => id, secret: '' }
+  if (location === IN_MEMORY || ports.storage)
+    return { location, engine: aloneEngine(ports.storage), sockets: undefined, host: (id) => id, secret: '' }
   return {
+    location: directory,
     engine: directoryEngine(engine),
     sockets: localSockets(processesIn(directory)),
     host: (id) => id,
