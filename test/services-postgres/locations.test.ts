@@ -1,30 +1,10 @@
 /** Ways to reach a PostgreSQL server, and settings of a server that would lose sessions. */
-import { isSojournError, type SharedStorage, systemClock, systemRandom } from '@sojourn/core/internal'
-import { postgresEngine } from '@sojourn/engines/postgres'
+import { isSojournError } from '@sojourn/core/internal'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { hasPostgres, PostgresServer } from '../support/postgres.js'
+import { connect, use } from '../support/postgres-region.js'
 
 const isThere = await hasPostgres()
-
-const connect = (location: string, id = 'a'): Promise<SharedStorage> =>
-  postgresEngine().connect(location, {
-    region: 'eu',
-    member: { id, address: 'ws://127.0.0.1:7400' },
-    shards: 4,
-    leaseMs: 600_000,
-    clock: systemClock,
-    random: systemRandom,
-  })
-
-/** Writes an entry to the first shard, and returns the number of entries. */
-const use = async (location: string): Promise<number> => {
-  const region = await connect(location)
-  const shard = (await region.open(0))!
-  await shard.journal.append(shard.journal.head, Buffer.from('entry'))
-  await shard.close()
-  await region.close()
-  return shard.journal.head
-}
 
 describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
   let server: PostgresServer
@@ -56,6 +36,25 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     expect(await use(server.at(schema('new')))).toBe(1)
     expect(await use(server.at({ username: 'app', ...schema('Its "own" one') }))).toBe(1)
     await expect(connect(server.at({ username: 'app', ...schema('newer') }))).rejects.toThrow(/lacks a right/)
+  })
+
+  it('[STORE-20] needs one free connection for a process', async () => {
+    await server.execute(
+      `create role small login password '${server.password}' connection limit 1`,
+      'create schema small authorization small',
+    )
+    expect(await use(server.at({ username: 'small', search: '?schema=small' }))).toBe(1)
+  })
+
+  it('[STORE-20] frees a shard that did not open', async () => {
+    const location = server.at({ search: '?prefix=broken_' })
+    const [a, b] = [await connect(location, 'a'), await connect(location, 'b')]
+    await server.execute('alter table broken_journal rename to away')
+    await expect(a.open(0)).rejects.toThrow(/broken_journal/)
+    await server.execute('alter table away rename to broken_journal')
+    expect((await a.renew()).owners[0]).toBeUndefined()
+    await (await b.open(0))!.close()
+    await Promise.all([a.close(), b.close()])
   })
 
   it('shares a region with others, which must keep their order', async () => {

@@ -69,6 +69,8 @@ export interface SharedStorageOptions {
   readonly leaseMs: number
   readonly clock: Clock
   readonly random: Random
+  /** Reads the location again, for the user and password of each new connection. */
+  readonly currentLocation?: (() => string) | undefined
   /** Called when the storage turns out to lack writes that it had confirmed. */
   readonly lost?: ((error: Error) => void) | undefined
 }
@@ -80,4 +82,6 @@ export interface SharedEngine {
    * belongs to another region; STORE_FORMAT, STORE_FAILED
    */
   connect(location: string, options: SharedStorageOptions): Promise<SharedStorage>
+  /** The IP address from which this machine reaches the storage. Undefined if it is unknown. */
+  sourceAddress?(location: string, clock: Clock): Promise<string | undefined>
 }

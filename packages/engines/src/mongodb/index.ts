@@ -18,7 +18,8 @@ export const mongodbEngine = (options: EngineOptions = {}): SharedEngine => {
   const limits = resolveEngine(options, 'mongodbEngine')
   return engineOf(
     limits,
-    async (address, region) => new MongoDatabase(parseLocation(address), await loadDriver(), limits, region),
+    parseLocation,
+    async (place, region) => new MongoDatabase(place, await loadDriver(), limits, region),
   )
 }
 

@@ -18,7 +18,8 @@ export const redisEngine = (options: EngineOptions = {}): SharedEngine => {
   const limits = resolveEngine(options, 'redisEngine')
   return engineOf(
     limits,
-    async (address, region) => new RedisDatabase(parseLocation(address), await loadDriver(), limits, region),
+    parseLocation,
+    async (place, region) => new RedisDatabase(place, await loadDriver(), limits, region),
   )
 }
 
