@@ -5,6 +5,7 @@ import { GRANT_MS } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
 import { RegionLinks } from './links/region-links.js'
 import type { RegionSettings } from './options.js'
+import { advertisedUrl } from './own-address.js'
 import { checkRestored } from './restored-region.js'
 import { Grants } from './routing/grants.js'
 import { Processes } from './routing/processes.js'
@@ -32,7 +33,8 @@ const enter = async (
   failed: MemberHooks['failed'],
 ): Promise<SharedStorage> => {
   const location = String(settings.location)
-  const storage = await settings.engine.connect(location, { ...settings, member, lost: failed })
+  const { currentLocation } = host
+  const storage = await settings.engine.connect(location, { ...settings, member, currentLocation, lost: failed })
   try {
     await checkRestored(storage, location, host.awaitsRestored)
     return storage
@@ -81,7 +83,8 @@ export const joinRegion = async (
   const grants = new Grants(clock, settings.maxGrants)
   // The next owner of a shard does not know the copies, so they end before the lease.
   const mayGrant = () => shards?.isHeld(GRANT_MS) === true && shards.all.every(({ isOpen }) => isOpen)
-  const member = { id, address: await processes.listen(served, { watches: grants.watches, mayGrant }) }
+  const listening = await processes.listen(served, { watches: grants.watches, mayGrant })
+  const member = { id, address: advertisedUrl(listening, settings.advertise) }
   const marks = marksOf(settings.shared, host.isCommand === true)
   const guests = new Guests({ marks, needsSecret: settings.secret !== '', clock, failed })
   const storage = await enter(settings, host, withMarks(member, marks), failed).catch((error: unknown) =>

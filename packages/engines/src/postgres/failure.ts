@@ -1,6 +1,6 @@
 /** Turns errors of PostgreSQL and its driver into errors that say what to do. */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
-import { codeOf, LOST_CONNECTION } from '../shared/failure.js'
+import { codeOf, LOST_CONNECTION, mayPass } from '../shared/failure.js'
 
 /** The advice for an error, by its code. */
 const ADVICE: Readonly<Record<string, string>> = {
@@ -11,7 +11,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   '42501': 'the user lacks a right. Grant CREATE and USAGE on the schema, or make the user the owner of the tables',
   '25006': 'the server is read-only. Give the address of the primary',
   '53100': 'the disk of the server is full',
-  '53300': 'the server has no free connection. Raise its max_connections',
+  '53300': 'the server has no free connection. Raise its limit, or give the other processes ?connections=1',
   '57014': 'the statement took too long',
 }
 
@@ -19,13 +19,21 @@ const ADVICE: Readonly<Record<string, string>> = {
 const PASSING = /^(08|57P|53300|40P01|40001|25006)/
 
 export const isPassing = (error: unknown): boolean => {
-  if (isSojournError(error)) return error.cause !== undefined && isPassing(error.cause)
+  if (isSojournError(error)) return mayPass(error) || (error.cause !== undefined && isPassing(error.cause))
   const code = codeOf(error)
   // The driver reports a lost connection without a code.
   return code === ''
     ? error instanceof Error && /^Connection terminated|not queryable|timeout expired/.test(error.message)
     : PASSING.test(code) || LOST_CONNECTION.test(code)
 }
+
+/** Poolers have no code for it. */
+export const isAtLimit = (error: unknown): boolean =>
+  isSojournError(error) && (codeOf(error.cause) === '53300' || /max.?client/i.test(error.message))
+
+/** True if the handshake has failed, or `pg_hba.conf` refuses the connection with or without TLS. */
+export const mayNeedOtherTransport = (error: unknown): boolean =>
+  codeOf(error) === '28000' || !(isPassing(error) || 'severity' in Object(error))
 
 /** @param name the server, such as `PostgreSQL at db.example.net:5432` */
 export const failureOf = (error: unknown, name: string): SojournError => {
