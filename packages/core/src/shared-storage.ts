@@ -5,7 +5,7 @@ import type { Clock, Random, Storage } from './ports.js'
 export interface Member {
   /** Random, and new at each start. */
   readonly id: string
-  /** The address at which other processes reach it. */
+  /** The address at which other processes reach it. Its query, of up to 300 characters, describes its settings. */
   readonly address: string
 }
 
@@ -69,6 +69,8 @@ export interface SharedStorageOptions {
   readonly leaseMs: number
   readonly clock: Clock
   readonly random: Random
+  /** Reads the location again, for the user and password of each new connection. */
+  readonly currentLocation?: (() => string) | undefined
   /** Called when the storage turns out to lack writes that it had confirmed. */
   readonly lost?: ((error: Error) => void) | undefined
 }
@@ -80,4 +82,6 @@ export interface SharedEngine {
    * belongs to another region; STORE_FORMAT, STORE_FAILED
    */
   connect(location: string, options: SharedStorageOptions): Promise<SharedStorage>
+  /** The IP address from which this machine reaches the storage. Undefined if it is unknown. */
+  sourceAddress?(location: string, clock: Clock): Promise<string | undefined>
 }

@@ -8,10 +8,14 @@ export interface RegionHost {
   readonly engine?: StorageEngine
   /** The certificates of the processes. Default: those of the option `tls`. */
   readonly tls?: TlsFiles
+  /** See `SharedStorageOptions`. */
+  readonly currentLocation?: () => string
   /** Wraps the storage of each shard that this process runs, for example to measure it. */
   readonly around?: (engine: StorageEngine) => StorageEngine
   /** True if it accepts nobody while the region `isRestored`. Default: such a region is refused. */
   readonly awaitsRestored?: boolean
+  /** True for a command, which runs shards only while no app does. */
+  readonly isCommand?: boolean
   /** Called when this process begins to hand a shard over, and no longer hears of changes of its sessions. */
   readonly leaving?: () => void
   /** Called whenever the roster was read, which is at least every few seconds. */

@@ -4,6 +4,7 @@ import type { RegionHost } from './host.js'
 import type { RegionOptions } from './options.generated.js'
 import { resolveRegion } from './options.js'
 import { Region } from './region.js'
+import { notedSession } from './session-note.js'
 
 /**
  * Joins a region: all processes with the same `location` are one region, and each has the whole session API.
@@ -22,10 +23,19 @@ export const openRegion = async (options: RegionOptions): Promise<Region> => Reg
 export const hostRegion = async (options: RegionOptions, host: RegionHost): Promise<Region> =>
   Region.open(await resolveRegion(options, host), host)
 
+/**
+ * @internal Like `openRegion`, for a command: it is a guest while an app runs, and has the app's options of `session`.
+ * @example const sessions = await visitRegion({ region: 'eu', location: './data/eu' })
+ */
+export const visitRegion = async (options: RegionOptions): Promise<Region> =>
+  hostRegion({ session: await notedSession(options.location), ...options }, { isCommand: true })
+
 export { fillRegion } from './fill-region.js'
 export type { RegionHost } from './host.js'
 export type { RegionOptions, RegionPorts } from './options.generated.js'
-export { ownAddress, type ProcessSockets } from './process-sockets.js'
+export { ownAddress } from './own-address.js'
+export type { ProcessSockets } from './process-sockets.js'
 export { Region } from './region.js'
 export { forgetRestored, isRestored } from './restored-region.js'
+export { notedSession } from './session-note.js'
 export type { RegionStatus, ShardStatus } from './status.js'

@@ -22,7 +22,9 @@ import type { RegionHost } from './host.js'
 import { type LinkSettings, linkSettings } from './links/settings.js'
 import { REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
-import { localSockets, networkSockets, ownAddress, type ProcessSockets } from './process-sockets.js'
+import { ownAddress } from './own-address.js'
+import { localSockets, networkSockets, type ProcessSockets } from './process-sockets.js'
+import type { SharedSettings } from './shards/setting-marks.js'
 
 export interface RegionSettings {
   readonly region: string
@@ -34,6 +36,8 @@ export interface RegionSettings {
   readonly sockets: ProcessSockets | undefined
   readonly host: (id: string) => string
   readonly port: number
+  /** Undefined if the others dial the address of the listener. */
+  readonly advertise?: string | undefined
   /** Authenticates the processes to each other. Empty if only they can reach the sockets. */
   readonly secret: string
   readonly leaseMs: number
@@ -44,6 +48,7 @@ export interface RegionSettings {
   /** Copies that all other processes may keep of the sessions of this one. */
   readonly maxGrantsInAll: number
   readonly links: LinkSettings
+  readonly shared: SharedSettings
   readonly lifetimes: Lifetimes
   /** Undefined without a limit. */
   readonly maxPerSubject: number | undefined
@@ -65,7 +70,7 @@ const read = settingsReader(REGION_OPTIONS, 'openRegion')
 export const resolveRegion = async (given: RegionOptions, host: RegionHost = {}): Promise<RegionSettings> => {
   const settings = read(given)
   // Checked here, too, because this process may get its first shard much later.
-  eventSettings(settings, given.archive, 1)
+  const events = eventSettings(settings, given.archive, 1)
   const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
@@ -92,6 +97,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     maxGrantBytes: processes.maxGrantBytes,
     maxGrantsInAll: processes.maxGrantsInAll,
     links,
+    shared: { ...settings, session, sinks: events.isOn ? events.sinks.map(({ name }) => name) : undefined },
     lifetimes: {
       idleTimeoutMs: session.idleTimeout,
       maxLifetimeMs: session.maxLifetime,
@@ -107,7 +113,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   }
 }
 
-type Place = Pick<RegionSettings, 'location' | 'engine' | 'sockets' | 'host' | 'secret'>
+type Place = Pick<RegionSettings, 'location' | 'engine' | 'sockets' | 'host' | 'advertise' | 'secret'>
 
 /**
  * Chooses the storage, and the sockets that fit it, by the location.
@@ -119,19 +125,20 @@ const placeOf = async (
   sockets: ProcessSockets,
   engine?: StorageEngine,
 ): Promise<Place> => {
-  const host = () => processes.host ?? ownAddress()
-  if (ports.shared) return { location, engine: ports.shared, sockets, host, secret: secret ?? '' }
   // At once, because the app may change its working directory.
   const directory = resolve(String(location))
-  const database = await databaseEngine(location)
+  const database = ports.shared ?? (await databaseEngine(location))
   if (database) {
-    if (secret === undefined)
+    if (secret === undefined && !ports.shared)
       refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
-    return { location, engine: database, sockets, host, secret: secret! }
+    const own = async () => ownAddress(await database.sourceAddress?.(String(location), ports.clock ?? systemClock))
+    const host = processes.host ?? (await own())
+    const advertise = processes.advertise ?? (['0.0.0.0', '::'].includes(host) ? await own() : undefined)
+    return { location, engine: database, sockets, host: () => host, advertise, secret: secret ?? '' }
   }
   if (typeof location !== 'string') refuseOption('location', 'is an array, and only databases can share a region')
   if (location === IN_MEMORY || ports.storage)
-    return { location, engine: aloneEngine(ports.storage), sockets: undefined, host, secret: '' }
+    return { location, engine: aloneEngine(ports.storage), sockets: undefined, host: (id) => id, secret: '' }
   return {
     location: directory,
     engine: directoryEngine(engine),

@@ -120,7 +120,10 @@ export const SERVER_OPTIONS = {
     DATABASES,
     'A database instead of `data`, shared by the servers of the region on any number of machines',
   ),
-  locationFile: optional(FILE_RULE, 'A file with the `location`'),
+  locationFile: optional(
+    FILE_RULE,
+    'A file with the `location`. Its user and password are read again for each connection',
+  ),
   shards: REGION_OPTIONS.shards,
   processes: REGION_OPTIONS.processes,
   peers: {
@@ -129,6 +132,8 @@ export const SERVER_OPTIONS = {
   },
   secret: REPLICA_OPTIONS.secret,
   secretFile: optional(FILE_RULE, 'A file with the `secret` of links'),
+  acceptedSecret: REPLICA_OPTIONS.acceptedSecret,
+  acceptedSecretFile: optional(FILE_RULE, 'A file with the `acceptedSecret`'),
   subjectKey: REPLICA_OPTIONS.subjectKey,
   subjectKeyFile: optional(FILE_RULE, 'A file with the `subjectKey`'),
   tokens: optional(TOKENS, 'Tokens of clients and operators: `name:scope:token`, separated by spaces, commas or lines'),
