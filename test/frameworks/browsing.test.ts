@@ -12,14 +12,10 @@ import { runs } from '../support/runs.js'
 const HISTORIES_PER_STORE = 100
 
 beforeAll(() => {
-  vi.useFakeTimers({ toFake: ['Date'] })
   // Failed requests and dropped writes are logged.
   vi.spyOn(console, 'error').mockImplementation(() => {})
 })
-afterAll(() => {
-  vi.useRealTimers()
-  vi.restoreAllMocks()
-})
+afterAll(() => vi.restoreAllMocks())
 
 const shown = (exchanges: readonly Exchange[]) => exchanges.map(({ name, status, seen }) => ({ name, status, seen }))
 

@@ -200,7 +200,6 @@ export class SojournStore extends session.Store {
     if (moved) return this.#setMoved(moved)
     const { replaced } = read
     read.latest = next.data
-    read.replaced = undefined
     const device = base ? undefined : deviceOf(data, context)
     const saved = saveInOrder(read, () => this.#save(read, next, idleMs, device))
     if (!replaced) return saved

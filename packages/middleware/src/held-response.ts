@@ -1,7 +1,7 @@
 /** Delays a response of Node.js until its session is saved, because the headers carry the cookie. */
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
-import { attempt, type MaybePromise } from '@sojourn/core/internal'
+import { attempt, type MaybePromise, systemClock } from '@sojourn/core/internal'
 import { withStatus } from './middleware.js'
 import { makePrivate, type ResponseHeaders, skipsCookies } from './shared-caches.js'
 
@@ -156,7 +156,7 @@ class Hold {
   /** Acts as a response whose connection is closed. */
   #drop(name: keyof Sending, args: unknown[]): unknown {
     const callback = args.at(-1)
-    if (typeof callback === 'function') queueMicrotask(() => callback(this.#failure))
+    if (typeof callback === 'function') systemClock.endOfTurn(() => callback(this.#failure))
     return name === 'write' ? false : this.#response
   }
 

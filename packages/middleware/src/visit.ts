@@ -140,6 +140,7 @@ export class Visit implements SessionOwner, SaverContext {
     if (!types.isPromise(sessions)) return sessions.lifetimes?.()
     // A save reports the failure.
     sessions.catch(() => {})
+    return undefined
   }
 
   get idleTimeoutMs(): number | undefined {

@@ -1,6 +1,6 @@
 /** The entry point `sojourn/fastify`: a session plugin for Fastify, and the store for @fastify/session. */
 import { types } from 'node:util'
-import { attempt, systemClock } from '@sojourn/core/internal'
+import { systemClock } from '@sojourn/core'
 import {
   type AppSession,
   answerFailure,
@@ -68,7 +68,7 @@ const showAsSent = (reply: FastifyReply): (() => void) => {
 const hold = (visit: Visit, request: FastifyRequest, reply: FastifyReply): ((done: Done) => void) => {
   let isInHook = false
   const close = () => {
-    const cookies = attempt(() => visit.close(request.session ?? null))
+    const cookies = visit.close(request.session ?? null)
     if (isInHook || !types.isPromise(cookies)) return cookies
     // The app writes to `reply.raw`.
     const over = showAsSent(reply)

@@ -189,7 +189,7 @@ const routerStorageApp = (options: Options, route: Route): App => {
       {},
       {
         get: (_, name: string) => session.get(name),
-        set: (_, name: string, value) => !void session.set(name, value),
+        set: (_, name: string, value) => session.set(name, value) === undefined,
       },
     )
     // The app needs the result of each call for its response, so it awaits them all.

@@ -3,12 +3,12 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { type Clock, type SessionApi, SojournError, systemClock } from '@sojourn/core/internal'
 import { openReplica, type Replica } from '@sojourn/replica'
 import { CookieJar, parse } from 'tough-cookie'
-import { vi } from 'vitest'
 import { seeded } from '../seeded.js'
 import type { Answer, App, Route } from './apps.js'
 import { handle, type Seen, userOf } from './handler.js'
 import { type History, IDLE_MS, type Plan, type Round } from './history.js'
 
+const REAL_NOW = Date.now
 const SITE = 'http://localhost/'
 const BROWSERS = ['A', 'B'] as const
 const STORE_CALLS = new Set<unknown>(['create', 'get', 'replace', 'touch', 'end', 'elevate', 'rotate', 'isLive'])
@@ -42,13 +42,11 @@ export interface Exchange extends Plan {
 
 const idIn = (value: string): string => /^(?:s%3A)?([\w.-]*)/.exec(value)![1]!.replace(/^([\w-]{32})\..*/, '$1')
 
-/** Time stands still unless a history moves it. `Date` follows, for express-session and the cookie jar. */
+/** Time stands still unless a history moves it. */
 const stillClock = () => {
   let now = Date.UTC(2030, 0, 1)
-  vi.setSystemTime(now)
   const advance = (ms: number) => {
     now += ms
-    vi.setSystemTime(now)
   }
   return { ...systemClock, now: () => now, monotonic: () => now, uptime: () => undefined, advance }
 }
@@ -76,12 +74,15 @@ export class World {
   /** Starts with an empty store. */
   async reset(): Promise<void> {
     await this.close()
+    // For express-session and the cookie jar.
+    Date.now = this.clock.now
     const options = { session: { idleTimeout: IDLE_MS }, subjectKey: 'names the users of simulated browsers' }
     this.#store = await openReplica({ region: 'eu', location: ':memory:', ports: { clock: this.clock }, ...options })
   }
 
   async close(): Promise<void> {
     await this.#store?.close()
+    Date.now = REAL_NOW
   }
 
   async play(history: History, app: App): Promise<readonly Exchange[]> {
