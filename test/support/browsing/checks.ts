@@ -79,7 +79,8 @@ class Browsing {
     const hadNone = late.sentIds.length === 0 && late.kind !== 'return'
     const checkedAt = answersEarly ? late.sentAt : late.handledAt
     const wasSaved = late.setIds.some((id) => late.sentIds.includes(id)) && checkedAt < other.answeredAt
-    return foreignCookies || hadNone || wasSaved
+    // A login from another site cannot end the session whose cookie the browser withheld.
+    return foreignCookies || hadNone || wasSaved || (other.kind === 'return' && late.kind !== 'return')
   }
 
   *#userFaults(page: Exchange): Generator<string> {
