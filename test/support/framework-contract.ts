@@ -133,6 +133,16 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect((await get(remembered, '/')).before).toEqual({ user: 'ada' })
     })
 
+    it('[WEB-11] a response that renews the cookie is private', async () => {
+      const browser = await loggedIn()
+      clock.advance(10 * MINUTE_MS)
+      const { headers } = await browser.request('GET', app.url)
+      expect([headers.has('set-cookie'), headers.get('cache-control')]).toEqual([
+        true,
+        expect.stringMatching(/private/),
+      ])
+    })
+
     it('a flash message is shown once', async () => {
       const browser = await loggedIn()
       await get(browser, '/tell?name=Saved')

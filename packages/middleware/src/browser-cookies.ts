@@ -8,6 +8,7 @@
 import type { Session } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
 import type { Settings } from './options.js'
+import { mayWithhold, type VisitedRequest } from './other-sites.js'
 import { reportDrop } from './tracking.js'
 import type { VisitState } from './visit-state.js'
 
@@ -29,14 +30,14 @@ export interface Use {
 }
 
 export interface SentCookies {
+  readonly request: VisitedRequest
   readonly values: readonly CookieValue[]
-  /** True if the browser may have a session, and has not sent it. */
-  readonly isWithheld: boolean
 }
 
 export class BrowserCookies {
   readonly #settings: Settings
-  readonly #isWithheld: boolean
+  /** The request, as long as it is unknown which cookies its browser has. */
+  #cookieless: VisitedRequest | undefined
   #hasUsual: boolean
   #hasSpare: boolean
   /** True if a guest's session belongs into the spare cookie. */
@@ -49,13 +50,13 @@ export class BrowserCookies {
   #written: string | undefined
 
   /** @param found the session of the request, also if it came by the cookie of a previous store */
-  constructor(settings: Settings, { values, isWithheld }: SentCookies, found: Session | undefined) {
+  constructor(settings: Settings, { request, values }: SentCookies, found: Session | undefined) {
     const opener = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
-    this.#isWithheld = isWithheld
+    this.#cookieless = found || values.length > 0 ? undefined : request
     this.#hasUsual = values.length > 0 && !values[0]!.isSpare
-    this.#hasSpare = values.at(-1)?.isSpare === true
-    this.#isUnsure = found ? opener?.isSpare === true : isWithheld || values.length > 0
+    this.#hasSpare = values.length > 0 && values[values.length - 1]!.isSpare === true
+    this.#isUnsure = found ? opener?.isSpare === true : values.length > 0
     this.#told = opener && found
     this.#renewedAt = opener?.issuedAt ?? Number.POSITIVE_INFINITY
     this.#written = settings.follow ? this.#told?.written : undefined
@@ -77,9 +78,9 @@ export class BrowserCookies {
     this.#told = undefined
   }
 
-  /** After a logout, the browser has no session to keep, unless another site sent the request. */
+  /** After a logout, the browser has no session to keep, unless it has withheld one. */
   loggedOut(): void {
-    this.#isUnsure = this.#isWithheld
+    this.#isUnsure = false
   }
 
   due(state: VisitState, use: Use): readonly string[] {
@@ -97,6 +98,8 @@ export class BrowserCookies {
     if (!isNews && !this.isBehind(session)) return NO_COOKIES
     if (!isNews && this.#hidesSpare) reportDrop('displaced', this.#settings.onDropped)
     if (isLogin) this.#isUnsure = false
+    else if (this.#cookieless) this.#isUnsure = mayWithhold(this.#cookieless, this.#settings)
+    if (!this.#isUnsure) this.#cookieless = undefined
     const spare = this.#isUnsure
     const issued = cookie.serializeAll(session, { after, issuedAt: Math.floor(session.lastUsedAt), spare })
     const cookies = spare ? issued : [...this.#clearSpare(), ...issued]

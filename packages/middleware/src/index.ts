@@ -25,6 +25,7 @@ export {
   MIDDLEWARE_OPTIONS,
   type MiddlewareOptions,
 } from './options.js'
+export type { VisitedRequest } from './other-sites.js'
 export { plainFields, toPlain } from './plain.js'
 export { refusal, respond } from './response.js'
 export { getSession, replaceSession, type Sessions, touchSession } from './sessions.js'
@@ -43,4 +44,4 @@ export {
   type Tracked,
   writeTracked,
 } from './tracking.js'
-export type { Visit, VisitedRequest } from './visit.js'
+export type { Visit } from './visit.js'

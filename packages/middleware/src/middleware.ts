@@ -16,10 +16,10 @@ import type { CookieValue } from '@sojourn/identity'
 import { BaseSession, type SessionClass, withFields } from './app-session.js'
 import { openOnce } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type Settings } from './options.js'
-import { checkWrite, mayWithhold } from './other-sites.js'
+import { checkWrite, type VisitedRequest } from './other-sites.js'
 import { plainFields } from './plain.js'
 import { getSession, type Sessions } from './sessions.js'
-import { type Give, type SendCookies, Visit, type VisitedRequest } from './visit.js'
+import { type Give, type SendCookies, Visit } from './visit.js'
 import { GUEST, type VisitState } from './visit-state.js'
 
 /** On a request, the name of the cookie by which it has got its session. */
@@ -68,12 +68,11 @@ export class SessionMiddleware {
    * @throws CSRF_REFUSED if a page of another site writes with the cookie. Errors have the HTTP status as `status`
    */
   open(request: VisitedRequest, give?: Give, send?: SendCookies): MaybePromise<Visit> {
-    const [settings, sessions, Session] = [this.#settings, this.sessions, this.#Session]
+    const settings = this.#settings
     const values = settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
-    const isWithheld = values.length === 0 && mayWithhold(request, settings)
     const visit = (state: VisitState) =>
-      new Visit({ sessions, settings, Session, request, values, isWithheld, state, give, send })
+      new Visit({ sessions: this.sessions, settings, Session: this.#Session, request, values, state, give, send })
     if (values.length === 0 && formerId === undefined) return visit(GUEST)
     const find = () =>
       andThen(this.#find(values), (session) => (session || formerId === undefined ? session : this.#adopt(formerId)))

@@ -1,8 +1,13 @@
 /** Recognizes requests that pages of other sites have sent. */
-import { headerOf } from '@sojourn/core/internal'
+import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
 import { checkOrigin } from '@sojourn/identity'
 import type { Settings } from './options.js'
-import type { VisitedRequest } from './visit.js'
+
+/** The part of a request that matters here, of Node.js or of the Fetch standard. */
+export interface VisitedRequest {
+  readonly method?: string | undefined
+  readonly headers: RequestHeaders
+}
 
 /**
  * @param own the app's origin as browsers see it, which a proxy may have removed from `Host`

@@ -10,7 +10,6 @@ import {
   type Lifetimes,
   type MaybePromise,
   parseDuration,
-  type RequestHeaders,
   type Session,
   SojournError,
   sameValue,
@@ -19,6 +18,7 @@ import {
 import { type AppSession, appSession, type SessionClass, type SessionOwner } from './app-session.js'
 import { BrowserCookies, NO_COOKIES, type SentCookies, type Use } from './browser-cookies.js'
 import type { Settings } from './options.js'
+import type { VisitedRequest } from './other-sites.js'
 import { Saver, type SaverContext } from './saver.js'
 import { getSession, type Sessions } from './sessions.js'
 import { deviceNamed } from './subject.js'
@@ -29,12 +29,6 @@ import { ENDED, type VisitState } from './visit-state.js'
 const MAX_COOKIE_MS = 34_560_000_000
 
 const NO_ENDS: readonly (() => Promise<void>)[] = []
-
-/** The part of a request that matters here, of Node.js or of the Fetch standard. */
-export interface VisitedRequest {
-  readonly method?: string | undefined
-  readonly headers: RequestHeaders
-}
 
 /**
  * Puts the session where the framework's users look for it, and again a new one after `destroy`. Without this function,
@@ -50,7 +44,6 @@ export interface VisitOptions extends SentCookies {
   readonly sessions: () => MaybePromise<Sessions>
   readonly settings: Settings
   readonly Session: SessionClass
-  readonly request: VisitedRequest
   readonly state: VisitState
   readonly give: Give | undefined
   readonly send: SendCookies | undefined

@@ -3,8 +3,7 @@ import { createHash } from 'node:crypto'
 import { headerOf, type SubjectSession, systemClock } from '@sojourn/core/internal'
 import type { DevicesOptions } from '../options.generated.js'
 import { readDevicesOptions } from '../options.js'
-import { checkWrite } from '../other-sites.js'
-import type { VisitedRequest } from '../visit.js'
+import { checkWrite, type VisitedRequest } from '../other-sites.js'
 import { devicesPage, STYLE, TEXTS } from './page.js'
 
 export interface DevicesRequest extends VisitedRequest {
