@@ -79,6 +79,21 @@ it('[KEYS-2] a string is one value: what a pool writes is what it reads', async 
   expect(await load(b)).toBe('{}')
 })
 
+it('[KEYS-2] of concurrent Memcached values, one wins with its flags, which say how to decode it', async () => {
+  const { eu, us, apart } = await serveRegions()
+  const [a, b] = [await memcachedOf(eu), await memcachedOf(us)]
+  const keys = ['0', '1'].flatMap((flags) => [`${flags}-eu`, `${flags}-us`])
+  for (const key of keys) await a.say(`set ${key} ${key[0]} 0 3`, 'old')
+  await apart(async () => {
+    for (const key of keys) {
+      const [plain, packer] = key.endsWith('eu') ? [a, b] : [b, a]
+      for (const value of ['one', 'two', 'raw']) await plain.say(`set ${key} ${key[0]} 0 3`, value)
+      await packer.say(`set ${key} 2 0 3`, 'zip')
+    }
+  })
+  for (const key of keys) expect([`VA 3 f${key[0]}\r\nraw`, 'VA 3 f2\r\nzip']).toContain(await a.say(`mg ${key} f v`))
+})
+
 describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
   it('for concurrent requests, and the fields that nobody has changed keep their text', async () => {
     const { a, b } = await oneServer(MERGE)

@@ -118,7 +118,7 @@ const openSites = async (app: App, flags: Flags) => {
     return text
   }
   const logIn = async (browser = new Browser()) => {
-    await visit(browser, `${eu}/visit`)
+    expect(await visit(browser, `${eu}/visit`)).toMatch(/^user=/)
     expect(await visit(browser, `${eu}/login`)).toBe('user=ada')
     expect(await visit(browser, `${us}/me`)).toBe('user=ada')
     return browser

@@ -21,6 +21,12 @@ import { type Bytes, type Hash, type Stored, toStored, valueIn } from './values.
 /** Aborts an update. It never leaves this file. */
 const OUTDATED = new Error('another server has changed the key')
 
+/**
+ * As the base of a write, it makes both fields count as changed. Flags say how to decode a value, so between regions
+ * they must win or lose with it.
+ */
+const UNLIKE_ANY_ITEM = { flags: null, value: null }
+
 /** Computes its parts on demand, because most commands need one of them. */
 class SessionEntry implements Entry {
   readonly session: KeySession
@@ -192,7 +198,12 @@ export class SessionStore implements EntryStore<SessionEntry> {
     const idleTimeout = touch ? this.#idleTimeout(ttlMs) : undefined
     if (kind === 'save') {
       const fields = next.fields && data.fields && base
-      return sessions.replaceNow(id, next, { touch, idleTimeout, base: fields ? { ...data, fields } : data })
+      const read = fields ? { ...data, fields } : data
+      return sessions.replaceNow(id, next, {
+        touch,
+        idleTimeout,
+        base: next.flags === undefined ? read : { ...read, ...UNLIKE_ANY_ITEM },
+      })
     }
     const swap = (draft: Stored) => {
       if (!sameValue(draft, data)) throw OUTDATED

@@ -46,7 +46,7 @@ export const toStored = ({ value, flags }: Item, label: Stored, isMerged: boolea
   if (typeof value !== 'string')
     return { ...label, hash: Object.fromEntries([...value].map(([name, each]) => [toField(name), toRegister(each)])) }
   const fields = isMerged ? fieldsIn(strictTextOf(value) ?? '') : undefined
-  return Object.assign({ value: toRegister(value) }, label, fields && { fields }, flags ? { flags } : undefined)
+  return Object.assign({ value: toRegister(value) }, label, fields && { fields }, flags !== undefined && { flags })
 }
 
 const decode = ({ value, fields, json, hash }: Stored): Bytes | Hash => {

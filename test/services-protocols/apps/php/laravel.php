@@ -31,7 +31,7 @@ $app->instance('config', new Illuminate\Config\Repository([
         'guards' => ['web' => ['driver' => 'session', 'provider' => 'users']],
         'providers' => ['users' => ['driver' => 'users']],
     ],
-    'cache' => ['prefix' => 'laravel_cache', 'stores' => ['redis' => ['driver' => 'redis']]],
+    'cache' => ['default' => 'redis', 'stores' => ['redis' => ['driver' => 'redis', 'connection' => 'sessions']]],
     'database' => ['redis' => ['client' => 'phpredis', 'sessions' => ['url' => getenv('REDIS_URL')]]],
     'session' => [
         'driver' => 'redis', 'connection' => 'sessions', 'lifetime' => 120, 'expire_on_close' => false,
@@ -42,6 +42,8 @@ foreach (['Auth', 'Cache', 'Cookie', 'Redis', 'Session'] as $part) $app->registe
 
 $app->booted(function () {
     Auth::provider('users', fn () => new Users());
+    // The second visit fails unless the first has released its lock.
+    Route::get('/visit', fn () => 'user=')->block(600, 1);
     Route::get('/{action}', function (Request $request, string $action) {
         if ($action === 'login') Auth::loginUsingId('ada');
         if ($action === 'slow') file_get_contents(getenv('GATE_URL'));
