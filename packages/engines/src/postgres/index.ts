@@ -1,10 +1,10 @@
 /** The entry point of `@sojourn/engines/postgres`: a region whose processes share a PostgreSQL database. */
 import type { SharedEngine } from '@sojourn/core/internal'
 import { engineOf } from '../shared/region.js'
+import { loadDriver } from './client.js'
 import { PostgresDatabase } from './database.js'
 import { parseLocation } from './location.js'
 import { type PostgresOptions, resolvePostgres } from './options.js'
-import { loadDriver } from './session.js'
 
 export { openPostgres } from './connection.js'
 export { POSTGRES_OPTIONS, type PostgresOptions } from './options.js'
@@ -19,7 +19,8 @@ export const postgresEngine = (options: PostgresOptions = {}): SharedEngine => {
   const limits = resolvePostgres(options)
   return engineOf(
     limits,
-    async (address, region) => new PostgresDatabase(parseLocation(address), await loadDriver(), limits, region),
+    parseLocation,
+    async (place, region) => new PostgresDatabase(place, await loadDriver(), limits, region),
   )
 }
 
