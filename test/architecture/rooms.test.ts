@@ -11,12 +11,12 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   store: ['core'],
   engines: ['core', 'net'],
   events: ['core', 'net', 'engines'],
-  replica: ['core', 'wire', 'net', 'store', 'events'],
+  replica: ['core', 'wire', 'net', 'store'],
   middleware: ['core', 'identity'],
   express: ['core', 'middleware'],
   client: ['core', 'wire', 'net'],
   gateway: ['core', 'wire', 'net', 'replica'],
-  region: ['core', 'wire', 'net', 'store', 'engines', 'client', 'replica', 'gateway'],
+  region: ['core', 'wire', 'net', 'store', 'engines', 'events', 'client', 'replica', 'gateway'],
   protocols: ['core', 'wire', 'net', 'region'],
   server: ['protocols', 'console', 'core', 'wire', 'net', 'store', 'events', 'replica', 'region', 'identity'],
   cli: ['core', 'wire', 'net', 'store', 'events', 'client', 'middleware', 'region', 'server'],
@@ -79,7 +79,9 @@ const product = packages.filter((name) => !(name in TOOLS)).flatMap(sourcesOf)
 describe('[ARCH-1] imports point one way', () => {
   it.each(packages)('of @sojourn/%s', (name) => {
     const manifest = JSON.parse(readFileSync(join(ROOT, `packages/${name}/package.json`), 'utf8'))
-    const installed = { ...manifest.dependencies, ...manifest.peerDependencies }
+    // A package of Sojourn that is only a peer may be missing, so nothing may import it.
+    const peers = Object.entries(manifest.peerDependencies ?? {}).filter(([peer]) => !peer.startsWith('@sojourn/'))
+    const installed = { ...manifest.dependencies, ...Object.fromEntries(peers) }
     // Private packages are used only here, together with their development dependencies.
     const declared = Object.keys(manifest.private ? { ...installed, ...manifest.devDependencies } : installed)
     const allowed = MAY_IMPORT[name]!.map((other) => `@sojourn/${other}`)

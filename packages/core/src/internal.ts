@@ -218,6 +218,7 @@ export {
 export { joinRecords } from './record-join.js'
 export { headerOf } from './request-headers.js'
 export { newHeads, RestingRecord, resting, sharesDocument } from './resting-record.js'
+export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule } from './sink-options.js'
 export { compareStamps, nextStamp, type Stamp, stampText } from './stamp.js'
 export { systemPause } from './system.js'
 export { type Ancestor, type FeedId, type Held, heldThrough, raise, resumeFrom, type Vector } from './vector.js'

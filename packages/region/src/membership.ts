@@ -72,6 +72,7 @@ export const joinRegion = async (
         (entropy) => idOfShard(shard, storage.shards, entropy),
         isOwner,
         { shard, shards: storage.shards },
+        settings.archive,
       ),
     opened: (own) => {
       own.replica.on('committed', (keys) => served.changed('committed', keys))

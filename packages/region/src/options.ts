@@ -2,6 +2,7 @@
 import { resolve } from 'node:path'
 import {
   type Clock,
+  type EventSink,
   type Level,
   type Lifetimes,
   type Limits,
@@ -13,6 +14,7 @@ import {
   systemClock,
   systemRandom,
 } from '@sojourn/core/internal'
+import { archiveSink } from '@sojourn/events'
 import { eventSettings, type Ports, type ReplicaOptions } from '@sojourn/replica'
 import { withinLifetime } from '@sojourn/replica/options'
 import { IN_MEMORY } from '@sojourn/store'
@@ -47,6 +49,8 @@ export interface RegionSettings {
   /** Copies that all other processes may keep of the sessions of this one. */
   readonly maxGrantsInAll: number
   readonly links: LinkSettings
+  /** The sink of the option `archive`, which all shards share. */
+  readonly archive: EventSink | undefined
   readonly lifetimes: Lifetimes
   /** Undefined without a limit. */
   readonly maxPerSubject: number | undefined
@@ -67,8 +71,10 @@ const read = settingsReader(REGION_OPTIONS, 'openRegion')
  */
 export const resolveRegion = async (given: RegionOptions, host: RegionHost = {}): Promise<RegionSettings> => {
   const settings = read(given)
+  const { to, keep, data } = settings.archive ?? {}
+  const archive = to === undefined ? undefined : archiveSink({ to, keep, data })
   // Checked here, too, because this process may get its first shard much later.
-  eventSettings(settings, given.archive, 1)
+  eventSettings(settings, archive, 1)
   const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
@@ -95,6 +101,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     maxGrantBytes: processes.maxGrantBytes,
     maxGrantsInAll: processes.maxGrantsInAll,
     links,
+    archive,
     lifetimes: {
       idleTimeoutMs: session.idleTimeout,
       maxLifetimeMs: session.maxLifetime,

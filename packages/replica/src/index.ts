@@ -1,6 +1,6 @@
 /** The entry point of `@sojourn/replica`. */
 /// <reference types="node" preserve="true" />
-import type { Random } from '@sojourn/core'
+import type { EventSink, Random } from '@sojourn/core'
 import type { LinkShard } from '@sojourn/wire'
 import type { ReplicaOptions } from './options.js'
 import { resolveOptions } from './options.js'
@@ -28,7 +28,8 @@ export const openShard = async (
   newId: (random: Random) => string,
   isOwner: () => boolean,
   shard?: LinkShard,
-): Promise<Replica> => new Replica(await Runtime.open(resolveOptions(options, newId, isOwner, shard)))
+  archiveSink?: EventSink,
+): Promise<Replica> => new Replica(await Runtime.open(resolveOptions(options, newId, isOwner, shard, archiveSink)))
 
 export {
   type Authenticated,

@@ -2,6 +2,7 @@
 import {
   checkOption,
   type Duration,
+  type EventSink,
   type GivenOf,
   newSessionId,
   optionalDuration,
@@ -129,6 +130,7 @@ export const resolveOptions = (
   newId = newSessionId,
   isOwner = () => true,
   { shard, shards } = ONLY_SHARD,
+  archiveSink?: EventSink,
 ) => {
   const settings = read(given)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
@@ -144,7 +146,7 @@ export const resolveOptions = (
   return {
     region,
     shard,
-    events: eventSettings(settings, given.archive, shards),
+    events: eventSettings(settings, archiveSink, shards),
     location: others.location,
     listen,
     /** A live map: regions can be added and removed. */

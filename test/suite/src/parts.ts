@@ -50,7 +50,7 @@ export const PARTS: { readonly [name: string]: Part } = {
   },
   engines: {
     about: 'the storage contract on every database',
-    needs: ['postgres', 'patroni', 'redis', 'valkey', 'mongod', 'mongodb', 'ferretdb', 'ignite'],
+    needs: ['postgres', 'pgbouncer', 'patroni', 'redis', 'valkey', 'mongod', 'mongodb', 'ferretdb', 'ignite'],
     commands: ['vitest run test/services-postgres test/services-engines'],
   },
   services: {

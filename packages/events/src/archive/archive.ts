@@ -1,10 +1,10 @@
 /** Opens an archive for queries and erasure. */
 import { hash } from 'node:crypto'
 import { resolve } from 'node:path'
-import { type Clock, checkOption, settingsReader, systemClock } from '@sojourn/core/internal'
+import { ARCHIVE_OPTIONS, type Clock, checkOption, settingsReader, systemClock } from '@sojourn/core/internal'
 import { Destination } from '../sinks/destination.js'
 import type { FindOptions } from '../sinks/options.generated.js'
-import { ARCHIVE_OPTIONS, FIND_OPTIONS } from '../sinks/options.js'
+import { FIND_OPTIONS } from '../sinks/options.js'
 import { pathOfUrl } from '../sinks/url.js'
 import { DirectoryStore } from './directory.js'
 import { mongodbStore } from './mongodb.js'

@@ -1,10 +1,9 @@
 /** The sink that fills the archive, and deletes entries that are older than `keep`. */
-import { type EventSink, settingsReader, type Timer } from '@sojourn/core/internal'
+import { ARCHIVE_OPTIONS, ARCHIVED_TYPES, type EventSink, settingsReader, type Timer } from '@sojourn/core/internal'
 import { type Destination, sinkOf } from '../sinks/destination.js'
 import type { ArchiveOptions } from '../sinks/options.generated.js'
-import { ARCHIVE_OPTIONS } from '../sinks/options.js'
 import { connectStore, erasureHash } from './archive.js'
-import { ARCHIVED_TYPES, type ArchiveEntry, type ArchiveStore, entriesOf } from './store.js'
+import { type ArchiveEntry, type ArchiveStore, entriesOf } from './store.js'
 
 const PRUNE_INTERVAL_MS = 60_000
 

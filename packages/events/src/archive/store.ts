@@ -1,5 +1,6 @@
 /** The entries of the archive, and the operations that each kind of database provides. */
 import {
+  ARCHIVED_TYPES,
   type CloudEvent,
   type Data,
   type EventData,
@@ -67,8 +68,6 @@ const ESCAPES = /\\(?:(u0000|ud[89a-f]..)|.)/g
 /** A copy as JSON, with U+FFFD for the characters that databases refuse. One such entry would block all others. */
 export const storable = <T>(value: T): T =>
   JSON.parse(JSON.stringify(value).replace(ESCAPES, (text, refused) => (refused ? '\ufffd' : text)))
-
-export const ARCHIVED_TYPES = ['ended', 'expired', 'revived'] as const
 
 /** The entry for an event, if it has one. After a gap, `state` events stand in for the missed transitions. */
 export const entriesOf = (event: CloudEvent): ArchiveEntry[] => {

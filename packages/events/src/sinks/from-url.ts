@@ -1,10 +1,10 @@
 /** Chooses a sink by the scheme of a URL. */
-import { type EventSink, refuseOption } from '@sojourn/core/internal'
+import { type EventSink, refuseOption, SINK_OPTIONS } from '@sojourn/core/internal'
 import { fileSink } from './file.js'
 import { kafkaSink } from './kafka.js'
 import { natsSink } from './nats.js'
 import type { FileOptions, KafkaOptions, NatsOptions, RabbitmqOptions, WebhookOptions } from './options.generated.js'
-import { FILE_OPTIONS, SINK_OPTIONS } from './options.js'
+import { FILE_OPTIONS } from './options.js'
 import { rabbitmqSink } from './rabbitmq.js'
 import { stdoutSink } from './stdout.js'
 import { optionsIn, pathOfUrl, splitAt } from './url.js'

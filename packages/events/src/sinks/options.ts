@@ -1,66 +1,25 @@
-/** The options of the sinks and of the archive. */
+/** The options of each kind of sink, and of queries of the archive. */
 import {
+  ARCHIVE_OPTIONS,
   choiceRule,
   DURATION_RULE,
-  EVENT_KINDS,
-  type EventKind,
-  type EventSink,
   FLAG_RULE,
   HANDLE_RULE,
   isAddress,
   limit,
-  listRule,
-  longDurationRule,
-  type OptionRule,
   option,
   optional,
-  pointersRule,
-  portRule,
+  RETENTION_RULE,
   required,
+  SINK_OPTIONS,
   secretOption,
   textRule,
   typedOption,
+  urlRule,
   wholeRule,
 } from '@sojourn/core/internal'
 
-const RETENTION_RULE = longDurationRule(1_000, '90d')
-
-const POINTERS = pointersRule('/user')
-const DATA_RULE = typedOption<NonNullable<EventSink['data']>>("readonly string[] | 'all' | 'none'", {
-  allowed: `'all', 'none', or ${POINTERS.allowed}`,
-  allowedText: `all, none, or ${POINTERS.allowedText}`,
-  kind: 'list',
-  words: ['all', 'none'],
-  takes: (value, ...place) => value === 'all' || value === 'none' || POINTERS.takes(value, ...place),
-})
-
 const FILE = textRule('the path of a file')
-const NAME = textRule('1 to 40 letters, digits, "_" or "-"', (name) => /^[\w-]{1,40}$/.test(name))
-const TYPES = listRule(choiceRule(EVENT_KINDS), { allowed: "an array such as ['ended', 'expired']", min: 1 })
-
-/** Errors do not show a URL, because it may contain a password. */
-const urlRule = (example: string, begins: RegExp): OptionRule<string, string> =>
-  secretOption(textRule(`a URL such as ${example}`, (url) => begins.test(url)))
-
-export const SINK_OPTIONS = {
-  name: optional(
-    NAME,
-    'Names the sink in metrics and in the journal. Two sinks of one kind need different names',
-    'its kind, such as `kafka`',
-  ),
-  types: optional(
-    typedOption<readonly EventKind[]>('readonly EventKind[]', TYPES),
-    'The types of events to deliver',
-    'all transitions',
-  ),
-  data: option(DATA_RULE, 'none', 'JSON pointers to the session data that events contain'),
-  deadLetters: optional(
-    secretOption(typedOption<EventSink>('EventSink', portRule('open', 'send', 'close'))),
-    'Another sink, for the events that this one rejects',
-    'they are counted and dropped',
-  ),
-}
-
 const CERTIFICATES = {
   caFile: optional(FILE, 'The certificate authorities to trust', 'those of Node.js'),
   certFile: optional(FILE, 'A client certificate'),
@@ -162,18 +121,6 @@ export const FILE_OPTIONS = {
   ...SINK_OPTIONS,
   maxFileBytes: limit(128 * 1024 * 1024, 'Bytes after which the file is rotated'),
   maxFiles: optional(wholeRule(1), 'Rotated files to keep', 'all'),
-}
-
-export const ARCHIVE_OPTIONS = {
-  to: required(
-    urlRule(
-      'postgres://user@host/database, mongodb://host/database or file:./archive',
-      /^((postgres(ql)?|mongodb(\+srv)?):\/\/|file:)./,
-    ),
-    'The database or directory of the archive',
-  ),
-  keep: optional(RETENTION_RULE, 'How long after its end a session is deleted from the archive', 'for ever'),
-  data: option(DATA_RULE, 'none', 'JSON pointers to the session data to archive'),
 }
 
 const DATE = typedOption<Date>('Date', {

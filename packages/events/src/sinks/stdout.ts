@@ -1,9 +1,8 @@
 /** Writes events to standard output. */
-import { type EventSink, SojournError, settingsReader } from '@sojourn/core/internal'
+import { type EventSink, SINK_OPTIONS, SojournError, settingsReader } from '@sojourn/core/internal'
 import { sinkOf } from './destination.js'
 import { jsonLines } from './json-lines.js'
 import type { SinkOptions } from './options.generated.js'
-import { SINK_OPTIONS } from './options.js'
 
 /**
  * Writes one event a line, for a log collector. An event counts as delivered when the operating system has taken it.

@@ -1,5 +1,6 @@
 /** The options `events` and `archive`. */
 import {
+  ARCHIVE_OPTIONS,
   checkOption,
   DURATION_RULE,
   type EventSink,
@@ -12,11 +13,11 @@ import {
   optionalGroup,
   portRule,
   type SettingsOf,
+  SINK_OPTIONS,
   secretOption,
   typedOption,
   wholeRule,
 } from '@sojourn/core/internal'
-import { ARCHIVE_OPTIONS, SINK_OPTIONS } from '@sojourn/events'
 
 const PORT = portRule('open', 'send', 'close')
 

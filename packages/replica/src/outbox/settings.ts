@@ -1,9 +1,9 @@
 /** Turns the options `events` and `archive` into the settings of the outbox. */
 import { defaultsOf, type EventSink, quoted, refuseOption, type SettingsOf } from '@sojourn/core/internal'
-import { archiveSink } from '@sojourn/events'
 import { IN_MEMORY } from '@sojourn/store'
 import type { REPLICA_OPTIONS } from '../option-table.js'
 import { EVENTS_TABLE } from './option-table.js'
+import { optionalArchive } from './optional-archive.js'
 
 const MB = 1024 * 1024
 /** The journal has 16 named readers, and one keeps it for replays. */
@@ -13,20 +13,13 @@ type Read = Pick<SettingsOf<typeof REPLICA_OPTIONS>, 'events' | 'archive' | 'era
   readonly location: unknown
 }
 
-/** By the caller's options, so that the shards of a process share one connection. */
-const archives = new WeakMap<object, EventSink>()
-
-const archiveOf = ({ maxPurgeDelay, ...options }: NonNullable<Read['archive']>, given: object) => {
-  if (!archives.has(given)) archives.set(given, archiveSink(options))
-  return { sink: archives.get(given)!, maxPurgeDelayMs: maxPurgeDelay }
-}
-
 /**
- * @example eventSettings(read(options), options.archive, 16)
+ * @example eventSettings(read(options), archiveSink({ to }), 16)
+ * @param archiveSink the sink of the option `archive`, which the shards of a process share
  * @param shards the number of shards, which share `retainBytes`
  * @throws INVALID_OPTION
  */
-export const eventSettings = (read: Read, givenArchive: object | undefined, shards: number) => {
+export const eventSettings = (read: Read, archiveSink: EventSink | undefined, shards: number) => {
   const { events = defaultsOf(EVENTS_TABLE), erasureInterval, location } = read
   const { retainFor = erasureInterval, retainBytes = (location === IN_MEMORY ? 32 : 1024) * MB } = events
   if (retainFor > erasureInterval)
@@ -34,7 +27,10 @@ export const eventSettings = (read: Read, givenArchive: object | undefined, shar
       'events.retainFor',
       `is ${retainFor} ms, but the journal contains deleted data and is erased after erasureInterval, ${erasureInterval} ms. Raise that option, too`,
     )
-  const archive = read.archive && archiveOf(read.archive, givenArchive!)
+  const archive = read.archive && {
+    sink: archiveSink ?? optionalArchive(read.archive),
+    maxPurgeDelayMs: read.archive.maxPurgeDelay,
+  }
   const sinks = archive ? [...events.sinks, archive.sink] : events.sinks
   if (sinks.length > MAX_SINKS)
     refuseOption('events', `has ${sinks.length} sinks. Give at most ${MAX_SINKS}, including the archive`)

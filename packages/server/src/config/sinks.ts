@@ -41,7 +41,7 @@ export const eventOptions = (settings: Settings, given: ReadonlyMap<string, unkn
   const to = readArchiveUrl(settings)
   const archive = to === undefined ? undefined : { ...rest, to }
   // So that `sojourn config check` refuses everything that the region would.
-  eventSettings({ ...settings, events, archive }, archive, 1)
+  eventSettings({ ...settings, events, archive }, undefined, 1)
   return { events, archive }
 }
 

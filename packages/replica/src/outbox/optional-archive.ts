@@ -1,0 +1,32 @@
+/**
+ * The archive of a replica that runs without a region, which would give it the sink. Like the driver of a database, the
+ * package with that sink is optional, and is loaded on first use.
+ */
+import {
+  type ARCHIVE_OPTIONS,
+  ARCHIVED_TYPES,
+  type EventSink,
+  refuseOption,
+  type SettingsOf,
+} from '@sojourn/core/internal'
+
+const PACKAGE = '@sojourn/events'
+
+export const optionalArchive = ({ to, keep, data }: SettingsOf<typeof ARCHIVE_OPTIONS>): EventSink => {
+  let loading: Promise<EventSink> | undefined
+  const load = async (): Promise<EventSink> => {
+    const { archiveSink } = await import(/* webpackIgnore: true */ /* @vite-ignore */ PACKAGE).catch(() =>
+      refuseOption('archive', `needs the package ${PACKAGE}: npm install ${PACKAGE}`),
+    )
+    return archiveSink({ to, keep, data })
+  }
+  return {
+    ...{ name: 'archive', types: ARCHIVED_TYPES, data },
+    async open(context) {
+      loading ??= load()
+      await (await loading).open(context)
+    },
+    send: async (events) => (await loading!).send(events),
+    close: async () => (await loading)?.close(),
+  }
+}
