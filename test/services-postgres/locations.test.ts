@@ -3,6 +3,7 @@ import { isSojournError } from '@sojourn/core/internal'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { hasPostgres, PostgresServer } from '../support/postgres.js'
 import { connect, use } from '../support/postgres-region.js'
+import { until } from '../support/until.js'
 
 const isThere = await hasPostgres()
 
@@ -55,6 +56,21 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     expect((await a.renew()).owners[0]).toBeUndefined()
     await (await b.open(0))!.close()
     await Promise.all([a.close(), b.close()])
+  })
+
+  it('finds the ends of journals without their index, also after their rows have moved', async () => {
+    const region = await connect(server.at({ search: '?prefix=hint_&application_name=hint' }))
+    const shards = [(await region.open(0))!, (await region.open(1))!]
+    const append = (some: typeof shards) =>
+      Promise.all(some.map(({ journal }) => journal.append(journal.head, Buffer.from('entry'))))
+    for (let round = 0; round < 100; round++) {
+      if (round === 50) await server.execute('vacuum full hint_heads')
+      await append(shards.slice(round % 2))
+    }
+    await region.close()
+    const scans = "select idx_scan from pg_stat_user_tables where relname = 'hint_heads' and n_tup_upd >= 150"
+    expect(Number(await until(() => server.query(scans), 'the statistics'))).toBeLessThan(25)
+    expect(await server.query('select count(*) from hint_journal group by shard order by shard')).toBe('50\n100')
   })
 
   it('shares a region with others, which must keep their order', async () => {

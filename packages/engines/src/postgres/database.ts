@@ -29,6 +29,8 @@ export class PostgresDatabase implements Database {
   readonly #compactions: Gathered<undefined, undefined>
   readonly #open: () => Promise<PostgresSession>
   readonly #clock: Clock
+  /** Where the last append has left the head of each shard. */
+  readonly #hints = new WeakMap<Opening, string | undefined>()
   readonly #closed = new AbortController()
 
   constructor(
@@ -79,13 +81,15 @@ export class PostgresDatabase implements Database {
   }
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {
-    const [first, ...others] = appends
-    const values = others.length === 0 ? [...valuesOf(first!), first!.bytes] : joined(appends)
+    const rows = appends.map((append) => [...valuesOf(append), this.#hints.get(append.opening) ?? null])
+    const [statement, values] =
+      appends.length === 1
+        ? [this.#sql.append, [...rows[0]!, appends[0]!.bytes]]
+        : [this.#sql.appendAll, joined(rows, appends)]
     return this.#lanes.run('appends', async (session, isRepeat) => {
-      const done = new Set<number>()
-      if (others.length > 0)
-        for (const { shard } of await session.query<{ shard: number }>(this.#sql.appendAll, values)) done.add(shard)
-      else if ((await session.change(this.#sql.append, values)) > 0) done.add(first!.opening.shard)
+      const written = await session.query<{ shard: number; hint: string }>(statement, values)
+      const done = new Map(written.map(({ shard, hint }) => [shard, hint]))
+      for (const { opening } of appends) this.#hints.set(opening, done.get(opening.shard))
       const refusals = done.size === appends.length ? [] : await this.#refusals(session, appends, JOURNAL, isRepeat)
       return appends.map(({ opening }, at) => (done.has(opening.shard) ? undefined : refusals[at]))
     })
@@ -179,8 +183,8 @@ export class PostgresDatabase implements Database {
 const valuesOf = ({ opening, after, id }: LogWrite): unknown[] => [opening.shard, opening.run, after, id]
 
 /** An array for each value of the appends. */
-const joined = (appends: readonly Append[]): unknown[] => {
+const joined = (rows: readonly unknown[][], appends: readonly Append[]): unknown[] => {
   const { bytes, starts, sizes } = packed(appends.map((append) => append.bytes))
-  const columns = [0, 1, 2, 3].map((column) => appends.map((append) => valuesOf(append)[column]))
+  const columns = rows[0]!.map((_, column) => rows.map((row) => row[column]))
   return [...columns, starts, sizes, bytes]
 }

@@ -102,11 +102,6 @@ export class PostgresSession implements Session {
     return (await this.#send({ ...statement, values: [...values] })).rows
   }
 
-  /** Returns the number of rows that a statement has changed. Cheaper than {@link query}. */
-  async change(statement: Statement, values: readonly unknown[]): Promise<number> {
-    return (await this.#send({ ...statement, values: [...values] })).rowCount ?? 0
-  }
-
   /** Executes several statements in one transaction. */
   async execute(text: string): Promise<void> {
     await this.#send({ text })

@@ -19,22 +19,33 @@ const chunk = (table: string, key: string, value: string, after: string): string
     from (select ${key}, ${value} from ${table} where shard = $1 ${after} order by ${key} limit ${PAGE_ROWS}) next
   ) chunk where before < ${PAGE_BYTES} order by ${key}`
 
+/**
+ * The row with the end of a shard's journal. While any old snapshot is open, such as that of pg_dump, the index leads
+ * through every version of the row since then. So the writer says where it has left the row, and mostly needs no index.
+ */
+const headOf = (heads: string, shard: string, hint: string): string =>
+  `coalesce(
+    (select ctid from ${heads} h where ctid = ${hint} and (h.shard = ${shard} and part = ${JOURNAL}) is true),
+    (select ctid from ${heads} h where h.shard = ${shard} and part = ${JOURNAL}))`
+
 const storageStatements = ({ heads, journal, rows, leases }: Tables) => ({
-  /** An entry of one shard. Changes nothing if its journal does not end as the writer expects. */
+  /** An entry of one shard. Changes nothing if its journal does not end as the writer expects. Returns the next hint. */
   append: `with step as (
       update ${heads} set number = number + 1, last = $4
-      where shard = $1 and part = ${JOURNAL} and run = $2 and number = $3 returning shard, number)
-    insert into ${journal} select shard, number, $5 from step`,
+      where ctid = ${headOf(heads, '$1', '$5::tid')} and run = $2 and number = $3 returning shard, number, ctid as hint),
+    entry as (insert into ${journal} select shard, number, $6 from step)
+    select shard, hint from step`,
   /** Entries of several shards. Returns those that were written. For one shard, it takes a third more time. */
   appendAll: `with given as materialized (
-      select * from unnest($1::int[], $2::text[], $3::bigint[], $4::text[], $5::int[], $6::int[])
-        given(shard, run, after, id, start, size)),
+      select *, ${headOf(heads, 'given.shard', 'given.hint')} as found
+      from unnest($1::int[], $2::text[], $3::bigint[], $4::text[], $5::tid[], $6::int[], $7::int[])
+        given(shard, run, after, id, hint, start, size)),
     step as (
       update ${heads} head set number = head.number + 1, last = given.id from given
-      where head.shard = given.shard and head.part = ${JOURNAL} and head.run = given.run and head.number = given.after
-      returning head.shard, head.number, given.start, given.size),
-    entry as (insert into ${journal} select shard, number, substring($7::bytea from start for size) from step)
-    select shard from step`,
+      where head.ctid = given.found and head.run = given.run and head.number = given.after
+      returning head.shard, head.number, head.ctid as hint, given.start, given.size),
+    entry as (insert into ${journal} select shard, number, substring($8::bytea from start for size) from step)
+    select shard, hint from step`,
   write: `with step as (
       update ${heads} set number = number + 1, last = $4
       where shard = $1 and part = ${ROWS} and run = $2 and number = $3 returning shard),
