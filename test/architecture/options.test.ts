@@ -132,6 +132,7 @@ describe('[ARCH-5] an option is declared once', () => {
     expect(declaring).toEqual([
       'packages/core/src/call-options.ts',
       'packages/core/src/limits.ts',
+      'packages/core/src/sink-options.ts',
       'packages/engines/src/postgres/options.ts',
       'packages/engines/src/shared/options.ts',
       'packages/replica/src/option-table.ts',
