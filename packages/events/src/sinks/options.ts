@@ -19,6 +19,9 @@ import {
   wholeRule,
 } from '@sojourn/core/internal'
 
+/** Public in this package. Core declares them, because replicas check them, too. */
+export { ARCHIVE_OPTIONS, SINK_OPTIONS }
+
 const FILE = textRule('the path of a file')
 const CERTIFICATES = {
   caFile: optional(FILE, 'The certificate authorities to trust', 'those of Node.js'),
