@@ -1,4 +1,5 @@
 /** Makes this process a member of a region: listens for the other members, and connects to the storage. */
+import type { Clock, Member, SharedStorage } from '@sojourn/core/internal'
 import { openShard } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
@@ -9,8 +10,11 @@ import { checkRestored } from './restored-region.js'
 import { Grants } from './routing/grants.js'
 import { Processes } from './routing/processes.js'
 import { ServedShards } from './routing/served-shards.js'
+import { noteSession } from './session-note.js'
 import { idOfShard } from './shard-number.js'
+import { Guests } from './shards/guests.js'
 import type { OwnShard } from './shards/own-shard.js'
+import { marksOf, withMarks } from './shards/setting-marks.js'
 import { limitsOfShard } from './shards/shard-limits.js'
 import { Shards } from './shards/shards.js'
 
@@ -21,15 +25,50 @@ interface MemberHooks {
   readonly failed: (error: unknown) => void
 }
 
-/** The process takes its first shards at `shards.ready()`. */
+/** Connects to the storage, unless this process must keep out of the region. */
+const enter = async (
+  settings: RegionSettings,
+  host: RegionHost,
+  member: Member,
+  failed: MemberHooks['failed'],
+): Promise<SharedStorage> => {
+  const location = String(settings.location)
+  const { currentLocation } = host
+  const storage = await settings.engine.connect(location, { ...settings, member, currentLocation, lost: failed })
+  try {
+    await checkRestored(storage, location, host.awaitsRestored)
+    return storage
+  } catch (error) {
+    await storage.close()
+    throw error
+  }
+}
+
+/** A process that has crashed stays in the roster of a database for up to this many leases. */
+const LISTED_LEASES = 2
+
+/** Resolves when all shards run. @throws INVALID_OPTION if the settings conflict with those of live processes */
+const admitted = async (shards: Shards, guests: Guests, clock: Clock, untilMs: number): Promise<void> => {
+  const waitMs = LISTED_LEASES * (shards.storage.leaseMs ?? 0)
+  const refuseAt = clock.monotonic() + waitMs
+  await shards.ready(untilMs)
+  if (!guests.refusal) return
+  while (guests.refusal) {
+    if (clock.monotonic() >= refuseAt) throw guests.refusal
+    await shards.changed()
+  }
+  await shards.ready(untilMs + waitMs)
+}
+
+/** The process takes its first shards at `ready()`. */
 export const joinRegion = async (
   settings: RegionSettings,
   host: RegionHost,
   { replicaOptions, opened, failed }: MemberHooks,
 ) => {
   let shards: Shards | undefined
-  const { clock, random, engine } = settings
-  const { around = (engine) => engine, currentLocation } = host
+  const { clock, random } = settings
+  const { around = (engine) => engine } = host
   const id = Buffer.from(random.bytes(8)).toString('hex')
   const links = new RegionLinks(settings, () => shards!, failed)
   const processes = new Processes({
@@ -46,8 +85,9 @@ export const joinRegion = async (
   const mayGrant = () => shards?.isHeld(GRANT_MS) === true && shards.all.every(({ isOpen }) => isOpen)
   const listening = await processes.listen(served, { watches: grants.watches, mayGrant })
   const member = { id, address: advertisedUrl(listening, settings.advertise) }
-  const connecting = engine.connect(String(settings.location), { ...settings, member, currentLocation, lost: failed })
-  const storage = await checkRestored(connecting, host.awaitsRestored).catch((error: unknown) =>
+  const marks = marksOf(settings.shared, host.isCommand === true)
+  const guests = new Guests({ marks, needsSecret: settings.secret !== '', clock, failed })
+  const storage = await enter(settings, host, withMarks(member, marks), failed).catch((error: unknown) =>
     processes.close().then(() => Promise.reject(error)),
   )
   shards = new Shards({
@@ -55,6 +95,7 @@ export const joinRegion = async (
     member,
     clock,
     grants,
+    rolesIn: (roster) => guests.rolesIn(roster),
     openReplica: (shard, opening, isOwner) =>
       openShard(
         {
@@ -77,6 +118,8 @@ export const joinRegion = async (
     opened: (own) => {
       own.replica.on('committed', (keys) => served.changed('committed', keys))
       own.replica.on('refused', (keys) => served.changed('refused', keys))
+      if (own.number === 0 && !host.isCommand && !shards!.mayLose)
+        noteSession(storage, settings.shared.session).catch(failed)
       opened(own)
     },
     leaving: () => host.leaving?.(),
@@ -86,5 +129,5 @@ export const joinRegion = async (
     },
     failed,
   })
-  return { shards, processes, links }
+  return { shards, processes, links, ready: (untilMs: number) => admitted(shards, guests, clock, untilMs) }
 }

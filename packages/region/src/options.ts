@@ -26,6 +26,7 @@ import { REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
 import { ownAddress } from './own-address.js'
 import { localSockets, networkSockets, type ProcessSockets } from './process-sockets.js'
+import type { SharedSettings } from './shards/setting-marks.js'
 
 export interface RegionSettings {
   readonly region: string
@@ -51,6 +52,7 @@ export interface RegionSettings {
   readonly links: LinkSettings
   /** The sink of the option `archive`, which all shards share. */
   readonly archive: EventSink | undefined
+  readonly shared: SharedSettings
   readonly lifetimes: Lifetimes
   /** Undefined without a limit. */
   readonly maxPerSubject: number | undefined
@@ -74,7 +76,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   const { to, keep, data } = settings.archive ?? {}
   const archive = to === undefined ? undefined : archiveSink({ to, keep, data })
   // Checked here, too, because this process may get its first shard much later.
-  eventSettings(settings, archive, 1)
+  const events = eventSettings(settings, archive, 1)
   const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
@@ -102,6 +104,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     maxGrantsInAll: processes.maxGrantsInAll,
     links,
     archive,
+    shared: { ...settings, session, sinks: events.isOn ? events.sinks.map(({ name }) => name) : undefined },
     lifetimes: {
       idleTimeoutMs: session.idleTimeout,
       maxLifetimeMs: session.maxLifetime,
