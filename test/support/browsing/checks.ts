@@ -10,6 +10,7 @@ const isOk = ({ status }: Exchange) => status === 200 || status === 204
 const metOutage = ({ fault }: Exchange) => fault === 'away' || fault === 'refuses'
 const isRefused = ({ steps }: Exchange) => steps.includes('login too large')
 const writes = ({ steps }: Exchange) => steps.some((step) => step !== 'pause')
+const creates = ({ sentIds, setIds }: Exchange) => setIds.some((id) => id !== '' && !sentIds.includes(id))
 const empties = (step: Step) => isLogout(step) || step === 'login with regenerate'
 
 /** The step by which a request logs in or out. */
@@ -72,10 +73,11 @@ class Browsing {
    * was already on its way.
    */
   #replacesBlindly(late: Exchange, other: Exchange): boolean {
-    if (late === other || late.setIds.length === 0 || late.arrivedAt < other.arrivedAt) return false
+    if (late === other || late.setIds.length === 0 || isBefore(late, other)) return false
     const { answersEarly, foreignCookies, seesOnlyCookie } = this.#limits
     if (late.kind === 'return' && (foreignCookies || seesOnlyCookie)) return true
-    if (!overlap(late, other)) return false
+    const isLast = late.arrivedAt > other.arrivedAt || other.setIds.length === 0
+    if (!overlap(late, other) || !isLast) return false
     const hadNone = late.sentIds.length === 0 && late.kind !== 'return'
     const checkedAt = answersEarly ? late.sentAt : late.handledAt
     const wasSaved = late.setIds.some((id) => late.sentIds.includes(id)) && checkedAt < other.answeredAt
@@ -124,7 +126,9 @@ class Browsing {
       if (other === page || isBefore(other, write) || isBefore(page, other)) return false
       const step = identityStep(other)
       const isAlone = !this.#all.some((each) => overlap(each, other))
-      if (other === write) return this.#all.some((each) => overlap(each, write) && this.#bothCreate(each, write))
+      // Requests that overlap may each begin a session. The browser keeps one.
+      if (creates(other) && this.#all.some((each) => overlap(each, other) && creates(each))) return true
+      if (other === write) return false
       // A login keeps the data, if the browser sent its cookie.
       if (step)
         return empties(step) || !isAlone || other.kind === 'return' || !this.#isAnswered(other) || metOutage(other)
@@ -132,12 +136,6 @@ class Browsing {
     }
     const isReplaced = identityStep(write) && this.#all.some((late) => this.#replacesBlindly(late, write))
     return !isReplaced && !this.#all.some(ends)
-  }
-
-  /** True if two requests that overlap may each begin a session. The browser keeps one. */
-  #bothCreate(other: Exchange, write: Exchange): boolean {
-    const creates = ({ sentIds, setIds }: Exchange) => setIds.some((id) => id !== '' && !sentIds.includes(id))
-    return writes(other) && creates(other) && creates(write)
   }
 
   *#dataFaults(page: Exchange): Generator<string> {
