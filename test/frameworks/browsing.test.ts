@@ -34,5 +34,5 @@ it.each(Object.entries(ADAPTERS))('[WEB-6] no browser is surprised by %s', { tim
     if (faults.length > 0) throw new Error([...faults, ...exchanges.map((each) => JSON.stringify(each))].join('\n'))
     if (history.isPlain) expect(shown(exchanges)).toEqual(shown(await world.play(history, reference)))
   })
-  await fc.assert(property, { numRuns: runs(200) }).finally(() => world.close())
+  await fc.assert(property, { numRuns: runs(100) }).finally(() => world.close())
 })

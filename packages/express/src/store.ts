@@ -106,6 +106,7 @@ export class SojournStore extends session.Store {
         this.#generate = (request) => {
           generate(request)
           this.#cap(request.session, undefined)
+          this.#watchLogin(request)
         }
       },
     })
@@ -156,8 +157,12 @@ export class SojournStore extends session.Store {
       Object.defineProperty(made, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
     this.#reads.taken(data, made)
     this.#cap(made, this.#reads.find(made.id, made, undefined)?.found?.createdAt)
-    if (this.#subjectOf) beforeCookie(request as SessionRequest, () => this.#moveLogin(request.session))
+    this.#watchLogin(request)
     return made
+  }
+
+  #watchLogin(request: Request): void {
+    if (this.#subjectOf) beforeCookie(request as SessionRequest, () => this.#moveLogin(request.session))
   }
 
   /** Gives a login that has not been saved yet its new id. The save at the end of the response completes it. */
