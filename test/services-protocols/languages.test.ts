@@ -113,7 +113,8 @@ const openSites = async (app: App, flags: Flags) => {
   const { gate, url } = await openGate()
   const [eu, us] = await Promise.all([start(app, regions.eu, url), start(app, regions.us, url)])
   const visit = async (browser: Browser, page: string) => {
-    const text = await (await browser.request('GET', page)).text()
+    // An app may close a connection after its response, so none is used twice.
+    const text = await (await browser.request('GET', page, undefined, { connection: 'close' })).text()
     await settled()
     return text
   }
