@@ -246,8 +246,13 @@ describe('[ARCH-4] errors have a code from the one table', () => {
         .filter(([, name]) => name !== 'SojournError')
         .map(([text]) => `${path}: ${text}`),
     )
-    // One is caught in the same file and turned into an error message. Hono answers with the status of the other.
-    const allowed = ['packages/core/src/document/value.ts', 'packages/sojourn/src/hono.ts: throw new HTTPException']
+    const allowed = [
+      // Caught in the same file.
+      'packages/core/src/document/value.ts',
+      'packages/store/src/contract-runner.ts',
+      // Hono answers with its status.
+      'packages/sojourn/src/hono.ts: throw new HTTPException',
+    ]
     expect(strays.filter((stray) => !allowed.some((start) => stray.startsWith(start)))).toEqual([])
   })
 })
