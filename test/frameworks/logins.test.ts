@@ -1,4 +1,5 @@
 /** Logins, logouts and cookies at the edges. browsing.test.ts combines them at random. */
+import { setImmediate } from 'node:timers/promises'
 import { type SessionApi, SojournError } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
 import { SessionMiddleware } from '@sojourn/middleware'
@@ -136,6 +137,27 @@ describe('a request whose store fails', () => {
     const { sessions, visit } = await opened('get', failing(1), { guestsWhenAway: true })
     await visit.session.destroy()
     expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
+  })
+
+  it('[WEB-3] ends the session that it could not read when another user logs in', async () => {
+    const { sessions, id, visit } = await opened('get', failing(1), { guestsWhenAway: true })
+    visit.session.user = 'bob'
+    await visit.close()
+    expect([await sessions.get(id), await sessions.count()]).toEqual([undefined, 1])
+  })
+
+  it('[WEB-3] sends the cookie of a login that follows a slow renewal', async () => {
+    const late = async (call: () => Promise<never>) => {
+      const renewed = await call()
+      for (let turns = 0; turns < 20; turns++) await setImmediate()
+      return renewed
+    }
+    const { sessions, visit } = await opened('touch', late)
+    const renewal = visit.session.save()
+    visit.session.user = 'bob'
+    await Promise.all([renewal, visit.session.save()])
+    const cookie = (await visit.close())[0]!.split(';')[0]
+    expect((await sessionCookie().find({ cookie }, sessions))?.subject).toBe('bob')
   })
 
   it('[WEB-1] counts once if too few regions confirm a save', async () => {

@@ -27,6 +27,12 @@ const SMALL_BYTES = 8_192
 const SMALL_DEPTH = 8
 const FIELD_BYTES = 16
 
+/** The end of the session that a request had in some state. */
+export interface End {
+  readonly state: VisitState
+  readonly reason: 'logout' | 'rotated'
+}
+
 /** The parts of a request that all its savers share. */
 export interface SaverContext {
   readonly settings: Settings
@@ -35,7 +41,7 @@ export interface SaverContext {
   /** The browser's `User-Agent`, for a login. */
   device(): string | undefined
   /** Ends a session. If that fails, the request tries again before its response. */
-  end(id: string, reason: 'logout' | 'rotated'): Promise<void>
+  end(end: End): Promise<void>
 }
 
 /** An id that the app has read before its session is stored. */
@@ -121,14 +127,14 @@ export class Saver implements Tracked {
     if (write === 'nothing') return
     this.hasWritten = true
     if (write === 'drop') return this.#drop(next)
+    if (write === 'succeed') return this.#succeed(next, id)
     if (write === 'create' || state.name !== 'live') return this.#create(next, id)
     const { stored } = state
     if (write === 'change') return this.#change(stored.id, next)
     if (write === 'elevate') return this.#elevate(stored, user!, next)
-    if (write === 'succeed') return this.#succeed(stored, next, id)
     this.state = ENDED
     this.base = NO_DATA
-    return this.#context.end(stored.id, 'logout').then(() => this.write(next, id))
+    return this.#context.end({ state, reason: 'logout' }).then(() => this.write(next, id))
   }
 
   #lifetime(sessions: Sessions): { readonly idleTimeout?: number } {
@@ -187,20 +193,21 @@ export class Saver implements Tracked {
     } catch (error) {
       // The limits of this store are unusually small. The guest goes on as before, under a new id.
       if (isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA'))
-        await this.#succeed(stored, this.base, undefined)
+        await this.#succeed(this.base, undefined)
       throw error
     }
   }
 
-  async #succeed(previous: Session, next: Snapshot, id: string | undefined): Promise<void> {
+  async #succeed(next: Snapshot, id: string | undefined): Promise<void> {
+    const { state } = this
+    const previous = state.name === 'live' ? state.stored : undefined
     if (previous instanceof LazySession && this.userIn(this.base.data) === undefined)
       this.idleTimeout ??= previous.idleTimeoutMs
     try {
       await this.#create(next, id)
     } finally {
       // Also if too few regions have confirmed the new one.
-      if (this.state.name === 'live' && this.state.stored.id !== previous.id)
-        await this.#context.end(previous.id, 'rotated')
+      if (this.state !== state) await this.#context.end({ state, reason: 'rotated' })
     }
   }
 }

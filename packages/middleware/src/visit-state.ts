@@ -8,7 +8,7 @@ export type VisitState =
   | { readonly name: 'live'; readonly stored: Session }
   /** The session has gone since it was read. It must not come back, and a login may have replaced its cookie. */
   | { readonly name: 'displaced'; readonly id: string }
-  /** The store could not be read. A logout has to `find` the session. */
+  /** The store could not be read. A logout or a login has to `find` the session. */
   | { readonly name: 'away'; readonly find: () => MaybePromise<Session | undefined> }
   /** The request has logged out, and nothing is stored since. */
   | { readonly name: 'ended' }
@@ -46,8 +46,9 @@ export const writeFor = (state: VisitState, { user, previousUser, isEmpty, needs
     case 'ended':
       return isEmpty ? 'nothing' : 'create'
     case 'displaced':
-    case 'away':
       return isLogin ? 'create' : 'drop'
+    case 'away':
+      return isLogin ? 'succeed' : 'drop'
     case 'live':
       if (user === previousUser) return 'change'
       if (!isLogin) return 'log out'

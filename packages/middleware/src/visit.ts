@@ -19,7 +19,7 @@ import { type AppSession, appSession, type SessionClass, type SessionOwner } fro
 import { BrowserCookies, NO_COOKIES, type SentCookies, type Use } from './browser-cookies.js'
 import type { Settings } from './options.js'
 import type { VisitedRequest } from './other-sites.js'
-import { Saver, type SaverContext } from './saver.js'
+import { type End, Saver, type SaverContext } from './saver.js'
 import { getSession, type Sessions } from './sessions.js'
 import { deviceNamed } from './subject.js'
 import { endTracked, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
@@ -28,7 +28,7 @@ import { ENDED, type VisitState } from './visit-state.js'
 /** The longest life of a cookie in browsers: 400 days. */
 const MAX_COOKIE_MS = 34_560_000_000
 
-const NO_ENDS: readonly (() => Promise<void>)[] = []
+const NO_ENDS: readonly End[] = []
 
 /**
  * Puts the session where the framework's users look for it, and again a new one after `destroy`. Without this function,
@@ -183,12 +183,7 @@ export class Visit implements SessionOwner, SaverContext {
     if (keep) this.#saver.idleTimeout = ended.idleTimeout
     this.#browser.loggedOut()
     this.#replaceFields(Object.fromEntries(Object.entries(this.#session).filter(([key]) => keep?.includes(key))))
-    const end = async () => {
-      const { state } = ended
-      const found = state.name === 'away' ? await state.find() : state.name === 'live' ? state.stored : undefined
-      if (found) await endTracked(await this.sessions(), found.id, 'logout')
-    }
-    const ending = saveInOrder(this.#order, () => this.#endAll(end))
+    const ending = saveInOrder(this.#order, () => this.#endAll({ state: ended.state, reason: 'logout' }))
     try {
       this.#options.send?.(this.cookies())
     } finally {
@@ -196,13 +191,11 @@ export class Visit implements SessionOwner, SaverContext {
     }
   }
 
-  end(id: string, reason: 'logout' | 'rotated'): Promise<void> {
-    return this.#end(async () => endTracked(await this.sessions(), id, reason))
-  }
-
-  async #end(end: () => Promise<void>): Promise<void> {
+  async end(end: End): Promise<void> {
+    const { state, reason } = end
     try {
-      await end()
+      const found = state.name === 'away' ? await state.find() : state.name === 'live' ? state.stored : undefined
+      if (found) await endTracked(await this.sessions(), found.id, reason)
     } catch (error) {
       this.#failedEnds = [...this.#failedEnds, end]
       throw error
@@ -210,17 +203,18 @@ export class Visit implements SessionOwner, SaverContext {
   }
 
   /** Makes the ends that have failed, and further ones. */
-  #endAll(...more: (() => Promise<void>)[]): MaybePromise<void> {
+  #endAll(...more: End[]): MaybePromise<void> {
     const ends = [...this.#failedEnds, ...more]
     if (ends.length === 0) return
     this.#failedEnds = NO_ENDS
-    return Promise.all(ends.map((end) => this.#end(end))).then(() => {})
+    return Promise.all(ends.map((end) => this.end(end))).then(() => {})
   }
 
   #save(held: object): MaybePromise<void> {
     const saver = this.#saver
     const isIdle = this.#order.saving === undefined && this.#failedEnds.length === 0
-    if (isIdle && !saver.hasPromisedId && isSame(held, saver.base.data)) return this.#renewed(saver)
+    if (isIdle && !saver.hasPromisedId && isSame(held, saver.base.data))
+      return saveInOrder(this.#order, () => this.#renewed(saver))
     const next = snapshotOf(held)
     if (this.#isAhead && Object.keys(next.data).length > 0) saver.idFor(next.data)
     const id = saver.takeId(next.data)

@@ -141,6 +141,7 @@ export const expressSessionApp = (store: Store, route: Route): App => {
   const cookie = { maxAge: IDLE_MS, sameSite: 'lax' } as const
   const flash = createRequire(import.meta.url)('connect-flash')
   const handled = (request: AnyData): Handled => {
+    let remembered = IDLE_MS
     const call = (name: string) => () => {
       const done = new Promise((resolve, reject) =>
         request.session[name]((error: unknown) => (error ? reject(error) : resolve(undefined))),
@@ -153,10 +154,14 @@ export const expressSessionApp = (store: Store, route: Route): App => {
       ...heldIn(request),
       flash: (message) => request.flash('info', message),
       take: () => request.flash('info'),
-      remember: (ms = IDLE_MS) => Object.assign(request.session.cookie, { maxAge: ms }),
+      remember(ms) {
+        remembered = ms ?? remembered
+        request.session.cookie.maxAge = remembered
+      },
       save: call('save'),
       destroy: call('destroy'),
-      regenerate: call('regenerate'),
+      // In Sojourn, `remember` holds for the whole request.
+      regenerate: () => call('regenerate')().then(() => Object.assign(request.session.cookie, { maxAge: remembered })),
       drop: call('destroy'),
     }
   }
@@ -213,7 +218,7 @@ const routerStorageApp = (options: Options, route: Route): App => {
         return keys.map((key) => key.slice('message '.length))
       },
       remember(ms) {
-        maxAge = ms && ms / 1_000
+        if (ms) maxAge = ms / 1_000
       },
       save,
       destroy,

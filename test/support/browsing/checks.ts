@@ -79,7 +79,7 @@ class Browsing {
     const isLast = late.arrivedAt > other.arrivedAt || other.setIds.length === 0
     if (!overlap(late, other) || !isLast) return false
     const hadNone = late.sentIds.length === 0 && late.kind !== 'return'
-    const checkedAt = answersEarly ? late.sentAt : late.handledAt
+    const checkedAt = answersEarly || seesOnlyCookie ? late.sentAt : late.handledAt
     const wasSaved = late.setIds.some((id) => late.sentIds.includes(id)) && checkedAt < other.answeredAt
     // A login from another site cannot end the session whose cookie the browser withheld.
     return foreignCookies || hadNone || wasSaved || (other.kind === 'return' && late.kind !== 'return')
