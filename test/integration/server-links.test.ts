@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Clock, systemClock } from '@sojourn/core/internal'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { SECRET } from '../support/region.js'
 import { openServers, type Server, type StartOptions, startServer, TOKENS } from '../support/servers.js'
 import { sojourn } from '../support/sojourn-process.js'
 import { until } from '../support/until.js'
@@ -127,4 +128,15 @@ it('[CLOCK-1] [ADM-1] a server whose clock jumped is not ready, and says so, unt
   ahead = 0
   await servers.settled()
   expect(await (await eu.ask('/metrics')).text()).toMatch(/sojourn_clock_trusted\{region="eu"\} 1/)
+})
+
+it('[GUEST-2] servers in the middle of a rotation of the secret link, and tell each other of regions', async () => {
+  const NEW = 'the secret from tomorrow'
+  await using servers = await openServers(['eu', 'us'], { options: { env: { SOJOURN_ACCEPTED_SECRET: NEW } } })
+  await servers.stop('us')
+  const env = { SOJOURN_SECRET: NEW, SOJOURN_ACCEPTED_SECRET: SECRET, SOJOURN_SUBJECT_KEY: SECRET }
+  const us = await servers.start('us', { env })
+  await until(() => us.status().replica.links.eu?.state === 'live', 'the link')
+  const answer = await us.ask('/members', { token: TOKENS.admin, body: { call: 'add', region: 'ap', url: null } })
+  expect(await answer.json()).toMatchObject({ notified: { eu: 'notified' } })
 })

@@ -1,4 +1,4 @@
-import { processPlanOf, runPlan } from '@sojourn/sim'
+import { processPlanOf, runDirectories, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { expectClean, worldSeeds } from '../support/clean-world.js'
 
@@ -7,6 +7,16 @@ describe('simulated worlds whose regions have several processes', () => {
     '[SIM-9] [PROC-1] [PROC-4] [KEEP-1] no rule is broken in the worlds from $first on',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(processPlanOf(seed)))
+    },
+  )
+
+  it.each(worldSeeds(10))(
+    '[PROC-3] [BACKUP-3] a real directory is refused or whole, in the worlds from $first on',
+    async ({ seeds }) => {
+      for (const seed of seeds) {
+        const { violations, transcript } = await runDirectories(seed)
+        expect(violations, `npm run sim -- --directories --seed ${seed}\n${transcript.join('\n')}`).toEqual([])
+      }
     },
   )
 

@@ -24,6 +24,7 @@ import {
   readIfThere,
   refuseForeign,
   refuseServerDirectory,
+  reportingLevelEngine,
   restoredNoteOf,
   shardsAt,
   shardsFileOf,
@@ -49,7 +50,7 @@ export const processesIn = (location: string): string => join(location, PROCESSE
  * expire.
  * @param engine stores the shards
  */
-export const directoryEngine = (engine: StorageEngine = levelEngine): SharedEngine => ({
+export const directoryEngine = (engine: StorageEngine = reportingLevelEngine()): SharedEngine => ({
   async connect(location, options) {
     refuseServerDirectory(location)
     makePrivateDirectory(location)

@@ -1,6 +1,7 @@
 /** The history of a world, which checkers judge. */
 import type { Level } from '@sojourn/core/internal'
 import type { OperationKind } from './plan.js'
+import type { ErrandStep, Role } from './processes/plan.js'
 
 /**
  * A session as its users know it. Rotating an id that a client chose creates another session; otherwise the session
@@ -171,8 +172,33 @@ export interface Opening {
   readonly shard: number
   readonly incarnation: number
   readonly at: number
+  readonly role: Role
   /** The time of the last write that the storage accepted from this opening; undefined if there is none. */
   lastWriteAt: number | undefined
+}
+
+/** The answer to a call of an errand: the data of a session, whether it was there, or the code of an error. */
+export type Reply = { readonly data: SessionData } | { readonly was: boolean } | { readonly code: string }
+
+/** An errand whose calls were all answered. */
+export interface Errand {
+  readonly step: ErrandStep
+  readonly from: number
+  readonly until: number
+  readonly replies: readonly Reply[]
+  /** Reads of its sessions, by their number, after all answers. */
+  readonly afterwards: readonly Reply[]
+}
+
+/** What worlds of processes record about their options. */
+export interface OptionsHistory {
+  readonly errands: readonly Errand[]
+  readonly maxPerSubject: number | undefined
+  readonly refusesLogins: boolean
+  /** The sessions of the subject that errands share, in each region, when all had settled. */
+  readonly crowd: { readonly [region: string]: readonly string[] }
+  /** As `kind key`, for each region. Undefined without a sink. */
+  readonly events: { readonly [region: string]: ReadonlySet<string> } | undefined
 }
 
 /** Data that was lost from a region's disk. */
@@ -261,6 +287,7 @@ export interface History {
   readonly clients?: ClientHistory | undefined
   /** For worlds in which regions have several processes, in the order of their times. */
   readonly openings?: readonly Opening[] | undefined
+  readonly options?: OptionsHistory | undefined
   /** Unexpected faults that replicas reported. */
   readonly complaints: readonly string[]
   /** The state after all repairs and time to settle; undefined if the run ended earlier. */

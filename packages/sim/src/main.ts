@@ -31,6 +31,7 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --processes    worlds whose regions have several processes each, on one directory or database
   --logins       worlds of users who log in, get new ids, and end their sessions on other devices
   --events       worlds that deliver events to unreliable sinks
+  --directories  worlds of one real directory, which is opened in every way, and restored
   --jobs N       worlds at one time, each on a thread of its own (the number of cores)
   --keep-going   do not stop at the first failure
   --no-shrink    show a failure as it was found
@@ -51,6 +52,7 @@ const OPTIONS = {
   clients: { type: 'boolean' },
   processes: { type: 'boolean' },
   events: { type: 'boolean' },
+  directories: { type: 'boolean' },
   logins: { type: 'boolean' },
   jobs: { type: 'string' },
   'keep-going': { type: 'boolean' },
@@ -85,7 +87,7 @@ const main = async (): Promise<number> => {
   const from = count(values.from, 'from', values.soak ? 1 + (Math.floor(performance.timeOrigin) % 1e9) : 1)
   if (values.mutations) return mutate(count(values.jobs, 'jobs', availableParallelism()))
   if (values.plan !== undefined) return replayStored(values.plan, count(values.seeds, 'seeds', 1))
-  const story = (['logins', 'events'] as const).find((kind) => values[kind])
+  const story = (['logins', 'events', 'directories'] as const).find((kind) => values[kind])
   if (story)
     return values.seed === undefined
       ? playStories(story, from, count(values.seeds, 'seeds', 1_000))

@@ -5,7 +5,7 @@ import type { ReplicaOptions } from '@sojourn/replica'
 import type { ClientLimits } from '@sojourn/server'
 import type { DiskSpeed } from './disk.js'
 import type { Wire } from './network.js'
-import type { ProcessesPlan, ProcessFaultStep } from './processes/plan.js'
+import type { ErrandStep, ProcessesPlan, ProcessFaultStep } from './processes/plan.js'
 
 /** The calls of users. `save` writes back data that was read earlier, as a slow request does. */
 export const OPERATIONS = [
@@ -174,7 +174,7 @@ export interface ClientsPlan {
   readonly speaksOld: boolean
 }
 
-export type Step = OperationStep | FaultStep | ClientFaultStep | ProcessFaultStep
+export type Step = OperationStep | FaultStep | ClientFaultStep | ProcessFaultStep | ErrandStep
 
 /** Options that may differ between regions, and between starts of a region. */
 export type RegionOptions = Partial<

@@ -78,7 +78,7 @@ export abstract class World {
 
   schedule(step: Step): void {
     this.time.schedule(step.at - this.time.now, () => {
-      if ('fault' in step) this.inject(step)
+      if ('fault' in step || step.do === 'errand') this.inject(step)
       else this.call(step, (door) => void this.users.perform(step, door))
     })
   }

@@ -1,5 +1,6 @@
 /** The kinds of random worlds. */
 import { clientPlanOf } from './client-swarm.js'
+import { runDirectories } from './directories.js'
 import { runEvents } from './events/world.js'
 import { runLogins } from './logins.js'
 import type { Plan } from './plan.js'
@@ -16,7 +17,7 @@ export const PLANS = {
 export type WorldKind = keyof typeof PLANS
 
 /** Small worlds that draw their steps while they run. */
-export const STORIES = { logins: runLogins, events: runEvents } as const
+export const STORIES = { logins: runLogins, events: runEvents, directories: runDirectories } as const
 
 export type StoryKind = keyof typeof STORIES
 

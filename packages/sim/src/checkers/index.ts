@@ -4,6 +4,7 @@ import { acknowledgedWrites } from './acknowledged-writes.js'
 import { answers } from './answers.js'
 import { availability } from './availability.js'
 import { boundedness } from './boundedness.js'
+import { callOrder } from './call-order.js'
 import { clientsServed } from './clients.js'
 import { convergence } from './convergence.js'
 import { expiry } from './expiry.js'
@@ -13,6 +14,7 @@ import { nearCache } from './near-cache.js'
 import { nothingLeft } from './nothing-left.js'
 import { objects } from './objects.js'
 import { processes } from './processes.js'
+import { regionOptions } from './region-options.js'
 import { resurrection } from './resurrection.js'
 import { retries } from './retries.js'
 import { sessionGuarantees } from './session-guarantees.js'
@@ -31,6 +33,8 @@ export const CHECKERS: readonly Checker[] = [
   sessionGuarantees,
   uniqueness,
   processes,
+  callOrder,
+  regionOptions,
   boundedness,
   retries,
   answers,

@@ -5,7 +5,7 @@ import type { Host } from '../network.js'
 import type { Database, Statement } from './database.js'
 import { DatabaseLine, LineLost } from './database-line.js'
 import { hex, ShardStorage } from './shard-storage.js'
-import { bytesOf, headOf, newShard, type Tables } from './tables.js'
+import { bytesOf, headOf, newShard, notesBy, type Tables } from './tables.js'
 
 const DEFAULT_SHARDS = 4
 
@@ -15,6 +15,7 @@ export interface DatabaseEngineOptions {
   readonly host: Host
   /** A statement without an answer after this time breaks the connection, milliseconds. */
   readonly timeoutMs: number
+  readonly hasNotes?: boolean | undefined
   /** Called when a shard is opened. Returns what to call for each accepted write. */
   readonly opened: (shard: number) => () => void
 }
@@ -43,6 +44,10 @@ class DatabaseStorage implements SharedStorage {
     this.#options = options
     this.#shared = shared
     this.leaseMs = shared.leaseMs
+  }
+
+  get notes(): SharedStorage['notes'] {
+    return this.#options.hasNotes ? notesBy((statement) => this.#ask(({ notes }) => statement(notes))) : undefined
   }
 
   get shards(): number {

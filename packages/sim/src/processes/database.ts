@@ -166,6 +166,21 @@ export class Database {
     return lost?.at
   }
 
+  /** Returns a function that replaces the tables by their present state, without members and leases. */
+  backUp(): (notes: Tables['notes']) => void {
+    const { shards, region } = copyOf(this.#tables)
+    return (notes) => {
+      const { timeline, promotedAt } = this.#tables
+      const free = shards.map((shard) => ({ ...shard, lease: undefined }))
+      this.#tables = copyOf({ region, shards: free, members: new Map(), notes, timeline, promotedAt })
+      this.#standby = copyOf(this.#tables)
+      this.#behind = []
+      this.#queue = []
+      this.#isBusy = false
+      this.reset()
+    }
+  }
+
   heal(): void {
     // A failover ends early, and leases count from there.
     if (this.isDown) this.#tables.promotedAt = Math.min(this.#tables.promotedAt, this.#options.clock.wall)

@@ -3,12 +3,14 @@ import type { Member, SharedEngine, SharedStorage, Storage } from '@sojourn/core
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { Disk } from '../disk.js'
 import type { Host } from '../network.js'
+import { notesBy } from './tables.js'
 
 /** Each shard has a directory of its own, whose lock ends with its process. */
 export class Directory {
   readonly disks: readonly Disk[]
   region: string | undefined
   readonly members = new Map<Host, Member>()
+  readonly notes = new Map<string, string>()
   readonly owners: (Host | undefined)[]
 
   /** @param disks one for each shard */
@@ -31,6 +33,7 @@ export interface DirectoryEngineOptions {
   readonly directory: Directory
   /** The process that uses the engine. */
   readonly host: Host
+  readonly hasNotes?: boolean | undefined
   /** Called when a shard is opened. Returns what to call for each accepted write. */
   readonly opened: (shard: number) => () => void
 }
@@ -57,6 +60,11 @@ class DirectoryStorage implements SharedStorage {
   constructor(location: string, options: DirectoryEngineOptions) {
     this.#location = location
     this.#options = options
+  }
+
+  get notes(): SharedStorage['notes'] {
+    const { directory, hasNotes } = this.#options
+    return hasNotes ? notesBy(async (statement) => statement(directory.notes)) : undefined
   }
 
   get shards(): number {

@@ -52,6 +52,13 @@ export class ProcessFaults {
         if (!process.pause()) return false
         this.#remedies.later(ms, () => process.resume())
         return true
+      case 'region-backup':
+        site.backUp()
+        return false
+      case 'region-restore':
+        if (!site.restore()) return false
+        for (const each of site.processes) this.#remedies.restart(each, ms)
+        return true
       case 'process-apart':
         this.#wires.cut(waysBetween([process.name], names(others)), reset, ms)
         return true

@@ -148,4 +148,41 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     '',
     60,
   ),
+  mutation(
+    'serve-a-restored-region-at-once',
+    'an app opens a restored region without asking its storage for the note',
+    'region/dist/restored-region.js',
+    '!(await isRestored(storage)) || awaits',
+    'true',
+    30,
+  ),
+  mutation(
+    'let-guests-run-shards',
+    'a command or script takes its share of the shards',
+    'region/dist/shards/guests.js',
+    'isGuest: isApp ? differs : hasApp',
+    'isGuest: false, runners: among(() => true)',
+    30,
+  ),
+  {
+    ...mutation(
+      'miss-the-note-of-a-directory',
+      'a directory of several shards looks for the note of a restore in the wrong place',
+      'region/dist/directory.js',
+      'name === RESTORED &&',
+      'false &&',
+      20,
+    ),
+    worlds: 'directories',
+  },
+  {
+    name: 'open-shards-as-one-store',
+    what: 'openReplica begins an empty store in a directory of several shards',
+    within: 20,
+    edits: [
+      { file: 'store/dist/engines/level.js', find: 'refuseDivided(location);', replace: ';' },
+      { file: 'region/dist/directory.js', find: 'if (shards > 1)', replace: 'if (false)' },
+    ],
+    worlds: 'directories',
+  },
 ]

@@ -14,7 +14,8 @@ export const PROCESS_FAULTS = [
   'storage-reset',
   'storage-failover',
 ] as const
-export type ProcessFaultKind = (typeof PROCESS_FAULTS)[number]
+/** A backup, and later its restore, are drawn together. */
+export type ProcessFaultKind = (typeof PROCESS_FAULTS)[number] | 'region-backup' | 'region-restore'
 
 export interface ProcessFaultStep {
   readonly do: 'process-fault'
@@ -29,12 +30,36 @@ export interface ProcessFaultStep {
   readonly reset: boolean
 }
 
+/** One call of an errand. `session` is a number within the errand, which also has one subject. */
+export type ErrandCall =
+  | { readonly do: 'create' | 'login' | 'get' | 'increment' | 'elevate' | 'end'; readonly session: number }
+  | { readonly do: 'update'; readonly session: number; readonly field: string }
+  | { readonly do: 'endSubject' }
+
+/** Calls that one caller makes at once, without awaiting any, about sessions that nobody else uses. */
+export interface ErrandStep {
+  readonly do: 'errand'
+  readonly at: number
+  readonly n: number
+  readonly region: string
+  readonly process: number
+  readonly calls: readonly ErrandCall[]
+  /** True if its subject is one that other errands have, too. Then only the limit of logins is judged. */
+  readonly isCrowd?: boolean
+}
+
+/**
+ * An `app` calls `openRegion`, and a `script` does so with other settings. A `command` is like `sojourn import`. A
+ * `server` opens a restored region, and takes no calls until that has caught up.
+ */
+export type Role = 'app' | 'script' | 'command' | 'server'
+
 /** A region with several processes. */
 export interface SitePlan {
   /** A directory on one machine, or a database that processes on several machines use. */
   readonly storage: 'directory' | 'database'
   /** The initial error of each process's wall clock in milliseconds, and its drift. In a directory, all are equal. */
-  readonly processes: readonly { readonly clock: number; readonly drift: number }[]
+  readonly processes: readonly { readonly clock: number; readonly drift: number; readonly role?: Role }[]
   /** The average duration of a statement, milliseconds. */
   readonly statementMs: number
   /** How far the standby of the database lags, milliseconds; 0 if a failover loses nothing. */
@@ -49,4 +74,8 @@ export interface ProcessesPlan {
   readonly expires: boolean
   /** The average delay between processes of one region, and to their storage, milliseconds. */
   readonly nearMs: number
+  /** Further options of all processes, by their path. Those that are no plain data are `true`. */
+  readonly options?: { readonly [path: string]: string | number | boolean }
+  /** True if the storage keeps notes, which a restore needs. */
+  readonly hasNotes?: boolean
 }

@@ -1,14 +1,20 @@
 /** One of the processes of a simulated region. */
-import type { SharedEngine, Transport } from '@sojourn/core/internal'
-import { openRegion, type Region } from '@sojourn/region'
+import type { EventSink, SharedEngine, Transport } from '@sojourn/core/internal'
+import { forgetRestored, hostRegion, isRestored, type Region, type RegionOptions } from '@sojourn/region'
+import type { ReplicaStatus } from '@sojourn/replica'
+import { Readiness } from '@sojourn/server'
 import type { Door } from '../calls.js'
 import { simulatedSockets } from '../client-sockets.js'
 import { type Place, RunningHost } from '../host.js'
 import { Program } from '../program.js'
 import { linkOptions } from '../region.js'
 import type { World } from '../world.js'
+import { withDrawn } from './options.js'
+import type { Role } from './plan.js'
 
 const PROCESS_PORT = 7_300
+/** How often a server checks whether a restored region has caught up. */
+const READY_STEP_MS = 50
 
 /** The region to which the process belongs. */
 export interface ProcessHost {
@@ -17,7 +23,10 @@ export interface ProcessHost {
   readonly wall: Door['wall']
   /** A number for a new process, unique in the region. */
   nextIncarnation(): number
-  engineFor(host: RunningHost, incarnation: number): SharedEngine
+  engineFor(host: RunningHost, incarnation: number, role: Role): SharedEngine
+  newSink(): EventSink
+  /** The status of all shards. Undefined while one moves. */
+  readonly served: readonly ReplicaStatus[] | undefined
   /** The machine to which the address of another region leads now. */
   linkedAt(region: string): string
   /** Called when a process has ended, for any reason. */
@@ -27,12 +36,19 @@ export interface ProcessHost {
 export class RegionProcess extends Program<RunningHost, Region> {
   protected override readonly expected = new Set(['STORE_FAILED', 'STORE_FENCED'])
   protected override readonly number: number
+  readonly role: Role
+  /** Set as soon as the region is open, before the process takes calls. */
+  hosted: Region | undefined
   readonly #host: ProcessHost
 
-  constructor(number: number, place: Place, world: World, host: ProcessHost) {
+  constructor(number: number, role: Role, place: Place, world: World, host: ProcessHost) {
     super(host.name, place, world)
     this.number = number
+    this.role = role
     this.#host = host
+    const sites = Object.values(world.plan.processes!.sites)
+    if (sites.some(({ processes }) => processes.some(({ role }) => role === 'script')))
+      this.expected.add('OPTIONS_DIFFER')
   }
 
   protected override nextIncarnation(): number {
@@ -44,12 +60,41 @@ export class RegionProcess extends Program<RunningHost, Region> {
   }
 
   protected override open(running: RunningHost): Promise<Region> {
+    const { role } = this
+    const { options = {} } = this.world.plan.processes!
+    const given = withDrawn(this.#optionsFor(running), options, role, this.#host.newSink())
+    const opening = hostRegion(given, { awaitsRestored: role === 'server', isCommand: role === 'command' })
+    return role === 'server' ? opening.then((region) => this.#whenCaughtUp(region, running)) : opening
+  }
+
+  /** Waits as `sojourn serve` does. */
+  async #whenCaughtUp(region: Region, running: RunningHost): Promise<Region> {
+    const { clock } = running
+    if (!running.isAlive()) return region
+    this.hosted = region
+    if (!(await isRestored(region.storage))) return region
+    let shards: readonly ReplicaStatus[] = []
+    const readiness = new Readiness({
+      ...{ clock, peerWaitMs: 0, awaitsAll: true, isRemoved: () => false },
+      replica: () => shards[0]!,
+      shards: () => shards,
+    })
+    // Another server may have been faster, and apps run some of the shards by now.
+    while (!readiness.isCaughtUp && (await isRestored(region.storage))) {
+      await new Promise<void>((resolve) => clock.after(READY_STEP_MS, resolve))
+      shards = this.#host.served ?? shards
+    }
+    await forgetRestored(region.storage)
+    return region
+  }
+
+  #optionsFor(running: RunningHost): RegionOptions {
     const { name, region, incarnation } = this
     const { plan, random } = this.world
     const { shards, leaseMs } = plan.processes!
     const { clock } = running
     const transport = this.#transport(running)
-    return openRegion({
+    return {
       ...plan.options[region],
       region,
       location: region,
@@ -60,14 +105,14 @@ export class RegionProcess extends Program<RunningHost, Region> {
         clock,
         random: random.fork(`process ${region} ${incarnation}`),
         transport,
-        shared: this.#host.engineFor(running, incarnation),
+        shared: this.#host.engineFor(running, incarnation, this.role),
         processes: {
           listen: simulatedSockets({ clock, ports: { transport } }, { burn() {} }),
           dial: (url, handler, { connectTimeoutMs }) =>
             this.place.network.dial(running, url, handler, connectTimeoutMs),
         },
       },
-    })
+    }
   }
 
   /** The address of another region leads to one of its processes. */
@@ -96,6 +141,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
   }
 
   protected override hasEnded(running: RunningHost): void {
+    this.hosted = undefined
     this.#host.ended(running)
   }
 }

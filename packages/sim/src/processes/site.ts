@@ -1,5 +1,5 @@
 /** A region of several processes on one storage. */
-import type { SharedEngine } from '@sojourn/core/internal'
+import { type EventSink, eventKind, type SharedEngine } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/replica'
 import { Disk } from '../disk.js'
 import type { Opening } from '../history.js'
@@ -11,7 +11,7 @@ import type { World } from '../world.js'
 import { Database } from './database.js'
 import { databaseEngine } from './database-engine.js'
 import { Directory, directoryEngine } from './directory-engine.js'
-import type { ProcessesPlan } from './plan.js'
+import type { ProcessesPlan, Role } from './plan.js'
 import { RegionProcess } from './region-process.js'
 
 /** A statement without an answer breaks the connection after this share of a lease. */
@@ -38,6 +38,9 @@ export class Site {
   readonly #timeoutMs: number
   readonly #balancer: Prng
   readonly openings: Opening[] = []
+  /** The events that its sink has received, as `kind key`. */
+  readonly events = new Set<string>()
+  #restore: (() => void) | undefined
   #incarnations = 0
 
   constructor(name: string, world: World, { sites, shards, leaseMs }: ProcessesPlan, all: ReadonlyMap<string, Site>) {
@@ -64,10 +67,10 @@ export class Site {
         Array.from({ length: shards }, (_, shard) => new Disk(time, random.fork(`disk ${name} ${shard}`), speed)),
       )
     }
-    this.processes = processes.map(({ clock: errorMs, drift }, number) => {
+    this.processes = processes.map(({ clock: errorMs, drift, role = 'app' }, number) => {
       const clock = new MachineClock(time, errorMs)
       clock.drift(1 + drift)
-      return new RegionProcess(number, { name: machineOf(name, number), clock, time, network }, world, this)
+      return new RegionProcess(number, role, { name: machineOf(name, number), clock, time, network }, world, this)
     })
   }
 
@@ -76,21 +79,56 @@ export class Site {
   }
 
   /** The storage of the region for one of its processes. */
-  engineFor(host: RunningHost, incarnation: number): SharedEngine {
+  engineFor(host: RunningHost, incarnation: number, role: Role): SharedEngine {
     const { database } = this
-    const opened = (shard: number) => this.#opened(shard, incarnation)
+    const { hasNotes } = this.#world.plan.processes!
+    const opened = (shard: number) => this.#opened(shard, incarnation, role)
     return database
-      ? databaseEngine({ database, host, timeoutMs: this.#timeoutMs, opened })
-      : directoryEngine({ directory: this.#directory!, host, opened })
+      ? databaseEngine({ database, host, timeoutMs: this.#timeoutMs, hasNotes, opened })
+      : directoryEngine({ directory: this.#directory!, host, hasNotes, opened })
+  }
+
+  newSink(): EventSink {
+    const send: EventSink['send'] = async (events) => {
+      for (const event of events) this.events.add(`${eventKind(event)} ${event.subject}`)
+    }
+    return { name: this.name, open: async () => {}, send, close: async () => {} }
+  }
+
+  backUp(): void {
+    const takenAt = this.#world.time.now
+    const restoreTables = this.database?.backUp()
+    for (const disk of this.#directory?.disks ?? []) disk.copy()
+    this.#restore = () => {
+      restoreTables?.(new Map([['restored', '0']]))
+      for (const disk of this.#directory?.disks ?? []) disk.restore()
+      this.#directory?.notes.set('restored', '0')
+      this.#world.lost(this.name, takenAt, 'restore')
+    }
+  }
+
+  /** Kills all processes, and puts the backup in place. Returns false if there is none. */
+  restore(): boolean {
+    if (this.#restore === undefined) return false
+    for (const process of this.processes) process.kill()
+    this.#restore()
+    return true
+  }
+
+  /** The status of each shard at the servers, as they ask each other for it. Undefined while one moves. */
+  get served(): ReplicaStatus[] | undefined {
+    const replicas = new Map(this.processes.flatMap(({ hosted }) => [...(hosted?.replicas ?? [])]))
+    const all = Array.from({ length: this.#world.plan.processes!.shards }, (_, shard) => replicas.get(shard))
+    return all.every((replica) => replica !== undefined) ? all.map((replica) => replica.status()) : undefined
   }
 
   ended(host: RunningHost): void {
     this.#directory?.ended(host)
   }
 
-  #opened(shard: number, incarnation: number): () => void {
+  #opened(shard: number, incarnation: number, role: Role): () => void {
     const { time, trace } = this.#world
-    const opening: Opening = { region: this.name, shard, incarnation, at: time.now, lastWriteAt: undefined }
+    const opening: Opening = { region: this.name, shard, incarnation, role, at: time.now, lastWriteAt: undefined }
     this.openings.push(opening)
     trace.report(this.name, `shard ${shard} is opened by incarnation ${incarnation}`)
     return () => {

@@ -2,6 +2,7 @@
 import type { OperationStep, Plan, Step } from '../plan.js'
 import { Prng } from '../prng.js'
 import { planOf } from '../swarm.js'
+import { withOptions } from './option-swarm.js'
 import {
   PROCESS_FAULTS,
   type ProcessesPlan,
@@ -30,7 +31,7 @@ export const processPlanOf = (seed: number): Plan => {
     expires: random.chance(0.2),
   }
   const operations = base.steps.flatMap((step): OperationStep[] => {
-    if ('fault' in step) return []
+    if ('fault' in step || step.do === 'errand') return []
     const region = regions.includes(step.region) ? step.region : random.pick(regions)
     return [{ ...step, region, process: random.int(0, sites[region]!.processes.length - 1) }]
   })
@@ -41,13 +42,8 @@ export const processPlanOf = (seed: number): Plan => {
   const faults = drawFaults(random, base, sites)
   const takeovers = regions.flatMap((region) => drawTakeover(random, region, base, processes))
   const interrupted = faults.flatMap((fault, index) => drawInterrupted(random, fault, index, sites))
-  return {
-    ...base,
-    regions,
-    processes,
-    faults: [],
-    steps: [...operations, ...echoes, ...rivals, ...interrupted, ...takeovers, ...faults].sort((a, b) => a.at - b.at),
-  }
+  const steps = [...operations, ...echoes, ...rivals, ...interrupted, ...takeovers, ...faults]
+  return withOptions({ ...base, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }, processes)
 }
 
 /** Handovers take seconds, so long worlds find no more than short ones. */

@@ -1,5 +1,5 @@
 /** The tables of a region in a simulated database. */
-import type { Member } from '@sojourn/core/internal'
+import type { Member, SharedStorage } from '@sojourn/core/internal'
 
 /** The right to write to a shard. */
 export interface Lease {
@@ -31,6 +31,7 @@ export interface Tables {
   region: string | undefined
   shards: ShardTable[]
   readonly members: Map<string, { readonly member: Member; readonly until: number }>
+  readonly notes: Map<string, string>
   /** The number of failovers that may have lost the last statements. Leases of an earlier timeline are void. */
   timeline: number
   /** The time of the last one, by the database's clock. */
@@ -41,6 +42,7 @@ export const newTables = (): Tables => ({
   region: undefined,
   shards: [],
   members: new Map(),
+  notes: new Map(),
   timeline: 0,
   promotedAt: Number.NEGATIVE_INFINITY,
 })
@@ -48,9 +50,10 @@ export const newTables = (): Tables => ({
 export const newShard = (): ShardTable => ({ lease: undefined, dropped: 0, entries: [], rows: new Map() })
 
 /** Values are never changed in place, so they are shared. */
-export const copyOf = ({ shards, members, ...rest }: Tables): Tables => ({
+export const copyOf = ({ shards, members, notes, ...rest }: Tables): Tables => ({
   ...rest,
   members: new Map(members),
+  notes: new Map(notes),
   shards: shards.map(({ lease, dropped, entries, rows }) => ({
     lease,
     dropped,
@@ -63,3 +66,11 @@ export const headOf = ({ dropped, entries }: ShardTable): number => dropped + en
 
 /** The size of the journal. */
 export const bytesOf = ({ entries }: ShardTable): number => entries.reduce((sum, { bytes }) => sum + bytes.length, 0)
+
+/** The notes of a region. @param use runs a statement about them */
+export const notesBy = (
+  use: <T>(statement: (notes: Map<string, string>) => T) => Promise<T>,
+): NonNullable<SharedStorage['notes']> => ({
+  read: (name) => use((notes) => notes.get(name)),
+  write: (name, text) => use((notes) => void (text === undefined ? notes.delete(name) : notes.set(name, text))),
+})

@@ -1,14 +1,20 @@
 /** A world whose regions have several processes each. */
 import type { Door } from '../calls.js'
-import type { FinalState, History, Opening, Seen } from '../history.js'
+import type { FinalState, History, Opening, OptionsHistory, Seen } from '../history.js'
 import type { Wire } from '../network.js'
 import type { OperationStep, Plan, Step } from '../plan.js'
 import type { RunResult } from '../result.js'
 import { differenceOf, World } from '../world.js'
+import { CROWD, Errands } from './errands.js'
 import { ProcessFaults } from './faults.js'
 import type { ProcessesPlan } from './plan.js'
 import type { RegionProcess } from './region-process.js'
 import { databaseOf, machineOf, type ShardSeen, Site } from './site.js'
+
+/** Guests start when the apps run. */
+const GUESTS_AFTER_MS = 250
+/** Time for sinks, and for ending the sessions beyond a limit, after the regions agree. */
+const AFTERMATH_MS = 12_000
 
 export class ProcessWorld extends World {
   readonly sites = new Map<string, Site>()
@@ -16,6 +22,8 @@ export class ProcessWorld extends World {
   readonly processes: ProcessesPlan
   /** Shards whose replica was seen. */
   readonly #seen = new Set<string>()
+  readonly #errands = new Errands(this)
+  readonly #crowd: { [region: string]: string[] } = {}
 
   constructor(plan: Plan, processes: ProcessesPlan) {
     super(plan, 'processes', wiresOf(plan, processes), true)
@@ -25,11 +33,11 @@ export class ProcessWorld extends World {
   }
 
   get title(): string {
-    const { sites, shards } = this.processes
+    const { sites, shards, options } = this.processes
     const regions = Object.entries(sites).map(
       ([name, site]) => `${name} has ${site.processes.length} on a ${site.storage}`,
     )
-    return `${regions.join(', ')}, ${shards} shards`
+    return `${regions.join(', ')}, ${shards} shards${options ? `, ${JSON.stringify(options)}` : ''}`
   }
 
   get #openings(): Opening[] {
@@ -42,6 +50,44 @@ export class ProcessWorld extends World {
 
   protected inject(step: Exclude<Step, OperationStep>): void {
     if (step.do === 'process-fault') this.faults.inject(step)
+    if (step.do !== 'errand') return
+    const process = this.sites.get(step.region)!.process(step.process)
+    const { running } = process
+    process.call((door) => void this.#errands.run(step, door, () => running!.isAlive()))
+  }
+
+  override start(): void {
+    for (const program of this.programs)
+      if (program.role === 'app' || program.role === 'server') program.start()
+      else this.time.schedule(GUESTS_AFTER_MS, () => program.start())
+  }
+
+  override async settle(): Promise<void> {
+    const { options } = this.processes
+    if (!options?.['session.maxPerSubject'] && !options?.['events.sinks']) return
+    await this.time.advance(AFTERMATH_MS)
+    for (const { name, processes } of this.sites.values()) {
+      const list = async (api: Door['api']) => {
+        const handles: string[] = []
+        for await (const { handle } of api.sessionsOf(CROWD)) handles.push(handle)
+        this.#crowd[name] = handles
+      }
+      processes[0]!.call(({ api }) => void list(api).catch((error) => this.complaints.push(`sessionsOf: ${error}`)))
+    }
+    await this.time.advance(1_000)
+  }
+
+  get #optionsHistory(): OptionsHistory | undefined {
+    const { options } = this.processes
+    if (options === undefined) return undefined
+    const events = Object.fromEntries([...this.sites.values()].map((site) => [site.name, site.events]))
+    return {
+      errands: this.#errands.done,
+      maxPerSubject: options['session.maxPerSubject'] as number | undefined,
+      refusesLogins: options['session.atLimit'] === 'refuse',
+      crowd: this.#crowd,
+      events: options['events.sinks'] ? events : undefined,
+    }
   }
 
   /** If a process is down, a load balancer chooses the next one. */
@@ -137,7 +183,10 @@ export class ProcessWorld extends World {
   get totals(): Pick<RunResult['totals'], 'faults' | 'clients'> {
     return {
       faults: Object.fromEntries(this.faults.injected),
-      clients: { 'shards that were opened': this.#openings.length },
+      clients: {
+        'shards that were opened': this.#openings.length,
+        'errands that were answered': this.#errands.done.length,
+      },
     }
   }
 
@@ -146,7 +195,7 @@ export class ProcessWorld extends World {
     const { nearMs, sites } = this.processes
     const statementMs = Math.max(...Object.values(sites).map((site) => site.statementMs))
     const usualDelayMs = Math.max(history.usualDelayMs + 5 * nearMs, 10 * statementMs)
-    return { ...history, openings: this.#openings, usualDelayMs }
+    return { ...history, openings: this.#openings, options: this.#optionsHistory, usualDelayMs }
   }
 }
 

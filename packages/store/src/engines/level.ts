@@ -29,11 +29,11 @@ export const levelEngine: StorageEngine = {
 }
 
 /**
- * The same engine for servers: it reports conversions, and opens restored directories, because a server checks their
- * sessions with its peers before it serves them.
+ * The same engine for regions: it reports conversions, and opens restored directories, because a region reads the note
+ * itself, and a server checks the sessions with its peers before it serves them.
  * @example const engine = reportingLevelEngine(({ state, records }) => console.info(state, records))
  */
-export const reportingLevelEngine = (migrating: (migration: Migration) => void): StorageEngine => ({
+export const reportingLevelEngine = (migrating: (migration: Migration) => void = warnOfMigration): StorageEngine => ({
   open: (location, region) => open(location, region, migrating),
 })
 

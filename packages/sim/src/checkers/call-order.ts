@@ -1,0 +1,95 @@
+/** Checks that calls which one caller makes without awaiting them take effect as if it had awaited each. */
+import { isDeepStrictEqual } from 'node:util'
+import { violation } from '../expectations.js'
+import type { Checker, Errand, History, OptionsHistory, Reply, SessionData } from '../history.js'
+import type { ErrandCall } from '../processes/plan.js'
+
+interface Modelled {
+  readonly data: SessionData
+  readonly isLogin: boolean
+  /** True after `elevate`, whose new id the other calls do not have. */
+  readonly hasNewId: boolean
+}
+
+/** By the number of the session. Undefined for one that has ended, or was refused. */
+type Model = readonly (Modelled | undefined)[]
+
+const ABSENT: Reply = { was: false }
+
+/** The sessions after one call, and its answer. @param at the number of the call */
+const applied = (model: Model, call: ErrandCall, at: number, refusesAt: number): [Model, Reply] => {
+  if (call.do === 'endSubject') return [model.map((each) => (each?.isLogin ? undefined : each)), { was: true }]
+  const put = (next: Modelled | undefined, reply: Reply = { data: next!.data }): [Model, Reply] => [
+    Object.assign([...model], { [call.session]: next }),
+    reply,
+  ]
+  const others = model.filter((each, session) => each?.isLogin && session !== call.session)
+  const refusal: [Model, Reply] | undefined =
+    others.length >= refusesAt ? [model, { code: 'SUBJECT_LIMIT' }] : undefined
+  if (call.do === 'create') return put({ data: {}, isLogin: false, hasNewId: false })
+  if (call.do === 'login') return refusal ?? put({ data: {}, isLogin: true, hasNewId: false })
+  const held = model[call.session]
+  if (held === undefined || held.hasNewId) return [model, ABSENT]
+  const { data } = held
+  switch (call.do) {
+    case 'update':
+      return put({ ...held, data: { ...data, [call.field]: `${at}` } })
+    case 'increment':
+      return put({ ...held, data: { ...data, n: (data.n ?? 0) + 1 } })
+    case 'elevate':
+      return refusal ?? put({ data, isLogin: true, hasNewId: true })
+    case 'end':
+      return put(undefined, { was: true })
+    default:
+      return [model, { data }]
+  }
+}
+
+const shownIn = (model: Model, session: number): Reply => (model[session] ? { data: model[session].data } : ABSENT)
+
+/** Describes the first answer that no sequential caller would get. */
+const disorderIn = ({ step, replies, afterwards }: Errand, options: OptionsHistory): string | undefined => {
+  const refusesAt = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
+  const steps: [Model, Reply][] = []
+  for (const [at, call] of step.calls.entries()) steps.push(applied(steps.at(-1)?.[0] ?? [], call, at, refusesAt))
+  const differs = (what: string, reply: Reply, allowed: readonly Reply[]) =>
+    allowed.some((each) => isDeepStrictEqual(each, reply))
+      ? []
+      : `${what} came to ${JSON.stringify(reply)}, not ${JSON.stringify(allowed[0])}`
+  const ofCalls = step.calls.flatMap((call, at) => {
+    const [, expected] = steps[at]!
+    if (call.do === 'endSubject') return []
+    // The session in an answer may show later writes, and a read a later end.
+    const later = steps
+      .slice(at + 1)
+      .map(([model]) => (model[call.session]?.hasNewId ? ABSENT : shownIn(model, call.session)))
+    const allowed = 'data' in expected ? later.filter((each) => 'data' in each || call.do === 'get') : []
+    // Of two reasons for a refusal, either may be given.
+    if (call.do === 'elevate' && 'was' in expected && Number.isFinite(refusesAt))
+      allowed.push({ code: 'SUBJECT_LIMIT' })
+    return differs(`call ${at} (${call.do})`, replies[at]!, [expected, ...allowed])
+  })
+  const [last] = steps.at(-1)!
+  return [...ofCalls, ...afterwards.flatMap((reply, at) => differs(`session ${at}`, reply, [shownIn(last, at)]))][0]
+}
+
+/** Sessions of longer errands may have expired. */
+const MAX_ERRAND_MS = 30_000
+
+/** False if a call failed, so that it may have been made at any time, or if the storage lost writes meanwhile. */
+const isCertain = ({ losses }: History, { step, from, until, replies, afterwards }: Errand): boolean =>
+  until - from < MAX_ERRAND_MS &&
+  [...replies, ...afterwards].every((reply) => !('code' in reply) || reply.code === 'SUBJECT_LIMIT') &&
+  !losses.some((loss) => loss.region === step.region && loss.at >= from && loss.from <= until)
+
+export const callOrder: Checker = function* (history) {
+  for (const errand of history.options?.errands ?? []) {
+    const { step, from } = errand
+    const what = step.isCrowd || !isCertain(history, errand) ? undefined : disorderIn(errand, history.options!)
+    if (what)
+      yield violation(
+        'NET-16',
+        `errand ${step.n} at process ${step.process} of ${step.region} at ${from.toFixed(0)} ms: ${what}`,
+      )
+  }
+}

@@ -1,0 +1,72 @@
+/** Checks that limits of logins, sinks, guests and restores keep their promises in regions of several processes. */
+import { violation } from '../expectations.js'
+import type { Checker, History, Opening } from '../history.js'
+import { keyOf } from '../users.js'
+
+export const regionOptions: Checker = function* (history) {
+  if (history.options === undefined) return
+  yield* exceededLimits(history)
+  yield* missingEvents(history)
+  yield* guestsWithShards(history)
+  yield* restoredEnds(history)
+}
+
+const exceededLimits = function* ({ options, unsettled }: History) {
+  const { maxPerSubject = Number.POSITIVE_INFINITY, crowd } = options!
+  for (const [region, { length }] of Object.entries(unsettled ? {} : crowd))
+    if (length > maxPerSubject)
+      yield violation('SUBJ-2', `a subject has ${length} sessions in ${region}, and ${maxPerSubject} are allowed`)
+}
+
+const isGuest = ({ role }: Opening): boolean => role === 'script' || role === 'command'
+
+/** Creations and ends reach the sink of their region, unless that has lost data or a guest without the sink stood in. */
+const missingEvents = function* ({ options, operations, openings, losses, unsettled }: History) {
+  for (const [region, events] of Object.entries((!unsettled && options!.events) || {})) {
+    if (losses.some((loss) => loss.region === region)) continue
+    if (openings!.some((opening) => opening.region === region && isGuest(opening))) continue
+    for (const op of operations) {
+      if (op.region !== region || op.outcome !== 'ok' || op.session.ownId) continue
+      const event = op.kind === 'create' ? `created ${keyOf(op.madeId!)}` : op.wasAlive && `ended ${keyOf(op.usedId!)}`
+      if (event && !events.has(event))
+        yield violation(
+          'EVENT-1',
+          `${op.kind} ${op.session.name} in ${region} at ${op.invokedAt.toFixed(0)} ms has no event`,
+        )
+    }
+  }
+}
+
+/** Until the first fault, apps are running. In the end they are again, and a script may have taken their place. */
+const guestsWithShards = function* ({ openings, troubles, unsettled }: History) {
+  const last = new Map(openings!.map((opening) => [`${opening.region} ${opening.shard}`, opening]))
+  for (const opening of openings!.filter(isGuest)) {
+    const { region, shard, role, at } = opening
+    const isCalm = !troubles.some((trouble) => trouble.region === region && trouble.from <= at)
+    const stays = role === 'command' && !unsettled && last.get(`${region} ${shard}`) === opening
+    if (isCalm || stays)
+      yield violation('GUEST-1', `a ${role} runs shard ${shard} of ${region} beside an app, from ${at.toFixed(0)} ms`)
+  }
+}
+
+/** A restored region shows no session whose end the other region holds. */
+const restoredEnds = function* ({ losses, operations }: History) {
+  for (const { region, at } of losses.filter(({ what }) => what === 'restore')) {
+    if (losses.some((loss) => loss.region !== region)) continue
+    const ends = operations.filter(
+      (op) => op.kind === 'end' && op.outcome === 'ok' && op.wasAlive && op.need === op.members && op.returnedAt! < at,
+    )
+    for (const op of operations)
+      if (
+        op.region === region &&
+        op.invokedAt > at &&
+        op.seen &&
+        !op.session.ownId &&
+        ends.some(({ session }) => session === op.session)
+      )
+        yield violation(
+          'BACKUP-3',
+          `${op.kind} in the restored ${region} at ${op.invokedAt.toFixed(0)} ms shows ${op.session.name}, which had ended`,
+        )
+  }
+}

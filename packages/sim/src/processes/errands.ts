@@ -1,0 +1,84 @@
+/** Makes the calls of errands, and records their answers. */
+import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
+import type { Door } from '../calls.js'
+import type { Errand, Reply, SessionData } from '../history.js'
+import type { World } from '../world.js'
+import type { ErrandCall, ErrandStep } from './plan.js'
+
+/** The subject that errands share. */
+export const CROWD = 'crowd'
+
+/** As long as a world lasts. */
+const IDLE_MS = 60_000
+
+const idOf = ({ n }: ErrandStep, session: number): string => `errand-${n}-${session}`
+
+/** The value of an update is the number of the call, as text. */
+const make = (
+  api: SessionApi,
+  step: ErrandStep,
+  call: ErrandCall,
+  at: number,
+): Promise<Session | boolean | undefined> => {
+  const subject = step.isCrowd ? CROWD : `errand ${step.n}`
+  if (call.do === 'endSubject') return api.endSubject(subject).then(() => true)
+  const id = idOf(step, call.session)
+  switch (call.do) {
+    case 'create':
+      return api.create({}, { id, idleTimeout: IDLE_MS })
+    case 'login':
+      return api.create({}, { id, idleTimeout: IDLE_MS, subject })
+    case 'update':
+      return api.update(id, { [call.field]: `${at}` })
+    case 'increment':
+      return api.increment(id, '/n')
+    case 'elevate':
+      return api.elevate(id, { subject })
+    case 'end':
+      return api.end(id)
+    default:
+      return api.get(id)
+  }
+}
+
+export class Errands {
+  readonly #world: World
+  /** Those whose process has not ended before their last answer. */
+  readonly done: Errand[] = []
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  async run(step: ErrandStep, { api, region }: Door, isAlive: () => boolean): Promise<void> {
+    const { time, trace } = this.#world
+    const from = time.now
+    const ids = step.calls.flatMap((call) =>
+      call.do === 'create' || call.do === 'login' ? idOf(step, call.session) : [],
+    )
+    const calls = step.calls.map((call, at) =>
+      this.#reply(
+        make(api, step, call, at).then((made) => {
+          if (call.do === 'elevate') ids[call.session] = (made as Session).id
+          return made
+        }),
+      ),
+    )
+    const replies = await Promise.all(calls)
+    const afterwards = await Promise.all(ids.map((id) => this.#reply(api.get(id))))
+    if (!isAlive()) return
+    this.done.push({ step, from, until: time.now, replies, afterwards })
+    trace.report(region, `errand ${step.n} → ${JSON.stringify(replies)}, then ${JSON.stringify(afterwards)}`)
+  }
+
+  #reply(call: Promise<Session | boolean | undefined>): Promise<Reply> {
+    return call.then(
+      (made) => (typeof made === 'object' ? { data: made.data as SessionData } : { was: made === true }),
+      (error: unknown) => {
+        if (isSojournError(error)) return error.code === 'SESSION_NOT_FOUND' ? { was: false } : { code: error.code }
+        this.#world.complaints.push(`a call of an errand failed with ${error instanceof Error ? error.stack : error}`)
+        return { code: 'crash' }
+      },
+    )
+  }
+}

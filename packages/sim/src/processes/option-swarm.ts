@@ -1,0 +1,110 @@
+/** Adds options, guests, errands and restores to the plan of a world of processes. */
+import { CALL_OPTIONS } from '@sojourn/core/internal'
+import type { OperationStep, Plan, Step } from '../plan.js'
+import { Prng } from '../prng.js'
+import { drawOptions } from './options.js'
+import type { ErrandCall, ErrandStep, ProcessesPlan, ProcessFaultStep, Role, SitePlan } from './plan.js'
+
+/** Fields of session data that a layer could take for options of the call. */
+const FIELDS = [...new Set(Object.values(CALL_OPTIONS).flatMap((options) => Object.keys(options)))]
+
+/** A third of the worlds stays as it is. */
+export const withOptions = (plan: Plan, processes: ProcessesPlan): Plan => {
+  const random = new Prng(`options of processes ${plan.seed}`)
+  if (random.chance(0.3)) return plan
+  const options = drawOptions(random)
+  const restored = random.chance(0.25) ? random.pick(plan.regions) : undefined
+  const sites = Object.fromEntries(
+    Object.entries(processes.sites).map(([region, site]) => [region, withRoles(random, site, region === restored)]),
+  )
+  const steps = [
+    ...plan.steps,
+    ...drawErrands(random, plan, sites, options),
+    ...(restored ? drawRestore(random, plan, restored, sites[restored]!) : []),
+  ]
+  return {
+    ...plan,
+    processes: { ...processes, sites, options, hasNotes: restored !== undefined },
+    steps: steps.sort((a, b) => a.at - b.at),
+  }
+}
+
+/** The first process is never a guest, and at most one is. */
+const withRoles = (random: Prng, site: SitePlan, isRestored: boolean): SitePlan => {
+  const last = site.processes.length - 1
+  const roleOf = (number: number): Role => {
+    if (number === last && random.chance(0.4)) return random.pick(['script', 'command'] as const)
+    return isRestored && number % 2 === 0 ? 'server' : 'app'
+  }
+  return { ...site, processes: site.processes.map((process, number) => ({ ...process, role: roleOf(number) })) }
+}
+
+const drawErrands = (
+  random: Prng,
+  { regions, endsAt, steps }: Plan,
+  sites: ProcessesPlan['sites'],
+  options: NonNullable<ProcessesPlan['options']>,
+): ErrandStep[] => {
+  const faults = steps.filter((step): step is ProcessFaultStep => step.do === 'process-fault')
+  // Beyond the limit, logins end others some time later.
+  const maxLogins = options['session.atLimit'] === 'refuse' ? undefined : (options['session.maxPerSubject'] as number)
+  return Array.from({ length: random.int(4, 16) }, (_, n): ErrandStep => {
+    const fault = faults.length > 0 && random.chance(0.5) ? random.pick(faults) : undefined
+    const region = fault?.region ?? random.pick(regions)
+    const at = fault ? Math.max(0, fault.at + random.between(-5, 50)) : random.between(300, endsAt)
+    const place = { do: 'errand', at, n, region, process: random.int(0, sites[region]!.processes.length - 1) } as const
+    if (random.chance(0.7)) return { ...place, calls: drawCalls(random, maxLogins) }
+    return { ...place, isCrowd: true, calls: [0, 1, 2].map((session) => ({ do: 'login', session })) }
+  })
+}
+
+const drawCalls = (random: Prng, maxLogins = Number.POSITIVE_INFINITY): ErrandCall[] => {
+  const calls: ErrandCall[] = []
+  let [sessions, logins] = [0, 0]
+  for (let left = random.int(3, 12); left > 0; left--) {
+    const drawn = random.weighted({
+      create: 1,
+      login: 2,
+      update: 5,
+      increment: 2,
+      get: 1,
+      elevate: 1,
+      end: 1,
+      endSubject: 1,
+    })
+    const wanted = sessions === 0 && drawn !== 'login' ? 'create' : drawn
+    const kind = (wanted === 'login' || wanted === 'elevate') && logins++ >= maxLogins ? 'create' : wanted
+    const session = kind === 'create' || kind === 'login' ? sessions++ : random.int(0, sessions - 1)
+    if (kind === 'endSubject') calls.push({ do: kind })
+    else if (kind === 'update')
+      calls.push({ do: kind, session, field: random.pick([random.pick(FIELDS), 'subject', 'id']) })
+    else calls.push({ do: kind, session })
+  }
+  return calls
+}
+
+/** Calls around a restore have numbers from here on, and their sessions these slots. */
+const FIRST_RESTORED = 40_001
+const SLOTS = [200, 201, 202, 203]
+
+/** Sessions end after a backup, and are read while the restored region cannot reach the other one. */
+const drawRestore = (random: Prng, { endsAt }: Plan, region: string, { processes }: SitePlan): Step[] => {
+  const at = random.between(2_000, Math.max(2_000, endsAt - 12_000))
+  let n = FIRST_RESTORED
+  const calls = (kind: OperationStep['do'], afterMs: number): OperationStep[] =>
+    SLOTS.map((slot) => ({
+      ...{ do: kind, at: at + afterMs, n: n++, client: 'r0', region, slot, read: 'local', write: 'all' },
+      process: random.int(0, processes.length - 1),
+    }))
+  const fault = (kind: ProcessFaultStep['fault'], afterMs: number, ms: number): ProcessFaultStep => ({
+    ...{ do: 'process-fault', at: at + afterMs, fault: kind, region, process: 0, ms, reset: true },
+  })
+  return [
+    ...calls('create', 0),
+    fault('region-backup', 500, 0),
+    ...calls('end', 600),
+    fault('region-restore', 1_500, 100),
+    fault('regions-apart', 1_500, random.pick([100, 3_000, 6_000])),
+    ...Array.from({ length: 8 }, () => calls('get', random.between(1_600, 9_000))).flat(),
+  ]
+}

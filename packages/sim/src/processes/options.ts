@@ -1,0 +1,63 @@
+/** Draws the options of a world of processes from the option table, so that each meets every other. */
+import { type EventSink, insideOf, type Options } from '@sojourn/core/internal'
+import type { RegionOptions } from '@sojourn/region'
+import { REGION_OPTIONS } from '@sojourn/region/options'
+import type { Prng } from '../prng.js'
+import type { ProcessesPlan, Role } from './plan.js'
+
+type Drawn = NonNullable<ProcessesPlan['options']>
+
+/** Values for options whose rule lists none. An option without any keeps the value of the plan. */
+const VALUES: { readonly [path: string]: readonly Drawn[string][] } = {
+  acceptedSecret: ['another secret for worlds only'],
+  subjectKey: ['a key of subjects for worlds only'],
+  encryption: [true],
+  'events.sinks': [true],
+  'events.maxBatchEvents': [1, 3],
+  'events.takeoverAfter': [6_000],
+  erasureInterval: [20_000],
+  'session.maxPerSubject': [1, 2, 5],
+  'processes.maxGrants': [1],
+  'processes.maxGrantsInAll': [2],
+  // Each call of a user names its levels, and the plan has drawn this for each region.
+  'consistency.read': [],
+  'consistency.write': [],
+  fsync: [],
+  // A user who missed the answer to a rotation would end the session.
+  reuse: [],
+}
+
+const pathsIn = (table: Options, prefix = ''): [path: string, values: readonly Drawn[string][]][] =>
+  Object.entries(table).flatMap(([name, option]) => {
+    const [path, inside] = [`${prefix}${name}`, insideOf(option)]
+    if (path === 'archive' || path === 'tls') return []
+    return inside ? pathsIn(inside, `${path}.`) : [[path, VALUES[path] ?? option.words ?? []]]
+  })
+
+/** The options that worlds set, with their values. A new option with a choice of words is among them by itself. */
+export const DRAWN_OPTIONS = pathsIn(REGION_OPTIONS).filter(([, values]) => values.length > 0)
+
+export const drawOptions = (random: Prng): Drawn =>
+  Object.fromEntries(
+    DRAWN_OPTIONS.flatMap(([path, values]) => (random.chance(0.5) ? [[path, random.pick(values)]] : [])),
+  )
+
+const KEYS = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
+
+/** Adds the drawn options to those of a process. Only apps and servers have the sink. */
+export const withDrawn = (given: RegionOptions, drawn: Drawn, role: Role, sink: EventSink): RegionOptions => {
+  const isGuest = role === 'script' || role === 'command'
+  const options: { [name: string]: unknown } = { ...given }
+  const values = {
+    ...drawn,
+    ...(drawn.encryption && { encryption: KEYS }),
+    ...(drawn['events.sinks'] && { 'events.sinks': [sink] }),
+    ...(role === 'script' && { 'session.atomic': ['/unused'] }),
+  }
+  for (const [path, value] of Object.entries(values)) {
+    const [group, name] = path.split('.') as [string, string?]
+    if (group === 'events' && isGuest) continue
+    options[group] = name === undefined ? value : { ...(options[group] as object), [name]: value }
+  }
+  return options as unknown as RegionOptions
+}
