@@ -1,6 +1,7 @@
 /** Checks that limits of logins, sinks, guests and restores keep their promises in regions of several processes. */
 import { violation } from '../expectations.js'
-import type { Checker, History, Opening } from '../history.js'
+import type { Checker, History } from '../history.js'
+import { isGuest } from '../processes/plan.js'
 import { keyOf } from '../users.js'
 
 export const regionOptions: Checker = function* (history) {
@@ -18,13 +19,11 @@ const exceededLimits = function* ({ options, unsettled }: History) {
       yield violation('SUBJ-2', `a subject has ${length} sessions in ${region}, and ${maxPerSubject} are allowed`)
 }
 
-const isGuest = ({ role }: Opening): boolean => role === 'script' || role === 'command'
-
 /** Creations and ends reach the sink of their region, unless that has lost data or a guest without the sink stood in. */
 const missingEvents = function* ({ options, operations, openings, losses, unsettled }: History) {
   for (const [region, events] of Object.entries((!unsettled && options!.events) || {})) {
     if (losses.some((loss) => loss.region === region)) continue
-    if (openings!.some((opening) => opening.region === region && isGuest(opening))) continue
+    if (openings!.some((opening) => opening.region === region && isGuest(opening.role))) continue
     for (const op of operations) {
       if (op.region !== region || op.outcome !== 'ok' || op.session.ownId) continue
       const event = op.kind === 'create' ? `created ${keyOf(op.madeId!)}` : op.wasAlive && `ended ${keyOf(op.usedId!)}`
@@ -40,7 +39,7 @@ const missingEvents = function* ({ options, operations, openings, losses, unsett
 /** Until the first fault, apps are running. In the end they are again, and a script may have taken their place. */
 const guestsWithShards = function* ({ openings, troubles, unsettled }: History) {
   const last = new Map(openings!.map((opening) => [`${opening.region} ${opening.shard}`, opening]))
-  for (const opening of openings!.filter(isGuest)) {
+  for (const opening of openings!.filter(({ role }) => isGuest(role))) {
     const { region, shard, role, at } = opening
     const isCalm = !troubles.some((trouble) => trouble.region === region && trouble.from <= at)
     const stays = role === 'command' && !unsettled && last.get(`${region} ${shard}`) === opening

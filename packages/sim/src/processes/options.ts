@@ -3,7 +3,7 @@ import { type EventSink, insideOf, type Options } from '@sojourn/core/internal'
 import type { RegionOptions } from '@sojourn/region'
 import { REGION_OPTIONS } from '@sojourn/region/options'
 import type { Prng } from '../prng.js'
-import type { ProcessesPlan, Role } from './plan.js'
+import { isGuest, type ProcessesPlan, type Role } from './plan.js'
 
 type Drawn = NonNullable<ProcessesPlan['options']>
 
@@ -46,7 +46,6 @@ const KEYS = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
 
 /** Adds the drawn options to those of a process. Only apps and servers have the sink. */
 export const withDrawn = (given: RegionOptions, drawn: Drawn, role: Role, sink: EventSink): RegionOptions => {
-  const isGuest = role === 'script' || role === 'command'
   const options: { [name: string]: unknown } = { ...given }
   const values = {
     ...drawn,
@@ -56,7 +55,7 @@ export const withDrawn = (given: RegionOptions, drawn: Drawn, role: Role, sink: 
   }
   for (const [path, value] of Object.entries(values)) {
     const [group, name] = path.split('.') as [string, string?]
-    if (group === 'events' && isGuest) continue
+    if (group === 'events' && isGuest(role)) continue
     options[group] = name === undefined ? value : { ...(options[group] as object), [name]: value }
   }
   return options as unknown as RegionOptions

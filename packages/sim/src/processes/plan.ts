@@ -54,6 +54,8 @@ export interface ErrandStep {
  */
 export type Role = 'app' | 'script' | 'command' | 'server'
 
+export const isGuest = (role: Role | undefined): boolean => role === 'script' || role === 'command'
+
 /** A region with several processes. */
 export interface SitePlan {
   /** A directory on one machine, or a database that processes on several machines use. */

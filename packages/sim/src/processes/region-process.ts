@@ -10,7 +10,7 @@ import { Program } from '../program.js'
 import { linkOptions } from '../region.js'
 import type { World } from '../world.js'
 import { withDrawn } from './options.js'
-import type { Role } from './plan.js'
+import { isGuest, type Role, type SitePlan } from './plan.js'
 
 const PROCESS_PORT = 7_300
 /** How often a server checks whether a restored region has caught up. */
@@ -46,9 +46,11 @@ export class RegionProcess extends Program<RunningHost, Region> {
     this.number = number
     this.role = role
     this.#host = host
-    const sites = Object.values(world.plan.processes!.sites)
-    if (sites.some(({ processes }) => processes.some(({ role }) => role === 'script')))
-      this.expected.add('OPTIONS_DIFFER')
+    const { sites } = world.plan.processes!
+    const rolesIn = (site: SitePlan) => site.processes.map((each) => each.role)
+    if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expected.add('OPTIONS_DIFFER')
+    // A guest that stands in records no events, so the sink gets a gap.
+    if (rolesIn(sites[host.name]!).some(isGuest)) this.expected.add('SINK_FAILED')
   }
 
   protected override nextIncarnation(): number {

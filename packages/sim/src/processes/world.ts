@@ -7,7 +7,7 @@ import type { RunResult } from '../result.js'
 import { differenceOf, World } from '../world.js'
 import { CROWD, Errands } from './errands.js'
 import { ProcessFaults } from './faults.js'
-import type { ProcessesPlan } from './plan.js'
+import { isGuest, type ProcessesPlan } from './plan.js'
 import type { RegionProcess } from './region-process.js'
 import { databaseOf, machineOf, type ShardSeen, Site } from './site.js'
 
@@ -58,8 +58,8 @@ export class ProcessWorld extends World {
 
   override start(): void {
     for (const program of this.programs)
-      if (program.role === 'app' || program.role === 'server') program.start()
-      else this.time.schedule(GUESTS_AFTER_MS, () => program.start())
+      if (isGuest(program.role)) this.time.schedule(GUESTS_AFTER_MS, () => program.start())
+      else program.start()
   }
 
   override async settle(): Promise<void> {
