@@ -17,17 +17,14 @@ type Model = readonly (Modelled | undefined)[]
 const ABSENT: Reply = { was: false }
 
 /** The sessions after one call, and its answer. @param at the number of the call */
-const applied = (model: Model, call: ErrandCall, at: number, refusesAt: number): [Model, Reply] => {
+const applied = (model: Model, call: ErrandCall, at: number): [Model, Reply] => {
   if (call.do === 'endSubject') return [model.map((each) => (each?.isLogin ? undefined : each)), { was: true }]
   const put = (next: Modelled | undefined, reply: Reply = { data: next!.data }): [Model, Reply] => [
     Object.assign([...model], { [call.session]: next }),
     reply,
   ]
-  const others = model.filter((each, session) => each?.isLogin && session !== call.session)
-  const refusal: [Model, Reply] | undefined =
-    others.length >= refusesAt ? [model, { code: 'SUBJECT_LIMIT' }] : undefined
   if (call.do === 'create') return put({ data: {}, isLogin: false, hasNewId: false })
-  if (call.do === 'login') return refusal ?? put({ data: {}, isLogin: true, hasNewId: false })
+  if (call.do === 'login') return put({ data: {}, isLogin: true, hasNewId: false })
   const held = model[call.session]
   if (held === undefined || held.hasNewId) return [model, ABSENT]
   const { data } = held
@@ -37,7 +34,7 @@ const applied = (model: Model, call: ErrandCall, at: number, refusesAt: number):
     case 'increment':
       return put({ ...held, data: { ...data, n: (data.n ?? 0) + 1 } })
     case 'elevate':
-      return refusal ?? put({ data, isLogin: true, hasNewId: true })
+      return put({ data, isLogin: true, hasNewId: true })
     case 'end':
       return put(undefined, { was: true })
     default:
@@ -49,9 +46,14 @@ const shownIn = (model: Model, session: number): Reply => (model[session] ? { da
 
 /** Describes the first answer that no sequential caller would get. */
 const disorderIn = ({ step, replies, afterwards }: Errand, options: OptionsHistory): string | undefined => {
-  const refusesAt = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
+  const limit = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
+  // Calls about different sessions do not wait for each other, so any login of too many may be the one that is refused.
+  const hasTooMany = step.calls.filter((call) => call.do === 'login' || call.do === 'elevate').length > limit
   const steps: [Model, Reply][] = []
-  for (const [at, call] of step.calls.entries()) steps.push(applied(steps.at(-1)?.[0] ?? [], call, at, refusesAt))
+  for (const [at, call] of step.calls.entries()) {
+    const model = steps.at(-1)?.[0] ?? []
+    steps.push(hasTooMany && 'code' in replies[at]! ? [model, replies[at]] : applied(model, call, at))
+  }
   const differs = (what: string, reply: Reply, allowed: readonly Reply[]) =>
     allowed.some((each) => isDeepStrictEqual(each, reply))
       ? []
@@ -64,12 +66,10 @@ const disorderIn = ({ step, replies, afterwards }: Errand, options: OptionsHisto
       .slice(at + 1)
       .map(([model]) => (model[call.session]?.hasNewId ? ABSENT : shownIn(model, call.session)))
     const allowed = 'data' in expected ? later.filter((each) => 'data' in each || call.do === 'get') : []
-    // Of two reasons for a refusal, either may be given.
-    if (call.do === 'elevate' && 'was' in expected && Number.isFinite(refusesAt))
-      allowed.push({ code: 'SUBJECT_LIMIT' })
     return differs(`call ${at} (${call.do})`, replies[at]!, [expected, ...allowed])
   })
   const [last] = steps.at(-1)!
+  if (last.filter((each) => each?.isLogin).length > limit) return `more than ${limit} logins were accepted`
   return [...ofCalls, ...afterwards.flatMap((reply, at) => differs(`session ${at}`, reply, [shownIn(last, at)]))][0]
 }
 
