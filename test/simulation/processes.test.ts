@@ -20,6 +20,23 @@ describe('simulated worlds whose regions have several processes', () => {
     },
   )
 
+  it('[SIM-9] limits of logins, sinks, encryption, shards, guests and restores all meet each other', () => {
+    const FEATURES = [
+      '"session.maxPerSubject"',
+      '"refuse"',
+      '"events.sinks"',
+      '"encryption"',
+      '"shards":4',
+      '"command"',
+      '"script"',
+      '"server"',
+      '"database"',
+    ]
+    const plans = Array.from({ length: 150 }, (_, seed) => JSON.stringify(processPlanOf(seed + 1).processes))
+    const pairs = FEATURES.flatMap((one) => FEATURES.map((other) => [one, other]))
+    expect(pairs.filter((pair) => !plans.some((plan) => pair.every((each) => plan.includes(each))))).toEqual([])
+  })
+
   it('[SIM-2] a seed is one history, with several processes, too', async () => {
     const [one, two] = [await runPlan(processPlanOf(5)), await runPlan(processPlanOf(5))]
     expect(two.hash).toBe(one.hash)

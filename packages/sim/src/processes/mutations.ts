@@ -159,9 +159,9 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'let-guests-run-shards',
     'a command or script takes its share of the shards',
-    'region/dist/shards/guests.js',
-    'isGuest: isApp ? differs : hasApp',
-    'isGuest: false, runners: among(() => true)',
+    'region/dist/shards/setting-marks.js',
+    'if (isCommand)',
+    "return { role: 'app' }; if (isCommand)",
     30,
   ),
   {

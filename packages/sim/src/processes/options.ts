@@ -35,7 +35,7 @@ const pathsIn = (table: Options, prefix = ''): [path: string, values: readonly D
   })
 
 /** The options that worlds set, with their values. A new option with a choice of words is among them by itself. */
-export const DRAWN_OPTIONS = pathsIn(REGION_OPTIONS).filter(([, values]) => values.length > 0)
+const DRAWN_OPTIONS = pathsIn(REGION_OPTIONS).filter(([, values]) => values.length > 0)
 
 export const drawOptions = (random: Prng): Drawn =>
   Object.fromEntries(

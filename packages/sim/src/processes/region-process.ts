@@ -66,14 +66,16 @@ export class RegionProcess extends Program<RunningHost, Region> {
     const { options = {} } = this.world.plan.processes!
     const given = withDrawn(this.#optionsFor(running), options, role, this.#host.newSink())
     const opening = hostRegion(given, { awaitsRestored: role === 'server', isCommand: role === 'command' })
-    return role === 'server' ? opening.then((region) => this.#whenCaughtUp(region, running)) : opening
+    return opening.then((region) => {
+      if (!running.isAlive()) return region
+      this.hosted = region
+      return role === 'server' ? this.#whenCaughtUp(region, running) : region
+    })
   }
 
   /** Waits as `sojourn serve` does. */
   async #whenCaughtUp(region: Region, running: RunningHost): Promise<Region> {
     const { clock } = running
-    if (!running.isAlive()) return region
-    this.hosted = region
     if (!(await isRestored(region.storage))) return region
     let shards: readonly ReplicaStatus[] = []
     const readiness = new Readiness({
@@ -81,8 +83,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
       replica: () => shards[0]!,
       shards: () => shards,
     })
-    // Another server may have been faster, and apps run some of the shards by now.
-    while (!readiness.isCaughtUp && (await isRestored(region.storage))) {
+    while (!readiness.isCaughtUp) {
       await new Promise<void>((resolve) => clock.after(READY_STEP_MS, resolve))
       shards = this.#host.served ?? shards
     }

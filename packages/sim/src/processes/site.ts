@@ -115,7 +115,7 @@ export class Site {
     return true
   }
 
-  /** The status of each shard at the servers, as they ask each other for it. Undefined while one moves. */
+  /** The status of each shard, as servers ask each other for it. Undefined while one moves. */
   get served(): ReplicaStatus[] | undefined {
     const replicas = new Map(this.processes.flatMap(({ hosted }) => [...(hosted?.replicas ?? [])]))
     const all = Array.from({ length: this.#world.plan.processes!.shards }, (_, shard) => replicas.get(shard))
