@@ -33,6 +33,8 @@ export interface CheckpointOptions {
   readonly readers: Pick<JournalReaders, 'isKeeping' | 'noted' | 'drop'>
   /** The state to store when the rows contain everything up to an entry. */
   readonly state: (checkpoint: number) => StoreState
+  /** Other writes that belong to that state. */
+  readonly beside?: ((checkpoint: number) => readonly RowWrite[]) | undefined
   readonly failed: (error: unknown) => void
 }
 
@@ -210,6 +212,7 @@ export class Checkpoint {
     const through = writer.head
     // Taken now, because the rows may lack later changes.
     const noted = state(through)
+    const beside = this.#options.beside?.(through) ?? []
     this.#journalBytes = journal.bytes
     const keys = [...this.#unchecked.keys()]
     for (let start = 0, rows = 0; start < keys.length; start += rows) {
@@ -220,7 +223,7 @@ export class Checkpoint {
     if (through === this.#through && !readers.isKeeping) return
     // Synced first: after a power failure, the state must not claim commits that were lost.
     await journal.sync()
-    await into.write([{ type: 'put', key: STATE_KEY, value: encodeState(noted) }, ...readers.noted()], true)
+    await into.write([{ type: 'put', key: STATE_KEY, value: encodeState(noted) }, ...beside, ...readers.noted()], true)
     await readers.drop(through)
     // Set last: if the journal could not be dropped, the next checkpoint tries again, even without changes.
     this.#through = through

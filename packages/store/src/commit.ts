@@ -1,5 +1,5 @@
 /** Turns a decision into a commit: the next state of a record, its bytes, and the item for other regions. */
-import type { Decision, SessionKey, SessionRecord, Transition, View } from '@sojourn/core/internal'
+import type { Decision, SessionKey, SessionRecord, Transition, View, WriteId } from '@sojourn/core/internal'
 import {
   deriveView,
   encodeItem,
@@ -59,6 +59,8 @@ export interface TransactOptions {
   readonly passing?: boolean
   /** True if another commit of the same turn was admitted for it. */
   readonly isAdmitted?: boolean
+  /** Stored with the commit: see `write-ids.ts`. */
+  readonly writeId?: WriteId | undefined
   /** @throws an error that refuses a record of this encoded size */
   readonly checkSize?: (bytes: number, next: SessionRecord, before: Reading) => void
 }

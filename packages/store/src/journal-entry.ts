@@ -1,6 +1,6 @@
 /** Encodes journal entries: the commits of one turn of the event loop, or the store's progress (docs/formats.md). */
-import type { SessionKey } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, isSojournError, KEY_BYTES, keyOfItem } from '@sojourn/core/internal'
+import type { SessionKey, WriteId } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, CALLER_BYTES, isSojournError, KEY_BYTES, keyOfItem } from '@sojourn/core/internal'
 import type { Origin } from './index/session-index.js'
 import {
   checkFormat,
@@ -55,22 +55,45 @@ export interface EntryContent {
   /** Set at the start of an incarnation. */
   readonly incarnation: Incarnation | undefined
   readonly commits: readonly JournalCommit[]
+  /** The writes of other processes that these commits make: see `write-ids.ts`. */
+  readonly writeIds?: readonly WriteId[] | undefined
   /** The store's progress after these commits. */
   readonly progress: Progress | undefined
 }
 
 const PART = { incarnation: 1, item: 2, itemOfPeer: 3, purge: 4, progress: 5 } as const
 
+/** A caller's writes between its oldest open one and its latest. The journal stores their count in two bytes. */
+export const MAX_UNSETTLED_WRITES = 0xffff
+
+/**
+ * An id has the form of a purge at sequence 0, which no record has. So versions without ids purge a key that does not
+ * exist, and can take a shard over.
+ */
+const writeWriteId = (out: ByteWriter, { caller, number, settled }: WriteId): void => {
+  counts.writeUIntBE(number, 0, NUMBER_BYTES)
+  counts.writeUInt16BE(Math.min(number - settled, MAX_UNSETTLED_WRITES), NUMBER_BYTES)
+  out.u8(PART.purge).uint(0).hex(caller).raw(counts)
+}
+
+const writeIdIn = (key: SessionKey): WriteId => {
+  counts.write(key.slice(2 * CALLER_BYTES), 'hex')
+  const number = counts.readUIntBE(0, NUMBER_BYTES)
+  return { caller: key.slice(0, 2 * CALLER_BYTES), number, settled: number - counts.readUInt16BE(NUMBER_BYTES) }
+}
+
+const NUMBER_BYTES = 6
+const counts = Buffer.alloc(KEY_BYTES - CALLER_BYTES)
 const writer = new ByteWriter(16 * 1024)
 
-export const encodeEntry = ({ incarnation, commits, progress }: EntryContent, notes?: Notes): Uint8Array => {
+export const encodeEntry = ({ incarnation, commits, writeIds, progress }: EntryContent, notes?: Notes): Uint8Array => {
   if (notes) writer.u8(WITH_NOTES).f64(notes.time).uint(notes.sequence).bytes(notes.bytes)
   writer.uint(STORE_FORMAT)
   if (incarnation) writeIncarnation(writer.u8(PART.incarnation), incarnation)
   let feed: string | undefined
   for (const { key, sequence, base, item, origin } of commits) {
     const since = base === 0 ? 0 : sequence - base
-    if (item === undefined) writer.u8(PART.purge).uint(sequence).hex(key)
+    if (item === undefined) writer.u8(PART.purge).uint(Math.max(1, sequence)).hex(key)
     else if (origin) {
       // The commits of a turn mostly come from one or two peers, so a repeated feed is written once.
       writer.u8(PART.itemOfPeer).uint(sequence).uint(since).uint(origin.sequence)
@@ -80,6 +103,7 @@ export const encodeEntry = ({ incarnation, commits, progress }: EntryContent, no
       writer.bytes(item)
     } else writer.u8(PART.item).uint(sequence).uint(since).bytes(item)
   }
+  if (writeIds) for (const id of writeIds) writeWriteId(writer, id)
   if (progress) writeProgress(writer.u8(PART.progress), progress)
   return writer.borrow()
 }
@@ -102,14 +126,20 @@ export const decodeEntry = (bytes: Uint8Array): EntryContent => {
   let incarnation: Incarnation | undefined
   let progress: Progress | undefined
   const commits: JournalCommit[] = []
+  let writeIds: WriteId[] | undefined
   let feed: string | undefined
   while (from.left > 0) {
     const part = from.u8()
     if (part === PART.incarnation) incarnation = readIncarnation(from)
     else if (part === PART.progress) progress = readProgress(from)
-    else if (part === PART.purge)
-      commits.push({ sequence: from.uint(), key: from.hex(KEY_BYTES), base: 0, item: undefined, origin: undefined })
-    else if (part === PART.item || part === PART.itemOfPeer) {
+    else if (part === PART.purge) {
+      const [sequence, key] = [from.uint(), from.hex(KEY_BYTES)]
+      if (sequence > 0) commits.push({ sequence, key, base: 0, item: undefined, origin: undefined })
+      else {
+        writeIds ??= []
+        writeIds.push(writeIdIn(key))
+      }
+    } else if (part === PART.item || part === PART.itemOfPeer) {
       const sequence = from.uint()
       const since = from.uint(sequence)
       const base = since === 0 ? 0 : sequence - since
@@ -123,5 +153,5 @@ export const decodeEntry = (bytes: Uint8Array): EntryContent => {
       commits.push({ key: keyOfItem(item), sequence, base, item, origin })
     } else from.fail('an entry has an unknown part')
   }
-  return { incarnation, commits, progress }
+  return { incarnation, commits, writeIds, progress }
 }

@@ -1,9 +1,10 @@
 /** Writes the commits of each turn of the event loop as one journal entry. */
-import type { Clock, Journal, Timer } from '@sojourn/core/internal'
+import type { Clock, Journal, Timer, WriteId } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { encodeEntry, type JournalCommit, type Notes } from './journal-entry.js'
 import type { JournalNotes } from './journal-notes.js'
 import type { Incarnation, Progress } from './store-state.js'
+import type { WriteIds } from './write-ids.js'
 
 /** As in Redis: sync before each commit is confirmed, sync once a second, or leave it to the system. */
 export type Fsync = 'always' | 'everysec' | 'never'
@@ -14,6 +15,7 @@ const INTERVAL_MS = 1_000
 export interface JournalWriterOptions<C> {
   readonly journal: Journal
   readonly notes: JournalNotes
+  readonly writeIds: WriteIds
   readonly clock: Clock
   readonly fsync: Fsync
   readonly maxPending: number
@@ -32,6 +34,7 @@ export interface JournalWriterOptions<C> {
 
 interface Batch<C> {
   readonly commits: C[]
+  readonly writeIds: WriteId[]
   /** Set when the batch is appended. */
   notes: Notes | undefined
   readonly done: Promise<void>
@@ -48,7 +51,7 @@ const newBatch = <C>(): Batch<C> => {
   })
   // Callers receive the error. If all have given up, it must not end the process.
   done.catch(() => {})
-  return { commits: [], notes: undefined, done, resolve, reject }
+  return { commits: [], writeIds: [], notes: undefined, done, resolve, reject }
 }
 
 /** The error of commits that were never sent, because the entry before them may be lost. */
@@ -152,6 +155,13 @@ export class JournalWriter<C extends JournalCommit> {
     return this.#next.done
   }
 
+  /** Adds the id of a write to the entry of this turn, also if the write changed nothing: a later one may. */
+  made(id: WriteId): void {
+    this.write()
+    this.#next!.writeIds.push(id)
+    this.#options.writeIds.add(id, false)
+  }
+
   /** Schedules a progress entry within a second. */
   progressed(): void {
     this.#hasProgressed = true
@@ -175,7 +185,8 @@ export class JournalWriter<C extends JournalCommit> {
     try {
       batch.notes = notes.take(batch.commits)
       const progress = this.#isProgressDue ? this.#options.progress() : undefined
-      const entry = encodeEntry({ incarnation: undefined, commits: batch.commits, progress }, batch.notes)
+      const { commits, writeIds } = batch
+      const entry = encodeEntry({ incarnation: undefined, commits, writeIds, progress }, batch.notes)
       const appending = journal.append(this.#head, entry)
       if (appending === undefined && fsync !== 'always') this.#settle(batch)
       else this.#running = this.#finish(batch, appending)
@@ -215,6 +226,7 @@ export class JournalWriter<C extends JournalCommit> {
     this.#isProgressDue = false
     this.#pending -= batch.commits.length
     for (const { item } of batch.commits) this.#pendingBytes -= item?.length ?? 0
+    for (const id of batch.writeIds) this.#options.writeIds.add(id, true)
     this.#options.notes.appended(this.#head, batch.notes)
     if (batch.commits.length > 0 || batch.notes?.bytes.length) this.#options.appended(batch.commits)
     if (unsure) {
@@ -231,6 +243,7 @@ export class JournalWriter<C extends JournalCommit> {
     const later = this.#next
     this.#next = undefined
     this.#options.notes.out.clear()
+    for (const id of [...batch.writeIds, ...(later?.writeIds ?? [])]) this.#options.writeIds.refused(id)
     this.#pending = 0
     this.#pendingBytes = 0
     if (isSojournError(error, 'STORE_FENCED')) this.fence(error)

@@ -7,7 +7,7 @@ import type { VersionSum } from './index/version-sums.js'
 
 /**
  * The first byte of each kind of key: data keys, the time of the last erasure, data for the next process (only while
- * closed), copies of the index, readers of the journal, records, and the store's state. Add new kinds to
+ * closed), copies of the index, readers of the journal, records, the store's state, and ids of writes. Add new kinds to
  * `encryption/rekey.ts`, which otherwise deletes the keys that they were sealed with.
  */
 const SPACE = {
@@ -18,6 +18,7 @@ const SPACE = {
   readers: 0x6a,
   record: 0x72,
   state: 0x73,
+  writeIds: 0x77,
 } as const
 
 /** The data keys are stored twice, so that one corrupt row does not destroy the store. */
@@ -30,6 +31,8 @@ export const STATE_KEY: Uint8Array = Uint8Array.of(SPACE.state)
 export const ERASED_KEY: Uint8Array = Uint8Array.of(SPACE.erased)
 
 export const READERS_KEY: Uint8Array = Uint8Array.of(SPACE.readers)
+
+export const WRITE_IDS_KEY: Uint8Array = Uint8Array.of(SPACE.writeIds)
 
 export const HANDOVER_KEY: Uint8Array = Uint8Array.of(SPACE.handover)
 

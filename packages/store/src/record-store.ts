@@ -41,6 +41,7 @@ export class RecordStore {
   readonly recovered: Recovered
   readonly tail: JournalTail
   readonly notes: Parts<Pending>['notes']
+  readonly writeIds: Pick<Parts<Pending>['writeIds'], 'has'>
   /** The named readers of the journal. */
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>
   readonly #options: RecordStoreOptions
@@ -61,6 +62,7 @@ export class RecordStore {
     this.#index = index
     this.recovered = recovered
     this.notes = parts.notes
+    this.writeIds = parts.writeIds
     this.readers = parts.readers
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
     this.#head = this.#committed = recovered.head
@@ -236,6 +238,7 @@ export class RecordStore {
   #commit(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Committed {
     const { next } = decision
     if (next === undefined) {
+      if (options.writeId) this.#parts.writer.made(options.writeId)
       const entry = reading.state === 'held' ? reading : undefined
       const [sequence, bytes] = [entry?.sequence ?? 0, entry?.size ?? 0]
       return { decision, entry, sequence, bytes, done: this.written(key) }
@@ -243,6 +246,7 @@ export class RecordStore {
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1)
     options.checkSize?.(encoded.length, next, reading)
     const origin = decision.isRevived ? undefined : this.#inherit(key, reading, options.origin)
+    if (options.writeId) this.#parts.writer.made(options.writeId)
     this.#head++
     const commit: Commit = {
       key,

@@ -24,6 +24,7 @@ import {
   STATE_KEY,
 } from './record-row.js'
 import { decodeState, encodeState, type Incarnation, type Progress, type StoreState } from './store-state.js'
+import type { WriteIds } from './write-ids.js'
 
 /** The result of a recovery. */
 export interface Recovered {
@@ -98,6 +99,7 @@ interface RecoveryOptions {
   readonly storage: Storage
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
+  readonly writeIds: WriteIds
   readonly state: NotedState | undefined
   readonly now: number
   /** The time when an unreadable record is given up, milliseconds since the epoch. */
@@ -112,7 +114,9 @@ export const recover = async (options: RecoveryOptions): Promise<Recovered> => {
   await recovery.replay()
   await recovery.correctState()
   options.index.sortFeed()
-  return recovery.result
+  const { result } = recovery
+  if (result.isStateLost || result.lostEntries > 0) options.writeIds.doubt()
+  return result
 }
 
 class Recovery {
@@ -283,7 +287,8 @@ class Recovery {
     await storage.rows.write(writes, state.unreached > 0)
   }
 
-  async #take({ incarnation, commits, progress }: EntryContent): Promise<void> {
+  async #take({ incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
+    for (const id of writeIds) this.#options.writeIds.add(id, true)
     this.#incarnation = incarnation ?? this.#incarnation
     if (this.#lostFrom === undefined) this.#progress = progress ?? this.#progress
     for (const commit of commits) {

@@ -1,5 +1,14 @@
 /** Creates the parts of an open store: engine, index and writers. */
-import type { Clock, Held, Limits, Random, SessionKey, SojournError, StorageEngine } from '@sojourn/core/internal'
+import type {
+  Clock,
+  Held,
+  Limits,
+  Random,
+  RowWrite,
+  SessionKey,
+  SojournError,
+  StorageEngine,
+} from '@sojourn/core/internal'
 import { isSojournError, longestLifeMs } from '@sojourn/core/internal'
 import { Checkpoint } from './checkpoint.js'
 import type { Annotator, Commit } from './commit.js'
@@ -12,9 +21,10 @@ import type { JournalCommit } from './journal-entry.js'
 import { JournalNotes } from './journal-notes.js'
 import { JournalReaders } from './journal-readers.js'
 import { type Fsync, JournalWriter } from './journal-writer.js'
-import { STATE_KEY } from './record-row.js'
+import { STATE_KEY, WRITE_IDS_KEY } from './record-row.js'
 import { type Recovered, readState, recover } from './recovery.js'
 import { encodeState, type Incarnation, nextIncarnation, type Progress, type StoreState } from './store-state.js'
+import { WriteIds } from './write-ids.js'
 
 const ERASURE_INTERVAL_MS = 12 * 3_600_000
 
@@ -23,6 +33,8 @@ export interface PartsOptions {
   readonly location: string
   /** The region of the store; undefined to accept any. */
   readonly region?: string | undefined
+  /** True for a shard of a region, whose checkpoints keep the ids of writes. Default: false. */
+  readonly isShard?: boolean | undefined
   readonly clock: Clock
   readonly random: Random
   readonly fsync: Fsync
@@ -64,6 +76,9 @@ export interface Parts<C extends JournalCommit> {
   readonly checkpoint: Checkpoint
   readonly readers: JournalReaders
   readonly notes: JournalNotes<Annotator>
+  readonly writeIds: WriteIds
+  /** The writes that are stored with the state of a checkpoint. */
+  readonly beside: (checkpoint: number) => readonly RowWrite[]
   readonly erasure: Erasure
   readonly writer: JournalWriter<C>
   readonly recovered: Recovered
@@ -88,30 +103,21 @@ export const openParts = async <C extends JournalCommit>(
 
 const partsOf = async <C extends JournalCommit>(
   storage: CompleteStorage,
-  {
-    clock,
-    random,
-    fsync,
-    limits,
-    maxLifetimeMs,
-    erasureIntervalMs = ERASURE_INTERVAL_MS,
-    failed,
-    fenced,
-  }: PartsOptions,
+  options: PartsOptions,
   owner: PartsOwner<C>,
 ): Promise<Parts<C>> => {
+  const { clock, random, fsync, limits, maxLifetimeMs, isShard, failed, fenced } = options
   const { journal, rows } = storage
   const state = await readState(storage)
+  const writeIds = new WriteIds(clock)
+  if (isShard) writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
+  const beside = (through: number) => (isShard ? [writeIds.noted(through)] : [])
   const index = new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
-  const notes = new JournalNotes<Annotator>({
-    journal,
-    clock,
-    maxBytes: limits.maxRecentBytes,
-    writer: () => writer,
-  })
+  const notes = new JournalNotes<Annotator>({ journal, clock, maxBytes: limits.maxRecentBytes, writer: () => writer })
   const writer: JournalWriter<C> = new JournalWriter<C>({
     journal,
     notes,
+    writeIds,
     clock,
     fsync,
     maxPending: limits.maxPendingCommits,
@@ -129,18 +135,12 @@ const partsOf = async <C extends JournalCommit>(
     maxBytes: limits.maxHeldJournalBytes,
   })
   const checkpoint = new Checkpoint(
-    { journal, rows, clock, limits, writer, readers, state: owner.stateAt, failed },
+    { journal, rows, clock, limits, writer, readers, state: owner.stateAt, beside, failed },
     state?.checkpoint ?? 0,
   )
   const now = clock.now()
-  const recovered = await recover({
-    storage,
-    index,
-    checkpoint,
-    state,
-    now,
-    corruptDueAt: now + longestLifeMs(maxLifetimeMs),
-  })
+  const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
+  const recovered = await recover({ storage, index, checkpoint, writeIds, state, now, corruptDueAt })
   const inherited = await takeOver(storage, index, recovered)
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
@@ -148,14 +148,27 @@ const partsOf = async <C extends JournalCommit>(
   const erasure = new Erasure({
     rows,
     clock,
-    intervalMs: erasureIntervalMs,
+    intervalMs: options.erasureIntervalMs ?? ERASURE_INTERVAL_MS,
     checkpoint: () => checkpoint.now(),
     readers,
     head: () => writer.head,
     failed,
   })
   await erasure.start()
-  return { storage, index, checkpoint, readers, notes, erasure, writer, recovered, incarnation, inherited }
+  return {
+    storage,
+    index,
+    checkpoint,
+    readers,
+    notes,
+    writeIds,
+    beside,
+    erasure,
+    writer,
+    recovered,
+    incarnation,
+    inherited,
+  }
 }
 
 /**
@@ -164,7 +177,7 @@ const partsOf = async <C extends JournalCommit>(
  * @param handover data for the next process
  */
 export const closeParts = async <C extends JournalCommit>(
-  { storage, index, writer, checkpoint, erasure, incarnation }: Parts<C>,
+  { storage, index, writer, checkpoint, beside, erasure, incarnation }: Parts<C>,
   stateAt: (checkpoint: number, indexRows: number) => StoreState,
   handover?: () => Uint8Array | undefined,
 ): Promise<void> => {
@@ -174,7 +187,10 @@ export const closeParts = async <C extends JournalCommit>(
     await checkpoint.close()
     const state = stateAt(writer.head, await writeIndexCopy(storage.rows, index))
     const left = handOver(storage, index, incarnation.actor, writer.head, handover?.())
-    await storage.rows.write([{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...left], true)
+    await storage.rows.write(
+      [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...beside(writer.head), ...left],
+      true,
+    )
   } catch (error) {
     // Another owner has taken the store, and has read the missing changes from the journal.
     if (!isSojournError(error, 'STORE_FENCED')) throw error
