@@ -119,12 +119,15 @@ describe('secrets', () => {
     }
   })
 
-  test('[CRED-2] of more than are kept that nobody superseded, the one that was made first goes', () => {
+  test('[CRED-2] of more than are kept that nobody superseded, the one that was made first goes, after a minute', () => {
     let many = newCredentials(secretOf(0), 0)
     // Each tab rotates the first secret within its grace period.
     for (let n = 1; n <= 40; n++) many = supersede(many, secretOf(0), secretOf(n), n, 1_000)
-    const open = Array.from({ length: 41 }, (_, n) => n).filter((n) => opening(many, secretOf(n), 50) === 'open')
-    expect(open).toEqual(Array.from({ length: 31 }, (_, n) => n + 10))
+    const open = (now: number) =>
+      Array.from({ length: 42 }, (_, n) => n).filter((n) => opening(many, secretOf(n), now) === 'open')
+    expect(open(50)).toEqual(Array.from({ length: 41 }, (_, n) => n))
+    many = supersede(many, secretOf(40), secretOf(41), 70_000, 0)
+    expect(open(70_000)).toEqual([...Array.from({ length: 30 }, (_, n) => n + 10), 41])
   })
 
   test('[CRED-1] a secret opens until it is superseded, and for the grace after that', () => {

@@ -15,10 +15,13 @@ const UNTIL_BYTES = 8
 const ENTRY_BYTES = UNTIL + UNTIL_BYTES
 
 /**
- * The number of secrets, including the floor, that a rotation keeps. Superseded ones are dropped first, the oldest
+ * The number of secrets, including the floor, that a rotation usually keeps. Superseded ones are dropped first, the oldest
  * before the others. A dropped secret is refused like an unknown one, and not reported as reused.
  */
 const MAX_CREDENTIALS = 32
+/** Tabs that rotate at the same time get a secret each. Up to this number, none is dropped before its caller could use it. */
+export const MAX_FRESH_SECRETS = 128
+const FRESH_MS = 60_000
 /** The limit for secrets merged from separated regions, until the next rotation. */
 const MAX_JOINED = 1_024
 
@@ -185,6 +188,13 @@ const someSuperseded = (credentials: Credentials): boolean => {
   return false
 }
 
+const isJustIssued = ({ added, until }: Credential, now: number): boolean => until === 0 && added > now - FRESH_MS
+
+/** True if the session has as many fresh secrets as it may have, so that another rotation must wait. */
+export const isCrowded = (credentials: Credentials, now: number): boolean =>
+  credentials.length >= MAX_FRESH_SECRETS * ENTRY_BYTES &&
+  decode(credentials).filter((each) => isJustIssued(each, now)).length >= MAX_FRESH_SECRETS
+
 /** Supersedes the secret `shown` by `next`. The old one stays valid for `graceMs`, but not longer than before. */
 export const supersede = (
   credentials: Credentials,
@@ -202,16 +212,22 @@ export const supersede = (
     // Later than the secrets before it, even if the clock is behind, so that older ones are dropped first.
     { secret: next, added: Math.max(now, latest + 1), until: 0 },
   ]
-  return encode(all.length > MAX_CREDENTIALS ? pruned(all, now) : all)
+  if (all.length <= MAX_CREDENTIALS) return encode(all)
+  const isFresh = (each: Credential) => isJustIssued(each, now) || (each.secret === shown && each.until > now)
+  return encode(pruned(all, now, isFresh))
 }
 
-/** Drops expired secrets first, then those in their grace, then the others, each in order of age. */
-const pruned = (all: readonly Credential[], now: number): Credential[] => {
-  const worth = ({ until }: Credential) => (until === 0 ? 2 : now < until ? 1 : 0)
+/** Drops expired secrets first, then those in their grace, then the others, each in order of age. Keeps fresh ones. */
+const pruned = (
+  all: readonly Credential[],
+  now: number,
+  isFresh: (credential: Credential) => boolean,
+): Credential[] => {
+  const worth = (each: Credential) => (isFresh(each) ? 3 : each.until === 0 ? 2 : now < each.until ? 1 : 0)
   const secrets = all
     .filter(({ secret }) => secret !== FLOOR)
     .sort((a, b) => worth(b) - worth(a) || compareCredentials(b, a))
-  const dropped = secrets.splice(MAX_CREDENTIALS - 1)
+  const dropped = secrets.splice(Math.max(MAX_CREDENTIALS - 1, secrets.filter(isFresh).length))
   return [...secrets, floorEntry(dropped.reduce((floor, { added }) => Math.max(floor, added), floorOf(all)))]
 }
 

@@ -1,5 +1,5 @@
 /** Decisions about logins, rotations and cutoffs, as pure functions like those in `decide.ts`. */
-import { newCredentials, supersede } from './credentials.js'
+import { isCrowded, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
 import { type Decided, type Decision, notFound } from './decide.js'
 import type { ActorId } from './document/op.js'
@@ -51,6 +51,10 @@ export const rotateSecret = (
   if (current === undefined || !isVisible(current, now) || !current.identity?.credentials) return notFound()
   const { shown, next, graceMs, renewal, stamps } = request
   const { authentication, credentials } = current.identity
+  if (isCrowded(credentials, now)) {
+    const why = `the session got ${MAX_FRESH_SECRETS} ids within a minute, which all still work. Use one of them, or rotate later`
+    return { refusal: new SojournError('OVERLOADED', why, { limit: MAX_FRESH_SECRETS }) }
+  }
   const identity = { authentication, credentials: supersede(credentials, shown, next, now, graceMs) }
   return {
     next: withParts(current, { ...partsOf(current), lease: renewLease(current.lease, now, stamps, renewal), identity }),
