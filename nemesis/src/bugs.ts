@@ -13,7 +13,7 @@ const ANSWERS = 'gateway/dist/answers.js'
 /** Occasionally gives another result for requests of these types. */
 const instead = (types: readonly string[], every: number, answer: string): Edit => ({
   file: ANSWERS,
-  find: 'export const resultOf = async (sessions, request, caller) => perform(',
+  find: 'export const resultOf = async (sessions, request, caller) => callIn(',
   replace: `export const resultOf = async (sessions, request, caller) => {
     if (${JSON.stringify(types)}.includes(request.type) && ++counted % ${every} === 0) {
         const session = await sessions.get(request.id);
@@ -21,7 +21,7 @@ const instead = (types: readonly string[], every: number, answer: string): Edit 
     }
     return made(sessions, request, caller);
 };
-const made = async (sessions, request, caller) => perform(`,
+const made = async (sessions, request, caller) => callIn(`,
 })
 
 /** Declares the variable in which {@link instead} counts. */
@@ -34,8 +34,8 @@ const COUNTED: Edit = {
 /** Ignores an option of requests. */
 const unsaid = (option: string): Edit => ({
   file: 'wire/dist/client-calls.js',
-  find: 'options ??= {};',
-  replace: `if (name === '${option}')\n            continue;\n        options ??= {};`,
+  find: "if (choice !== 'within')",
+  replace: `if (choice !== 'within' && choice !== '${option}')`,
 })
 
 export const OWN_BUGS: readonly Bug[] = [

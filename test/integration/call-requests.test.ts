@@ -74,11 +74,13 @@ describe('[EDGE-3] requests with calls', () => {
     expect(await post(served, { calls: [{ call: 'create', data: { text: 'x'.repeat(10_000) } }] })).toMatchObject({
       status: 413,
     })
-    expect((await post(served, { calls })).lines.find(({ call }) => call === 3)?.error?.code).toBe('OVERLOADED')
+    const creates = calls.map(() => ({ call: 'create', data: {} }))
+    expect(await post(served, { calls: creates })).toMatchObject({ status: 503, lines: [{ error: { limit: 3 } }] })
+    expect(served.listener.status().totals.requests).toBe(0)
     gate.shut()
     const waiting = [post(served, { calls: [{ call: 'count' }] }), post(served, { calls: [{ call: 'count' }] })]
     await until(() => gate.held === 2, 'both to be under way')
-    expect(await post(served, { calls })).toMatchObject({ status: 503, lines: [{ error: { code: 'OVERLOADED' } }] })
+    expect(await post(served, { calls: [] })).toMatchObject({ status: 503, lines: [{ error: { code: 'OVERLOADED' } }] })
     gate.open()
     for (const { lines } of await Promise.all(waiting)) expect(lines).toContainEqual({ call: 0, result: 0 })
     await until(() => served.listener.status().connections === 0, 'the requests to end')

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { type Row, systemClock } from '@sojourn/core/internal'
+import type { Row } from '@sojourn/core/internal'
 import { fillRegion, hostRegion, openRegion } from '@sojourn/region'
 import { expect, it } from 'vitest'
 // Internal module: the copy behind `sojourn backup`.
@@ -14,7 +14,7 @@ const openServer = async (location: string) => {
     { region: 'eu', location, shards: SHARDS },
     { answer: (request) => whole.answer(request) },
   )
-  const whole: WholeRegion<Record<string, never>> = new WholeRegion(region, {}, systemClock)
+  const whole: WholeRegion<Record<string, never>> = new WholeRegion(region, {})
   return { region, whole }
 }
 

@@ -1,79 +1,162 @@
+import { isSojournError, type Session } from '@sojourn/core'
+import type { Region } from '@sojourn/region'
 import { afterEach, describe, expect, it } from 'vitest'
-// Internal module: a world whose processes the test ends itself.
-import { ProcessWorld } from '../../packages/sim/src/processes/world.js'
-import { calmPlan } from '../support/calm-plan.js'
+import { Prng } from '../../packages/sim/src/prng.js'
+import { runs } from '../support/runs.js'
+import { VirtualProcesses } from '../support/virtual-processes.js'
 
-const LEASE_MS = 1_000
-const PROCESSES = 3
-const SHARDS = 16
-
-let world: ProcessWorld
-let isOver = false
-let passing: Promise<void>
-
-const after = (ms: number): Promise<void> => new Promise((resolve) => void world.time.schedule(ms, resolve))
-const opened = () => world.programs.flatMap((program) => program.opened ?? [])
-
-/** Starts a region whose processes share a simulated database, and waits until each has its share of the shards. */
-const start = async (): Promise<void> => {
-  const processes = Array.from({ length: PROCESSES }, () => ({ clock: 0, drift: 0 }))
-  const eu = { storage: 'database', processes, statementMs: 0.2, lagMs: 0 } as const
-  const region = { shards: SHARDS, leaseMs: LEASE_MS, nearMs: 0.1, expires: false, sites: { eu } }
-  world = new ProcessWorld({ ...calmPlan(['eu'], {}), processes: region }, region)
-  world.start()
-  isOver = false
-  passing = (async () => {
-    while (!isOver) await world.time.advance(1)
-  })()
-  const share = Math.floor(SHARDS / PROCESSES)
-  while (opened().filter(({ replicas }) => replicas.size >= share).length < PROCESSES) await after(10)
+interface Counted {
+  n: number
 }
 
-afterEach(async () => {
-  isOver = true
-  await passing
-  for (const program of world.programs) program.kill()
+const subjectKey = 'the key of subjects in these tests'
+
+let world: VirtualProcesses
+afterEach(() => world.close())
+
+const listOf = async <T>(items: AsyncIterable<T>): Promise<T[]> => {
+  const all: T[] = []
+  for await (const item of items) all.push(item)
+  return all
+}
+
+/** Makes calls at the owner, whose answers never arrive, because it is killed. */
+const lostAtKill = async <T>(calls: (region: Region, id: string) => Promise<T>, options: { id?: string } = {}) => {
+  world = new VirtualProcesses('lost', { subjectKey })
+  const [owner, caller] = [await world.open('owner'), await world.open('caller')]
+  const { id } = await caller.region.create<Counted>({ n: 5 }, options)
+  await caller.region.update(id, { n: 5 })
+  let hasCommitted = false
+  owner.region.on('committed', () => {
+    hasCommitted = true
+    owner.process.kill(true)
+  })
+  const answer = await calls(caller.region, id)
+  expect([hasCommitted, world.owner]).toEqual([true, 'caller'])
+  return { answer, id, region: caller.region }
+}
+
+describe('[PROC-6] a write whose answer is lost with its owner is made once', () => {
+  it.each<[string, (region: Region, id: string) => Promise<Session<Counted>>]>([
+    ['increment', (region, id) => region.increment(id, '/n')],
+    ['update', (region, id) => region.update<Counted>(id, (draft) => void draft.n++)],
+    ['replace', (region, id) => region.replace(id, { n: 6 }, { base: { n: 5 }, counters: ['/n'] })],
+  ])('%s', async (_, write) => {
+    const { answer, id, region } = await lostAtKill(write)
+    expect([answer.data, (await region.get(id))?.data]).toEqual([{ n: 6 }, { n: 6 }])
+  })
+
+  it('also one that changed nothing, which would undo a later one', async () => {
+    const { id, region } = await lostAtKill((region, id) =>
+      Promise.all([region.update(id, { n: 5 }), region.update(id, { n: 6 })]),
+    )
+    expect((await region.get(id))?.data).toEqual({ n: 6 })
+  })
+
+  it('create', async () => {
+    const { answer, region } = await lostAtKill((region) => region.create({ n: 1 }, { subject: 'ada' }))
+    expect((await region.get(answer.id))?.data).toEqual({ n: 1 })
+    expect(await listOf(region.sessionsOf('ada'))).toHaveLength(1)
+  })
+
+  describe.each([{}, { id: 'chosen by middleware' }])('of a session %o', (options) => {
+    it.each<[string, (region: Region, id: string) => Promise<Session>]>([
+      ['elevate', (region, id) => region.elevate(id, { subject: 'ada' })],
+      ['rotate', (region, id) => region.rotate(id)],
+    ])('%s returns the id that works', async (_, write) => {
+      const { answer, id, region } = await lostAtKill(write, options)
+      expect(await region.count()).toBe(1)
+      expect((await region.get(answer.id))?.data).toEqual({ n: 5 })
+      expect(await region.get(id)).toBeUndefined()
+    })
+  })
+
+  it.each(Array.from({ length: runs(10) }, (_, seed) => seed))('while owners die at any moment (%i)', async (seed) => {
+    const random = new Prng(`takeover ${seed}`)
+    // Checkpoints drop the journal between the writes.
+    world = new VirtualProcesses(`${seed}`, { shards: 2, limits: { checkpointBytes: 512 } })
+    const doomed = [await world.open('a'), await world.open('b')]
+    const { region } = await world.open('caller')
+    const ids = await Promise.all([0, 1, 2, 3].map(async () => (await region.create<Counted>({ n: 0 })).id))
+    let [made, isOver] = [0, false]
+    const count = async (id: string, lane: number) => {
+      for (; !isOver; made++) {
+        await (lane % 2 ? region.increment(id, '/n') : region.update<Counted>(id, (draft) => void draft.n++))
+        await world.after(random.between(0, 10))
+      }
+    }
+    const counting = Promise.all([...ids, ...ids].map(count))
+    for (const { process } of doomed) {
+      await world.after(random.between(0, 100))
+      process.dieAfter(random.pick([1, 2, 3, 4, 5, 6]), () => process.kill(true))
+    }
+    await world.after(100)
+    isOver = true
+    await counting
+    const counts = await Promise.all(ids.map(async (id) => (await region.get<Counted>(id))!.data.n))
+    expect(counts.reduce((sum, n) => sum + n)).toBe(made)
+  })
 })
 
-/** Changes sessions of all shards at all processes, and returns the errors and the longest time without an answer. */
-const visitDuring = async (fault: () => void): Promise<{ longestMs: number; errors: string[] }> => {
-  const errors: string[] = []
-  let longestMs = 0
-  const end = world.time.now + 4 * LEASE_MS
-  const visit = async (first: number) => {
-    const { id } = await opened()[first % PROCESSES]!.create({ n: 0 })
-    let answeredAt = world.time.now
-    for (let n = first; world.time.now < end; n++) {
-      const region = opened()[n % opened().length]!
-      try {
-        await region.increment(id, '/n')
-        longestMs = Math.max(longestMs, world.time.now - answeredAt)
-        answeredAt = world.time.now
-      } catch (error) {
-        errors.push(String(error))
-      }
-      await after(20)
-    }
-  }
-  const visits = Promise.all(Array.from({ length: SHARDS }, (_, number) => visit(number)))
-  await after(LEASE_MS)
-  fault()
-  await visits
-  return { longestMs, errors }
+/** Two processes that run two of four shards each. */
+const openTwo = async (session = {}) => {
+  world = new VirtualProcesses('two', { shards: 4, subjectKey, session, processes: { timeout: '1s' } })
+  const [a, b] = [await world.open('a'), await world.open('b')]
+  while (b.region.replicas.size < 2) await world.after(100)
+  await world.after(100)
+  return { a, b }
 }
 
-describe('[PROC-2] the shards of a process that shares a database', () => {
-  it('are back when its lease has expired, if it was killed', async () => {
-    await start()
-    const { longestMs } = await visitDuring(() => world.programs[0]!.kill())
-    // Writes that were under way fail half a second later.
-    expect(longestMs).toBeLessThan(LEASE_MS + 600)
+describe('while the owner of some shards is paused', () => {
+  it('[NET-2] an end that fails says that it may have been applied', async () => {
+    const { a, b } = await openTwo()
+    const { id } = await b.region.create({})
+    await a.region.get(id)
+    b.process.pause()
+    const ends = [a.region.end(id), a.region.endSubject('ada'), a.region.endAll()]
+    for (const outcome of await Promise.allSettled(ends))
+      expect(outcome).toMatchObject({ status: 'rejected', reason: { mayHaveApplied: true } })
   })
 
-  it('move without a failed call, if it closes', async () => {
-    await start()
-    const { longestMs, errors } = await visitDuring(() => world.programs[0]!.stop())
-    expect(errors).toEqual([])
-    expect(longestMs).toBeLessThan(250)
-  })
+  it.each(['resumes', 'dies'])(
+    '[SUBJ-2] the limit of logins is restored when it %s, or the one with the logins',
+    async (how) => {
+      const { a, b } = await openTwo({ maxPerSubject: 2 })
+      b.process.pause()
+      for (let n = 0; n < 4; n++) await a.region.create({}, { subject: 'ada' })
+      await world.after(2_500)
+      if (how === 'dies') a.process.kill(true)
+      b.process.resume()
+      await world.after(4_000)
+      expect(await listOf(b.region.sessionsOf('ada'))).toHaveLength(2)
+    },
+  )
+})
+
+it('[PROC-2] a closed region refuses a list when it is read', async () => {
+  const { a } = await openTwo({ maxPerSubject: 2 })
+  const faults: unknown[] = []
+  a.region.on('fault', (fault) => faults.push(fault))
+  await Promise.all([a.region.create({}, { subject: 'ada' }), a.region.close()])
+  for (const list of [a.region.sessionsOf('ada'), a.region.sessions()])
+    expect(isSojournError(await listOf<unknown>(list).catch((error) => error), 'REPLICA_CLOSED')).toBe(true)
+  expect(faults).toEqual([])
+})
+
+it('[PROC-2] a process that cannot open shards leaves them to the others, and gets fewer and fewer offers', async () => {
+  world = new VirtualProcesses('failing', { shards: 4 })
+  const { region } = await world.open('a')
+  const ids = await Promise.all([0, 1, 2, 3].map(async () => (await region.create<Counted>({ n: 0 })).id))
+  world.failing.add('b')
+  const failing = await world.open('b')
+  let faults = 0
+  failing.region.on('fault', () => faults++)
+  for (let round = 0; round < 30; round++) {
+    await Promise.all(ids.map((id) => region.increment(id, '/n')))
+    await world.after(400)
+  }
+  expect(faults).toBeGreaterThan(0)
+  expect(faults).toBeLessThan(8)
+  world.failing.clear()
+  while (failing.region.replicas.size < 2) await world.after(500)
 })

@@ -1,6 +1,6 @@
 /** The processes of one region in virtual time, which share a directory. They can be paused, killed and cut off. */
-import type { Member, SharedEngine } from '@sojourn/core/internal'
-import { openRegion, type ProcessSockets, type Region } from '@sojourn/region'
+import { type Member, type SharedEngine, SojournError } from '@sojourn/core/internal'
+import { openRegion, type ProcessSockets, type Region, type RegionOptions } from '@sojourn/region'
 import { simulatedSockets } from '../../packages/sim/src/client-sockets.js'
 import { Disk } from '../../packages/sim/src/disk.js'
 import { Network } from '../../packages/sim/src/network.js'
@@ -10,6 +10,8 @@ import { MachineClock, WorldTime } from '../../packages/sim/src/time.js'
 
 const WIRE = { latencyMs: 0.1, jitterMs: 0.2, bytesPerMs: 100_000, loss: 0, duplication: 0 }
 const PORT = 7_300
+
+const refuse = () => Promise.reject(new SojournError('STORE_FAILED', 'too many connections'))
 
 export interface VirtualProcess {
   readonly name: string
@@ -21,17 +23,25 @@ export class VirtualProcesses {
   readonly time = new WorldTime()
   readonly #random: Prng
   readonly #network: Network
-  readonly #disk: Disk
+  /** One for each shard. */
+  readonly #disks: readonly Disk[]
   readonly #members = new Map<string, { readonly member: Member; readonly process: Process }>()
-  #owner: string | undefined
+  /** The member that has opened each shard. */
+  readonly #owners: (string | undefined)[]
+  readonly #options: Partial<RegionOptions>
+  /** Processes that fail to open shards. */
+  readonly failing = new Set<string>()
   readonly #names: string[] = []
   #isOver = false
   readonly #passing: Promise<void>
 
-  constructor(seed: string) {
+  constructor(seed: string, options: Partial<RegionOptions> = {}) {
+    this.#options = options
+    this.#owners = Array.from({ length: options.shards ?? 1 }, () => undefined)
     this.#random = new Prng(seed)
     this.#network = new Network(this.time, this.#random.fork('network'), () => {}, true)
-    this.#disk = new Disk(this.time, this.#random.fork('disk'), { writeMs: 0, syncMs: 0, appendMs: 0 })
+    const speed = { writeMs: 0, syncMs: 0, appendMs: 0 }
+    this.#disks = this.#owners.map((_, shard) => new Disk(this.time, this.#random.fork(`disk ${shard}`), speed))
     this.#passing = this.#pass()
   }
 
@@ -44,9 +54,9 @@ export class VirtualProcesses {
     return new Promise((resolve) => void this.time.schedule(ms, resolve))
   }
 
-  /** The process that runs the store. */
+  /** The process that runs the first shard. */
   get owner(): string | undefined {
-    return this.#members.get(this.#owner ?? '')?.process.machine
+    return this.#members.get(this.#owners[0] ?? '')?.process.machine
   }
 
   async open(name: string): Promise<VirtualProcess> {
@@ -58,7 +68,7 @@ export class VirtualProcesses {
     const { time } = this
     const clock = new MachineClock(time, 0)
     const random = this.#random.fork(name)
-    const process = new Process({ name, time, clock, network: this.#network, disk: this.#disk }, random)
+    const process = new Process({ name, time, clock, network: this.#network, disk: this.#disks[0]! }, random)
     const { transport } = process.ports
     const sockets: ProcessSockets = {
       listen: simulatedSockets(process, { burn() {} }),
@@ -66,9 +76,10 @@ export class VirtualProcesses {
         transport.dial(url, handler, { connectTimeoutMs, maxFrameBytes, maxHandshakes: 9, maxHandshakesPerAddress: 9 }),
     }
     const region = await openRegion({
+      ...this.#options,
       region: 'eu',
       location: 'shared',
-      processes: { host: name, port: PORT },
+      processes: { ...this.#options.processes, host: name, port: PORT },
       ports: { clock: process.clock, random, shared: this.#engine(process), processes: sockets },
     })
     return { name, region, process }
@@ -80,21 +91,26 @@ export class VirtualProcesses {
         this.#members.set(member.id, { member, process })
         const isLive = (id: string | undefined) => this.#members.get(id ?? '')?.process.isAlive() === true
         return {
-          shards: 1,
+          shards: this.#owners.length,
           leaseMs: undefined,
           renew: async () => ({
             members: [...this.#members.values()].flatMap(({ member }) => (isLive(member.id) ? member : [])),
-            owners: [isLive(this.#owner) ? this.#members.get(this.#owner!)!.member : undefined],
+            owners: this.#owners.map((id) => (isLive(id) ? this.#members.get(id!)!.member : undefined)),
           }),
-          open: async () => {
-            if (isLive(this.#owner)) return undefined
-            this.#owner = member.id
-            const storage = await process.ports.storage.open(location)
+          open: async (shard) => {
+            if (isLive(this.#owners[shard])) return undefined
+            const dead = this.#members.get(this.#owners[shard] ?? '')
+            if (dead && shard > 0) this.#disks[shard]!.crashed(dead.process)
+            this.#owners[shard] = member.id
+            const storage = await (shard === 0 ? process.ports.storage : this.#disks[shard]!.engine(process)).open(
+              location,
+            )
             const close = async () => {
               await storage.close()
-              this.#owner = undefined
+              this.#owners[shard] = undefined
             }
-            return { journal: storage.journal, rows: storage.rows, place: storage.place, close }
+            const rows = this.failing.has(process.machine) ? { ...storage.rows, get: refuse } : storage.rows
+            return { journal: storage.journal, rows, place: storage.place, close }
           },
           close: async () => void this.#members.delete(member.id),
         }

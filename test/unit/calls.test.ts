@@ -1,5 +1,5 @@
-import { CALL_NAMES, CALLS, type CallName, type Lifetimes, perform, SessionCalls } from '@sojourn/core/internal'
-import { argumentsOf, callOf, requestOf } from '@sojourn/wire'
+import { CALL_NAMES, CALLS, Call, type CallName, type Lifetimes, SessionCalls } from '@sojourn/core/internal'
+import { callIn, callOf, requestOf } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 
 const HANDLE = 'ab'.repeat(16)
@@ -33,7 +33,7 @@ const OPTIONS: { readonly [name in CallName]?: object } = {
 
 class Recorder extends SessionCalls {
   constructor(calls: unknown[]) {
-    super((name, args) => calls.push([name, ...args]))
+    super(({ name, args }) => calls.push([name, ...args]))
   }
 
   override lifetimes(): Lifetimes {
@@ -47,7 +47,7 @@ describe('the table of calls', () => {
   it.each(CALL_NAMES)('leads %s to one function, and from its name back to the call', (name) => {
     const calls: unknown[] = []
     const args = [...argumentsFor(name), OPTIONS[name]]
-    perform(new Recorder(calls), name, args)
+    new Call(name, args).on(new Recorder(calls))
     expect(calls).toEqual([[name, ...args]])
   })
 
@@ -55,12 +55,12 @@ describe('the table of calls', () => {
     const options = OPTIONS[name]
     const request = requestOf(CALLS[name], argumentsFor(name), options)
     expect(callOf(request).name).toBe(name)
-    expect(argumentsOf(request, undefined)).toEqual([...argumentsFor(name), ...(options ? [options] : [])])
+    expect(callIn(request, undefined).args).toEqual([...argumentsFor(name), ...(options ? [options] : [])])
   })
 
   it('sends no choices where no options are given', () => {
     const request = requestOf(CALLS.rotate, ['an-id'])
     expect(request).toEqual({ type: 'rotate', number: 0, id: 'an-id', choices: {} })
-    expect(argumentsOf(request, undefined)).toEqual(['an-id', {}])
+    expect(callIn(request, undefined).args).toEqual(['an-id', {}])
   })
 })

@@ -1,5 +1,5 @@
 /** Reads the answers of the server, and refuses one that does not match the request. */
-import type { Call, EndReceipt } from '@sojourn/core/internal'
+import type { CallDeclaration, EndReceipt } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { PageAnswer, ReceiptAnswer, SubjectPageAnswer } from '@sojourn/wire'
 import type { SuccessAnswer } from './calls.js'
@@ -22,7 +22,7 @@ export const foundIn = (answer: SuccessAnswer): SessionSnapshot | undefined => {
  * @throws FRAME_UNEXPECTED
  */
 export const resultIn = (
-  { gives }: Call,
+  { gives }: CallDeclaration,
   answer: SuccessAnswer,
   id: unknown,
   now: () => number | undefined,

@@ -1,7 +1,7 @@
 /** Numbers the open calls of a client, gives each its answer or a timeout, and repeats them on a new connection. */
 import type { Clock, SojournError as Failure, Timer } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import { type Answer, type ClientRequest, callOf, dataBytes, type FailedAnswer, needs } from '@sojourn/wire'
+import { type Answer, type ClientRequest, callOf, dataBytes, type FailedAnswer, needs, ROUTING } from '@sojourn/wire'
 import { ByNumber } from './by-number.js'
 import { errorOf, indeterminate, isRead, lostOf, tooLarge, unknownTo } from './call-errors.js'
 import type { Channel } from './channel.js'
@@ -154,6 +154,10 @@ export class Calls {
     }
     if (needs(call.request, 'identity') && !channel.can('identity')) {
       this.#fail(call, unknownTo(call, channel.welcome))
+      return
+    }
+    if (isRepeatedWrite(call.request) && !channel.can(ROUTING)) {
+      this.#fail(call, lostOf(call, 'and the next owner of the shard runs a version without ids of writes'))
       return
     }
     call.channel = channel
@@ -309,6 +313,9 @@ export class Calls {
     return new SojournError('TIMEOUT', `${type}: the server did not answer in time`, indeterminate(call))
   }
 }
+
+const isRepeatedWrite = (request: ClientRequest): boolean =>
+  'choices' in request && 'writeId' in request.choices && request.choices.writeId?.isRepeated === true
 
 const isRepeatedAnywhere = ({ request }: Call): boolean => {
   const { repeat } = callOf(request)

@@ -2,7 +2,7 @@
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import {
-  assignedIn,
+  assignedAt,
   CALLS,
   checkCall,
   checkHandle,
@@ -21,6 +21,8 @@ import {
 import type {
   AnyData,
   Call,
+  CallOptions,
+  IsAssigned,
   Lifetimes,
   Parameter,
   ReadOptions,
@@ -37,7 +39,7 @@ import type { CallTransport, ReadSession, Timed } from './transport.js'
 import type { ClientStatus } from './uplink.js'
 
 /** Checks an argument, and returns the value to send. @throws INVALID_OPTION, INVALID_DATA */
-const ARGUMENTS: { readonly [name in Parameter]: (given: never, options: Given | undefined) => unknown } = {
+const ARGUMENTS: { readonly [name in Parameter]: (given: never, options: CallOptions | undefined) => unknown } = {
   id: checkId,
   handle: checkHandle,
   subject: (subject: string | undefined, options) => {
@@ -53,16 +55,7 @@ const ARGUMENTS: { readonly [name in Parameter]: (given: never, options: Given |
   by: (by = 1) => checkIncrement(by),
 }
 
-interface Given {
-  readonly sid?: string
-}
-
 type Draft<T extends object> = Extract<Update<T>, (draft: T) => unknown>
-
-const NO_PATHS: ReadonlySet<string> = new Set()
-
-const pathsOf = (...lists: readonly (readonly string[] | undefined)[]): ReadonlySet<string> =>
-  lists.some((list) => list !== undefined && list.length > 0) ? new Set(lists.flatMap((list) => list ?? [])) : NO_PATHS
 
 /**
  * The session API of a server, over the network.
@@ -77,7 +70,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
 
   /** @internal Use `connect`. */
   constructor(timeoutMs: number, transport: CallTransport) {
-    super((name, args) => this.#ask(CALLS[name], args))
+    super((call) => this.#ask(call))
     this.answersWithinMs = timeoutMs
     this.#transport = transport
   }
@@ -98,25 +91,15 @@ export class Client extends SessionCalls implements AsyncDisposable {
   }
 
   /** Makes any call, by the table of calls. The methods below override it where the client does a part of the work. */
-  #ask(call: Call, given: readonly unknown[]): Promise<unknown> {
-    try {
-      const options = given[call.takes.length] as Given | undefined
-      const args = call.takes.map((name, at) => ARGUMENTS[name](given[at] as never, options))
-      checkCall(call.name, options)
-      return this.#transport.ask(call, args, options)
-    } catch (error) {
-      return Promise.reject(error)
-    }
+  #ask({ declaration, args, options }: Call): Promise<unknown> {
+    const checked = declaration.takes.map((name, at) => ARGUMENTS[name](args[at] as never, options))
+    checkCall(declaration.name, options)
+    return this.#transport.ask(declaration, checked, options)
   }
 
-  override get<T extends object = AnyData>(id: string, options?: ReadOptions): Promise<Session<T> | undefined> {
-    try {
-      checkId(id)
-      checkCall('get', options)
-      return this.#transport.ask(CALLS.get, [id], options) as Promise<Session<T> | undefined>
-    } catch (error) {
-      return Promise.reject(error)
-    }
+  /** @internal True if the latest server was a process of the same region that knows the ids of writes. */
+  get isRouting(): boolean {
+    return this.#transport.isRouting === true
   }
 
   /** @internal Returns a session that the near cache has; otherwise undefined. @throws INVALID_OPTION */
@@ -148,9 +131,8 @@ export class Client extends SessionCalls implements AsyncDisposable {
       if (read === undefined) throw new SojournError('SESSION_NOT_FOUND', 'no live session has this id here')
       const { data, written } = read
       const { next, isAssigned } = runDraft(data, edit)
-      const assigned = assignedIn(data, next, isAssigned)
       const condition = this.#transport.isGranted ? { ...options, unlessAfter: written } : options
-      return this.#replace<T>(id, data, next, assigned, condition, { deadline, step })
+      return this.#replace<T>(id, data, next, isAssigned, condition, { deadline, step })
     }
     let made: Promise<Session<T>> | Promise<Promise<Session<T>>> = this.#transport.read(
       id,
@@ -171,9 +153,20 @@ export class Client extends SessionCalls implements AsyncDisposable {
     next: T,
     options?: ReplaceOptions,
   ): Promise<Session<T>> {
+    return this.replaceNow<T>(id, next, options)
+  }
+
+  /** @internal Like `replace`; see `AtOnce`. */
+  replaceNow<T extends object = AnyData>(
+    id: string,
+    next: T,
+    options?: ReplaceOptions,
+    isAssigned?: IsAssigned,
+  ): Promise<Session<T>> {
     checkId(id)
     checkCall('replace', options)
-    return this.#replace<T>(id, options?.base, checkTop(next), options?.assigned, options)
+    const rule = isAssigned ?? (options?.assigned && assignedAt(options.assigned))
+    return this.#replace<T>(id, options?.base, checkTop(next), rule, options)
   }
 
   /** Sends only the difference from `base`, and the identities of the objects that contain it. */
@@ -181,17 +174,18 @@ export class Client extends SessionCalls implements AsyncDisposable {
     id: string,
     base: object | null | undefined,
     next: object,
-    assigned: readonly string[] | undefined,
+    isAssigned: IsAssigned | undefined,
     options: ReplaceOptions | undefined,
     timed?: Timed,
   ): Promise<Session<T>> {
     const send = (part: object, more: object | undefined) =>
       this.#transport.ask(CALLS.replace, [id, part], more, timed) as Promise<Session<T>>
     if (base === undefined || base === null) return send(checkData(next), options)
-    const written = difference(base, next, pathsOf(assigned, options?.atomic, this.#transport.lifetimes.atomic))
+    const atomic = [...(options?.atomic ?? []), ...(this.#transport.lifetimes.atomic ?? [])]
+    const written = difference(base, next, { atomic, isAssigned })
     const read = tokensIn(base, written.base)
     const within = read.length === 0 ? undefined : read.map(([path, object]) => ({ path, object }))
-    return send(written.next, { ...options, base: written.base, assigned, within })
+    return send(written.next, { ...options, base: written.base, assigned: written.assigned, within })
   }
 
   override async isLive(handle: SessionKey): Promise<boolean> {

@@ -1,6 +1,7 @@
-/** Reduces an edit to the part that the server needs. */
+/** Reduces an edit to the part that the server needs, in one comparison of the data. */
 import { isSojournError } from '@sojourn/core'
-import { checkTop, childOf, diff, editsFor, isPlainObject, sameValue } from '@sojourn/core/edge'
+import { checkTop, childOf, dataKeys, editsFor, isPlainObject, sameValue } from '@sojourn/core/edge'
+import type { IsAssigned } from '@sojourn/core/internal'
 
 /** Stops at cycles. The server checks its own, lower limit. */
 const MAX_DEPTH = 256
@@ -13,60 +14,61 @@ export const checkData = (data: unknown): Plain => {
   return data as Plain
 }
 
-/**
- * Returns the parts of both states that differ.
- * @param whole JSON pointers of objects that are sent whole if anything in them differs
- * @throws INVALID_DATA if no session can hold a new value
- */
-export const difference = (
-  base: unknown,
-  next: unknown,
-  whole: ReadonlySet<string> = new Set(),
-): { readonly base: Plain; readonly next: Plain } => {
-  const wanted = checkTop(next)
-  diff(base, wanted, { maxDepth: MAX_DEPTH })
-  return (
-    (isPlainObject(base) && prune(base, wanted, whole, '')) || { base: {}, next: isPlainObject(base) ? {} : wanted }
-  )
+/** The parts of two states that differ. */
+interface Parts {
+  readonly base: Plain
+  readonly next: Plain
 }
 
-const prune = (
-  base: Plain,
-  next: Plain,
-  whole: ReadonlySet<string>,
-  path: string,
-): { base: Plain; next: Plain } | undefined => {
-  const out: { base: Plain; next: Plain } = { base: {}, next: {} }
-  let differs = false
-  for (const key of Object.keys(next)) {
-    const [was, is] = [base[key], next[key]]
-    if (!Object.hasOwn(base, key)) out.next[key] = is
-    else if (Object.is(was, is)) continue
-    else if (isPlainObject(was) && isPlainObject(is) && !whole.has(childOf(path, key))) {
-      const inner = prune(was, is, whole, childOf(path, key))
-      if (inner === undefined) continue
-      out.base[key] = inner.base
-      out.next[key] = inner.next
-    } else if (sameValue(was, is)) continue
-    else {
-      out.next[key] = is
-      // A value that no session can hold was not read from one, so it is no base.
-      if (isData(was)) out.base[key] = was
+export interface Difference extends Parts {
+  /** JSON pointers of the objects that were assigned in place of different ones. */
+  readonly assigned: readonly string[]
+}
+
+interface Rules {
+  /** JSON pointers of objects that are sent whole if anything in them differs. */
+  readonly atomic?: readonly string[] | undefined
+  readonly isAssigned?: IsAssigned | undefined
+}
+
+/** @throws INVALID_DATA if no session can hold a new value */
+export const difference = (before: unknown, after: unknown, { atomic, isAssigned }: Rules = {}): Difference => {
+  const assigned: string[] = []
+  const prune = (base: Plain, next: Plain, path: string, depth: number): Parts | undefined => {
+    let out: Parts | undefined
+    const put = (side: keyof Parts, key: string, value: unknown) => {
+      out ??= { base: {}, next: {} }
+      out[side][key] = value
     }
-    differs = true
+    for (const key of dataKeys(next, path)) {
+      const [was, is] = [Object.hasOwn(base, key) ? base[key] : undefined, next[key]]
+      if (was !== undefined && Object.is(was, is)) continue
+      const at = childOf(path, key)
+      const areObjects = isPlainObject(was) && isPlainObject(is)
+      const isNew = areObjects && isAssigned?.(is, was, at)
+      if (areObjects && !isNew && !atomic?.includes(at) && depth < MAX_DEPTH) {
+        const inner = prune(was, is, at, depth + 1)
+        if (inner === undefined) continue
+        put('base', key, inner.base)
+        put('next', key, inner.next)
+      } else if (was === undefined || !sameValue(was, is)) {
+        if (isNew) assigned.push(at)
+        put('next', key, is)
+        // A value that no session can hold was not read from one, so it is no base.
+        if (was !== undefined && isData(was)) put('base', key, was)
+      }
+    }
+    for (const key of Object.keys(base)) if (!Object.hasOwn(next, key) && isData(base[key])) put('base', key, base[key])
+    return out
   }
-  for (const key of Object.keys(base)) {
-    if (Object.hasOwn(next, key) || !isData(base[key])) continue
-    out.base[key] = base[key]
-    differs = true
-  }
-  return differs ? out : undefined
+  const { base = {}, next = {} } = prune(isPlainObject(before) ? before : {}, checkTop(after), '', 1) ?? {}
+  return { base, next: checkData(next), assigned }
 }
 
 const isData = (value: unknown): boolean => {
-  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null || Number.isFinite(value)) return true
   try {
-    editsFor({ value }, { maxDepth: MAX_DEPTH })
+    checkData({ value })
     return true
   } catch (error) {
     if (isSojournError(error, 'INVALID_DATA')) return false

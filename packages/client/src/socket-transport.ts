@@ -1,5 +1,5 @@
 /** Sends the calls of a client over a WebSocket, as requests of the client protocol. */
-import type { Call, Lifetimes, ReadOptions, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, Lifetimes, ReadOptions, Session } from '@sojourn/core/internal'
 import { choicesOf, requestOf, UNNUMBERED } from '@sojourn/wire'
 import { pageIn, resultIn, subjectPageIn } from './answers.js'
 import type { Settings } from './options.js'
@@ -28,6 +28,10 @@ export class SocketTransport implements CallTransport {
     return this.#uplink.channel?.isGranted === true
   }
 
+  get isRouting(): boolean {
+    return this.#uplink.isRouting
+  }
+
   get status(): ClientStatus {
     return this.#uplink.status
   }
@@ -40,7 +44,12 @@ export class SocketTransport implements CallTransport {
     return this.#uplink.deadline(timeoutMs)
   }
 
-  ask(call: Call, args: readonly unknown[], options: object | undefined, timed: Timed = {}): Promise<unknown> {
+  ask(
+    call: CallDeclaration,
+    args: readonly unknown[],
+    options: object | undefined,
+    timed: Timed = {},
+  ): Promise<unknown> {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
     const { deadline, step } = timed
@@ -62,7 +71,7 @@ export class SocketTransport implements CallTransport {
     return this.#uplink.kept(id, options ?? NO_CHOICES)?.session(id, this.now)
   }
 
-  list({ name }: Call, [subject]: readonly unknown[]): AsyncIterable<unknown> {
+  list({ name }: CallDeclaration, [subject]: readonly unknown[]): AsyncIterable<unknown> {
     return name === 'sessions' ? this.#sessions() : this.#sessionsOf(subject as string)
   }
 

@@ -1,5 +1,5 @@
 /** The way of a client to its servers: a WebSocket that stays open, or requests over `fetch`. */
-import type { Call, Lifetimes, ReadOptions, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, Lifetimes, ReadOptions, Session } from '@sojourn/core/internal'
 import type { Step } from './calls.js'
 import type { ClientStatus } from './uplink.js'
 
@@ -20,18 +20,20 @@ export interface CallTransport {
   readonly now: () => number | undefined
   /** True if an update can require that the session is as it was read. */
   readonly isGranted: boolean
+  /** See `Client.isRouting`. */
+  readonly isRouting?: boolean
   /** Resolves when a server has accepted the client. @throws UNAVAILABLE, TOKEN_REFUSED, LINK_VERSION */
   ready(): Promise<void>
   /** The deadline of a call that begins now. @param timeoutMs is added to the timeout of the client */
   deadline(timeoutMs?: number): number
   /** Makes a call, and resolves to its result. @param options have passed `checkCall` */
-  ask(call: Call, args: readonly unknown[], options: object | undefined, timed?: Timed): Promise<unknown>
+  ask(call: CallDeclaration, args: readonly unknown[], options: object | undefined, timed?: Timed): Promise<unknown>
   /** Reads a session for an update. @param finish is called before any later answer is handled */
   read<R>(id: string, timed: Timed, finish: (read: ReadSession | undefined) => R): Promise<R>
   /** Returns a session that is cached here. */
   kept(id: string, options: ReadOptions | undefined): Session<object> | undefined
   /** Makes a call that gives a list. */
-  list(call: Call, args: readonly unknown[]): AsyncIterable<unknown>
+  list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown>
   readonly status: ClientStatus
   close(): void
 }

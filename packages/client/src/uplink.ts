@@ -1,7 +1,7 @@
 /** Connects a client's calls, its near cache and its route to the servers. */
 import type { Lifetimes, SessionKey } from '@sojourn/core/internal'
 import { hasWrite, SojournError, sessionKey } from '@sojourn/core/internal'
-import { type Answer, type ClientRequest, GRANT_MS, type ReadChoices, UNNUMBERED } from '@sojourn/wire'
+import { type Answer, type ClientRequest, GRANT_MS, type ReadChoices, ROUTING, UNNUMBERED } from '@sojourn/wire'
 import { foundIn } from './answers.js'
 import { isRead } from './call-errors.js'
 import { Calls, type Finish, type Step, type SuccessAnswer } from './calls.js'
@@ -40,6 +40,8 @@ export interface ClientStatus {
 }
 
 export class Uplink {
+  /** See `Client.isRouting`. */
+  isRouting = false
   readonly #settings: Settings
   readonly #calls: Calls
   readonly #cache: NearCache | undefined
@@ -84,6 +86,7 @@ export class Uplink {
       ...handler,
       opened: (channel) => {
         this.#connections++
+        this.isRouting = channel.can(ROUTING)
         const isElsewhere = channel.welcome.region !== this.#region
         this.#region = channel.welcome.region
         this.#lifetimes = lifetimesIn(channel.welcome)

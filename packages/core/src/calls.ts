@@ -33,7 +33,7 @@ interface Declared {
   readonly lasts?: boolean
 }
 
-export interface Call extends Omit<Declared, 'options'> {
+export interface CallDeclaration extends Omit<Declared, 'options'> {
   readonly name: CallName
   readonly options: OptionTable
 }
@@ -72,14 +72,14 @@ const DECLARED: { readonly [name in CallName]: Declared } = {
 export const CALL_NAMES = Object.keys(DECLARED) as readonly CallName[]
 
 /** Gives all records one shape, because every call reads one. */
-const callOf = (name: CallName): Call => {
+const callOf = (name: CallName): CallDeclaration => {
   const { takes, options, gives, about, changes, scope, repeat, waits, lasts = false } = DECLARED[name]
   const table = optionTable<Options>(options === undefined ? {} : CALL_OPTIONS[options])
   return { name, takes, options: table, gives, about, changes, scope, repeat, waits, lasts }
 }
 
 export const CALLS = Object.fromEntries(CALL_NAMES.map((name) => [name, callOf(name)])) as {
-  readonly [name in CallName]: Call
+  readonly [name in CallName]: CallDeclaration
 }
 
 /**
@@ -107,31 +107,8 @@ export interface CalledFor {
 export const callerOf = (options: object | undefined): object | undefined =>
   (options as CalledFor | undefined)?.[CALLER]
 
-/** Makes a call. @param args its parameters in order, then its options */
-export type Perform = (name: CallName, args: readonly unknown[]) => unknown
+/** The option that names the shard for which another process ends many sessions. Not for applications. */
+export const SHARD: unique symbol = Symbol('sojourn.shard')
 
-/** Makes a call of a session API by name. */
-export const perform = (sessions: SessionApi, name: CallName, args: readonly unknown[]): unknown =>
-  (sessions as unknown as { readonly [name in CallName]: (...args: readonly unknown[]) => unknown })[name](...args)
-
-class Calls {
-  readonly #perform: Perform
-
-  constructor(perform: Perform) {
-    this.#perform = perform
-  }
-
-  static {
-    for (const name of CALL_NAMES) {
-      const method = {
-        [name](this: Calls, ...args: readonly unknown[]) {
-          return this.#perform(name, args)
-        },
-      }
-      Object.defineProperty(Calls.prototype, name, { value: method[name], writable: true, configurable: true })
-    }
-  }
-}
-
-/** Passes every call of the session API to one function. Subclasses add `lifetimes`. */
-export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi
+export const shardIn = (options: object | undefined): number | undefined =>
+  (options as { readonly [SHARD]?: number } | undefined)?.[SHARD]

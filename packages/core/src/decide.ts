@@ -59,7 +59,7 @@ export interface Writer {
   readonly actorFor: (actors: Iterable<ActorId>) => ActorId
 }
 
-const UNCHANGED: Decision = { next: undefined, item: undefined, event: undefined }
+export const UNCHANGED: Decision = { next: undefined, item: undefined, event: undefined }
 
 /** The session does not exist, which is an answer and not an error. */
 export const GONE: Decision = { ...UNCHANGED, wasVisible: false }

@@ -1,11 +1,13 @@
 /** The functions that clients in edge runtimes need. No file that they import needs a module of Node.js. */
+
+export { SessionCalls } from './call.js'
 export { SUBJECT_RULE } from './call-options.js'
-export { CALLS, checkCall, SessionCalls } from './calls.js'
-export { assignedIn, diff, editsFor, runDraft } from './document/diff.js'
+export { CALLS, checkCall } from './calls.js'
+export { assignedAt, editsFor, runDraft } from './document/diff.js'
 export { identifyByToken, NO_TOKEN, objectsIn, tokensIn } from './document/identity.js'
 export { checkIncrement } from './document/increment.js'
 export { checkPointer, childOf } from './document/pointer.js'
-export { checkTop, dataFromJson, dataToJson, isPlainObject, sameValue } from './document/value.js'
+export { checkTop, dataFromJson, dataKeys, dataToJson, isPlainObject, sameValue } from './document/value.js'
 export { optionalDuration } from './duration.js'
 export { messageOf } from './errors.js'
 export { checkHandle, checkId, isHandle } from './key.js'

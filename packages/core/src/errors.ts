@@ -163,6 +163,12 @@ export const isSojournError = (error: unknown, code?: ErrorCode): error is Sojou
 export const messageOf = ({ code, message }: SojournError): string =>
   message.startsWith(`${code}: `) ? message.slice(code.length + 2) : message
 
+/** The same error for a write that may have been applied, or a part of which was. */
+export const asUncertain = (error: SojournError): SojournError =>
+  error.mayHaveApplied
+    ? error
+    : new SojournError(error.code, messageOf(error), { ...(error as object), cause: error, mayHaveApplied: true })
+
 /** Parses the message of an error; undefined if it does not begin with a known code. */
 export const parseError = (text: string, details?: ErrorDetails): SojournError | undefined => {
   const [, code = '', message = ''] = /^([A-Z_]+): (.*)$/s.exec(text) ?? []

@@ -3,17 +3,18 @@
 export { type AtOnce, andThen, attempt, type MaybePromise } from './at-once.js'
 export { VERSION } from './build.js'
 export { ByteReader, ByteWriter } from './bytes.js'
+export { Call, type CallOptions } from './call.js'
 export { CALL_OPTIONS, DEFAULT_END_REASON } from './call-options.js'
 export {
   CALL_NAMES,
   CALLER,
-  type Call,
+  type CallDeclaration,
   type CalledFor,
   type CallName,
   callerOf,
   type Parameter,
-  type Perform,
-  perform,
+  SHARD,
+  shardIn,
 } from './calls.js'
 export {
   joinCredentials,
@@ -48,10 +49,11 @@ export {
   takeItem,
   takeRecord,
   touchSession,
+  UNCHANGED,
 } from './decide.js'
 export { cutOff, cutSession, elevateSession, rotateSecret, succeedSession } from './decide-identity.js'
 export { decodeChange, type EncodedChange, encodeChange } from './document/change.js'
-export { assignedAt, type DiffOptions, type Edit, type IsAssigned } from './document/diff.js'
+export { assignedIn, type DiffOptions, diff, type Edit, type IsAssigned } from './document/diff.js'
 export {
   applyChange,
   type Context,
@@ -96,7 +98,7 @@ export { createDocument } from './document-creation.js'
 export { spliceChange, spliceEdits } from './document-splice.js'
 export { durationMs, parseDuration, shortPeriod, shortTimeout, warnOfShort } from './duration.js'
 export * from './edge.js'
-export { httpStatusOf, parseError } from './errors.js'
+export { asUncertain, httpStatusOf, parseError } from './errors.js'
 export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind } from './event-sink.js'
 export {
   type Authentication,
@@ -187,6 +189,7 @@ export {
   holderOf,
   holderRecord,
   IF_KNOWN,
+  isIfKnown,
   type ProviderSession,
   providerSessionOf,
 } from './provider-session.js'
@@ -220,8 +223,10 @@ export { headerOf } from './request-headers.js'
 export { newHeads, RestingRecord, resting, sharesDocument } from './resting-record.js'
 export { compareStamps, nextStamp, type Stamp, stampText } from './stamp.js'
 export { systemPause } from './system.js'
+export { type Deferred, deferred, nextTurn, OpenWork, sleep, Task } from './task.js'
 export { type Ancestor, type FeedId, type Held, heldThrough, raise, resumeFrom, type Vector } from './vector.js'
 export { versionHash } from './version-hash.js'
 export { warnDeprecated, warnOnce } from './warning.js'
 export { nearestName, quoted, quotedList, shownValue } from './wording.js'
+export { CALLER_BYTES, WRITE_ID, type WriteId, writeIdOf } from './write-id.js'
 export { hasWrite, isWritten, parseWritten, READ_AT, readAtOf, type Written, writtenToken } from './written.js'

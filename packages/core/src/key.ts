@@ -37,10 +37,10 @@ export const boundedId = (id: string): string => (canBeId(id) ? id : NO_ID)
 
 const HANDLE = /^[0-9a-f]{32}$/
 
+export const hasHandleForm = (text: string): boolean => HANDLE.test(text)
+
 /** The rule for handles. Errors do not show the value, because it may be an id. */
-export const HANDLE_RULE = secretOption(
-  textRule('a handle of 32 lower-case hex digits', (handle) => HANDLE.test(handle)),
-)
+export const HANDLE_RULE = secretOption(textRule('a handle of 32 lower-case hex digits', hasHandleForm))
 
 const LOOKED_UP = secretOption(textRule('the id of a session, a string', () => true))
 
@@ -62,7 +62,7 @@ export const checkHandle = (handle: string): SessionKey => {
  */
 export const isHandle = (handle: string): boolean => {
   if (typeof handle !== 'string' || isMade(handle)) checkHandle(handle)
-  return HANDLE.test(handle)
+  return hasHandleForm(handle)
 }
 
 /** An id, split into the key of its session and the hash of its secret. */
@@ -111,6 +111,10 @@ export const newSessionId = (random: Random): string => {
   return `${partOf(bytes, 0)}.${partOf(bytes, PART_BYTES)}`
 }
 
-/** An id of the same session with a new secret. @param id must have been created by the store */
-export const withNewSecret = (id: string, random: Random): string =>
-  `${id.slice(0, PART_CHARS)}.${partOf(bytesOf(random, PART_BYTES), 0)}`
+/**
+ * An id of the same session with a new secret.
+ * @param id must have been created by the store
+ * @param other another such id, whose secret is used. Default: a random secret
+ */
+export const withNewSecret = (id: string, random: Random, other?: string): string =>
+  `${id.slice(0, PART_CHARS)}.${other?.slice(PART_CHARS + 1) ?? partOf(bytesOf(random, PART_BYTES), 0)}`

@@ -14,6 +14,8 @@ import type { Stamp } from './stamp.js'
  */
 export const IF_KNOWN: unique symbol = Symbol('sojourn.if-known')
 
+export const isIfKnown = (options: object): boolean => (options as { readonly [IF_KNOWN]?: boolean })[IF_KNOWN] === true
+
 /** The `sid` of a provider, hashed like a subject, but under its own key. */
 export type ProviderSession = SubjectHash
 

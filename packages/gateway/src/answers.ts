@@ -1,10 +1,10 @@
 /** Answers the requests of clients. */
 import type { Authenticated, Data, EndReceipt, ErrorCode, Session, SessionApi } from '@sojourn/core/internal'
-import { isSojournError, LazySession, messageOf, perform, SojournError, tokensOf } from '@sojourn/core/internal'
+import { isSojournError, LazySession, messageOf, SojournError, tokensOf } from '@sojourn/core/internal'
 import {
   type Answer,
-  argumentsOf,
   type ClientRequest,
+  callIn,
   callOf,
   type FailedAnswer,
   MAX_MESSAGE_BYTES,
@@ -39,7 +39,7 @@ export const resultOf = async (
   sessions: SessionApi,
   request: ClientRequest,
   caller: object | undefined,
-): Promise<unknown> => perform(sessions, callOf(request).name, argumentsOf(request, caller))
+): Promise<unknown> => callIn(request, caller).on(sessions)
 
 /** Makes the answer with the result of a call. */
 export const answerOf = (

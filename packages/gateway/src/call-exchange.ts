@@ -1,10 +1,9 @@
 /** Makes the calls of one HTTP request, and sends each answer as a line of JSON when it is there. */
 import type { ServerResponse } from 'node:http'
-import type { Clock, SessionApi } from '@sojourn/core/internal'
-import { CALLER, isSojournError, perform, SojournError } from '@sojourn/core/internal'
+import type { Call, Clock, SessionApi } from '@sojourn/core/internal'
+import { CALLER, isSojournError, SojournError } from '@sojourn/core/internal'
 import {
   type CALLS_BODY,
-  type CallFromJson,
   callFromJson,
   errorToJson,
   itemToJson,
@@ -15,9 +14,9 @@ import {
 } from '@sojourn/wire'
 import { shownError } from './answers.js'
 import type { Connected, ConnectionHost } from './connection-host.js'
-import { Holdings, waitsForOthers } from './holdings.js'
+import { Holdings } from './holdings.js'
 import type { Asker, ClientMemory } from './reply-cache.js'
-import { allows, type Bearer } from './tokens.js'
+import type { Bearer } from './tokens.js'
 
 export type CallsBody = JsonOf<typeof CALLS_BODY>
 
@@ -53,7 +52,7 @@ export class CallExchange implements Connected, Asker {
     this.#bearer = bearer
     this.#token = token
     this.#sessions = host.sessionsFor(bearer)
-    this.#holdings = new Holdings(host.budgets, (error) => this.refuse(error))
+    this.#holdings = new Holdings(host, (error) => this.refuse(error))
     this.#holdings.join(bearer.name)
     response.on('drain', () => this.#resume())
     response.once('close', () => this.#end())
@@ -108,7 +107,7 @@ export class CallExchange implements Connected, Asker {
     totals.requests++
     try {
       const asked = callFromJson(json)
-      const { repeat } = asked.call
+      const { repeat } = asked.declaration
       if (repeat === 'same server' || repeat === 'anywhere') memory = this.#enter(body.name)?.memory
       if (memory && this.#replies?.isKnown) {
         if (!memory.again(number, this)) throw lost(asked, 'and the server no longer has its answer')
@@ -131,24 +130,12 @@ export class CallExchange implements Connected, Asker {
    * @param caller waits for other regions
    * @throws SCOPE_REFUSED, OVERLOADED, and the errors of the session API
    */
-  async #perform(
-    { call, args, options }: CallFromJson,
-    number: number,
-    bytes: number,
-    caller: object,
-  ): Promise<unknown> {
-    const { scope } = this.#bearer
-    if (!allows(scope, call.scope))
-      throw new SojournError('SCOPE_REFUSED', `${call.name} needs the scope ${call.scope}, and the token has ${scope}`)
-    const { maxInFlight } = this.#host.limits
-    if (number >= maxInFlight)
-      throw new SojournError('OVERLOADED', `a request has at most ${maxInFlight} calls (maxInFlight)`, {
-        limit: maxInFlight,
-      })
-    const admitted = this.#holdings.take(bytes, waitsForOthers(call, options, this.#host.levels))
+  async #perform(call: Call, number: number, bytes: number, caller: object): Promise<unknown> {
+    const { declaration, options = {} } = call
+    const admitted = this.#holdings.admit(this.#bearer, declaration, options, bytes)
     try {
-      const result = perform(this.#sessions, call.name, [...args, { ...options, [CALLER]: caller }])
-      if (call.gives !== 'list') return resultToJson(call, await result)
+      const result = call.with({ [CALLER]: caller }).on(this.#sessions)
+      if (declaration.gives !== 'list') return resultToJson(declaration, await result)
       await this.#list(result as AsyncIterable<object>, number)
       return null
     } finally {
@@ -235,7 +222,7 @@ export class CallExchange implements Connected, Asker {
   }
 }
 
-const lost = ({ call: { name } }: CallFromJson, why: string): SojournError =>
+const lost = ({ name }: Call, why: string): SojournError =>
   new SojournError('CONNECTION_LOST', `${name}: the connection ended before the answer came, ${why}`, {
     mayHaveApplied: true,
   })

@@ -11,6 +11,14 @@ import type { Connections } from './connections.js'
 /** The status for a request that another server should get (RFC 9110). */
 const MISDIRECTED = 421
 
+/** Even a refused call costs an answer, so a body with too many is refused as a whole. @throws OVERLOADED */
+const checkCount = (body: unknown, limit: number): void => {
+  const { calls } = (body ?? {}) as { readonly calls?: unknown }
+  if (!Array.isArray(calls) || calls.length <= limit) return
+  const why = `the request has ${calls.length} calls, and may have ${limit} (maxInFlight). None was made`
+  throw new SojournError('OVERLOADED', why, { limit })
+}
+
 export class CallRequests implements RequestHandler {
   readonly maxConnections: number
   readonly #host: ConnectionHost
@@ -52,7 +60,9 @@ export class CallRequests implements RequestHandler {
     const text = await readBody(request, maxFrameBytes)
     exchange.receiving(0)
     totals.bytesIn += text.length
-    const body = checkJson(CALLS_BODY, parseJson(text, 'the body'), 'FRAME_INVALID', 'the body')
+    const json = parseJson(text, 'the body')
+    checkCount(json, limits.maxInFlight)
+    const body = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
     if (body.server === undefined || body.server === this.#host.server) exchange.serve(body, text.length)
     else
       this.#refuse(response, new SojournError('UNAVAILABLE', 'another server answers at this address now'), MISDIRECTED)

@@ -9,6 +9,7 @@ import {
   type ClientCapability,
   type ClientRequest,
   callOf,
+  dataBytes,
   type FromClient,
   type FromServer,
   GRANTS,
@@ -17,6 +18,8 @@ import {
   meet,
   needs,
   readFromClient,
+  speechOf,
+  spokenInRegion,
   writeFromServer,
 } from '@sojourn/wire'
 import { answerRequest, failure, refusal, type Shows } from './answers.js'
@@ -27,13 +30,13 @@ import { type Admitted, Holdings } from './holdings.js'
 import { Incoming } from './incoming.js'
 import type { Asker, ClientMemory } from './reply-cache.js'
 import { type ScanRequest, Scans } from './scans.js'
-import { allows, type Bearer } from './tokens.js'
+import type { Bearer } from './tokens.js'
 import { answerWatched, answerWrite } from './watched-answers.js'
 import type { Watcher } from './watches.js'
 
 const NO_TOKEN = 'the client sent no token. Set the option token to one that the server knows'
 
-const CAPABILITIES = [...Object.keys(CLIENT_DIALECT.capabilities), GRANTS] as readonly ClientCapability[]
+const CAPABILITIES = spokenInRegion(speechOf(CLIENT_DIALECT)).capabilities as readonly ClientCapability[]
 
 /** Encodes answers that the reply cache keeps. */
 const scratch = new ByteWriter(4_096)
@@ -53,13 +56,13 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
   #bearer: Bearer | undefined
   /** The version and capabilities of the connection. */
   #agreement: Agreement | undefined
+  #lacking = CAPABILITIES
   #shows: Shows = false
   /** Set for another process of the region, which must drop its copies before others see a change. */
   #holder: Holder | undefined
   #token = ''
   #name = ''
   #memory: ClientMemory | undefined
-  #inFlight = 0
   #isEnded = false
   #changed: SessionKey[] = []
 
@@ -67,7 +70,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
     this.#host = host
     this.#socket = socket
     this.heardAt = host.clock.monotonic()
-    this.#holdings = new Holdings(host.budgets, (error) => this.#giveWay(error))
+    this.#holdings = new Holdings(host, (error) => this.#giveWay(error))
     this.#incoming = new Incoming({
       clock: host.clock,
       socket,
@@ -89,7 +92,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
   }
 
   get inFlight(): number {
-    return this.#inFlight
+    return this.#holdings.inFlight
   }
 
   get isDirect(): boolean {
@@ -153,6 +156,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
     if (bearer === undefined)
       throw new SojournError('TOKEN_REFUSED', token === '' ? NO_TOKEN : 'the server does not know the token')
     this.#agreement = agreement
+    this.#lacking = CAPABILITIES.filter((capability) => !this.#can(capability))
     this.#host.admit(this)
     this.#socket.authenticated()
     this.#patience.cancel()
@@ -177,20 +181,16 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
     return this.#agreement?.capabilities.includes(capability) === true
   }
 
-  /** @throws FRAME_UNEXPECTED if the capability was not agreed on */
-  #expect(capability: ClientCapability): void {
-    if (!this.#can(capability))
-      throw new SojournError('FRAME_UNEXPECTED', `the two sides have not agreed on the capability ${capability}`)
-  }
-
   #ask(request: ClientRequest, memory: ClientMemory, bearer: Bearer): void {
     const { totals } = this.#host
     const { number } = request
-    for (const capability of CAPABILITIES) if (needs(request, capability)) this.#expect(capability)
+    for (const capability of this.#lacking)
+      if (needs(request, capability))
+        throw new SojournError('FRAME_UNEXPECTED', `the two sides have not agreed on the capability ${capability}`)
     totals.requests++
-    const { repeat } = callOf(request)
+    const call = callOf(request)
     // Repeated, these are done again; or they belong to a lost connection. No answer of them is kept.
-    const isRepeatable = repeat === 'freely' || repeat === 'never'
+    const isRepeatable = call.repeat === 'freely' || call.repeat === 'never'
     const isNew = number > memory.seen
     if (isNew) memory.seen = number
     else if (!isRepeatable) {
@@ -205,42 +205,23 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
     }
     let admitted: Admitted
     try {
-      admitted = this.#admit(request, bearer)
+      admitted = this.#holdings.admit(bearer, call, 'choices' in request ? request.choices : {}, dataBytes(request))
     } catch (error) {
       this.#say(failure(number, error))
       return
     }
-    this.#inFlight++
     if (isRepeatable) this.#answer(request, admitted)
     else this.#write(request, memory, admitted)
-  }
-
-  /** @throws SCOPE_REFUSED, OVERLOADED */
-  #admit(request: ClientRequest, { scope }: Bearer): Admitted {
-    const { scope: needed } = callOf(request)
-    if (!allows(scope, needed))
-      throw new SojournError('SCOPE_REFUSED', `${request.type} needs the scope ${needed}, and the token has ${scope}`)
-    const { maxInFlight } = this.#host.limits
-    if (this.#inFlight >= maxInFlight)
-      throw new SojournError('OVERLOADED', `${maxInFlight} requests of this client are unanswered (maxInFlight)`, {
-        limit: maxInFlight,
-      })
-    return this.#holdings.admit(request, this.#host.levels)
-  }
-
-  #answered(admitted: Admitted): void {
-    this.#inFlight--
-    this.#holdings.answered(admitted)
   }
 
   #answer(request: ClientRequest, admitted: Admitted): void {
     this.#answerOf(request, admitted).then(
       (answer) => {
-        this.#answered(admitted)
+        this.#holdings.answered(admitted)
         this.#say(answer)
       },
       (error: unknown) => {
-        this.#answered(admitted)
+        this.#holdings.answered(admitted)
         this.#failed(error)
         this.#say(failure(request.number, error, this.#shows))
       },
@@ -269,7 +250,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
     const { number } = request
     memory.begin(number, this)
     const end = (answer: FromServer) => {
-      this.#answered(admitted)
+      this.#holdings.answered(admitted)
       writeFromServer(scratch, answer)
       memory.end(number, this, scratch.finish())
     }

@@ -1,10 +1,10 @@
-/** Accounts for the memory that one connection uses. */
-import type { Call, Level } from '@sojourn/core/internal'
+/** Admits the calls of one connection, and accounts for the memory that it uses. */
+import type { CallDeclaration, CallOptions, Level } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import { type ClientRequest, callOf, dataBytes, type ReadChoices, type WriteChoices } from '@sojourn/wire'
 import type { Budget } from './budget.js'
 import type { Budgets, Kept } from './budgets.js'
-import { WEIGHTS } from './limits.js'
+import { type ClientLimits, WEIGHTS } from './limits.js'
+import { allows, type Bearer } from './tokens.js'
 
 /** An admitted request. */
 export interface Admitted {
@@ -19,7 +19,17 @@ export interface DefaultLevels {
   readonly write: Level
 }
 
+/** The options of a call that decide if it waits for other regions. */
+type Levels = Pick<CallOptions, 'read' | 'write' | 'after'>
+
+interface HoldingsHost {
+  readonly budgets: Budgets
+  readonly limits: ClientLimits
+  readonly levels: DefaultLevels
+}
+
 export class Holdings {
+  readonly #host: HoldingsHost
   readonly #budgets: Budgets
   readonly #giveWay: (error: SojournError) => void
   #frames: Budget
@@ -32,8 +42,9 @@ export class Holdings {
   #isClosed = false
 
   /** @param giveWay closes the connection, when a budget is exceeded and this connection uses the most of it */
-  constructor(budgets: Budgets, giveWay: (error: SojournError) => void) {
-    this.#budgets = budgets
+  constructor(host: HoldingsHost, giveWay: (error: SojournError) => void) {
+    this.#host = host
+    this.#budgets = host.budgets
     this.#giveWay = giveWay
     this.#frames = this.#open('frames', undefined)
     this.#answers = this.#open('answers', undefined)
@@ -49,6 +60,11 @@ export class Holdings {
         }),
       )
     })
+  }
+
+  /** Admitted calls without an answer. */
+  get inFlight(): number {
+    return this.#underWay
   }
 
   /** The client has authenticated, so the budget of its token applies. */
@@ -75,19 +91,23 @@ export class Holdings {
     if (!this.#isClosed) this.#answers.set(bytes)
   }
 
-  /** @throws OVERLOADED */
-  admit(request: ClientRequest, levels: DefaultLevels): Admitted {
-    const choices = 'choices' in request ? request.choices : {}
-    return this.take(dataBytes(request), waitsForOthers(callOf(request), choices, levels))
-  }
-
   /**
-   * @param dataBytes the size of the request's data
-   * @param isQuorum see {@link Admitted}
-   * @throws OVERLOADED
+   * The admission of every call, over a socket or HTTP: the scope of its token, then the limits of the client.
+   * @param dataBytes the size of the call's data
+   * @throws SCOPE_REFUSED, OVERLOADED
    */
-  take(dataBytes: number, isQuorum: boolean): Admitted {
-    const admitted = { bytes: WEIGHTS.request + 2 * dataBytes, isQuorum }
+  admit({ scope }: Bearer, call: CallDeclaration, levels: Levels, dataBytes: number): Admitted {
+    if (!allows(scope, call.scope))
+      throw new SojournError('SCOPE_REFUSED', `${call.name} needs the scope ${call.scope}, and the token has ${scope}`)
+    const { maxInFlight } = this.#host.limits
+    if (this.#underWay >= maxInFlight)
+      throw new SojournError('OVERLOADED', `${maxInFlight} requests of this client are unanswered (maxInFlight)`, {
+        limit: maxInFlight,
+      })
+    const admitted = {
+      bytes: WEIGHTS.request + 2 * dataBytes,
+      isQuorum: waitsForOthers(call, levels, this.#host.levels),
+    }
     if (admitted.isQuorum) this.#take('quorums', this.#quorums!, 1, 'requests wait for other regions')
     try {
       this.#take('requests', this.#requests!, admitted.bytes, 'bytes of requests are unanswered')
@@ -158,11 +178,7 @@ export class Holdings {
 }
 
 /** True if a call may wait for other regions. */
-export const waitsForOthers = (
-  { waits }: Call,
-  { read, write, after }: ReadChoices & WriteChoices,
-  levels: DefaultLevels,
-): boolean => {
+const waitsForOthers = ({ waits }: CallDeclaration, { read, write, after }: Levels, levels: DefaultLevels): boolean => {
   if (waits === 'none' || waits === 'any') return waits === 'any'
   return after !== undefined || isAbove((waits === 'read' ? read : write) ?? levels[waits])
 }

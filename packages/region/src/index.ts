@@ -28,4 +28,8 @@ export type { RegionOptions, RegionPorts } from './options.generated.js'
 export { ownAddress, type ProcessSockets } from './process-sockets.js'
 export { Region } from './region.js'
 export { forgetRestored, isRestored } from './restored-region.js'
+/** @internal For requests of operators, which `Region.askOwners` routes. */
+export { beginList, isMoved } from './routing/router.js'
+/** @internal */
+export { moved } from './shards/own-shard.js'
 export type { RegionStatus, ShardStatus } from './status.js'

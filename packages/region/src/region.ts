@@ -2,10 +2,7 @@
 import {
   type AnyData,
   type AtOnce,
-  assignedIn,
-  CALLS,
-  type CallName,
-  type CreateOptions,
+  Call,
   type IsAssigned,
   type Lifetimes,
   type Limits,
@@ -19,7 +16,6 @@ import {
   type SessionKey,
   type SharedStorage,
   SojournError,
-  sessionKey,
   type TouchOptions,
 } from '@sojourn/core/internal'
 import { checkPeer, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
@@ -31,9 +27,8 @@ import type { RegionSettings } from './options.js'
 import { RegionEvents } from './region-events.js'
 import { AllShards } from './routing/all-shards.js'
 import type { Processes } from './routing/processes.js'
-import { Router } from './routing/router.js'
+import { type AskOwner, Router } from './routing/router.js'
 import { SubjectLimit } from './routing/subject-limit.js'
-import { keyIn } from './shard-number.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
 import { type RegionStatus, statusOf } from './status.js'
@@ -48,47 +43,42 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   readonly #links: RegionLinks
   readonly #router: Router
   readonly #events: RegionEvents
-  readonly #all: AllShards
+  /** Undefined for a region of one shard. */
+  readonly #all: AllShards | undefined
   /** Undefined if there is none, or if a single replica keeps it. */
   readonly #limit: SubjectLimit | undefined
-  /** Sessions created by this process, to spread them evenly. */
-  #created = 0
   /** The options of shards that this process opens from now on. */
   #replica: RegionSettings['replica']
   #closing: Promise<void> | undefined
 
   private constructor(settings: RegionSettings, shards: Shards, processes: Processes, links: RegionLinks) {
-    super((name, args) => {
-      try {
-        return this.#perform(name, args)
-      } catch (error) {
-        return Promise.reject(error)
-      }
-    })
+    super((call) => this.#perform(call))
     this.#settings = settings
     this.#replica = settings.replica
     this.#shards = shards
     this.#processes = processes
     this.#links = links
     this.#events = new RegionEvents(() => this.replicas.values())
-    this.#router = new Router({ ...settings, shards, processes })
-    this.#all = new AllShards(
-      shards.count,
-      (id) => shardOf(sessionKey(id), shards.count),
-      (shard, name, args) => this.#onShard(shard, name, args),
-      (shard, name, args) => this.#router.list(shard, name, args),
-    )
-    const { maxPerSubject: max, atLimit } = settings
-    this.#limit =
-      max === undefined || shards.count === 1
-        ? undefined
-        : new SubjectLimit({
-            max,
-            atLimit,
-            sessionsOf: (subject) => this.sessionsOf(subject),
-            end: (handle, options) => this.endHandle(handle, options),
-            failed: (error) => this.#events.failed(error),
-          })
+    const router = new Router({ ...settings, shards, processes })
+    this.#router = router
+    if (shards.count === 1) return
+    const { maxPerSubject: max, atLimit, clock } = settings
+    const isRefusing = max !== undefined && atLimit === 'refuse'
+    const all = new AllShards({
+      shards,
+      router,
+      checkLogin: isRefusing ? (call) => this.#limit!.check(call) : undefined,
+    })
+    this.#all = all
+    if (max !== undefined)
+      this.#limit = new SubjectLimit({
+        max,
+        atLimit,
+        clock,
+        sessionsOf: (subject) => all.sessionsOf(subject),
+        end: (handle, options) => this.endHandle(handle, options),
+        failed: (error) => this.#events.failed(error),
+      })
   }
 
   /** @internal Use `openRegion`. */
@@ -111,82 +101,30 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     }
   }
 
-  #perform(name: CallName, args: readonly unknown[]): unknown {
-    this.#open()
-    const { count } = this.#shards
-    if (count === 1) return this.#onShard(0, name, args)
-    if (CALLS[name].about === 'many') return this.#router.track(this.#all.perform(name, args))
-    const key = keyIn(name, args)
-    const shard = key === undefined ? this.#shardForNew() : shardOf(key, count)
-    const subject = (args[1] as CreateOptions | undefined)?.subject
-    if (this.#limit === undefined || subject === undefined) return this.#onShard(shard, name, args)
-    return this.#router.track(this.#limit.check(subject, key).then(() => this.#onShard(shard, name, args)))
-  }
-
-  #onShard(shard: number, name: CallName, args: readonly unknown[]): unknown {
-    if (CALLS[name].gives === 'list') return this.#router.list(shard, name, args)
-    // A copy of a session is there at once.
-    return Promise.resolve(this.#router.perform(shard, name, () => args))
-  }
-
-  /** New sessions go to shards that this process runs, if there are any. */
-  #shardForNew(): number {
-    const { all, count } = this.#shards
-    this.#created++
-    return all.length === 0 ? this.#created % count : all[this.#created % all.length]!.number
-  }
-
-  /** Calls the replica directly, if it runs in this process. */
-  #atOnce<T>(
-    name: CallName,
-    id: string,
-    args: () => readonly unknown[],
-    call: (replica: Replica) => MaybePromise<T>,
-  ): MaybePromise<T> {
-    this.#open()
-    const { count } = this.#shards
-    const shard = count === 1 ? 0 : shardOf(sessionKey(id), count)
-    return this.#router.perform(shard, name, args, call) as MaybePromise<T>
-  }
-
-  /** A session in memory is read without the promises of a routed call, which would cost more than the read. */
-  override async get<T extends object = AnyData>(id: string, options?: ReadOptions): Promise<Session<T> | undefined> {
-    return this.getNow<T>(id, options)
+  /** A session in memory is answered with a value, because promises would cost more than the read. */
+  #perform(call: Call): unknown {
+    if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the region ${JSON.stringify(this.region)} was closed`)
+    return this.#all ? this.#all.perform(call) : this.#router.perform(0, call)
   }
 
   /** @internal See `AtOnce`. */
   getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined> {
-    return this.#atOnce(
-      'get',
-      id,
-      () => [id, options],
-      (replica) => replica.getNow<T>(id, options),
-    )
+    return this.#perform(new Call('get', [id, options])) as MaybePromise<Session<T> | undefined>
   }
 
   /** @internal See `AtOnce`. */
   touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined> {
-    return this.#atOnce(
-      'touch',
-      id,
-      () => [id, options],
-      (replica) => replica.touchNow<T>(id, options),
-    )
+    return this.#perform(new Call('touch', [id, options])) as MaybePromise<Session<T> | undefined>
   }
 
   /** @internal See `AtOnce`. */
   replaceNow<T extends object = AnyData>(
     id: string,
     next: T,
-    options: ReplaceOptions = {},
+    options?: ReplaceOptions,
     isAssigned?: IsAssigned,
   ): MaybePromise<Session<T>> {
-    const args = () => [
-      id,
-      next,
-      isAssigned ? { ...options, assigned: assignedIn(options.base, next, isAssigned) } : options,
-    ]
-    return this.#atOnce('replace', id, args, (replica) => replica.replaceNow<T>(id, next, options, isAssigned))
+    return this.#perform(new Call('replace', [id, next, options], isAssigned)) as MaybePromise<Session<T>>
   }
 
   override lifetimes(): Lifetimes {
@@ -238,6 +176,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     // The connections to other processes, which take over, do not keep this one alive.
     const alive = this.#settings.clock.after(OPEN_TIMEOUT_MS, () => {})
     alive.hold()
+    this.#limit?.close()
     try {
       for (const part of [this.#router, this.#shards, this.#links, this.#processes]) await part.close()
     } finally {
@@ -344,7 +283,8 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#processes.ask(process, request)
   }
 
-  #open(): void {
-    if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the region ${JSON.stringify(this.region)} was closed`)
+  /** @internal See `Router.askOwners`. */
+  askOwners<T>(shards: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
+    return this.#router.askOwners(shards, ask, timeoutMs)
   }
 }

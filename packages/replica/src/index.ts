@@ -28,7 +28,7 @@ export const openShard = async (
   newId: (random: Random) => string,
   isOwner: () => boolean,
   shard?: LinkShard,
-): Promise<Replica> => new Replica(await Runtime.open(resolveOptions(options, newId, isOwner, shard)))
+): Promise<Replica> => new Replica(await Runtime.open(resolveOptions(options, newId, isOwner, shard), true))
 
 export {
   type Authenticated,

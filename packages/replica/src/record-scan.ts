@@ -1,8 +1,9 @@
 /** Reads all records while other tasks run. */
 import type { Clock, SessionKey, StoredSession } from '@sojourn/core/internal'
-import { expiresAt } from '@sojourn/core/internal'
+import { expiresAt, nextTurn } from '@sojourn/core/internal'
 import type { Reading, RecordStore } from '@sojourn/store'
 import type { Settings } from './options.js'
+import type { Logins } from './subjects/logins.js'
 import type { Subjects } from './subjects/subjects.js'
 
 /** Records read before other tasks run. */
@@ -26,7 +27,7 @@ export const scanRecords = async function* (
   for (const keys of store.index.keys(slice))
     for (const [at, key] of keys.entries()) {
       // Also before the first record, because most slices are shorter than one batch.
-      if (count++ % RECORDS_A_TURN === 0) await new Promise<void>((resolve) => clock.soon(resolve))
+      if (count++ % RECORDS_A_TURN === 0) await nextTurn(clock)
       if (isOver()) return
       store.readAhead(keys, at)
       yield [key, await store.readCommitted(key, 'scan')]
@@ -56,4 +57,32 @@ export const keysAlive = async ({ store, settings, subjects }: Listed, slice: nu
   for await (const [key, reading] of scanRecords({ store, clock }, slice))
     if (reading.state === 'held' && subjects.shows(key, reading.record, clock.now())) alive.push(key)
   return alive
+}
+
+/** The end of the feed that is searched for recent logins, in commits, and the age of these logins. */
+const RECENT_COMMITS = 4_096
+const RECENT_MS = 10 * 60_000
+
+/** The subjects of the latest logins, whose limit the previous owner of a shard may not have checked. */
+export const recentSubjects = async (
+  runtime: Listed & { readonly logins: Logins },
+  isOver: () => boolean,
+): Promise<ReadonlySet<string>> => {
+  const { store, settings, logins } = runtime
+  const { clock } = settings.ports
+  const cursor = store.index.openFeed(Math.max(0, store.committed - RECENT_COMMITS))
+  const keys: SessionKey[] = []
+  for (let next = store.index.nextInFeed(cursor); next; next = store.index.nextInFeed(cursor)) keys.push(next.key)
+  store.index.closeFeed(cursor)
+  const subjects = new Set<string>()
+  for (const [at, key] of keys.entries()) {
+    if (at % RECORDS_A_TURN === 0) await nextTurn(clock)
+    if (isOver()) break
+    store.readAhead(keys, at)
+    const reading = await store.readCommitted(key, 'scan')
+    const login = reading.state === 'held' && reading.record.kind === 'live' && reading.record.identity?.authentication
+    const subject = login && login.stamp.time > clock.now() - RECENT_MS && logins.shown(login).subject
+    if (subject) subjects.add(subject)
+  }
+  return subjects
 }

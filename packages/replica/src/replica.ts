@@ -53,7 +53,7 @@ import { FormerNames } from './deprecated.js'
 import type { ReplicaEvents } from './events.js'
 import { inspectSession } from './inspection.js'
 import { checkPeer, checkRekey, checkRemoval } from './options.js'
-import { keysAlive, listSessions } from './record-scan.js'
+import { keysAlive, listSessions, recentSubjects } from './record-scan.js'
 import type { Runtime } from './runtime.js'
 import { statusOf } from './status.js'
 import { LoginCalls } from './subjects/login-calls.js'
@@ -108,8 +108,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** The default levels of calls. */
   get levels(): { readonly read: Level; readonly write: Level } {
-    const { read, write } = this.#runtime.settings
-    return { read, write }
+    return { read: this.#runtime.settings.read, write: this.#runtime.settings.write }
   }
 
   get limits(): Limits {
@@ -195,9 +194,8 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     checkPointer(path)
     checkIncrement(by)
     checkCall('increment', options)
-    const bounds = this.#changes.dataOptions({})
     this.#open()
-    return this.#changes.change<T>(id, options, (data) => incrementEdits(data, path, by, bounds))
+    return this.#changes.change<T>(id, options, (data) => incrementEdits(data, path, by, this.#changes.dataOptions({})))
   }
 
   async touch<T extends object = AnyData>(id: string, options: TouchOptions = {}): Promise<Session<T> | undefined> {
@@ -241,8 +239,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   /** @internal Like `isLive`; see {@link AtOnce}. */
   isLiveNow(handle: SessionKey): MaybePromise<boolean> {
     this.#open()
-    const { order } = this.#commits
-    return isHandle(handle) && order.next(handle, () => this.#commits.isLive(handle))
+    return isHandle(handle) && this.#commits.order.next(handle, () => this.#commits.isLive(handle))
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions = {}): Promise<EndReceipt> {
@@ -314,6 +311,11 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   /** @internal Describes a session in any state, with its data at `pointers`. */
   async inspect(handle: SessionKey, pointers: readonly string[] = []): Promise<Inspection> {
     return inspectSession(this.#open(), handle, pointers)
+  }
+
+  /** @internal The subjects of the latest logins. */
+  async recentSubjects(): Promise<ReadonlySet<string>> {
+    return recentSubjects(this.#open(), () => this.#closing !== undefined)
   }
 
   /** @internal Reads and replays durable events. */

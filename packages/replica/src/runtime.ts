@@ -220,7 +220,7 @@ export class Runtime {
   }
 
   /** Opens the store, then the links. @throws the errors of `openReplica` */
-  static async open(settings: Settings): Promise<Runtime> {
+  static async open(settings: Settings, isShard = false): Promise<Runtime> {
     // The store calls back as soon as it is open, before the runtime exists.
     let runtime: Runtime | undefined
     const { ports, location, fsync, erasureIntervalMs, limits, events } = settings
@@ -228,6 +228,7 @@ export class Runtime {
       engine: ports.storage,
       location,
       region: settings.region,
+      isShard,
       clock: ports.clock,
       random: ports.random,
       fsync,

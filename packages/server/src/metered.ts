@@ -1,6 +1,6 @@
 /** Times the calls of the session API. */
-import type { CallName, Clock, Level, Lifetimes, ReadOptions, SessionApi, WriteOptions } from '@sojourn/core/internal'
-import { CALLS, isSojournError, perform, SessionCalls } from '@sojourn/core/internal'
+import type { Call, CallName, Clock, Level, Lifetimes, SessionApi } from '@sojourn/core/internal'
+import { CALLS, isSojournError, SessionCalls } from '@sojourn/core/internal'
 
 /** Lists and counts are not timed: they take as long as there are sessions. */
 export const isTimed = (name: CallName): boolean => CALLS[name].about === 'one' || CALLS[name].changes
@@ -26,7 +26,7 @@ export class MeteredSessions extends SessionCalls {
   readonly #options: MeteredOptions
 
   constructor(options: MeteredOptions) {
-    super((name, args) => (isTimed(name) ? this.#time(name, args) : perform(options.sessions, name, args)))
+    super((call) => (isTimed(call.name) ? this.#time(call) : call.on(options.sessions)))
     this.#options = options
   }
 
@@ -38,12 +38,12 @@ export class MeteredSessions extends SessionCalls {
     return this.#options.sessions.now?.()
   }
 
-  async #time(operation: CallName, args: readonly unknown[]): Promise<unknown> {
+  async #time(call: Call): Promise<unknown> {
     const { sessions, clock, seen } = this.#options
     const start = clock.monotonic()
     let outcome = 'ok'
     try {
-      const result = await perform(sessions, operation, args)
+      const result = await call.on(sessions)
       if (result === undefined || result === false) outcome = 'absent'
       return result
     } catch (error) {
@@ -51,13 +51,11 @@ export class MeteredSessions extends SessionCalls {
       throw error
     } finally {
       const seconds = (clock.monotonic() - start) / 1_000
-      seen({ operation, level: this.#levelOf(operation, args), outcome, seconds })
+      seen({ operation: call.name, level: this.#levelOf(call), outcome, seconds })
     }
   }
 
-  #levelOf(operation: CallName, args: readonly unknown[]): Level {
-    const { takes, waits } = CALLS[operation]
-    const options = args[takes.length] as (ReadOptions & WriteOptions) | undefined
+  #levelOf({ declaration: { waits }, options }: Call): Level {
     if (waits === 'none') return 'local'
     return waits === 'read' ? (options?.read ?? this.#options.read) : (options?.write ?? this.#options.write)
   }

@@ -1,6 +1,6 @@
 /** Records the calls that a server makes on its replica for clients. */
-import type { CallName, CreateOptions, Lifetimes, Session, SessionApi } from '@sojourn/core/internal'
-import { CALLS, isSojournError, perform, SessionCalls } from '@sojourn/core/internal'
+import type { Call, CallName, CreateOptions, Lifetimes, Session, SessionApi } from '@sojourn/core/internal'
+import { CALLS, isSojournError, SessionCalls } from '@sojourn/core/internal'
 import type { Service } from './history.js'
 import { shownOf } from './shown.js'
 
@@ -17,9 +17,7 @@ export class Witness extends SessionCalls {
   readonly #options: WitnessOptions
 
   constructor(options: WitnessOptions) {
-    super((name, args) =>
-      CALLS[name].gives === 'list' ? perform(options.sessions, name, args) : this.#note(name, args),
-    )
+    super((call) => (call.declaration.gives === 'list' ? call.on(options.sessions) : this.#note(call)))
     this.#options = options
   }
 
@@ -27,7 +25,8 @@ export class Witness extends SessionCalls {
     return this.#options.sessions.lifetimes()
   }
 
-  async #note(kind: CallName, args: readonly unknown[]): Promise<unknown> {
+  async #note(call: Call): Promise<unknown> {
+    const { name: kind, args } = call
     const { sessions, region, incarnation, now, isAlive, seen } = this.#options
     const service: Service = {
       region,
@@ -42,7 +41,7 @@ export class Witness extends SessionCalls {
     }
     seen(service)
     try {
-      const result = await perform(sessions, kind, args)
+      const result = await call.on(sessions)
       if (!isAlive()) return result
       service.until = now()
       service.outcome = result === undefined || result === false ? 'absent' : 'ok'

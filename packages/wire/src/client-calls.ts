@@ -3,7 +3,8 @@ import {
   CALL_NAMES,
   CALLER,
   CALLS,
-  type Call,
+  Call,
+  type CallDeclaration,
   type CallName,
   checkPointer,
   type ElevateOptions,
@@ -15,6 +16,8 @@ import {
   READ_OBJECTS,
   type ReplaceOptions,
   refuseOption,
+  SHARD,
+  WRITE_ID,
   withLabels,
 } from '@sojourn/core/internal'
 import { decodeData, encodeData } from './client-data.js'
@@ -41,13 +44,13 @@ const OTHERS: { readonly [type in Exclude<RequestType, CallName>]: CallName } = 
   stepOf: 'sessionsOf',
 }
 
-const BY_TYPE: { readonly [type: string]: Call } = Object.fromEntries([
+const BY_TYPE: { readonly [type: string]: CallDeclaration } = Object.fromEntries([
   ...CALL_NAMES.map((name) => [name, CALLS[name]]),
   ...Object.entries(OTHERS).map(([type, name]) => [type, CALLS[name]]),
 ])
 
 /** The declaration of the call that a request makes. */
-export const callOf = ({ type }: { readonly type: RequestType }): Call => BY_TYPE[type]!
+export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaration => BY_TYPE[type]!
 
 /** The number of a request that has none yet. */
 export const UNNUMBERED = 0
@@ -107,6 +110,14 @@ const ENCODINGS: { readonly [option: string]: Encoding } = {
   auth: { choice: 'auth', encode: authOf },
 }
 
+/** The choices of the options that apps cannot give. */
+const INTERNAL: readonly (readonly [choice: string, option: symbol])[] = [
+  ['ifKnown', IF_KNOWN],
+  ['unlessAfter', READ_AT],
+  ['writeId', WRITE_ID],
+  ['shard', SHARD],
+]
+
 /**
  * Encodes the options of a call.
  * @param options have passed {@link checkCall}
@@ -122,6 +133,7 @@ export const choicesOf = (options: object | undefined): Choices => {
     if (encoding === undefined) choices[name] = given
     else choices[encoding.choice] = encoding.encode(given as never)
   }
+  for (const [choice, symbol] of INTERNAL) if (symbol in options) choices[choice] = (options as Fields)[symbol]
   return choices as Choices
 }
 
@@ -136,7 +148,11 @@ const isData = (parameter: string): boolean => parameter === 'data' || parameter
  * @param given the options, checked
  * @throws INVALID_OPTION for more than a request can hold
  */
-export const requestOf = ({ name, takes, options }: Call, args: readonly unknown[], given?: object): ClientRequest => {
+export const requestOf = (
+  { name, takes, options }: CallDeclaration,
+  args: readonly unknown[],
+  given?: object,
+): ClientRequest => {
   const request: Fields = { type: name === 'update' ? 'patch' : name, number: UNNUMBERED }
   for (let at = 0; at < takes.length; at++)
     request[takes[at]!] = isData(takes[at]!) ? encodeData(args[at] as object) : args[at]
@@ -147,56 +163,41 @@ export const requestOf = ({ name, takes, options }: Call, args: readonly unknown
     request.base = base === undefined || base === null ? undefined : encodeData(base)
     request.counters = pointersIn('counters', MAX_COUNTERS, counters)
   }
-  request.choices = given && IF_KNOWN in given ? { ...choicesOf(given), ifKnown: true } : choicesOf(given)
+  request.choices = choicesOf(given)
   return request as ClientRequest
 }
 
 /** Options by the names of their choices. */
-const OPTIONS: { readonly [choice: string]: string } = Object.fromEntries(
-  Object.entries(ENCODINGS).map(([option, { choice }]) => [choice, option]),
-)
-
-const optionsOf = (choices: Choices): Fields | undefined => {
-  let options: Fields | undefined
-  for (const name in choices) {
-    options ??= {}
-    options[OPTIONS[name] ?? name] = choices[name as keyof Choices]
-  }
-  return options
-}
+const OPTIONS: { readonly [choice: string]: string | symbol } = Object.fromEntries([
+  ...Object.entries(ENCODINGS).map(([option, { choice }]) => [choice, option]),
+  ...INTERNAL,
+])
 
 /**
- * Returns the arguments of the call that a request makes, the options last.
+ * Builds the call that a request makes.
  * @param caller marks a call that may wait for other regions
  * @throws FRAME_INVALID for data that is none
  */
-export const argumentsOf = (request: ClientRequest, caller: object | undefined): unknown[] => {
-  const { takes } = callOf(request)
+export const callIn = (request: ClientRequest, caller: object | undefined): Call => {
+  const { name, takes } = callOf(request)
   const fields = request as Fields
-  const args: unknown[] = []
-  for (const parameter of takes)
-    args.push(isData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter])
-  if (!('choices' in request)) return args
-  let options = optionsOf(request.choices)
-  if (request.type === 'elevate') options = { ...options, subject: request.subject }
-  else if (request.type === 'replace') options = replaceOptions(request, options)
-  else if (request.type === 'endSubject') {
-    // Only its `sid` says whose sessions end.
-    if (request.subject === '' && options?.sid !== undefined) args[0] = undefined
-    const { ifKnown, ...others } = options ?? {}
-    if (ifKnown) options = { ...others, [IF_KNOWN]: true }
+  const args = takes.map((parameter) =>
+    isData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter],
+  )
+  if (!('choices' in request)) return new Call(name, args)
+  const choices: Choices = request.choices
+  const options: Fields = {}
+  for (const choice in choices)
+    if (choice !== 'within') options[OPTIONS[choice] ?? choice] = choices[choice as keyof Choices]
+  if (caller !== undefined) options[CALLER] = caller
+  if (request.type === 'elevate') options.subject = request.subject
+  else if (request.type === 'replace') {
+    options.counters = request.counters
+    if (request.base !== undefined) options.base = decodeData(request.base)
+    if (choices.within) options[READ_OBJECTS] = new Map(choices.within.map(({ path, object }) => [path, object]))
   }
-  args.push(caller === undefined ? (options ?? NOTHING) : { ...options, [CALLER]: caller })
-  return args
+  // Only its `sid` says whose sessions end.
+  else if (request.type === 'endSubject' && request.subject === '' && choices.sid !== undefined) args[0] = undefined
+  args.push(options)
+  return new Call(name, args)
 }
-
-const replaceOptions = (
-  { base, counters, choices: { within, unlessAfter } }: Extract<ClientRequest, { type: 'replace' }>,
-  { within: _, unlessAfter: __, ...options }: Fields = {},
-): Fields => ({
-  ...options,
-  counters,
-  ...(base !== undefined && { base: decodeData(base) }),
-  ...(unlessAfter !== undefined && { [READ_AT]: unlessAfter }),
-  ...(within && { [READ_OBJECTS]: new Map(within.map(({ path, object }) => [path, object])) }),
-})

@@ -72,7 +72,9 @@ export const CLIENT_DIALECT = {
  * changes, the server delays answers until then, and a write can require that the session is as it was read.
  */
 export const GRANTS = 'grants'
-export type ClientCapability = keyof typeof CLIENT_DIALECT.capabilities | typeof GRANTS
+/** Another one: a write has an id that survives a takeover, and an end of many sessions names its shard. */
+export const ROUTING = 'routing'
+export type ClientCapability = keyof typeof CLIENT_DIALECT.capabilities | typeof GRANTS | typeof ROUTING
 
 /**
  * With {@link GRANTS}, a client uses a cached session for less than this time after it sent the last answered ping, and
@@ -80,10 +82,10 @@ export type ClientCapability = keyof typeof CLIENT_DIALECT.capabilities | typeof
  */
 export const GRANT_MS = 500
 
-/** Adds the capability of processes to what a build speaks. */
+/** Adds the capabilities of processes to what a build speaks. */
 export const spokenInRegion = (speech: Speech): Speech => ({
   ...speech,
-  capabilities: [...speech.capabilities, GRANTS],
+  capabilities: [...speech.capabilities, GRANTS, ROUTING],
 })
 
 /** The WebSocket subprotocol of clients. */

@@ -29,6 +29,8 @@ const CHOICES: { readonly [choice in keyof Choices]: ClientCapability } = {
   loggedInAt: 'formerLogins',
   unlessAfter: 'grants',
   ifKnown: 'grants',
+  writeId: 'routing',
+  shard: 'routing',
 }
 
 /** True if a server needs the capability for this message. */
@@ -52,17 +54,20 @@ export const without = (said: FromClient, capability: ClientCapability): FromCli
   return { ...said, choices: { ...Object.fromEntries(choices), ...(auth && { auth: known }) } } as FromClient
 }
 
+const DISPENSABLE: readonly ClientCapability[] = ['objects', 'providerSessions', 'formerLogins', 'routing']
+
 /**
  * Adapts a message to the server's limits and capabilities. Overlong ids are shortened, because the server would refuse
  * the whole frame.
  * @param can returns true for the server's capabilities. Without `objects`, the server tells objects apart by itself; without
- * `providerSessions`, all sessions of the subject end; without `formerLogins`, the login counts as new
+ * `providerSessions`, all sessions of the subject end; without `formerLogins`, the login counts as new; without `routing`, a
+ * write is not repeated
  */
 export const withinBounds = (said: FromClient, can: (capability: ClientCapability) => boolean): FromClient => {
-  let known = said
-  if (needs(known, 'objects') && !can('objects')) known = without(known, 'objects')
-  if (needs(known, 'providerSessions') && !can('providerSessions')) known = without(known, 'providerSessions')
-  if (needs(known, 'formerLogins') && !can('formerLogins')) known = without(known, 'formerLogins')
+  if (!('choices' in said)) return said
+  let known: FromClient = said
+  for (const capability of DISPENSABLE)
+    if (!can(capability) && needs(known, capability)) known = without(known, capability)
   return 'id' in known && boundedId(known.id) !== known.id ? { ...known, id: boundedId(known.id) } : known
 }
 

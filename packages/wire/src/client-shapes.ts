@@ -1,5 +1,6 @@
 /** The shapes that messages of the client protocol share. */
 import {
+  CALLER_BYTES,
   END_REASONS,
   ERROR_CODES,
   type ErrorCode,
@@ -89,10 +90,19 @@ const amr = list(text(MAX_AMR_BYTES), MAX_AMR)
 const sid = text(4 * MAX_SID_CHARS)
 const login = { device, auth: sparse({ time: uint, acr, amr, sid }) }
 
+/** Between the processes of a region: see `WriteId` of @sojourn/core. */
+const writeId = struct({
+  caller: hex(CALLER_BYTES),
+  number,
+  settled: uint,
+  isRepeated: optional(flag),
+  newId: optional(id),
+})
+
 export const reads = sparse({ read: level, timeoutMs: uint, after: written })
 const writes = sparse(write)
-export const updates = sparse(update)
-export const patches = sparse({ ...update, atomic })
+export const updates = sparse({ ...update, writeId })
+export const patches = sparse({ ...update, atomic, writeId })
 /** An object's identity: see `tokensOf` of @sojourn/core. */
 export const object = hex(TOKEN_BYTES)
 /**
@@ -105,8 +115,10 @@ export const replacements = sparse({
   within: list(struct({ path, object }), MAX_ASSIGNED),
   /** The position of the session as it was read. If it has changed since, the write fails with SESSION_CHANGED. */
   unlessAfter: written,
+  writeId,
 })
-export const ends = sparse({ ...write, reason: word(END_REASONS) })
+/** `shard`: between the processes of a region, the shard whose sessions `endAll` ends. */
+export const ends = sparse({ ...write, reason: word(END_REASONS), shard: uint })
 export const creates = sparse({
   ...write,
   id,
@@ -116,9 +128,10 @@ export const creates = sparse({
   subject,
   ...login,
   loggedInAt: uint,
+  writeId,
 })
-export const elevations = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint })
-export const rotations = sparse({ ...write, graceMs: uint })
+export const elevations = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId })
+export const rotations = sparse({ ...write, graceMs: uint, writeId })
 /**
  * `except`: handles of sessions to keep. `sid`: ends only sessions of this provider session. `ifKnown`: fails if it is
  * not known.
@@ -129,6 +142,7 @@ export const subjectEnds = sparse({
   except: list(key, MAX_EXCEPT),
   sid,
   ifKnown: flag,
+  shard: uint,
 })
 export type ReadChoices = Of<typeof reads>
 export type WriteChoices = Of<typeof writes>

@@ -39,7 +39,7 @@ export type {
 } from './admin-status.js'
 export { connectionsOf } from './admin-status.js'
 export { callRate, callRates } from './call-rates.js'
-export { argumentsOf, type Choices, callOf, choicesOf, requestOf, UNNUMBERED } from './client-calls.js'
+export { type Choices, callIn, callOf, choicesOf, requestOf, UNNUMBERED } from './client-calls.js'
 export { decodeData, encodeData, type PackedData, packData } from './client-data.js'
 export {
   type Answer,
@@ -60,6 +60,7 @@ export {
   type MadeAnswer,
   type PageAnswer,
   type ReceiptAnswer,
+  ROUTING,
   readFromClient,
   readFromServer,
   type ShardOwners,
@@ -107,7 +108,6 @@ export {
 } from './json-calls.js'
 export {
   CALLS_BODY,
-  type CallFromJson,
   callFromJson,
   errorToJson,
   itemToJson,
@@ -151,5 +151,5 @@ export {
 export { prove, sameProof, type Transcript } from './proof.js'
 export { hostOfRegion, isRegionHost, REGION_HOSTS } from './region-host.js'
 export { isRegionName, MAX_REGION_BYTES, REGION_NAMES } from './region-name.js'
-export { MAX_SHARDS, shardOf } from './shard-of.js'
+export { firstKeyOf, MAX_SHARDS, shardOf } from './shard-of.js'
 export { rangesOf } from './shard-ranges.js'

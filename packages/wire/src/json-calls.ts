@@ -1,7 +1,7 @@
 /** The calls of the session API as JSON, for clients without a lasting connection. Edge functions bundle this file. */
 
 import { dataToJson } from '@sojourn/core/edge'
-import type { Call, ErrorCode, Lifetimes, Parameter, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, ErrorCode, Lifetimes, Parameter, Session } from '@sojourn/core/internal'
 
 /** The longest token of a client, in bytes of UTF-8. */
 export const MAX_TOKEN_BYTES = 1_024
@@ -57,7 +57,7 @@ export const holdsData = (parameter: Parameter): boolean =>
  * @param args checked, without the options
  * @throws INVALID_DATA
  */
-export const callToJson = ({ name, takes }: Call, args: readonly unknown[], options?: object): Fields => {
+export const callToJson = ({ name, takes }: CallDeclaration, args: readonly unknown[], options?: object): Fields => {
   const { base, ...others } = (options ?? {}) as Fields
   const given = takes.map((parameter, at) => [
     parameter,

@@ -1,7 +1,8 @@
 /** Reads the calls that clients send as JSON, and makes the JSON of their results. */
 import {
   CALLS,
-  type Call,
+  Call,
+  type CallDeclaration,
   type CallName,
   dataFromJson,
   dataToJson,
@@ -39,18 +40,11 @@ const WITHIN = list(struct({ path: text(), object: text() }))
 const isObject = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-export interface CallFromJson {
-  readonly call: Call
-  /** Without the options. */
-  readonly args: readonly unknown[]
-  readonly options: object
-}
-
 /**
  * Reads a call, and leaves its arguments for the session API to check.
  * @throws FRAME_INVALID, INVALID_DATA; LINK_VERSION for a call that this version does not have
  */
-export const callFromJson = (json: unknown): CallFromJson => {
+export const callFromJson = (json: unknown): Call => {
   if (!isObject(json) || typeof json.call !== 'string')
     throw new SojournError('FRAME_INVALID', 'a call is an object with the field call')
   const { call: name, options = {}, ...given } = json
@@ -61,7 +55,7 @@ export const callFromJson = (json: unknown): CallFromJson => {
   if (stray !== undefined || !isObject(options))
     throw new SojournError('FRAME_INVALID', `${name}: give ${[...call.takes, 'options (an object)'].join(', ')}`)
   const args = call.takes.map((parameter) => (holdsData(parameter) ? dataFromJson(given[parameter]) : given[parameter]))
-  return { call, args, options: optionsFrom(options) }
+  return new Call(call.name, [...args, optionsFrom(options)])
 }
 
 const optionsFrom = ({ base, within, ...others }: Fields): object => ({
@@ -87,7 +81,7 @@ const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession =>
 }
 
 /** Makes the JSON of a call's result. */
-export const resultToJson = ({ gives }: Call, result: unknown): unknown => {
+export const resultToJson = ({ gives }: CallDeclaration, result: unknown): unknown => {
   if (gives !== 'session' && gives !== 'session?' && gives !== 'new session') return result
   return result === undefined ? null : sessionToJson(result as Session<object>, gives === 'new session')
 }

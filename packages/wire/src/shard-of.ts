@@ -1,5 +1,5 @@
 /** Divides the keys of sessions into shards, in the same way for processes and clients. */
-import type { SessionKey } from '@sojourn/core/internal'
+import { KEY_BYTES, type SessionKey } from '@sojourn/core/internal'
 
 export const MAX_SHARDS = 256
 
@@ -9,3 +9,10 @@ export const MAX_SHARDS = 256
  */
 export const shardOf = (key: SessionKey, shards: number): number =>
   shards === 1 ? 0 : ((Number.parseInt(key.slice(0, 2), 16) * shards) / MAX_SHARDS) | 0
+
+/** The lowest key of a shard. */
+export const firstKeyOf = (shard: number, shards: number): SessionKey =>
+  ((shard * MAX_SHARDS) / shards)
+    .toString(16)
+    .padStart(2, '0')
+    .padEnd(2 * KEY_BYTES, '0')

@@ -2,7 +2,7 @@
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import { messageOf } from '@sojourn/core/edge'
-import type { Call, Timer } from '@sojourn/core/internal'
+import type { CallDeclaration, Timer } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net/edge'
 import type { JsonAnswer, JsonServer } from '@sojourn/wire/edge'
 import type { FetchSettings } from './options.js'
@@ -11,7 +11,7 @@ import type { ServerAddress } from './server-address.js'
 
 /** A call that waits for its answer. */
 export interface OpenCall {
-  readonly call: Call
+  readonly call: CallDeclaration
   readonly json: string
   /** The size of its JSON. */
   readonly bytes: number

@@ -2,7 +2,7 @@
 
 import { SojournError } from '@sojourn/core'
 import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
-import type { Call, Lifetimes, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, Lifetimes, Session } from '@sojourn/core/internal'
 import { callToJson, type JsonServer } from '@sojourn/wire/edge'
 import type { CallTransport, ReadSession, Timed } from '../transport.js'
 import type { ClientStatus } from '../uplink.js'
@@ -84,7 +84,12 @@ export class FetchTransport implements CallTransport {
     return this.#settings.clock.monotonic() + this.#settings.timeoutMs + timeoutMs
   }
 
-  ask(call: Call, args: readonly unknown[], options: object | undefined, timed: Timed = {}): Promise<unknown> {
+  ask(
+    call: CallDeclaration,
+    args: readonly unknown[],
+    options: object | undefined,
+    timed: Timed = {},
+  ): Promise<unknown> {
     return new Promise((answered, failed) => {
       this.#admit()
       const json = JSON.stringify(callToJson(call, args, options))
@@ -139,7 +144,7 @@ export class FetchTransport implements CallTransport {
     return undefined
   }
 
-  async *list(call: Call, args: readonly unknown[]): AsyncIterable<unknown> {
+  async *list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown> {
     this.#admit()
     yield* listFrom(this.#options, call, JSON.stringify(callToJson(call, args)))
   }
@@ -152,7 +157,7 @@ export class FetchTransport implements CallTransport {
   }
 }
 
-const tooLarge = ({ name }: Call, bytes: number, limit: number): SojournError =>
+const tooLarge = ({ name }: CallDeclaration, bytes: number, limit: number): SojournError =>
   new SojournError('SESSION_TOO_LARGE', `${name}: the call has ${bytes} bytes, and the server takes at most ${limit}`, {
     limit,
   })

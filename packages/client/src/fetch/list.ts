@@ -1,7 +1,7 @@
 /** Reads a list from a server as fast as the caller consumes it. */
 
 import { isSojournError, SojournError } from '@sojourn/core'
-import type { Call } from '@sojourn/core/internal'
+import type { CallDeclaration } from '@sojourn/core/internal'
 import type { DeliveryOptions } from './delivery.js'
 import { errorOf, itemOf } from './results.js'
 
@@ -11,7 +11,7 @@ import { errorOf, itemOf } from './results.js'
  */
 export async function* listFrom(
   { settings, addresses, heard }: DeliveryOptions,
-  { name }: Call,
+  { name }: CallDeclaration,
   json: string,
 ): AsyncGenerator<unknown, undefined> {
   const { clock, timeoutMs } = settings

@@ -2,7 +2,7 @@
 
 import { SojournError } from '@sojourn/core'
 import { dataFromJson, identifyByToken, LazySession, NO_TOKEN, objectsIn } from '@sojourn/core/edge'
-import type { Call, Session, SessionSource, StoredSession } from '@sojourn/core/internal'
+import type { CallDeclaration, Session, SessionSource, StoredSession } from '@sojourn/core/internal'
 import type { JsonError, JsonSession } from '@sojourn/wire/edge'
 
 type Now = () => number | undefined
@@ -30,7 +30,7 @@ const sessionOf = (id: string, json: JsonSession, now: Now): Session<object> => 
  * The result of a call.
  * @param id of the session that the call was about
  */
-export const resultOf = ({ gives }: Call, result: unknown, id: unknown, now: Now): unknown => {
+export const resultOf = ({ gives }: CallDeclaration, result: unknown, id: unknown, now: Now): unknown => {
   if (gives !== 'session' && gives !== 'session?' && gives !== 'new session') return result
   if (typeof result !== 'object' || result === null) return undefined
   const json = result as JsonSession

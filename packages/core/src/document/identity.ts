@@ -101,8 +101,8 @@ export const identityAt = (
 
 /** The tokens of the known objects of `base` that also exist in `part`, by pointer. */
 export const tokensIn = (base: object, part: object, path: Pointer = ''): (readonly [Pointer, string])[] =>
-  Object.entries(base).flatMap(([key, value]) => {
-    const inner = Object.hasOwn(part, key) ? (part as Record<string, unknown>)[key] : undefined
+  Object.entries(part).flatMap(([key, inner]) => {
+    const value = Object.hasOwn(base, key) ? (base as Record<string, unknown>)[key] : undefined
     if (!isPlainObject(value) || !isPlainObject(inner)) return []
     const at = childOf(path, key)
     const token = tokenFor(value)

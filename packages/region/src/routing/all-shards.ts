@@ -1,118 +1,173 @@
-/** Makes calls that concern all shards, and joins their results. */
+/** Makes the calls of a region of several shards behave as those of one replica: chooses the shard, or asks all of them. */
 import {
-  type CallName,
-  type EndHandleOptions,
+  asUncertain,
+  Call,
+  checkCall,
   type EndReceipt,
-  type EndSubjectOptions,
   IF_KNOWN,
   isSojournError,
   notFound,
   refuseOption,
   type Session,
   type SubjectSession,
-  sessionKey,
 } from '@sojourn/core/internal'
+import { shardOf } from '@sojourn/wire'
+import type { Shards } from '../shards/shards.js'
+import type { Router } from './router.js'
 
-/** Makes a call on one shard. */
-export type OnShard = (shard: number, name: CallName, args: readonly unknown[]) => unknown
-/** Lists sessions of one shard. */
-export type ListShard = <T>(shard: number, name: CallName, args: readonly unknown[]) => AsyncIterable<T>
+export interface AllShardsOptions {
+  readonly shards: Shards
+  readonly router: Router
+  /** Runs before each login; undefined if no login is refused. @throws SUBJECT_LIMIT */
+  readonly checkLogin: ((login: Call) => Promise<void>) | undefined
+}
 
 export class AllShards {
-  readonly #shards: readonly number[]
-  readonly #shardOf: (id: string) => number
-  readonly #perform: OnShard
-  readonly #list: ListShard
+  readonly #options: AllShardsOptions
+  readonly #router: Router
+  readonly #numbers: readonly number[]
+  /** By subject: resolves when the calls are answered for which its next login must wait. Each has a waiting caller. */
+  readonly #turns = new Map<string, Promise<unknown>>()
+  /** Sessions created by this process, to spread them evenly. */
+  #created = 0
 
-  constructor(count: number, shardOf: (id: string) => number, perform: OnShard, list: ListShard) {
-    this.#shards = Array.from({ length: count }, (_, shard) => shard)
-    this.#shardOf = shardOf
-    this.#perform = perform
-    this.#list = list
+  constructor(options: AllShardsOptions) {
+    this.#options = options
+    this.#router = options.router
+    this.#numbers = Array.from({ length: options.shards.count }, (_, shard) => shard)
   }
 
-  /** @param args the arguments of the call, which is declared as one about many sessions */
-  perform(name: CallName, args: readonly unknown[]): unknown {
-    switch (name) {
+  perform(call: Call): unknown {
+    if (call.declaration.about === 'one') return this.#one(call)
+    switch (call.name) {
       case 'sessions':
-        return this.#sessions()
+        return this.#sessions(call)
       case 'sessionsOf':
-        return this.#sessionsOf(args[0] as string)
+        return this.sessionsOf(call.subject!)
       case 'endOthers':
-        return this.#endOthers(args[0] as string, args[1] as EndHandleOptions | undefined)
+        return this.#router.track(this.#endOthers(call))
       case 'endSubject':
-        return this.#endSubject(args[0] as string | undefined, args[1] as EndSubjectOptions | undefined)
+        return this.#router.track(this.#endSubject(call))
       default:
-        return this.#sum(name, args)
+        return this.#each<number>(
+          (shard) => this.#router.perform(shard, call),
+          (counts) => call.declaration.changes && hasAny(counts),
+        ).then(sumOf)
     }
   }
 
-  #all<T>(name: CallName, args: readonly unknown[]): Promise<T[]> {
-    return Promise.all(this.#shards.map((shard) => this.#perform(shard, name, args) as Promise<T>))
+  #one(call: Call): unknown {
+    const { key, subject } = call
+    const { checkLogin } = this.#options
+    const shard = key === undefined ? this.#shardForNew() : shardOf(key, this.#numbers.length)
+    if (subject === undefined || !(checkLogin || this.#turns.has(subject))) return this.#router.perform(shard, call)
+    const ready = Promise.resolve(this.#turns.get(subject)).then(async () => {
+      await checkLogin?.(call)
+      return call
+    })
+    return this.#beforeLogins(subject, this.#router.track(this.#router.performLater(shard, call, ready)))
   }
 
-  async #sum(name: CallName, args: readonly unknown[]): Promise<number> {
-    return sumOf(await this.#all<number>(name, args))
+  /** New sessions go to shards that this process runs, if there are any. */
+  #shardForNew(): number {
+    const { all, count } = this.#options.shards
+    this.#created++
+    return all.length === 0 ? this.#created % count : all[this.#created % all.length]!.number
   }
 
-  async *#sessions(): AsyncGenerator<unknown> {
-    for (const shard of this.#shards) yield* this.#list(shard, 'sessions', [])
-  }
-
-  /** The oldest login first. */
-  async *#sessionsOf(subject: string): AsyncGenerator<SubjectSession> {
-    const ofShard = async (shard: number) => {
-      const found: SubjectSession[] = []
-      for await (const each of this.#list<SubjectSession>(shard, 'sessionsOf', [subject])) found.push(each)
-      return found
-    }
-    const all = (await Promise.all(this.#shards.map(ofShard))).flat()
-    yield* all.sort((a, b) => loginOf(a) - loginOf(b) || (a.handle < b.handle ? -1 : 1))
-  }
-
-  async #endOthers(id: string, options: EndHandleOptions | undefined): Promise<EndReceipt> {
-    const session = (await this.#perform(this.#shardOf(id), 'get', [id])) as Session | undefined
-    if (session === undefined) throw notFound().refusal
-    const { subject } = session
-    if (subject === undefined)
-      return refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')
-    return this.#endSubject(subject, { ...options, except: [sessionKey(id)] })
+  /** Makes later logins of a subject wait for an answer. */
+  #beforeLogins<T>(subject: string, answer: Promise<T>): Promise<T> {
+    const turn = Promise.allSettled([this.#turns.get(subject), answer]).then(() => {
+      if (this.#turns.get(subject) === turn) this.#turns.delete(subject)
+    })
+    this.#turns.set(subject, turn)
+    return answer
   }
 
   /**
-   * Ends the sessions of a provider's session in the shards that know it. The others would end all sessions of the
-   * subject. Undefined if none knows it.
+   * Asks all shards at once.
+   * @param isPartly true if an error leaves a part of a write applied, given the results of the other shards
    */
-  async #endKnown(subject: string, options: EndSubjectOptions): Promise<number | undefined> {
-    const ends = this.#shards.map(async (shard) => {
+  async #each<T>(ask: (shard: number) => unknown, isPartly = (_results: readonly T[]) => false): Promise<T[]> {
+    const outcomes = await Promise.allSettled(this.#numbers.map(async (shard) => ask(shard) as T))
+    const results = outcomes.flatMap((each) => (each.status === 'fulfilled' ? [each.value as T] : []))
+    const errors: unknown[] = outcomes.flatMap((each) => (each.status === 'rejected' ? [each.reason] : []))
+    if (errors.length === 0) return results
+    const error = errors.find((each) => isSojournError(each) && each.mayHaveApplied) ?? errors[0]
+    throw isSojournError(error) && isPartly(results) ? asUncertain(error) : error
+  }
+
+  async *#sessions(call: Call): AsyncGenerator<unknown> {
+    for (const shard of this.#numbers) yield* this.#router.perform(shard, call) as AsyncIterable<unknown>
+  }
+
+  /** The oldest login first. */
+  async *sessionsOf(subject: string): AsyncGenerator<SubjectSession> {
+    const call = new Call('sessionsOf', [subject])
+    const all: SubjectSession[] = []
+    await this.#each(async (shard) => {
+      for await (const each of this.#router.perform(shard, call) as AsyncIterable<SubjectSession>) all.push(each)
+    })
+    yield* all.sort((a, b) => loginOf(a) - loginOf(b) || (a.handle < b.handle ? -1 : 1))
+  }
+
+  /** Later calls wait in every shard until the subject is known. */
+  async #endOthers(call: Call): Promise<EndReceipt> {
+    const { options, args, key } = call
+    checkCall('endOthers', options)
+    const endOf = async () => {
+      const session = (await this.#one(new Call('get', [args[0], { read: 'local' }]))) as Session | undefined
+      if (session === undefined) throw notFound().refusal
+      if (session.subject === undefined)
+        refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')
+      return new Call('endSubject', [session.subject, { ...options, except: [key] }])
+    }
+    const ready = endOf()
+    return receiptOf(await this.#each<EndReceipt>((shard) => this.#router.performLater(shard, call, ready), hasAny))
+  }
+
+  #endSubject(call: Call): Promise<EndReceipt> {
+    const { subject, options } = call
+    const hasSteps = subject !== undefined && Boolean(options?.sid)
+    const answer = hasSteps
+      ? this.#endProviderSession(call)
+      : this.#each<EndReceipt>((shard) => this.#router.perform(shard, call), hasAny).then(receiptOf)
+    const isAwaited = subject !== undefined && (hasSteps || this.#options.checkLogin)
+    return isAwaited ? this.#beforeLogins(subject, answer) : answer
+  }
+
+  /**
+   * Ends the sessions of a provider's session, first in the shards that know it: the others would end all sessions of the
+   * subject. That is right only if no shard knows it.
+   */
+  async #endProviderSession(call: Call): Promise<EndReceipt> {
+    const ifKnown = call.with({ [IF_KNOWN]: true })
+    const endKnown = async (shard: number) => {
       try {
-        const args = [subject, { ...options, [IF_KNOWN]: true }]
-        return [((await this.#perform(shard, 'endSubject', args)) as EndReceipt).ended]
+        return [((await this.#router.perform(shard, ifKnown)) as EndReceipt).ended]
       } catch (error) {
         if (isSojournError(error, 'SESSION_NOT_FOUND')) return []
         throw error
       }
-    })
-    const known = (await Promise.all(ends)).flat()
-    return known.length === 0 ? undefined : sumOf(known)
-  }
-
-  async #endSubject(subject: string | undefined, options: EndSubjectOptions = {}): Promise<EndReceipt> {
-    if (options.sid && subject !== undefined) {
-      const known = await this.#endKnown(subject, options)
-      const rest = known === undefined ? { ...options, sid: undefined } : options
-      const receipt = await this.#endSubject(known === undefined ? subject : undefined, rest)
-      return { ...receipt, ended: receipt.ended + (known ?? 0) }
     }
-    const receipts = await this.#all<EndReceipt>('endSubject', [subject, options])
-    const regions = Object.keys(receipts[0]!.regions)
-    const isHeld = (region: string) => receipts.every((receipt) => receipt.regions[region] === 'held')
-    return {
-      ended: sumOf(receipts.map(({ ended }) => ended)),
-      regions: Object.fromEntries(regions.map((region) => [region, isHeld(region) ? 'held' : 'pending'])),
-    }
+    const known = (await this.#each<number[]>(endKnown, (results) => results.some(hasAny))).flat()
+    const rest = hasAny(known) ? new Call('endSubject', [undefined, call.options]) : call.with({ sid: undefined })
+    // The first step came after all earlier calls, and later logins wait for this one.
+    const receipts = await this.#each<EndReceipt>(
+      (shard) => this.#router.performUnordered(shard, rest),
+      (results) => hasAny(known) || hasAny(results),
+    )
+    const receipt = receiptOf(receipts)
+    return { ...receipt, ended: receipt.ended + sumOf(known) }
   }
 }
 
+const receiptOf = (receipts: readonly EndReceipt[]): EndReceipt => {
+  const isHeld = (region: string) => receipts.every((receipt) => receipt.regions[region] === 'held')
+  const regions = Object.keys(receipts[0]!.regions).map((region) => [region, isHeld(region) ? 'held' : 'pending'])
+  return { ended: sumOf(receipts.map(({ ended }) => ended)), regions: Object.fromEntries(regions) }
+}
+
+const hasAny = (results: readonly unknown[]): boolean => results.length > 0
 const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, each) => sum + each, 0)
 const loginOf = ({ loggedInAt, createdAt }: SubjectSession): number => loggedInAt ?? createdAt

@@ -1,16 +1,8 @@
 /** Answers calls about sessions of which other processes of the region may have copies. */
-import {
-  CALLS,
-  type CallName,
-  type Clock,
-  type MaybePromise,
-  type Session,
-  type SessionKey,
-} from '@sojourn/core/internal'
+import { type Call, type Clock, deferred, type Session, type SessionKey } from '@sojourn/core/internal'
 import { Watches } from '@sojourn/gateway'
 import type { Replica } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
-import { keyIn } from '../shard-number.js'
 
 type Shard = Pick<Replica, 'on' | 'off' | 'written'>
 
@@ -32,37 +24,40 @@ export class Grants {
   }
 
   /** Makes a call, and passes its result or error on when it may be seen. */
-  run<T>(
-    shard: Replica,
-    name: CallName,
-    args: () => readonly unknown[],
-    call: (shard: Replica) => MaybePromise<T>,
-  ): MaybePromise<T> {
-    const answer = (value: T): MaybePromise<T> => this.#until(shard, name, args, value)?.then(() => value) ?? value
-    const fail = (error: unknown): MaybePromise<T> => {
-      const over = this.#until(shard, name, args, undefined)
-      if (over === undefined) throw error
-      return over.then(() => {
-        throw error
-      })
-    }
-    let made: MaybePromise<T>
+  run(shard: Replica, call: Call): unknown {
+    let made: unknown
     try {
-      made = call(shard)
+      made = call.atOnce(shard)
     } catch (error) {
-      return fail(error)
+      return this.#fail(shard, call, error)
     }
-    if (made instanceof Promise) return made.then(answer, fail)
-    return CALLS[name].gives === 'list' ? (this.#each(made as AsyncIterable<Listed>) as T) : answer(made as T)
+    if (made instanceof Promise)
+      return made.then(
+        (value) => this.#answer(shard, call, value),
+        (error: unknown) => this.#fail(shard, call, error),
+      )
+    return call.declaration.gives === 'list'
+      ? this.#each(made as AsyncIterable<Listed>)
+      : this.#answer(shard, call, made)
+  }
+
+  #answer(shard: Shard, call: Call, value: unknown): unknown {
+    return this.#until(shard, call, value)?.then(() => value) ?? value
+  }
+
+  #fail(shard: Shard, call: Call, error: unknown): Promise<never> {
+    const over = this.#until(shard, call, undefined)
+    if (over === undefined) throw error
+    return over.then(() => Promise.reject(error))
   }
 
   /** Resolves when nobody shows an older state than the answer; undefined if that is now. */
-  #until(shard: Shard, name: CallName, args: () => readonly unknown[], value: unknown): Promise<unknown> | undefined {
+  #until(shard: Shard, call: Call, value: unknown): Promise<unknown> | undefined {
     const { watches } = this
     const { revocations } = watches
     if (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0) return undefined
-    if (CALLS[name].about === 'many') return revocations.all()
-    const key = keyOf(name, args, value)
+    if (call.declaration.about === 'many') return revocations.all()
+    const key = keyOf(call, value)
     if (key === undefined) return undefined
     // Reads see a change before it is in the journal. Its copies are taken back when it is.
     const written = watches.has(key) || this.#taken.size > 0 ? shard.written(key) : undefined
@@ -83,10 +78,7 @@ export class Grants {
    * are not known here, so for a while they count as granted for every session that changes.
    */
   taken(shard: Shard): void {
-    let end!: () => void
-    const over = new Promise<void>((resolve) => {
-      end = resolve
-    })
+    const { promise: over, resolve: end } = deferred()
     this.#taken.add(over)
     const created = new Set<SessionKey>()
     const changed = (keys: readonly SessionKey[]) => {
@@ -116,10 +108,8 @@ export class Grants {
 
 type Listed = { readonly key: SessionKey } | { readonly handle: SessionKey }
 
-/** The session that an answer is about. Undefined for a new one. */
-const keyOf = (name: CallName, args: () => readonly unknown[], value: unknown): SessionKey | undefined => {
-  const { gives } = CALLS[name]
-  return value !== undefined && (gives === 'session' || gives === 'session?')
-    ? (value as Session).handle
-    : keyIn(name, args())
+/** The session that an answer is about, without a hash if the answer has it. Undefined for a new one. */
+const keyOf = (call: Call, value: unknown): SessionKey | undefined => {
+  const { gives } = call.declaration
+  return value !== undefined && (gives === 'session' || gives === 'session?') ? (value as Session).handle : call.key
 }

@@ -1,176 +1,310 @@
-/** Sends each call to the process that runs the shard of its session. */
+/**
+ * Sends each call to the process that runs its shard.
+ *
+ * A call to a shard that runs here is made at once. Any other one is a loop: wait for earlier calls (`shard-order.ts`),
+ * ask the owner, and after a refusal or a lost answer wait for the roster to change. A write whose answer was lost is
+ * repeated under the same id (`open-writes.ts`), so it is made once.
+ */
+import type { Client } from '@sojourn/client'
 import {
-  CALLS,
+  asUncertain,
   type Call,
-  type CallName,
   type Clock,
+  deferred,
+  type ErrorCode,
   isSojournError,
-  type MaybePromise,
-  perform,
-  type ReadOptions,
+  type Member,
+  OpenWork,
+  type Random,
+  SHARD,
   SojournError,
+  writeIdOf,
 } from '@sojourn/core/internal'
-import type { Replica } from '@sojourn/replica'
+import { firstKeyOf } from '@sojourn/wire'
+import { idOfShard } from '../shard-number.js'
+import { OwnShard } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
+import { OpenWrites, repeated } from './open-writes.js'
 import type { Processes } from './processes.js'
-import { type OrderedCall, type Owner, ShardOrder } from './shard-order.js'
+import { isBarrier, type Place, ShardOrder } from './shard-order.js'
 
 export interface RouterOptions {
   readonly shards: Shards
   readonly processes: Processes
   readonly clock: Clock
+  readonly random: Random
   /** How long a call waits for an owner. */
   readonly timeoutMs: number
 }
 
+/**
+ * Asks one process about some shards.
+ * @param owner undefined for this process
+ * @returns the results of the shards that it runs, by their number
+ */
+export type AskOwner<T> = (owner: Member | undefined, shards: readonly number[]) => Promise<Record<number, T>>
+
+type Owner = OwnShard | Client | undefined
+
+/** A call that is not answered at once. */
+interface RoutedCall {
+  readonly shard: number
+  call: Call
+  /** Undefined if its order does not matter. */
+  readonly place: Place | undefined
+  /** The error of an attempt that may have been made. */
+  lost: SojournError | undefined
+}
+
+const MOVED: readonly ErrorCode[] = [
+  'SHARD_MOVED',
+  'CLIENT_CLOSED',
+  'CONNECTION_LOST',
+  'REPLICA_CLOSED',
+  'UNAVAILABLE',
+  'STORE_FENCED',
+]
+
+/** True if a process did not answer, or no longer runs a shard. */
+export const isMoved = (error: unknown): error is SojournError => isSojournError(error) && MOVED.includes(error.code)
+
 export class Router {
   readonly #options: RouterOptions
   readonly #orders: readonly ShardOrder[]
+  readonly #writes: readonly OpenWrites[]
   /** Unanswered calls that may still need another process. */
-  #calls = 0
-  #idle = () => {}
+  readonly #calls = new OpenWork()
   #isClosed = false
 
   constructor(options: RouterOptions) {
+    const { shards, random } = options
     this.#options = options
-    this.#orders = Array.from({ length: options.shards.count }, () => new ShardOrder())
+    this.#orders = Array.from({ length: shards.count }, () => new ShardOrder())
+    this.#writes = this.#orders.map(
+      (_, shard) => new OpenWrites(shards.member.id, () => idOfShard(shard, shards.count, random)),
+    )
+  }
+
+  /** Makes a call on one shard, after earlier calls about its sessions. It may answer with a value, or throw. */
+  perform(shard: number, call: Call): unknown {
+    if (call.declaration.gives === 'list') return this.#list(shard, call)
+    if (call.name === 'count') return this.performUnordered(shard, call)
+    const owner = this.#ownerOf(shard)
+    if (owner === undefined || !this.#orders[shard]!.isClear(owner, call)) return this.#route(ordered(shard, call))
+    if (!(owner instanceof OwnShard)) {
+      const copy = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
+      return copy ?? this.#route(ordered(shard, call))
+    }
+    const result = owner.perform(call)
+    const mayBeRefused = result instanceof Promise && this.#options.shards.mayLose
+    return mayBeRefused ? this.#route(ordered(shard, call), result) : result
+  }
+
+  /** Keeps the place of a call that needs a step before it. @param ready resolves to the call to make */
+  async performLater(shard: number, call: Call, ready: Promise<Call>): Promise<unknown> {
+    const routed = ordered(shard, call)
+    const order = this.#orders[shard]!
+    order.reserve(routed.place!)
+    try {
+      routed.call = await ready
+    } catch (error) {
+      order.leave(routed.place!)
+      throw error
+    }
+    return this.#route(routed)
+  }
+
+  /** Makes a call that neither waits for other calls, nor makes them wait. */
+  performUnordered(shard: number, call: Call): Promise<unknown> {
+    return this.#route({ shard, call, place: undefined, lost: undefined })
+  }
+
+  /** Counts a call of several steps as open between its steps, too. */
+  track<T>(steps: Promise<T>): Promise<T> {
+    return this.#calls.track(steps)
   }
 
   /**
-   * Makes a call on one shard.
-   * @param args called if another process runs the shard
-   * @param call makes it if this process runs the shard. Default: by its name
+   * Asks the owners of some shards, each process once, and again for shards that move meanwhile.
+   * @throws UNAVAILABLE, and the errors of `ask`
    */
-  perform(
-    shard: number,
-    name: CallName,
-    args: () => readonly unknown[],
-    call = (replica: Replica): unknown => perform(replica, name, args()),
-  ): MaybePromise<unknown> {
-    const { shards } = this.#options
-    const own = shards.own(shard)
-    const owner = this.#ownerOf(shard, own)
-    if (!this.#orders[shard]!.isClear(owner, name, args)) return this.#route(shard, name, args())
-    if (own === undefined) return this.#kept(shard, name, args) ?? this.#route(shard, name, args())
-    if (owner === undefined) return this.#route(shard, name, args())
-    const result = own.run(name, args, call)
-    return result instanceof Promise && shards.mayLose ? this.#route(shard, name, args(), result) : result
+  async askOwners<T>(numbers: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
+    const { shards, clock } = this.#options
+    const until = clock.monotonic() + timeoutMs
+    const results = new Map<number, T>()
+    const askOne = async (group: readonly number[]) => {
+      try {
+        const answer = await ask(shards.own(group[0]!) ? undefined : shards.otherOwner(group[0]!), group)
+        for (const shard of group) if (shard in answer) results.set(shard, answer[shard]!)
+      } catch (error) {
+        if (!isMoved(error)) throw error
+      }
+    }
+    for (;;) {
+      const { changes } = shards
+      await Promise.all(this.#byOwner(numbers.filter((shard) => !results.has(shard))).map(askOne))
+      const moving = numbers.find((shard) => !results.has(shard))
+      if (moving === undefined) return results
+      await this.#nextOwner(moving, changes, until, timeoutMs)
+    }
   }
 
-  #ownerOf(shard: number, own = this.#options.shards.own(shard)): Owner {
-    if (own === undefined) return this.#options.shards.otherOwner(shard)?.id
+  /** Leaves out the shards that nobody runs. */
+  #byOwner(numbers: readonly number[]): number[][] {
+    const { shards } = this.#options
+    const groups = new Map<string, number[]>()
+    for (const shard of numbers) {
+      const id = (shards.own(shard) ? shards.member : shards.otherOwner(shard))?.id
+      if (id !== undefined) groups.set(id, [...(groups.get(id) ?? []), shard])
+    }
+    return [...groups.values()]
+  }
+
+  /** Waits for the open calls, each of which has a timeout. */
+  async close(): Promise<void> {
+    await this.#calls.idle()
+    this.#isClosed = true
+  }
+
+  #ownerOf(shard: number): Owner {
+    const { shards, processes } = this.#options
+    const own = shards.own(shard)
+    if (own === undefined) {
+      const other = this.#isClosed ? undefined : shards.otherOwner(shard)
+      return other && processes.sessionsAt(other)
+    }
     if (!own.isOpen) return undefined
     this.#orders[shard]!.confirm(own)
     return own
   }
 
-  /** An owner has made a call. */
-  #heard(shard: number, owner: Owner): void {
-    if (owner === this.#ownerOf(shard)) this.#orders[shard]!.confirm(owner)
+  async *#list(shard: number, call: Call): AsyncGenerator<unknown> {
+    yield* (await this.performUnordered(shard, call)) as AsyncIterable<unknown>
   }
 
-  /** The copy of a session that another process has granted to this one. */
-  #kept(shard: number, name: CallName, args: () => readonly unknown[]): unknown {
-    const { shards, processes } = this.#options
-    const owner = name === 'get' ? shards.otherOwner(shard) : undefined
-    return owner && processes.sessionsAt(owner).kept(...(args() as [string, ReadOptions?]))
-  }
-
-  /** Lists sessions of one shard. */
-  async *list<T>(shard: number, name: CallName, args: readonly unknown[]): AsyncGenerator<T> {
-    const list = (await this.#route(shard, name, args)) as AsyncIterable<T>
-    yield* list
-  }
-
-  /**
-   * Repeats a call that was not made, because its shard moved, until another process runs the shard.
-   * @param first the result of the first attempt, if there was one
-   */
-  async #route(shard: number, name: CallName, args: readonly unknown[], first?: Promise<unknown>): Promise<unknown> {
+  /** @param first the result of the first attempt, if there was one */
+  async #route(routed: RoutedCall, first?: Promise<unknown>): Promise<unknown> {
     const { shards, clock, timeoutMs } = this.#options
+    const { shard, place } = routed
     const until = clock.monotonic() + timeoutMs
     const order = this.#orders[shard]!
-    const call: OrderedCall = { name, args, key: undefined }
-    this.#calls++
+    this.#calls.enter()
     try {
       for (let attempt = first; ; attempt = undefined) {
         // Nearly every call succeeds at once, so none waits for a change in advance.
         const { changes } = shards
         const owner = this.#ownerOf(shard)
-        if (!order.admit(call, owner) && attempt === undefined) {
-          await order.turn(call)
-          if (!order.isSure && clock.monotonic() >= until) throw this.#unavailable(shard)
+        if (place && !order.admit(place, owner) && attempt === undefined) {
+          await this.#turn(shard, place, until)
           continue
         }
+        // Later calls wait for a barrier until its owner is certain. A short read finds out sooner than the barrier itself.
+        const isProbe = !attempt && place !== undefined && isBarrier(place.call) && !order.isSure
         try {
-          const made = attempt ? { result: attempt } : this.#make(shard, name, args)
-          if (made) {
-            const result = await made.result
-            this.#heard(shard, owner)
+          if (attempt || owner) {
+            const result = await (attempt ??
+              (isProbe ? this.#probe(shard, owner as Client) : this.#make(routed, owner!)))
+            this.#heard(routed, owner)
+            if (isProbe) continue
             return result
           }
         } catch (error) {
-          if (isSojournError(error, 'QUORUM_UNMET')) this.#heard(shard, owner)
-          if (!mayRepeat(error, CALLS[name])) throw error
+          this.#prepareRepeat(routed, owner, error)
         }
         order.doubt()
-        if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
-        if (clock.monotonic() >= until) throw this.#unavailable(shard)
-        shards.poke()
-        await shards.changed(changes)
+        await this.#nextOwner(shard, changes, until, timeoutMs)
       }
+    } catch (error) {
+      throw routed.lost ? afterLoss(routed.lost, error) : error
     } finally {
-      order.leave(call)
-      this.#answered()
+      if (place) order.leave(place)
+      this.#writes[shard]!.settle(routed.call)
+      this.#calls.leave()
     }
   }
 
-  /** Counts a call of several steps as open between its steps, too. */
-  track(result: unknown): unknown {
-    if (!(result instanceof Promise)) return result
-    this.#calls++
-    return result.finally(() => this.#answered())
+  /** Waits for an earlier call. Those about the same session have their own timeouts. @throws UNAVAILABLE */
+  async #turn(shard: number, place: Place, until: number): Promise<void> {
+    const { clock, timeoutMs } = this.#options
+    const order = this.#orders[shard]!
+    const { promise, resolve } = deferred()
+    place.wake = resolve
+    const leftMs = until - clock.monotonic()
+    if (leftMs <= 0 && (!order.isSure || order.hasBarrier)) throw this.#unavailable(shard, timeoutMs)
+    const timer = leftMs > 0 ? clock.after(leftMs, resolve) : undefined
+    await promise
+    timer?.cancel()
   }
 
-  #answered(): void {
-    if (--this.#calls === 0) this.#idle()
+  #probe(shard: number, owner: Client): Promise<unknown> {
+    return owner.isLive(firstKeyOf(shard, this.#options.shards.count))
   }
 
-  /** Waits for the open calls, each of which has a timeout. */
-  async close(): Promise<void> {
-    if (this.#calls > 0)
-      await new Promise<void>((resolve) => {
-        this.#idle = resolve
-      })
-    this.#isClosed = true
-  }
-
-  /** Undefined while no process runs the shard. */
-  #make(shard: number, name: CallName, args: readonly unknown[]): { readonly result: unknown } | undefined {
+  #make(routed: RoutedCall, owner: OwnShard | Client): unknown {
+    const { shard } = routed
+    if (owner instanceof OwnShard) return begun(routed.call, owner.perform(routed.call))
     const { shards, processes } = this.#options
-    const own = shards.own(shard)
-    if (own) return own.isOpen ? { result: begun(name, own.perform(name, args)) } : undefined
-    const owner = shards.otherOwner(shard)
-    if (owner === undefined || this.#isClosed) return undefined
-    // Only these need a connection for each shard, because they do not name a session. With one shard, all calls share
-    // a connection, and so take effect in their order.
-    const sessions = processes.sessionsAt(owner, CALLS[name].about === 'many' && shards.count > 1 ? shard : undefined)
-    return { result: begun(name, perform(sessions, name, args)) }
+    routed.call = this.#writes[shard]!.begin(routed.call)
+    const { call } = routed
+    if (call.declaration.about === 'one' || shards.count === 1) return begun(call, call.atOnce(owner))
+    // Calls on one connection take effect in their order. Other calls about many sessions name no shard, so each shard has
+    // a connection for them.
+    if (isBarrier(call) && owner.isRouting) return call.with({ [SHARD]: shard }).on(owner)
+    return begun(call, call.on(processes.sessionsAt(shards.otherOwner(shard)!, shard)))
   }
 
-  #unavailable(shard: number): SojournError {
-    const { shards, timeoutMs } = this.#options
+  /** An owner has made a call. */
+  #heard({ shard, place }: RoutedCall, owner: Owner): void {
+    if (place && owner === this.#ownerOf(shard)) this.#orders[shard]!.confirm(owner)
+  }
+
+  /** @throws the error, unless the call was not made or may be repeated */
+  #prepareRepeat(routed: RoutedCall, owner: Owner, error: unknown): void {
+    if (!isSojournError(error)) throw error
+    const isUnmet = error.code === 'QUORUM_UNMET'
+    if (isUnmet) this.#heard(routed, owner)
+    if (!error.mayHaveApplied) {
+      if (isMoved(error)) return
+      throw error
+    }
+    const { declaration, options } = routed.call
+    const isHarmless = declaration.repeat === 'freely' || declaration.repeat === 'anywhere'
+    const mayRepeat = isHarmless
+      ? !isUnmet || owner !== this.#ownerOf(routed.shard)
+      : isMoved(error) && writeIdOf(options) !== undefined && (owner instanceof OwnShard || owner?.isRouting)
+    if (!mayRepeat) throw error
+    routed.lost ??= error
+    routed.call = repeated(routed.call)
+  }
+
+  /** @param changes of the shards, before the attempt that failed @throws UNAVAILABLE, REPLICA_CLOSED */
+  #nextOwner(shard: number, changes: number, until: number, timeoutMs: number): Promise<void> {
+    const { shards, clock } = this.#options
+    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
+    if (clock.monotonic() >= until) throw this.#unavailable(shard, timeoutMs)
+    shards.poke()
+    return shards.changed(changes)
+  }
+
+  #unavailable(shard: number, timeoutMs: number): SojournError {
+    const { shards } = this.#options
     const cause = shards.errorOf(shard)
     const why = cause instanceof Error ? `: ${cause.message}` : ''
     return new SojournError('UNAVAILABLE', `no process ran shard ${shard} within ${timeoutMs} ms${why}`, { cause })
   }
 }
 
-/** Reads the first item of a list, so that an owner that has left is noticed while another one can still be asked. */
-const begun = (name: CallName, result: unknown): unknown =>
-  CALLS[name].gives === 'list' ? beginList(result as AsyncIterable<unknown>) : result
+const ordered = (shard: number, call: Call): RoutedCall => ({ shard, call, place: { call }, lost: undefined })
 
-const beginList = async (list: AsyncIterable<unknown>): Promise<AsyncIterable<unknown>> => {
+/** The error of a write that an earlier attempt may have made. An update's function may have failed on its own change. */
+const afterLoss = (lost: SojournError, error: unknown): SojournError =>
+  isSojournError(error) ? asUncertain(error) : lost
+
+const begun = (call: Call, result: unknown): unknown =>
+  call.declaration.gives === 'list' ? beginList(result as AsyncIterable<unknown>) : result
+
+/** Reads the first item of a list, so that an owner that has left is noticed while another one can still be asked. */
+export const beginList = async <T>(list: AsyncIterable<T>): Promise<AsyncIterable<T>> => {
   const iterator = list[Symbol.asyncIterator]()
   const first = await iterator.next()
   return (async function* () {
@@ -180,14 +314,4 @@ const beginList = async (list: AsyncIterable<unknown>): Promise<AsyncIterable<un
       await iterator.return?.()
     }
   })()
-}
-
-/** True if the call was not made, or may be made twice. */
-const mayRepeat = (error: unknown, { changes, repeat }: Call): boolean => {
-  if (!isSojournError(error)) return false
-  if (error.mayHaveApplied) return repeat === 'freely' || repeat === 'anywhere'
-  return (
-    ['SHARD_MOVED', 'CLIENT_CLOSED', 'UNAVAILABLE', 'STORE_FENCED'].includes(error.code) ||
-    (!changes && error.code === 'CONNECTION_LOST')
-  )
 }

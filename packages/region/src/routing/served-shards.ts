@@ -1,17 +1,17 @@
 /** Serves the shards that this process runs to the other processes of the region. */
 import {
-  type CallName,
+  type Call,
   type Level,
   type Lifetimes,
   type Limits,
   type SessionApi,
   SessionCalls,
   type SessionKey,
+  shardIn,
 } from '@sojourn/core/internal'
 import type { Served } from '@sojourn/gateway'
 import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
-import { keyIn } from '../shard-number.js'
 import { moved } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 
@@ -25,27 +25,28 @@ export class ServedShards extends SessionCalls implements Served {
   readonly #listeners = { committed: new Set<Changed>(), refused: new Set<Changed>() }
 
   constructor(settings: RegionSettings, shards: () => Shards | undefined) {
-    super((name, args) => this.#perform(name, args))
+    super((call) => this.#perform(call))
     this.#settings = settings
     this.#shards = shards
   }
 
-  #perform(name: CallName, args: readonly unknown[], shard = this.#shardOf(name, args)): unknown {
+  /** @param shard that of the connection, if it has one */
+  #perform(call: Call, shard = shardIn(call.options) ?? this.#shardOf(call)): unknown {
     const own = this.#shards()?.own(shard)
     if (own === undefined) throw moved(shard)
-    return own.perform(name, args)
+    return own.perform(call)
   }
 
-  #shardOf(name: CallName, args: readonly unknown[]): number {
-    const { count = 1, all = [] } = this.#shards() ?? {}
-    const key = keyIn(name, args)
-    // The caller runs no shard itself, and leaves the choice to this process.
-    return key === undefined ? (all[0]?.number ?? 0) : shardOf(key, count)
+  #shardOf(call: Call): number {
+    const shards = this.#shards()
+    if (shards === undefined || shards.count === 1) return 0
+    // A caller of an earlier version leaves the shard of a new session to this process.
+    return call.key === undefined ? (shards.all[0]?.number ?? 0) : shardOf(call.key, shards.count)
   }
 
   /** The sessions of one shard. */
   shard(shard: number): SessionApi {
-    return Object.assign(new SessionCalls((name, args) => this.#perform(name, args, shard)), {
+    return Object.assign(new SessionCalls((call) => this.#perform(call, shard)), {
       lifetimes: () => this.lifetimes(),
     })
   }

@@ -1,41 +1,44 @@
-/** Keeps the calls about a session in their order while its shard moves. */
-import type { CallName, SessionKey } from '@sojourn/core/internal'
-import { keyIn } from '../shard-number.js'
+/**
+ * Keeps the calls to a shard in their order while the shard moves.
+ *
+ * An owner that has answered takes calls in their order until it refuses all further ones, so they need not wait for each
+ * other. Any other owner may refuse one call and take the next, so each session sends it one call at a time. An end of
+ * many sessions is a barrier: it counts as a call about every session.
+ */
+import type { Call, SessionKey } from '@sojourn/core/internal'
 
-/** The shard in this process, or the id of another process. Undefined while nobody runs it. */
-export type Owner = object | string | undefined
+/** The shard in this process, or the client of another process. Undefined while nobody runs it. */
+export type Owner = object | undefined
 
-export interface OrderedCall {
-  readonly name: CallName
-  readonly args: readonly unknown[]
-  /** Set while it is in a line. */
-  key?: SessionKey | undefined
+/** A call's place in the order. */
+export interface Place {
+  readonly call: Call
+  /** Set while it waits: rises in the order of the calls. */
+  rank?: number | undefined
+  /** Called when it may be its turn. */
   wake?: () => void
 }
 
-/** Undefined also for an invalid id, whose error belongs to its own call. */
-const keyOf = (name: CallName, args: readonly unknown[]): SessionKey | undefined => {
-  try {
-    return keyIn(name, args)
-  } catch {
-    return undefined
-  }
-}
+export const isBarrier = ({ declaration }: Call): boolean => declaration.about === 'many' && declaration.changes
 
-/**
- * An owner that has answered takes calls in their order until it refuses all further ones, so they need not wait for each
- * other. Any other owner may refuse one call and take the next, so each session sends it one call at a time.
- */
 export class ShardOrder {
   /** The owner that has answered, and has refused nothing since. */
   #owner: Owner
   /** Its open calls, in their order. Their keys are not needed, which saves a hash for each. */
-  readonly #sent = new Set<OrderedCall>()
-  /** All other open calls, by session and in their order. Only the first of a line may be made. */
-  readonly #lines = new Map<SessionKey, OrderedCall[]>()
+  readonly #sent = new Set<Place>()
+  /** All other open calls, in their order. */
+  readonly #waiting = new Set<Place>()
+  /** The same calls by session, and the barriers among them. Only the first of a queue may be made. */
+  readonly #queues = new Map<SessionKey, Place[]>()
+  readonly #barriers: Place[] = []
+  #rank = 0
 
   get isSure(): boolean {
     return this.#owner !== undefined
+  }
+
+  get hasBarrier(): boolean {
+    return this.#barriers.length > 0
   }
 
   /** Notes that an owner runs the shard now. */
@@ -45,58 +48,76 @@ export class ShardOrder {
     this.#owner = owner
   }
 
-  /** The open calls may have to be repeated, before those in the lines. */
+  /** The open calls may have to be repeated, before those that wait. */
   doubt(): void {
     this.#owner = undefined
     if (this.#sent.size === 0) return
-    for (const call of [...this.#sent].reverse()) this.#lineFor(call)?.unshift(call)
-    this.#sent.clear()
+    const all = [...this.#sent, ...this.#waiting]
+    for (const each of [this.#sent, this.#waiting, this.#queues]) each.clear()
+    this.#barriers.length = 0
+    for (const place of all) this.reserve(place)
   }
 
-  /** True if a new call to this owner cannot overtake an earlier one about its session. */
-  isClear(owner: Owner, name: CallName, args: () => readonly unknown[]): boolean {
+  /** True if a new call to this owner cannot overtake an earlier one. */
+  isClear(owner: Owner, call: Call): boolean {
     if (owner !== this.#owner) this.doubt()
-    return this.#lines.size === 0 || !this.#lines.has(keyOf(name, args())!)
+    if (this.#waiting.size === 0) return true
+    return !this.hasBarrier && !isBarrier(call) && !this.#queues.has(call.key!)
   }
 
-  /** True if the call may be made now. Otherwise, ask again after {@link turn}. Either way, it must {@link leave}. */
-  admit(call: OrderedCall, owner: Owner): boolean {
+  /** Makes later calls wait for one that is not ready yet. */
+  reserve(place: Place): void {
+    place.rank = ++this.#rank
+    this.#waiting.add(place)
+    const { call } = place
+    if (isBarrier(call)) this.#barriers.push(place)
+    else if (this.#queues.has(call.key!)) this.#queueOf(place)!.push(place)
+    else if (call.key !== undefined) this.#queues.set(call.key, [place])
+  }
+
+  /** True if the call may be made now. Otherwise, ask again when it is woken. Either way, it must {@link leave}. */
+  admit(place: Place, owner: Owner): boolean {
     if (owner !== this.#owner) this.doubt()
     const { isSure } = this
-    if (call.key === undefined && !(isSure && this.#lines.size === 0)) this.#lineFor(call)?.push(call)
-    if (call.key !== undefined && this.#lines.get(call.key)![0] !== call) return false
+    if (place.rank === undefined && !(isSure && this.#waiting.size === 0)) this.reserve(place)
+    if (place.rank !== undefined && !this.#isDue(place)) return false
     if (isSure) {
-      this.#leaveLine(call)
-      this.#sent.add(call)
+      this.#release(place)
+      this.#sent.add(place)
     }
     return true
   }
 
-  turn(call: OrderedCall): Promise<void> {
-    return new Promise((resolve) => {
-      call.wake = resolve
-    })
+  leave(place: Place): void {
+    if (!this.#sent.delete(place)) this.#release(place)
   }
 
-  leave(call: OrderedCall): void {
-    if (!this.#sent.delete(call)) this.#leaveLine(call)
+  #isDue(place: Place): boolean {
+    if (isBarrier(place.call)) return place === this.#first
+    const [barrier] = this.#barriers
+    return (barrier === undefined || barrier.rank! > place.rank!) && (this.#queueOf(place)?.[0] ?? place) === place
   }
 
-  /** Undefined for a call about many sessions, or about a new one. */
-  #lineFor(call: OrderedCall): OrderedCall[] | undefined {
-    call.key = keyOf(call.name, call.args)
-    if (call.key === undefined) return undefined
-    if (!this.#lines.has(call.key)) this.#lines.set(call.key, [])
-    return this.#lines.get(call.key)
+  get #first(): Place | undefined {
+    return this.#waiting.values().next().value
   }
 
-  #leaveLine(call: OrderedCall): void {
-    const { key } = call
-    if (key === undefined) return
-    call.key = undefined
-    const line = this.#lines.get(key)!
-    line.splice(line.indexOf(call), 1)
-    if (line.length === 0) this.#lines.delete(key)
-    else line[0]!.wake?.()
+  /** Undefined for a new session. */
+  #queueOf({ call }: Place): Place[] | undefined {
+    return isBarrier(call) ? this.#barriers : this.#queues.get(call.key!)
+  }
+
+  #release(place: Place): void {
+    if (!this.#waiting.delete(place)) return
+    place.rank = undefined
+    const queue = this.#queueOf(place)
+    queue?.splice(queue.indexOf(place), 1)
+    if (queue === this.#barriers) {
+      for (const next of this.#waiting) if (this.#isDue(next)) next.wake?.()
+      return
+    }
+    if (queue?.length === 0) this.#queues.delete(place.call.key!)
+    queue?.[0]?.wake?.()
+    if (this.hasBarrier && this.#first === this.#barriers[0]) this.#first!.wake?.()
   }
 }

@@ -1,5 +1,5 @@
 /** A shard that this process runs. */
-import { CALLS, type CallName, type MaybePromise, perform, SojournError } from '@sojourn/core/internal'
+import { type Call, OpenWork, SojournError } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
 
@@ -13,10 +13,8 @@ export class OwnShard {
   /** Returns true while nobody else can have taken the shard over. */
   readonly #isHeld: () => boolean
   readonly #grants: Grants
-  #calls = 0
-  #isLeaving = false
-  #isLost = false
-  #idle = () => {}
+  readonly #calls = new OpenWork()
+  #state: 'open' | 'leaving' | 'lost' = 'open'
 
   /** Monotonic. An earlier roster does not show this process as the owner. */
   readonly openedAt: number
@@ -31,58 +29,42 @@ export class OwnShard {
 
   /** True if another process runs the shard already. */
   get isLost(): boolean {
-    return this.#isLost
+    return this.#state === 'lost'
   }
 
   get isOpen(): boolean {
-    return !this.#isLeaving && this.#isHeld()
+    return this.#state === 'open' && this.#isHeld()
   }
 
-  /** @throws SHARD_MOVED before the call is made; or after a read, if the lease has ended meanwhile */
-  perform(name: CallName, args: readonly unknown[]): MaybePromise<unknown> {
-    return this.run(
-      name,
-      () => args,
-      (replica) => perform(replica, name, args),
-    )
-  }
-
-  /** Like {@link perform}, for a call that the caller makes in its own way. It may answer with a value. */
-  run<T>(name: CallName, args: () => readonly unknown[], call: (replica: Replica) => MaybePromise<T>): MaybePromise<T> {
+  /** It may answer with a value. @throws SHARD_MOVED before the call is made; or after a read, if the lease has ended meanwhile */
+  perform(call: Call): unknown {
     if (!this.isOpen) throw moved(this.number)
-    const result = this.#grants.run(this.replica, name, args, call)
-    return result instanceof Promise ? this.#answer(result, CALLS[name].changes) : result
+    const result = this.#grants.run(this.replica, call)
+    return result instanceof Promise ? this.#answer(result, call.declaration.changes) : result
   }
 
-  async #answer<T>(result: Promise<T>, changes: boolean): Promise<T> {
-    this.#calls++
+  async #answer(result: Promise<unknown>, changes: boolean): Promise<unknown> {
+    this.#calls.enter()
     try {
       const answer = await result
-      if (!changes && (this.#isLost || !this.#isHeld())) throw moved(this.number)
+      if (!changes && (this.isLost || !this.#isHeld())) throw moved(this.number)
       return answer
     } finally {
-      if (--this.#calls === 0 && this.#isLeaving) this.#idle()
+      this.#calls.leave()
     }
   }
 
   /** Another process has taken the shard over. The answers to waiting reads may be outdated. */
   lose(): void {
-    this.#isLost = true
-    this.#leave()
-  }
-
-  #leave(): void {
-    this.#isLeaving = true
+    this.#state = 'lost'
     this.#grants.leaving()
   }
 
   /** Answers the calls that were made, then closes the replica, so that another process can open the shard. */
   async close(): Promise<void> {
-    this.#leave()
-    if (this.#calls > 0)
-      await new Promise<void>((resolve) => {
-        this.#idle = resolve
-      })
+    if (this.#state === 'open') this.#state = 'leaving'
+    this.#grants.leaving()
+    await this.#calls.idle()
     // The next owner does not know them.
     await this.#grants.leaving()
     await this.replica.close()

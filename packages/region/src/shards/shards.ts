@@ -1,18 +1,20 @@
 /** Keeps the shards of a region running: takes free ones, and gives away what exceeds the fair share of this process. */
 import {
   type Clock,
+  type Deferred,
+  deferred,
   isSojournError,
   type Member,
   type Roster,
   type SharedStorage,
   SojournError,
   type Storage,
-  type Timer,
+  Task,
 } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
 import { OwnShard } from './own-shard.js'
-import { hasSurplus, isShort, sharesOf } from './shares.js'
+import { Handovers, hasSurplus, isShort, sharesOf } from './shares.js'
 
 /** How often the roster is read if leases do not expire. */
 const ROSTER_MS = 1_000
@@ -41,34 +43,54 @@ export interface ShardsOptions {
   readonly failed: (error: unknown) => void
 }
 
+/** This process's lease on a shard, from the attempt to take it until it is closed. */
+interface Lease {
+  /** Another process may have had the shard since this one began to open it. */
+  isExpired: boolean
+}
+
+/** The last attempts of this process to open a shard, which failed. */
+interface Failure {
+  readonly error: unknown
+  readonly count: number
+}
+
+type ShardState =
+  /** Another process runs it, or the roster was not read since this one closed it. */
+  | { readonly name: 'elsewhere' }
+  /** @param since when the roster first showed it without an owner, or its last opening failed. Monotonic */
+  | { readonly name: 'free'; readonly since: number; readonly failure?: Failure | undefined }
+  | { readonly name: 'opening'; readonly lease: Lease; readonly failure?: Failure | undefined }
+  | { readonly name: 'open' | 'leaving'; readonly lease: Lease; readonly own: OwnShard }
+
+const ELSEWHERE: ShardState = { name: 'elsewhere' }
+
 export class Shards {
   readonly #options: ShardsOptions
-  readonly #own: (OwnShard | undefined)[]
-  readonly #busy = new Set<number>()
-  /** Shards whose lease has expired since this process began to open them. */
-  readonly #expired = new Set<number>()
-  readonly #freeSince = new Map<number, number>()
+  readonly #states: ShardState[]
   /** The process that was last seen to run each shard. */
   readonly #former = new Map<number, string>()
-  readonly #errors = new Map<number, unknown>()
+  /** Reads the roster. Closed when all shards are. */
+  readonly #task: Task
   #roster: Roster = { members: [], owners: [] }
   #heldUntil = 0
-  #timer: Timer | undefined
-  #running: Promise<void> | undefined
+  #isReading = false
   #isPoked = false
   /** Attempts to read the roster that have failed since the last success. */
   #failures = 0
   /** When the roster was last read, monotonic. */
   #readAt = Number.NEGATIVE_INFINITY
+  readonly #handovers = new Handovers()
   /** No shards are taken any more. */
   #isClosing = false
-  #isClosed = false
   #changes = 0
-  #waiting: (() => void)[] = []
+  /** Set while somebody waits for the next change. */
+  #change: Deferred | undefined
 
   constructor(options: ShardsOptions) {
     this.#options = options
-    this.#own = Array.from({ length: options.storage.shards }, () => undefined)
+    this.#states = Array.from({ length: options.storage.shards }, () => ELSEWHERE)
+    this.#task = new Task(options.clock)
   }
 
   /** The shards of each process if they are evenly divided. */
@@ -86,7 +108,7 @@ export class Shards {
   }
 
   get count(): number {
-    return this.#own.length
+    return this.#states.length
   }
 
   /** True if another process can take a shard over while this one runs. */
@@ -100,16 +122,23 @@ export class Shards {
 
   /** Undefined if this process does not run the shard. */
   own(shard: number): OwnShard | undefined {
-    return this.#own[shard]
+    const state = this.#states[shard]
+    return state && 'own' in state ? state.own : undefined
   }
 
   get all(): readonly OwnShard[] {
-    return this.#own.filter((shard) => shard !== undefined)
+    return this.#states.flatMap((state) => ('own' in state ? state.own : []))
   }
 
-  /** The reason why this process could not open the shard. */
+  /** The reason why this process could not open a shard that nobody runs. */
   errorOf(shard: number): unknown {
-    return this.#errors.get(shard)
+    const state = this.#states[shard]
+    return state && 'failure' in state ? state.failure?.error : undefined
+  }
+
+  /** The number of shards that open or close. */
+  get #moving(): number {
+    return this.#states.filter(({ name }) => name === 'opening' || name === 'leaving').length
   }
 
   /** The number of changes of the roster and of shards. */
@@ -120,36 +149,36 @@ export class Shards {
   /** Resolves after the next change of the roster or of a shard. @param since an earlier number of changes */
   changed(since = this.#changes): Promise<void> {
     if (since !== this.#changes) return Promise.resolve()
-    return new Promise((resolve) => {
-      this.#waiting.push(resolve)
-      this.#timer?.hold()
-    })
+    this.#change ??= deferred()
+    this.#task.timer?.hold()
+    return this.#change.promise
   }
 
   /** Reads the roster soon. Never more often than every {@link RETRY_MS}, however many calls wait for it. */
   poke(): void {
-    if (this.#isClosed || this.#isPoked) return
+    if (this.#isPoked) return
     this.#isPoked = true
-    if (!this.#running) this.#later(Math.max(0, this.#readAt + this.#retryMs - this.#options.clock.monotonic()))
+    if (!this.#isReading) this.#later(Math.max(0, this.#readAt + this.#retryMs - this.#options.clock.monotonic()))
   }
 
-  #start(): void {
+  async #read(): Promise<void> {
     this.#isPoked = false
-    this.#running = this.#turn()
-      .then(() => {
-        this.#failures = 0
-      })
-      .catch((error: unknown) => {
-        // Repeated while the storage does not answer.
-        if (this.#failures++ === 0) this.#options.failed(error)
-      })
-      .then(() => {
-        this.#running = undefined
-        this.#readAt = this.#options.clock.monotonic()
-        this.#notify()
-        const isAwaited = this.#isPoked || this.#freeSince.size > 0 || isShort(this.member.id, this.#roster)
-        if (!this.#isClosed) this.#later(isAwaited ? this.#retryMs : this.#intervalMs)
-      })
+    this.#isReading = true
+    try {
+      await this.#turn()
+      this.#failures = 0
+    } catch (error) {
+      // Repeated while the storage does not answer.
+      if (this.#failures++ === 0) this.#options.failed(error)
+    }
+    this.#isReading = false
+    this.#readAt = this.#options.clock.monotonic()
+    this.#notify()
+    const isAwaited =
+      this.#isPoked ||
+      this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
+      isShort(this.member.id, this.#roster)
+    this.#later(isAwaited ? this.#retryMs : this.#intervalMs)
   }
 
   /** Doubles while the storage does not answer. */
@@ -163,15 +192,15 @@ export class Shards {
   }
 
   #later(delayMs: number): void {
-    this.#timer?.cancel()
-    this.#timer = this.#options.clock.after(delayMs, () => this.#start())
-    if (this.#waiting.length > 0) this.#timer.hold()
+    this.#task.after(delayMs, () => this.#task.track(this.#read()))
+    if (this.#change) this.#task.timer?.hold()
   }
 
   #notify(): void {
     this.#changes++
     this.#options.changed(this.#roster)
-    for (const resolve of this.#waiting.splice(0)) resolve()
+    this.#change?.resolve()
+    this.#change = undefined
   }
 
   async #turn(): Promise<void> {
@@ -179,15 +208,16 @@ export class Shards {
     const askedAt = clock.monotonic()
     const { members, owners } = await storage.renew()
     // A shard that this process is still opening has no owner yet.
-    const isOpen = (owner: Member | undefined, shard: number) => owner?.id !== member.id || this.#own[shard]
+    const isOpen = (owner: Member | undefined, shard: number) => owner?.id !== member.id || this.own(shard)
     this.#roster = { members, owners: owners.map((owner, shard) => (isOpen(owner, shard) ? owner : undefined)) }
     // This roster may be older than the lease of a shard. But after a lapse, only a lease that it lists is certain.
-    if (!this.isHeld())
-      for (const [shard, owner] of owners.entries()) if (owner?.id !== member.id) this.#expired.add(shard)
+    const hasLapsed = !this.isHeld()
     this.#heldUntil = askedAt + (storage.leaseMs ?? Number.POSITIVE_INFINITY) * (1 - MARGIN)
-    for (const own of this.all)
-      if (this.#expired.has(own.number) || (own.openedAt < askedAt && owners[own.number]?.id !== member.id))
-        this.#lose(own)
+    for (const [shard, state] of this.#states.entries()) {
+      if (!('lease' in state) || owners[shard]?.id === member.id) continue
+      if (hasLapsed) state.lease.isExpired = true
+      if ('own' in state && (hasLapsed || state.own.openedAt < askedAt)) this.#lose(state.own)
+    }
     for (const [shard, owner] of owners.entries()) if (owner) this.#former.set(shard, owner.id)
     if (!this.#isClosing) this.#balance()
   }
@@ -197,76 +227,88 @@ export class Shards {
 
   #balance(): void {
     const { clock, member } = this.#options
-    const { owners } = this.#roster
     const now = clock.monotonic()
-    const isFree = (shard: number) => !owners[shard] && !this.#own[shard] && !this.#busy.has(shard)
-    const free = owners.flatMap((_, shard) => (isFree(shard) ? shard : []))
-    for (const shard of this.#freeSince.keys()) if (!free.includes(shard)) this.#freeSince.delete(shard)
+    const free: number[] = []
+    for (const [shard, state] of this.#states.entries()) {
+      if ('lease' in state) continue
+      if (this.#roster.owners[shard]) this.#states[shard] = ELSEWHERE
+      else if (state.name === 'elsewhere') this.#states[shard] = { name: 'free', since: now }
+      if (this.#states[shard]!.name === 'free') free.push(shard)
+    }
     const mine = sharesOf(member.id, free, this.#roster, this.#former)
     for (const shard of free) {
-      const since = this.#freeSince.get(shard) ?? now
-      this.#freeSince.set(shard, since)
-      const isWanted = mine.includes(shard) || now - since >= ORPHANED_MS
-      if (isWanted && this.#busy.size < MAX_MOVING) this.#take(shard)
+      const { since, failure } = this.#states[shard] as Extract<ShardState, { name: 'free' }>
+      const pauseMs = failure ? pauseAfter(failure, this.#roster) : mine.includes(shard) ? 0 : ORPHANED_MS
+      if (now - since >= pauseMs && this.#moving < MAX_MOVING) void this.#take(shard, since, failure)
     }
-    if (free.length > 0 || this.#busy.size > 0) return
+    if (free.length > 0 || this.#moving > 0 || this.#handovers.isPaused(now)) return
     const last = this.all.at(-1)
-    if (last && hasSurplus(member.id, this.#roster)) this.#leave(last)
+    if (last === undefined || !hasSurplus(member.id, this.#roster)) return
+    this.#handovers.gave(last.number, now)
+    void this.#leave(last)
   }
 
   /** Opens a free shard, unless another process is faster. */
-  #take(shard: number): void {
-    this.#busy.add(shard)
-    this.#open(shard)
-      .catch((error: unknown) => {
-        this.#errors.set(shard, error)
-        this.#options.failed(error)
-      })
-      .then(() => {
-        this.#busy.delete(shard)
-        this.#notify()
-      })
+  async #take(shard: number, since: number, failure: Failure | undefined): Promise<void> {
+    const { clock, failed } = this.#options
+    const lease = { isExpired: false }
+    this.#states[shard] = { name: 'opening', lease, failure }
+    try {
+      if (!(await this.#open(shard, lease))) this.#states[shard] = { name: 'free', since, failure }
+    } catch (error) {
+      const count = (failure?.count ?? 0) + 1
+      this.#states[shard] = { name: 'free', since: clock.monotonic(), failure: { error, count } }
+      failed(error)
+    }
+    this.#notify()
   }
 
-  async #open(shard: number): Promise<void> {
+  /** Returns false if another process has the lease. */
+  async #open(shard: number, lease: Lease): Promise<boolean> {
     const { storage, openReplica, opened, clock, grants } = this.#options
     // The shard was free in this roster, so nobody who is missing in it has copies of its sessions.
     const isAlone = this.#roster.members.length <= 1
-    this.#expired.delete(shard)
     const opening = await storage.open(shard)
-    if (opening === undefined) return
-    const isOwner = () => this.isHeld() && !this.#expired.has(shard) && !this.#own[shard]?.isLost
-    const replica = await openReplica(shard, opening, isOwner)
-    const own = new OwnShard(shard, replica, clock.monotonic(), this.isHeld, grants)
+    if (opening === undefined) return false
+    let own: OwnShard | undefined
+    const isOwner = () => this.isHeld() && !lease.isExpired && !own?.isLost
+    const replica = await releasing(opening, () => openReplica(shard, opening, isOwner))
+    own = new OwnShard(shard, replica, clock.monotonic(), this.isHeld, grants)
     if (!this.mayLose && !isAlone && !opening.isReleased) grants.taken(replica)
-    this.#errors.delete(shard)
-    this.#freeSince.delete(shard)
-    if (this.#isClosing) return own.close()
-    if (this.#expired.has(shard)) return this.#leave(own)
-    this.#own[shard] = own
+    if (this.#isClosing || lease.isExpired) {
+      await this.#close(own)
+      return true
+    }
+    this.#states[shard] = { name: 'open', lease, own }
+    this.#handovers.took(shard, clock.monotonic())
     replica.on('fenced', () => this.#lose(own))
     opened(own)
+    return true
   }
 
   #lose(own: OwnShard): void {
     own.lose()
-    if (!this.#busy.has(own.number)) this.#leave(own)
+    void this.#leave(own)
   }
 
   /** Gives a shard away. Calls wait until another process has opened it. */
-  #leave(own: OwnShard): Promise<void> {
-    this.#busy.add(own.number)
-    const closing = own.close()
+  async #leave(own: OwnShard): Promise<void> {
+    const state = this.#states[own.number]!
+    if (state.name !== 'open' || state.own !== own) return
+    this.#states[own.number] = { ...state, name: 'leaving' }
+    const closing = this.#close(own)
     this.#options.leaving()
-    return closing
-      .catch((error: unknown) => {
-        if (!isSojournError(error, 'STORE_FENCED')) this.#options.failed(error)
-      })
-      .then(() => {
-        this.#own[own.number] = undefined
-        this.#busy.delete(own.number)
-        this.#notify()
-      })
+    await closing
+    this.#notify()
+  }
+
+  async #close(own: OwnShard): Promise<void> {
+    try {
+      await own.close()
+    } catch (error) {
+      if (!isSojournError(error, 'STORE_FENCED')) this.#options.failed(error)
+    }
+    this.#states[own.number] = ELSEWHERE
   }
 
   /** @throws UNAVAILABLE, or the error with which a shard could not be opened */
@@ -274,9 +316,9 @@ export class Shards {
     const { clock } = this.#options
     this.poke()
     for (;;) {
-      const missing = this.#own.findIndex((own, shard) => !own && !this.otherOwner(shard))
+      const missing = this.#states.findIndex((state, shard) => !('own' in state) && !this.otherOwner(shard))
       if (missing < 0 && this.#roster.members.length > 0) return
-      const error = this.#errors.get(missing)
+      const error = this.errorOf(missing)
       // A shard that another process took while it opened here has an owner soon.
       if (error !== undefined && !isSojournError(error, 'STORE_FENCED')) throw error
       if (clock.monotonic() > untilMs)
@@ -294,17 +336,35 @@ export class Shards {
   /** Serves the other shards while some are handed over. */
   async close(): Promise<void> {
     this.#isClosing = true
-    while (this.#busy.size > 0) await this.changed()
+    while (this.#moving > 0) await this.changed()
     const leaving = this.all.values()
     const leave = async () => {
-      for (const own of leaving) if (!this.#busy.has(own.number)) await this.#leave(own)
+      for (const own of leaving) await this.#leave(own)
     }
     await Promise.all(Array.from({ length: MAX_MOVING }, leave))
-    while (this.#busy.size > 0) await this.changed()
-    this.#isClosed = true
-    this.#timer?.cancel()
-    await this.#running
+    while (this.#moving > 0) await this.changed()
+    await this.#task.close()
     await this.#options.storage.close()
     this.#notify()
+  }
+}
+
+/** The time until the next attempt to open a shard. Other processes get time to take it, because they may succeed. */
+const pauseAfter = ({ count }: Failure, { members }: Roster): number =>
+  Math.min(ROSTER_MS, (members.length > 1 ? ORPHANED_MS : RETRY_MS / 2) * 2 ** count)
+
+/** Releases the lease of a shard whose replica does not open. It may have failed before or after it took the storage. */
+const releasing = async (storage: Storage, open: () => Promise<Replica>): Promise<Replica> => {
+  const close = storage.close.bind(storage)
+  let closing: Promise<void> | undefined
+  storage.close = () => {
+    closing ??= close()
+    return closing
+  }
+  try {
+    return await open()
+  } catch (error) {
+    await storage.close().catch(() => {})
+    throw error
   }
 }

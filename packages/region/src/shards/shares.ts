@@ -38,3 +38,30 @@ export const hasSurplus = (id: string, roster: Roster): boolean => {
   const [giver] = [...counts].find(([, count]) => count === most) ?? []
   return giver === id && most - Math.min(...counts.values()) > 1
 }
+
+/** A shard that returns sooner was not opened by another process. Milliseconds. */
+const RETURN_MS = 5_000
+const MIN_PAUSE_MS = 1_000
+const MAX_PAUSE_MS = 60_000
+
+/** Pauses the handing over of shards while they come back, because their calls wait at each attempt. Times are monotonic. */
+export class Handovers {
+  readonly #givenAt = new Map<number, number>()
+  #pauseMs = 0
+  #until = Number.NEGATIVE_INFINITY
+
+  isPaused(now: number): boolean {
+    return now < this.#until
+  }
+
+  gave(shard: number, now: number): void {
+    this.#givenAt.set(shard, now)
+  }
+
+  took(shard: number, now: number): void {
+    if (this.isPaused(now) || now > (this.#givenAt.get(shard) ?? Number.NEGATIVE_INFINITY) + RETURN_MS) return
+    const isRepeated = now < this.#until + RETURN_MS
+    this.#pauseMs = isRepeated ? Math.min(MAX_PAUSE_MS, 2 * this.#pauseMs) : MIN_PAUSE_MS
+    this.#until = now + this.#pauseMs
+  }
+}

@@ -20,12 +20,16 @@ import {
   isSojournError,
   isVisible,
   LazySession,
+  notFound,
   opening,
   opensUntil,
   type ResolvedId,
   regionsNeeded,
   resolveId,
   SojournError,
+  UNCHANGED,
+  type WriteId,
+  writeIdOf,
   writtenToken,
 } from '@sojourn/core/internal'
 import type { Committed, Entry, Reading, RecordStore, TransactOptions } from '@sojourn/store'
@@ -70,6 +74,7 @@ export class Commits {
   ): MaybePromise<T> {
     const { store, settings } = this.#runtime
     const { clock } = settings.ports
+    const writeId = writeIdOf(options)
     const commit = () => {
       const made = store.transact(
         id.key,
@@ -77,15 +82,31 @@ export class Commits {
           if (reading.state === 'corrupt') return UNREADABLE
           const entry = reading.state === 'held' ? reading : undefined
           const now = clock.now()
+          if (writeId && store.writeIds.has(writeId)) return this.repeated(id, writeId, reading)
           if (shut && entry && !this.opens(id, entry.record, now)) return shut()
           return decide(entry?.record, now, entry)
         },
-        this.#checked,
+        writeId ? { checkSize: this.#checked.checkSize!, writeId } : this.#checked,
       )
       if (made instanceof Promise) this.order.enter(id.key, made)
       return made
     }
     return this.run(options, () => this.#healing(id.key, commit), answer)
+  }
+
+  /** True if a call repeats a write that was made. @throws CONNECTION_LOST if that is unknown */
+  wasMade(options: WriteOptions): boolean {
+    const writeId = writeIdOf(options)
+    return writeId !== undefined && this.#runtime.store.writeIds.has(writeId)
+  }
+
+  /** Decides about a write that was made already: its caller gets the session as it is now, if its id still opens it. */
+  repeated({ key, secret }: ResolvedId, { newId }: WriteId, reading: Reading): Decided {
+    const { subjects, settings } = this.#runtime
+    const now = settings.ports.clock.now()
+    if (reading.state !== 'held' || !subjects.shows(key, reading.record, now)) return notFound()
+    const latest = newId === undefined ? secret : resolveId(newId).secret
+    return opening(reading.record.identity?.credentials, latest, now) === 'open' ? UNCHANGED : notFound()
   }
 
   /** True if a session is live here; synchronous if the record can be read at once. */

@@ -25,7 +25,9 @@ import {
   rotateSecret,
   SojournError,
   succeedSession,
+  type WriteId,
   withNewSecret,
+  writeIdOf,
 } from '@sojourn/core/internal'
 import type { Committed, Entry } from '@sojourn/store'
 import type { Changes } from '../calls/changes.js'
@@ -90,7 +92,7 @@ export class LoginCalls {
     }
     const [subject] = names
     if (subject === undefined) return this.#commits.order.next(key, () => make(options))
-    return this.#login(names, key, options, async (late) => this.#withRoom(subject, key, () => make(late)))
+    return this.#login(names, key, options, async (late) => this.#withRoom(subject, key, late, () => make(late)))
   }
 
   async elevate<T extends object>(id: string, options: ElevateOptions): Promise<Session<T>> {
@@ -133,8 +135,11 @@ export class LoginCalls {
     const entry = await this.#commits.readHealed(key)
     const before = entry?.record.kind === 'live' ? entry.record.identity?.authentication?.stamp : undefined
     const login = (secret: SecretHash | undefined) => logins.identity(secret, options, clock.now(), before)
-    if (needsSuccessor(resolved, entry, subject, clock.now() + lifetimeMs))
-      return this.#withRoom(subject, key, () =>
+    const hasSuccessor = this.#commits.wasMade(options)
+      ? entry?.record.kind !== 'live'
+      : needsSuccessor(resolved, entry, subject, clock.now() + lifetimeMs)
+    if (hasSuccessor)
+      return this.#withRoom(subject, key, options, () =>
         this.#succeed<T>(id, options, (newSecret) => ({
           identity: login(newSecret),
           lifetimeMs,
@@ -142,8 +147,8 @@ export class LoginCalls {
           idleTimeoutMs,
         })),
       )
-    return this.#withRoom(subject, key, () => {
-      const newId = withNewSecret(id, random)
+    return this.#withRoom(subject, key, options, () => {
+      const newId = withNewSecret(id, random, writeIdOf(options)?.newId)
       const identity = login(resolveId(newId).secret)
       const request = { identity, lifetimeMs, renewal: this.#changes.renewal(idleTimeoutMs, 0), stamps: store.actor }
       return this.#commits.write(
@@ -161,7 +166,7 @@ export class LoginCalls {
     const { key, secret } = resolved
     const { order } = this.#commits
     if (secret === undefined) return order.late([key], options, (late) => this.#succeed<T>(id, late))
-    const newId = withNewSecret(id, this.#runtime.settings.ports.random)
+    const newId = withNewSecret(id, this.#runtime.settings.ports.random, writeIdOf(options)?.newId)
     const graceMs = options.grace === undefined || options.grace === 0 ? 0 : parseDuration(options.grace, 'grace')
     const { store } = this.#runtime
     const renewal = this.#changes.renewal(undefined)
@@ -186,21 +191,27 @@ export class LoginCalls {
     const { settings, store, actors } = this.#runtime
     const resolved = resolveId(id)
     await this.#commits.readHealed(resolved.key)
-    const newId = settings.newId()
+    const writeId = writeIdOf(options)
+    const newId = writeId?.newId ?? settings.newId()
     const next = resolveId(newId)
     const document = (entry: Entry) =>
       createDocument(store.viewOf(entry)!.data, actors.mint(), this.#changes.dataOptions({}))
     return this.#commits.run(
       options,
-      () => this.#handOver(resolved, next, document, login?.(next.secret!)),
+      () => this.#handOver(resolved, next, document, login?.(next.secret!), writeId),
       (made) => this.#commits.session<T>(newId, next.key, made.entry!),
     )
   }
 
   /** Runs a login if the subject may have another session, counting logins in progress. @throws SUBJECT_LIMIT */
-  #withRoom<T>(subject: SubjectHash, key: SessionKey, login: () => MaybePromise<T>): MaybePromise<T> {
+  #withRoom<T>(
+    subject: SubjectHash,
+    key: SessionKey,
+    options: WriteOptions,
+    login: () => MaybePromise<T>,
+  ): MaybePromise<T> {
     const { maxPerSubject, atLimit } = this.#runtime.settings
-    if (maxPerSubject === undefined || atLimit !== 'refuse') return login()
+    if (maxPerSubject === undefined || atLimit !== 'refuse' || this.#commits.wasMade(options)) return login()
     return this.#ifRoom(subject, key, maxPerSubject, login)
   }
 
@@ -230,10 +241,16 @@ export class LoginCalls {
     newId: ResolvedId,
     document: (entry: Entry) => Uint8Array,
     login: NewLogin | undefined,
+    writeId: WriteId | undefined,
   ): MaybePromise<Committed> {
     const { store, settings } = this.#runtime
     return store.load([id.key, newId.key], ([before, room]) => {
       const now = settings.ports.clock.now()
+      if (writeId && store.writeIds.has(writeId)) {
+        const again = this.#commits.repeated(newId, writeId, room!)
+        if ('refusal' in again) throw again.refusal
+        return store.enter(newId.key, room!, again, {})
+      }
       if (before!.state === 'corrupt') throw UNREADABLE.refusal
       const entry = before!.state === 'held' ? before : undefined
       if (entry && !this.#commits.opens(id, entry.record, now)) throw notFound().refusal
@@ -246,7 +263,7 @@ export class LoginCalls {
       if ('refusal' in decided) throw decided.refusal
       const ending = this.#commits.ending(id.key, entry?.record, now, 'rotated')
       if ('refusal' in ending) throw ending.refusal
-      const created = store.enter(newId.key, room!, decided, {})
+      const created = store.enter(newId.key, room!, decided, { writeId })
       const ended = store.enter(id.key, before!, ending, { isAdmitted: true })
       return { ...created, sequence: ended.sequence, done: ended.done, bytes: created.bytes + ended.bytes }
     })

@@ -20,8 +20,8 @@ import {
   cutOff,
   cutoffKey,
   DEFAULT_END_REASON,
-  IF_KNOWN,
   isFarAhead,
+  isIfKnown,
   isSojournError,
   isVisible,
   MAX_EXCEPT,
@@ -93,7 +93,7 @@ export class SubjectCalls {
     const session = sid ? logins.providerSession(sid) : undefined
     const hash = subject === undefined && session ? undefined : logins.hashOf(subject!)
     return this.#ending((hash ?? session)!, except, options, async (late) =>
-      this.#cut(await this.#nameOf(hash, session, IF_KNOWN in options), except, late),
+      this.#cut(await this.#nameOf(hash, session, isIfKnown(options)), except, late),
     )
   }
 

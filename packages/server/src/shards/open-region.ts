@@ -78,7 +78,7 @@ export const openServedRegion = async ({
       },
     },
   )
-  whole = new WholeRegion(region, calls(region), clock)
+  whole = new WholeRegion(region, calls(region))
   const { read, write } = config.settings.consistency
   const seen = metrics.called.bind(metrics)
   const sessions = new MeteredSessions({ sessions: region, clock, read, write, seen })

@@ -1,5 +1,5 @@
 /** The calls of operators that each shard answers, wherever it runs. */
-import { type EventKind, SojournError } from '@sojourn/core/internal'
+import type { EventKind } from '@sojourn/core/internal'
 import { answerAsOwner, type OwnerRequest } from '@sojourn/protocols'
 import type { EventPage, Replica, ReplicaStatus } from '@sojourn/replica'
 import { DIGEST_SLICES, type EventPosition } from '@sojourn/wire'
@@ -57,7 +57,3 @@ type Calls = typeof SHARD_CALLS
 export type ShardCall = keyof Calls
 export type ArgumentsOf<N extends ShardCall> = Parameters<Calls[N]> extends [unknown, unknown?, ...infer A] ? A : never
 export type ResultOf<N extends ShardCall> = Awaited<ReturnType<Calls[N]>>
-
-/** The error for a shard that this process does not run. */
-export const notHere = (shard: number): SojournError =>
-  new SojournError('SHARD_MOVED', `another process runs shard ${shard}`)

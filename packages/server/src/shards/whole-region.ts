@@ -1,13 +1,12 @@
-/** Makes the calls of operators on all shards and servers of the region, wherever they run. */
-import { type Clock, isSojournError, type Row, SojournError } from '@sojourn/core/internal'
+/** Encodes the calls of operators for the shards and servers of the region, and answers those of other servers. */
+import { isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
-import type { Region } from '@sojourn/region'
+import { beginList, isMoved, moved, type Region } from '@sojourn/region'
 import { encodeRows, rowsIn } from '../backup/format.js'
-import { type ArgumentsOf, notHere, type ResultOf, SHARD_CALLS, type ShardCall } from './shard-calls.js'
+import { type ArgumentsOf, type ResultOf, SHARD_CALLS, type ShardCall } from './shard-calls.js'
 
 /** How long a call waits for a shard that moves. */
 const MOVE_MS = 10_000
-const MOVE_STEP_MS = 50
 /** Attempts to copy a shard that moves each time. */
 const MAX_COPIES = 5
 
@@ -23,21 +22,13 @@ type Request =
 
 const json = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value ?? null))
 
-/** The shard moved, or its process ended, before the answer. */
-const isMoved = (error: unknown): boolean =>
-  ['SHARD_MOVED', 'CONNECTION_LOST', 'REPLICA_CLOSED', 'UNAVAILABLE'].some((code) =>
-    isSojournError(error, code as never),
-  )
-
 export class WholeRegion<S extends ServerCalls> {
   readonly #region: Region
   readonly #server: S
-  readonly #clock: Clock
 
-  constructor(region: Region, server: S, clock: Clock) {
+  constructor(region: Region, server: S) {
     this.#region = region
     this.#server = server
-    this.#clock = clock
   }
 
   /** The number of shards. */
@@ -72,7 +63,7 @@ export class WholeRegion<S extends ServerCalls> {
 
   #rowsHere(shard: number): AsyncIterable<readonly Row[]> {
     const replica = this.#region.replicas.get(shard)
-    if (replica === undefined) throw notHere(shard)
+    if (replica === undefined) throw moved(shard)
     return replica.rows()
   }
 
@@ -82,47 +73,14 @@ export class WholeRegion<S extends ServerCalls> {
    * @returns the results by the number of the shard
    * @throws UNAVAILABLE if no process runs a shard
    */
-  async onShards<N extends ShardCall>(
-    name: N,
+  onShards<N extends ShardCall>(
+    call: N,
     args: ArgumentsOf<N>,
-    shards: readonly number[] = Array.from({ length: this.count }, (_, shard) => shard),
+    numbers: readonly number[] = Array.from({ length: this.count }, (_, shard) => shard),
   ): Promise<ReadonlyMap<number, ResultOf<N>>> {
-    const results = new Map<number, ResultOf<N>>()
-    await this.#whileMoving(async () => {
-      const missing = shards.filter((shard) => !results.has(shard))
-      const answers = await Promise.all(this.#byServer(missing).map((group) => this.#ask(name, args, ...group)))
-      for (const [shard, result] of answers.flatMap((answer) => Object.entries(answer)))
-        results.set(Number(shard), result as ResultOf<N>)
-      const moving = shards.find((shard) => !results.has(shard))
-      if (moving !== undefined) throw notHere(moving)
-    })
-    return results
-  }
-
-  /** Groups shards by the id of their server, which is undefined for this one. */
-  #byServer(shards: readonly number[]): [server: string | undefined, shards: number[]][] {
-    const { replicas, roster } = this.#region
-    const groups = new Map<string | undefined, number[]>()
-    for (const shard of shards) {
-      const server = replicas.has(shard) ? undefined : roster.owners[shard]?.id
-      if (server !== undefined || replicas.has(shard)) groups.set(server, [...(groups.get(server) ?? []), shard])
-    }
-    return [...groups]
-  }
-
-  async #ask(
-    call: ShardCall,
-    args: readonly unknown[],
-    server: string | undefined,
-    shards: readonly number[],
-  ): Promise<Record<number, unknown>> {
-    try {
-      if (server === undefined) return await this.#here(call, shards, args)
-      return (await this.#answerOf(server, { call, shards, args })) as Record<number, unknown>
-    } catch (error) {
-      if (isMoved(error)) return {}
-      throw error
-    }
+    const ask = (owner: Member | undefined, shards: readonly number[]) =>
+      owner ? this.#answerOf(owner.id, { call, shards, args }) : this.#here(call, shards, args)
+    return this.#region.askOwners(numbers, (...asked) => ask(...asked) as Promise<Record<number, ResultOf<N>>>, MOVE_MS)
   }
 
   async #answerOf(server: string, request: Request): Promise<unknown> {
@@ -174,7 +132,7 @@ export class WholeRegion<S extends ServerCalls> {
   /** If the shard moves meanwhile, its new owner copies it again. */
   async *#rowsOf(shard: number): AsyncGenerator<readonly Row[]> {
     for (let attempt = 1; ; attempt++) {
-      const copy = await this.#whileMoving(() => this.#beginRows(shard))
+      const copy = await this.#beginRows(shard)
       let last: readonly Row[] = []
       try {
         for await (const rows of copy) {
@@ -191,32 +149,13 @@ export class WholeRegion<S extends ServerCalls> {
   }
 
   async #beginRows(shard: number): Promise<AsyncIterable<readonly Row[]>> {
-    const [group] = this.#byServer([shard])
-    if (group === undefined) throw notHere(shard)
-    const [server] = group
-    if (server === undefined) return this.#rowsHere(shard)
-    const parts = this.#send(server, { rowsOf: shard })[Symbol.asyncIterator]()
-    const first = await parts.next()
-    return (async function* () {
-      try {
-        for (let part = first; !part.done; part = await parts.next()) yield rowsIn(part.value)
-      } finally {
-        await parts.return?.()
-      }
-    })()
+    const begin = async (owner: Member | undefined) => ({
+      [shard]: await beginList(owner ? this.#rowsAt(owner, shard) : this.#rowsHere(shard)),
+    })
+    return (await this.#region.askOwners([shard], begin, MOVE_MS)).get(shard)!
   }
 
-  async #whileMoving<T>(attempt: () => Promise<T>): Promise<T> {
-    const until = this.#clock.monotonic() + MOVE_MS
-    for (;;) {
-      try {
-        return await attempt()
-      } catch (error) {
-        if (!isMoved(error)) throw error
-        if (this.#clock.monotonic() >= until)
-          throw new SojournError('UNAVAILABLE', 'a part of the sessions has no server', { cause: error })
-      }
-      await new Promise<void>((resolve) => this.#clock.after(MOVE_STEP_MS, resolve))
-    }
+  async *#rowsAt(owner: Member, shard: number): AsyncGenerator<readonly Row[]> {
+    for await (const part of this.#send(owner.id, { rowsOf: shard })) yield rowsIn(part)
   }
 }

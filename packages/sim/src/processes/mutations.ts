@@ -88,8 +88,8 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     'keep-a-lost-shard',
     'a process goes on with a shard that the database has given to another one',
     'region/dist/shards/shards.js',
-    'this.#lose(own);\n        for (const [shard, owner]',
-    ';\n        for (const [shard, owner]',
+    'this.#lose(state.own);',
+    ';',
     20,
   ),
   mutation(
@@ -105,7 +105,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     'a read shows the change of another region while other processes still show their copy of the session',
     'region/dist/routing/grants.js',
     'if (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0)',
-    'if (!CALLS[name].changes || (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0))',
+    'if (!call.declaration.changes || (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0))',
     30,
   ),
   mutation(

@@ -1,0 +1,115 @@
+/** The lifecycle of background work: timers, pauses and running steps, which all end with one `close`. */
+import type { Clock, Timer } from './ports.js'
+
+export interface Deferred<T = void> {
+  readonly promise: Promise<T>
+  readonly resolve: (value: T) => void
+  readonly reject: (error: unknown) => void
+}
+
+/** `Promise.withResolvers`, which Node.js 20 lacks. */
+export const deferred = <T = void>(): Deferred<T> => {
+  let resolve!: (value: T) => void
+  let reject!: (error: unknown) => void
+  const promise = new Promise<T>((yes, no) => {
+    resolve = yes
+    reject = no
+  })
+  return { promise, resolve, reject }
+}
+
+/** A pause that does not keep the process alive. */
+export const sleep = (clock: Pick<Clock, 'after'>, ms: number): Promise<void> =>
+  new Promise((resolve) => void clock.after(ms, resolve))
+
+/** Lets other tasks run, even if nothing else in a loop waits. */
+export const nextTurn = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
+
+/** Counts running steps, so that their owner can wait for the last one. */
+export class OpenWork {
+  #size = 0
+  #idle: Deferred | undefined
+
+  enter(): void {
+    this.#size++
+  }
+
+  leave(): void {
+    if (--this.#size > 0) return
+    this.#idle?.resolve()
+    this.#idle = undefined
+  }
+
+  /** Counts a step until it is over. */
+  track<T>(step: Promise<T>): Promise<T> {
+    this.enter()
+    return step.finally(() => this.leave())
+  }
+
+  /** Resolves when no step is running; undefined if that is now. */
+  idle(): Promise<void> | undefined {
+    if (this.#size === 0) return undefined
+    this.#idle ??= deferred()
+    return this.#idle.promise
+  }
+}
+
+/**
+ * Background work with one next step. After {@link close}, no timer fires.
+ * @example
+ * const task = new Task(clock)
+ * task.every(1_000, () => sweep())
+ * await task.close()
+ */
+export class Task extends OpenWork {
+  readonly #clock: Pick<Clock, 'after'>
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(clock: Pick<Clock, 'after'>) {
+    super()
+    this.#clock = clock
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** The timer of the next step; undefined if none is planned. */
+  get timer(): Timer | undefined {
+    return this.#timer
+  }
+
+  /** Plans the next step, in place of one that was planned before. */
+  after(delayMs: number, step: () => unknown): void {
+    this.cancel()
+    if (this.#isClosed) return
+    this.#timer = this.#clock.after(delayMs, () => {
+      this.#timer = undefined
+      step()
+    })
+  }
+
+  /** Repeats a step, with a pause before each. An asynchronous step must not reject, and `close` waits for it. */
+  every(pauseMs: number, step: () => unknown): void {
+    const again = () => this.every(pauseMs, step)
+    this.after(pauseMs, () => {
+      const running = step()
+      if (running instanceof Promise) this.track(running).then(again)
+      else again()
+    })
+  }
+
+  /** Drops the planned step. */
+  cancel(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+  }
+
+  /** Drops the planned step and all later ones. Resolves when the running ones are over; undefined without any. */
+  close(): Promise<void> | undefined {
+    this.#isClosed = true
+    this.cancel()
+    return this.idle()
+  }
+}
