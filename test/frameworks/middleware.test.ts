@@ -162,9 +162,9 @@ describe('sessions of any framework', () => {
   it.each([
     ['before it was written', false],
     ['after it was written', true],
-  ])('[WEB-5] writes once if the process that runs the store dies %s', async (_when, isWritten) => {
+  ])('[WEB-5] writes once if its server dies %s', async (_when, isWritten) => {
     const { eu } = await open()
-    const browser = browse({ sessions: eu, subject: (session) => session.user, counters: ['/views'] })
+    const browser = browse({ sessions: eu, subject: (session) => session.user, counters: ['/count'] })
     const lossy = new Proxy(eu, {
       get(target, name) {
         if (/Now$/.test(String(name))) return undefined
@@ -185,8 +185,11 @@ describe('sessions of any framework', () => {
     await browser.visit((session) => Object.assign(session, { views: 2 }))
     await browser.visit((session) => Object.assign(session, { user: 'ada' }))
     expect(await browser.visit(all)).toEqual({ views: 2, user: 'ada' })
+    lost.delete('replace')
+    await expect(browser.visit((session) => Object.assign(session, { count: 1 }))).rejects.toThrow('CONNECTION_LOST')
+    expect(await browser.visit(all)).toEqual({ views: 2, user: 'ada', ...(isWritten && { count: 1 }) })
     await browser.visit((session) => session.destroy())
     expect(await browser.visit(all)).toEqual({})
-    expect([...lost]).toEqual(['create', 'replace', 'elevate', 'end'])
+    expect([...lost]).toEqual(['create', 'elevate', 'replace', 'end'])
   })
 })

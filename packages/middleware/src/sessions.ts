@@ -4,15 +4,13 @@ import {
   type AtOnce,
   assignedIn,
   type Data,
+  diff,
   type IsAssigned,
-  isPlainObject,
   isSojournError,
-  keysOf,
   type MaybePromise,
   type ReplaceOptions,
   type Session,
   type SessionApi,
-  sameValue,
   type TouchOptions,
 } from '@sojourn/core/internal'
 
@@ -40,7 +38,10 @@ export const repeatLost = <T>(call: () => Promise<T>): Promise<T> =>
 
 type Replacing = ReplaceOptions & { readonly base: Data }
 
-/** Writes the differences between `base` and `next`, once, even if the first answer was lost. */
+/**
+ * Writes the differences between `base` and `next`. If the answer is lost with a server, fields are written again. An
+ * increment fails instead, because the data does not show if it was made.
+ */
 export const replaceSession = (
   sessions: Sessions,
   id: string,
@@ -54,20 +55,13 @@ export const replaceSession = (
       : sessions.replace(id, next, { ...options, assigned: assignedIn(options.base, next, isAssigned) })
   const made = replace(options)
   if (!types.isPromise(made)) return made
-  return made.catch(async (error: unknown) => {
-    if (!isSojournError(error, 'CONNECTION_LOST')) throw error
-    const found = await sessions.get<Data>(id)
-    if (found && sameValue(found.data, next)) return found
-    if (sameValue(found?.data, options.base)) return replace(options)
-    // Others have written, too. Fields can be written again, but an increment could count twice.
-    const { base, counters = [] } = options
-    return replace({ ...options, base: counters.reduce((data, path) => withValue(data, next, keysOf(path)), base) })
+  return made.catch((error: unknown) => {
+    if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, options)) throw error
+    return replace(options)
   })
 }
 
-/** A copy of `data` that has the value of `other` at a path. */
-const withValue = (data: Data, other: Data, [key = '', ...rest]: readonly string[]): Data => {
-  const [was, is] = [data[key], other[key]]
-  const isDeeper = rest.length > 0 && isPlainObject(was) && isPlainObject(is)
-  return { ...data, [key]: isDeeper ? withValue(was as Data, is as Data, rest) : is } as Data
-}
+const hasIncrement = (next: Data, { base, counters }: Replacing): boolean =>
+  diff(base, next, { maxDepth: Number.POSITIVE_INFINITY, counters: new Set(counters) }).some(
+    ({ kind }) => kind === 'increment',
+  )
