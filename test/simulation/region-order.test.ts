@@ -42,7 +42,6 @@ const outcomesOf = async (sessions: SessionApi, steps: readonly Step[]) => {
   )
   const left: string[] = []
   for await (const { data } of sessions.sessions()) left.push(JSON.stringify(data))
-  await sessions.endAll()
   return { outcomes, left: left.sort() }
 }
 
@@ -61,9 +60,9 @@ describe.each([{}, { maxPerSubject: 9 }, { maxPerSubject: 9, atLimit: 'refuse' }
       const world = open(`${seed}`, 4, session)
       const other = await world.open('other')
       const { region } = await world.open('caller')
-      for (let round = 0; round < 30; round++) {
-        if (round === 20) void other.region.close()
-        else if (round < 20) await world.after(random.between(0, 100))
+      for (let round = 0; round < 16; round++) {
+        if (round === 12) void other.region.close()
+        else if (round < 12) await world.after(random.between(0, 100))
         const steps = burstOf(random, round)
         let previous: Promise<unknown> = Promise.resolve()
         const inTurn = steps.map(

@@ -1,5 +1,7 @@
 /** Applies calls about one session in the order in which they were made, even if some have to wait. */
-import type { MaybePromise, SessionKey } from '@sojourn/core/internal'
+
+import type { MaybePromise, SessionKey, SubjectHash } from '@sojourn/core/internal'
+import { deferred } from '@sojourn/core/internal'
 import type { Committed, Reading, RecordStore } from '@sojourn/store'
 
 /** The option that holds a call's commit hook. */
@@ -42,6 +44,12 @@ export interface EndOfAll {
   readonly spared: Set<string>
 }
 
+interface Login {
+  readonly key: SessionKey
+  /** The subject, then the provider's session if there is one. */
+  readonly names: readonly SubjectHash[]
+}
+
 /**
  * Most calls take effect at once. An end, a login or an end of many sessions first reads or asks others, and later
  * calls about its sessions wait until it has committed. Each entry has a waiting caller, so their number is bounded.
@@ -50,6 +58,8 @@ export class CallOrder {
   /** For each session, resolves when all earlier calls have taken effect. */
   readonly #effects = new Map<string, Promise<void>>()
   readonly #endings = new Set<EndOfAll>()
+  /** Logins without an answer, whose sessions the store may not list under their names yet. */
+  readonly logins = new Set<Login>()
   #isEndingEarly = false
   /** Resolves when all earlier ends of all sessions are complete. */
   #ended: Promise<unknown> = Promise.resolve()
@@ -77,18 +87,20 @@ export class CallOrder {
   ): Promise<T> {
     const earlier = new Set(after.map((key) => this.#earlier(key)))
     earlier.delete(undefined)
-    let over = () => {}
-    const effect = new Promise<void>((resolve) => {
-      over = resolve
-    })
+    const { promise: effect, resolve: over } = deferred()
     this.#enter(holds, effect)
-    const hook: Hook = ({ done }) => void settled(done).then(over)
+    const hook: Hook = ({ done }) => void settled(done).then(() => over())
     try {
       if (earlier.size > 0) await Promise.all(earlier)
       return await call({ ...options, [COMMITTED]: hook })
     } finally {
       over()
     }
+  }
+
+  /** True if an earlier call about the session has not taken effect. */
+  isPending(key: string): boolean {
+    return this.#effects.has(key)
   }
 
   /** Makes later calls about a session wait for `effect`. */
@@ -134,9 +146,9 @@ export class CallOrder {
   }
 
   /** Protects a new session from ends that were called earlier. Returns a function to call when it has been created. */
-  creating(key: string): () => void {
+  creating(): (key: SessionKey) => void {
     const endings = [...this.#endings]
-    return () => {
+    return (key) => {
       for (const { spared } of endings) spared.add(key)
     }
   }

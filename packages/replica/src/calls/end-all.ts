@@ -1,6 +1,6 @@
 /** Ends all sessions of a region in parallel, with a timeout that restarts on progress. */
 import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { nextTurn, SojournError } from '@sojourn/core/internal'
 
 /** Parallel ends: enough to keep the disk and the links busy, and few compared with `limits.maxPendingCommits`. */
 const MAX_UNDER_WAY = 512
@@ -62,14 +62,15 @@ export const endAll = ({ clock, slices, end, stallMs }: EndAllOptions): Promise<
     }
     const run = async () => {
       for (const slice of slices) {
-        for (const key of await slice()) {
+        const keys = await slice()
+        for (const key of keys) {
           if (underWay >= MAX_UNDER_WAY) await isDown(MAX_UNDER_WAY / 2)
           if (isOver) return
           begin(key)
         }
         progressed()
         // Lets other tasks run, even with a synchronous engine.
-        await new Promise<void>((go) => clock.soon(go))
+        if (keys.length > 0) await nextTurn(clock)
       }
       await isDown(0)
       if (!isOver) settle(() => resolve(count))

@@ -90,7 +90,7 @@ export class Ends {
       reading.state === 'held' && !spared.has(key) && subjects.shows(key, reading.record, clock.now())
     const endEarly = (key: SessionKey) => {
       if (early.has(key)) return
-      const reading = glance(store, key)
+      const reading = order.isPending(key) ? undefined : glance(store, key)
       if (reading && !isDue(key, reading)) return
       early.set(key, NOT_COUNTED)
       const ended = order.late([key], options, async (write) =>

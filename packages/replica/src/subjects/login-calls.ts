@@ -41,6 +41,9 @@ const LOGGED_OUT: Refusal = {
   }),
 }
 
+/** See `CallOrder.creating`. */
+type Created = (key: SessionKey) => void
+
 type NewLogin = NonNullable<Parameters<typeof succeedSession>[2]['login']>
 
 export class LoginCalls {
@@ -71,7 +74,7 @@ export class LoginCalls {
     const names = logins.namesOf(options)
     // A login may start a new limit before this call ends.
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
-    const created = this.#commits.order.creating(key)
+    const created = this.#commits.order.creating()
     const make = (made: WriteOptions) => {
       // Created when it is its turn, so that the login is later than the ends for which it has waited.
       const identity = logins.identity(secret, options, clock.now())
@@ -85,7 +88,7 @@ export class LoginCalls {
           return subjects.cutOf(key, decided.next as LiveRecord) ? LOGGED_OUT : decided
         },
         ({ entry }) => {
-          created()
+          created(key)
           return this.#commits.session<T>(id, key, entry!)
         },
       )
@@ -98,7 +101,8 @@ export class LoginCalls {
   async elevate<T extends object>(id: string, options: ElevateOptions): Promise<Session<T>> {
     const resolved = resolveId(id)
     const names = this.#runtime.logins.namesOf(options)
-    return this.#login(names, resolved.key, options, (late) => this.#elevate<T>(id, resolved, names[0]!, late))
+    const created = this.#commits.order.creating()
+    return this.#login(names, resolved.key, options, (late) => this.#elevate<T>(id, resolved, names[0]!, late, created))
   }
 
   /**
@@ -118,7 +122,9 @@ export class LoginCalls {
       for (const cutoff of cutoffs) order.follow(session.handle, cutoff)
       return session
     }
-    return order.late([key, ...names], options, make, [key, ...cutoffs])
+    const underWay = { key, names }
+    order.logins.add(underWay)
+    return order.late([key, ...names], options, make, [key, ...cutoffs]).finally(() => order.logins.delete(underWay))
   }
 
   async #elevate<T extends object>(
@@ -126,6 +132,7 @@ export class LoginCalls {
     resolved: ResolvedId,
     subject: SubjectHash,
     options: ElevateOptions,
+    created: Created,
   ): Promise<Session<T>> {
     const { settings, store, logins } = this.#runtime
     const { key } = resolved
@@ -140,7 +147,7 @@ export class LoginCalls {
       : needsSuccessor(resolved, entry, subject, clock.now() + lifetimeMs)
     if (hasSuccessor)
       return this.#withRoom(subject, key, options, () =>
-        this.#succeed<T>(id, options, (newSecret) => ({
+        this.#succeed<T>(id, options, created, (newSecret) => ({
           identity: login(newSecret),
           lifetimeMs,
           prolongedMs: settings.maxLifetimeMs,
@@ -165,7 +172,10 @@ export class LoginCalls {
     const resolved = resolveId(id)
     const { key, secret } = resolved
     const { order } = this.#commits
-    if (secret === undefined) return order.late([key], options, (late) => this.#succeed<T>(id, late))
+    if (secret === undefined) {
+      const created = order.creating()
+      return order.late([key], options, (late) => this.#succeed<T>(id, late, created))
+    }
     const newId = withNewSecret(id, this.#runtime.settings.ports.random, writeIdOf(options)?.newId)
     const graceMs = options.grace === undefined || options.grace === 0 ? 0 : parseDuration(options.grace, 'grace')
     const { store } = this.#runtime
@@ -186,6 +196,7 @@ export class LoginCalls {
   async #succeed<T extends object>(
     id: string,
     options: WriteOptions,
+    created: Created,
     login?: (secret: string) => NewLogin,
   ): Promise<Session<T>> {
     const { settings, store, actors } = this.#runtime
@@ -199,7 +210,10 @@ export class LoginCalls {
     return this.#commits.run(
       options,
       () => this.#handOver(resolved, next, document, login?.(next.secret!), writeId),
-      (made) => this.#commits.session<T>(newId, next.key, made.entry!),
+      (made) => {
+        created(next.key)
+        return this.#commits.session<T>(newId, next.key, made.entry!)
+      },
     )
   }
 

@@ -66,7 +66,8 @@ export class SubjectCalls {
 
   async endOthers(id: string, options: EndHandleOptions): Promise<EndReceipt> {
     const { key } = resolveId(id)
-    const subject = subjectOf(glance(this.#runtime.store, key))
+    const login = [...this.#commits.order.logins].findLast((each) => each.key === key)
+    const subject = login?.names[0] ?? subjectOf(glance(this.#runtime.store, key))
     const end = (late: EndHandleOptions) => this.#endOthers(id, late)
     return subject === undefined
       ? this.#commits.order.late([key], options, end)
@@ -126,7 +127,8 @@ export class SubjectCalls {
     options: EndHandleOptions,
     end: (options: EndHandleOptions) => Promise<EndReceipt>,
   ): Promise<EndReceipt> {
-    const holds = [cutoffKey(name), ...this.#runtime.subjects.keysNow(name)]
+    const logins = [...this.#commits.order.logins].flatMap(({ key, names }) => (names.includes(name) ? key : []))
+    const holds = [...new Set([cutoffKey(name), ...logins, ...this.#runtime.subjects.keysNow(name)])]
     return this.#commits.order.late(holds, options, end, [name, ...except, ...holds])
   }
 
