@@ -25,7 +25,8 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
 export { fillRegion } from './fill-region.js'
 export type { RegionHost } from './host.js'
 export type { RegionOptions, RegionPorts } from './options.generated.js'
-export { ownAddress, type ProcessSockets } from './process-sockets.js'
+export { ownAddress } from './own-address.js'
+export type { ProcessSockets } from './process-sockets.js'
 export { Region } from './region.js'
 export { forgetRestored, isRestored } from './restored-region.js'
 /** @internal For requests of operators, which `Region.askOwners` routes. */

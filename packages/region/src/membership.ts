@@ -4,6 +4,7 @@ import { GRANT_MS } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
 import { RegionLinks } from './links/region-links.js'
 import type { RegionSettings } from './options.js'
+import { advertisedUrl } from './own-address.js'
 import { checkRestored } from './restored-region.js'
 import { Grants } from './routing/grants.js'
 import { Processes } from './routing/processes.js'
@@ -28,7 +29,7 @@ export const joinRegion = async (
 ) => {
   let shards: Shards | undefined
   const { clock, random, engine } = settings
-  const { around = (engine) => engine } = host
+  const { around = (engine) => engine, currentLocation } = host
   const id = Buffer.from(random.bytes(8)).toString('hex')
   const links = new RegionLinks(settings, () => shards!, failed)
   const processes = new Processes({
@@ -43,8 +44,9 @@ export const joinRegion = async (
   const grants = new Grants(clock, settings.maxGrants)
   // The next owner of a shard does not know the copies, so they end before the lease.
   const mayGrant = () => shards?.isHeld(GRANT_MS) === true && shards.all.every(({ isOpen }) => isOpen)
-  const member = { id, address: await processes.listen(served, { watches: grants.watches, mayGrant }) }
-  const connecting = engine.connect(String(settings.location), { ...settings, member, lost: failed })
+  const listening = await processes.listen(served, { watches: grants.watches, mayGrant })
+  const member = { id, address: advertisedUrl(listening, settings.advertise) }
+  const connecting = engine.connect(String(settings.location), { ...settings, member, currentLocation, lost: failed })
   const storage = await checkRestored(connecting, host.awaitsRestored).catch((error: unknown) =>
     processes.close().then(() => Promise.reject(error)),
   )
