@@ -98,13 +98,8 @@ export { createDocument } from './document-creation.js'
 export { spliceChange, spliceEdits } from './document-splice.js'
 export { durationMs, parseDuration, shortPeriod, shortTimeout, warnOfShort } from './duration.js'
 export * from './edge.js'
-<<<<<<< HEAD
 export { asUncertain, httpStatusOf, parseError } from './errors.js'
-export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind } from './event-sink.js'
-=======
-export { httpStatusOf, parseError } from './errors.js'
 export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind, PARTIAL_SUFFIX } from './event-sink.js'
->>>>>>> origin/main
 export {
   type Authentication,
   compareAuthentications,
