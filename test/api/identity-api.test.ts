@@ -196,6 +196,14 @@ describe('elevate', () => {
 })
 
 describe('rotate', () => {
+  it('[CRED-2] gives each tab an id that works, and refuses more tabs than a session keeps ids', async () => {
+    const eu = await open()
+    const { id } = await eu.create({})
+    const tabs = await Promise.all(Array.from({ length: 128 }, () => eu.rotate(id, { grace: '10m' })))
+    await refuses(eu.rotate(id, { grace: '10m' }), 'OVERLOADED')
+    expect(await Promise.all([id, ...tabs.map((tab) => tab.id)].map((each) => eu.get(each)))).not.toContain(undefined)
+  })
+
   it('[API-1] gives a new id of the same session, and the old one is dead at once where nobody says', async () => {
     const eu = await open()
     const old = await eu.create({ n: 1 })

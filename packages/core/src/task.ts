@@ -18,9 +18,29 @@ export const deferred = <T = void>(): Deferred<T> => {
   return { promise, resolve, reject }
 }
 
-/** A pause that does not keep the process alive. */
-export const sleep = (clock: Pick<Clock, 'after'>, ms: number): Promise<void> =>
-  new Promise((resolve) => void clock.after(ms, resolve))
+/** @param isHeld true to keep the process alive meanwhile */
+export const sleep = (clock: Pick<Clock, 'after'>, ms: number, isHeld = false): Promise<undefined> =>
+  new Promise((resolve) => {
+    const timer = clock.after(ms, () => resolve(undefined))
+    if (isHeld) timer.hold()
+  })
+
+/** A pause that can be ended early. */
+export interface Pause {
+  readonly over: Promise<void>
+  readonly end: () => void
+  readonly timer: Timer
+}
+
+export const pause = (clock: Pick<Clock, 'after'>, ms: number): Pause => {
+  const { promise, resolve } = deferred()
+  const timer = clock.after(ms, resolve)
+  const end = () => {
+    timer.cancel()
+    resolve()
+  }
+  return { over: promise, end, timer }
+}
 
 /** Lets other tasks run, even if nothing else in a loop waits. */
 export const nextTurn = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
@@ -29,6 +49,10 @@ export const nextTurn = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promi
 export class OpenWork {
   #size = 0
   #idle: Deferred | undefined
+
+  get isBusy(): boolean {
+    return this.#size > 0
+  }
 
   enter(): void {
     this.#size++
@@ -82,7 +106,7 @@ export class Task extends OpenWork {
 
   /** Plans the next step, in place of one that was planned before. */
   after(delayMs: number, step: () => unknown): void {
-    this.cancel()
+    this.#cancel()
     if (this.#isClosed) return
     this.#timer = this.#clock.after(delayMs, () => {
       this.#timer = undefined
@@ -90,18 +114,15 @@ export class Task extends OpenWork {
     })
   }
 
-  /** Repeats a step, with a pause before each. An asynchronous step must not reject, and `close` waits for it. */
-  every(pauseMs: number, step: () => unknown): void {
-    const again = () => this.every(pauseMs, step)
+  /** Repeats a step, with a pause before each. */
+  every(pauseMs: number, step: () => void): void {
     this.after(pauseMs, () => {
-      const running = step()
-      if (running instanceof Promise) this.track(running).then(again)
-      else again()
+      this.every(pauseMs, step)
+      step()
     })
   }
 
-  /** Drops the planned step. */
-  cancel(): void {
+  #cancel(): void {
     this.#timer?.cancel()
     this.#timer = undefined
   }
@@ -109,7 +130,7 @@ export class Task extends OpenWork {
   /** Drops the planned step and all later ones. Resolves when the running ones are over; undefined without any. */
   close(): Promise<void> | undefined {
     this.#isClosed = true
-    this.cancel()
+    this.#cancel()
     return this.idle()
   }
 }

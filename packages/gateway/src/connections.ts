@@ -1,7 +1,7 @@
 /** Keeps track of all client connections, and closes them. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Clock, Timer } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import type { Clock } from '@sojourn/core/internal'
+import { type Pause, pause, SojournError } from '@sojourn/core/internal'
 import type { ShardOwners } from '@sojourn/wire'
 import type { Connected } from './connection-host.js'
 import type { ClientLimits } from './limits.js'
@@ -17,7 +17,7 @@ export class Connections {
   readonly #known = new Set<Connected>()
   /** Until this process knows more, clients send all calls to it. */
   #owners: ShardOwners = { urls: [], owners: [] }
-  #empty = () => {}
+  #draining: Pause | undefined
   isDraining = false
 
   constructor(clock: Clock, limits: ClientLimits) {
@@ -68,7 +68,7 @@ export class Connections {
   ended(connection: Connected): void {
     this.#known.delete(connection)
     this.#connections.delete(connection)
-    if (this.#connections.size === 0) this.#empty()
+    if (this.#connections.size === 0) this.#draining?.end()
   }
 
   recheck(): void {
@@ -87,12 +87,8 @@ export class Connections {
   async drain(drainMs: number): Promise<void> {
     for (const connection of this.#connections) connection.drain()
     if (drainMs > 0 && this.#connections.size > 0) {
-      let timer: Timer | undefined
-      await new Promise<void>((resolve) => {
-        this.#empty = resolve
-        timer = this.#clock.after(drainMs, resolve)
-      })
-      timer?.cancel()
+      this.#draining = pause(this.#clock, drainMs)
+      await this.#draining.over
     }
     for (const connection of this.#connections) connection.destroy()
   }

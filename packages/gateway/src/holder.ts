@@ -1,16 +1,12 @@
 /** Knows until when another process of the region may show its copies of sessions. */
-import type { Clock, Timer } from '@sojourn/core/internal'
+
+import type { Clock } from '@sojourn/core/internal'
+import { type Pause, pause } from '@sojourn/core/internal'
 import { GRANT_MS } from '@sojourn/wire'
 import type { ConnectionHost } from './connection-host.js'
 import type { Watches } from './watches.js'
 
 /** The copies that one `changed` message takes back. */
-interface Taken {
-  readonly over: Promise<void>
-  readonly resolve: () => void
-  readonly timer: Timer
-}
-
 /**
  * The process uses its copies for {@link GRANT_MS} after it sent the last answered ping. That ping arrived later than it
  * was sent, so waiting as long from its arrival is enough. Later pings do not count: their answers follow the message
@@ -24,9 +20,9 @@ export class Holder {
   /** False if copies that rely on the last ping could outlast the lease of this process. */
   #mayHold = false
   /** Belongs to the next message. */
-  #next: Taken | undefined
-  /** Sent and not confirmed, the oldest first. */
-  #sent: Taken[] = []
+  #next: Pause | undefined
+  /** Sent and not confirmed, the oldest first. Undefined for a message with copies that nobody waits for. */
+  #sent: (Pause | undefined)[] = []
   #confirmed = 0
 
   constructor({ clock, watches, mayGrant }: Pick<ConnectionHost, 'clock' | 'watches' | 'mayGrant'>) {
@@ -57,20 +53,15 @@ export class Holder {
     if (this.#next) return this.#next.over
     const leftMs = this.#leftMs
     if (leftMs === 0) return undefined
-    let resolve!: () => void
-    const over = new Promise<void>((done) => {
-      resolve = done
-    })
-    const timer = this.#clock.after(leftMs, resolve)
+    this.#next = pause(this.#clock, leftMs)
     // An answer waits for it.
-    timer.hold()
-    this.#next = { over, resolve, timer }
-    return over
+    this.#next.timer.hold()
+    return this.#next.over
   }
 
   /** The `changed` message was sent. */
   sent(): void {
-    this.#sent.push(this.#next ?? NOTHING)
+    this.#sent.push(this.#next)
     this.#next = undefined
   }
 
@@ -79,7 +70,7 @@ export class Holder {
     const count = Math.min(changes - this.#confirmed, this.#sent.length)
     if (count <= 0) return
     this.#confirmed += count
-    for (const taken of this.#sent.splice(0, count)) end(taken)
+    for (const taken of this.#sent.splice(0, count)) taken?.end()
   }
 
   /**
@@ -95,17 +86,8 @@ export class Holder {
 
   #left(): void {
     this.#pingedAt = Number.NEGATIVE_INFINITY
-    for (const taken of this.#sent.splice(0)) end(taken)
-    if (this.#next) end(this.#next)
+    for (const taken of this.#sent.splice(0)) taken?.end()
+    this.#next?.end()
     this.#next = undefined
   }
-}
-
-const NO_TIMER: Timer = { cancel() {}, hold() {}, release() {} }
-/** A message with copies that nobody waits for. */
-const NOTHING: Taken = { over: Promise.resolve(), resolve() {}, timer: NO_TIMER }
-
-const end = ({ timer, resolve }: Taken): void => {
-  timer.cancel()
-  resolve()
 }

@@ -1,6 +1,6 @@
 /** Listens for clients, and serves the session API to them. */
-import type { Clock, Random, SessionApi, SessionKey, Timer } from '@sojourn/core/internal'
-import { systemClock, systemRandom } from '@sojourn/core/internal'
+import type { Clock, Random, SessionApi, SessionKey } from '@sojourn/core/internal'
+import { systemClock, systemRandom, Task } from '@sojourn/core/internal'
 import { type CreateServer, listenForWebSockets } from '@sojourn/net'
 import type { Replica } from '@sojourn/replica'
 import {
@@ -170,17 +170,13 @@ const opened = (
   sockets: Awaited<ReturnType<ListenForSockets>>,
   connections: Connections,
 ): ClientListener => {
-  let sweeping: Timer | undefined
-  const sweepLater = () => {
-    sweeping = clock.after(limits.maxSilenceMs / 4, () => {
-      const now = clock.monotonic()
-      replyCache.sweep(now)
-      requestReplies.sweep(now)
-      connections.refuseSilent(now)
-      sweepLater()
-    })
-  }
-  sweepLater()
+  const sweeping = new Task(clock)
+  sweeping.every(limits.maxSilenceMs / 4, () => {
+    const now = clock.monotonic()
+    replyCache.sweep(now)
+    requestReplies.sweep(now)
+    connections.refuseSilent(now)
+  })
   const changed = (keys: readonly SessionKey[]) => watches.changed(keys)
   replica.on('committed', changed)
   replica.on('refused', changed)
@@ -192,7 +188,7 @@ const opened = (
     await connections.drain(drainMs)
     replica.off('committed', changed)
     replica.off('refused', changed)
-    sweeping?.cancel()
+    sweeping.close()
     await sockets.close()
   }
 

@@ -12,6 +12,7 @@ import {
   settingsReader,
   systemClock,
   systemRandom,
+  warnOnce,
 } from '@sojourn/core/internal'
 import { eventSettings, type Ports, type ReplicaOptions } from '@sojourn/replica'
 import { withinLifetime } from '@sojourn/replica/options'
@@ -128,6 +129,11 @@ const placeOf = async (
   if (database) {
     if (secret === undefined && !ports.shared)
       refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
+    if (secret === undefined && ports.processes === undefined)
+      warnOnce(
+        'SOJOURN_NO_SECRET',
+        'secret is not set, so anybody who can reach processes.port has all sessions. Set it',
+      )
     const own = async () => ownAddress(await database.sourceAddress?.(String(location), ports.clock ?? systemClock))
     const host = processes.host ?? (await own())
     const advertise = processes.advertise ?? (['0.0.0.0', '::'].includes(host) ? await own() : undefined)

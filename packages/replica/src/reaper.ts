@@ -1,6 +1,6 @@
 /** Reports sessions whose deadline has passed, and purges their records after a grace. */
-import type { LiveRecord, SessionKey, SessionRecord, Timer } from '@sojourn/core/internal'
-import { dueAt, expiresAt } from '@sojourn/core/internal'
+import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
+import { dueAt, expiresAt, nextTurn, Task } from '@sojourn/core/internal'
 import type { Entry, Reading, RecordStore } from '@sojourn/store'
 import type { TrustedClock } from './agreement/trusted-clock.js'
 import type { Events } from './events.js'
@@ -28,16 +28,15 @@ export interface ReaperOptions {
 /** Handles due records in the order of time. */
 export class Reaper {
   readonly #options: ReaperOptions
-  #timer: Timer | undefined
+  readonly #task: Task
   #wakesAt = Number.POSITIVE_INFINITY
-  #running: Promise<void> | undefined
   /** Journal entries with expiries, which may still be refused. */
   readonly #recordings = new Set<Promise<void>>()
-  #closed = false
   #expiredYoung = 0
 
   constructor(options: ReaperOptions) {
     this.#options = options
+    this.#task = new Task(options.clock)
   }
 
   /** Sessions that expired younger than twice their idle timeout. */
@@ -51,29 +50,28 @@ export class Reaper {
 
   /** Wakes up earlier if a record is due sooner than planned. */
   poke(): void {
-    if (!this.#running && this.#options.store.index.nextDue < this.#wakesAt)
+    if (!this.#task.isBusy && this.#options.store.index.nextDue < this.#wakesAt)
       this.#sleep(this.#options.store.index.nextDue)
   }
 
   /** Called when the clock's state has changed, and more may be due. */
   wake(): void {
-    if (!this.#running) this.#sleep(0)
+    if (!this.#task.isBusy) this.#sleep(0)
   }
 
   #sleep(until: number): void {
     const { clock } = this.#options
-    this.#timer?.cancel()
-    if (this.#closed) return
     const now = clock.now()
     const delayMs = Math.min(Math.max(1, until - now), MAX_SLEEP_MS)
     this.#wakesAt = now + delayMs
-    this.#timer = clock.after(delayMs, () => this.#run())
+    this.#task.after(delayMs, () => this.#run())
   }
 
   #run(): void {
     const { store, clock, failed } = this.#options
     this.#wakesAt = Number.POSITIVE_INFINITY
-    this.#running = this.#collect()
+    this.#task.enter()
+    this.#collect()
       .then(
         () => (clock.isKnown ? store.index.nextDue : clock.now() + RETRY_MS),
         (error: unknown) => {
@@ -82,7 +80,7 @@ export class Reaper {
         },
       )
       .then((next) => {
-        this.#running = undefined
+        this.#task.leave()
         this.#sleep(next)
       })
   }
@@ -91,13 +89,13 @@ export class Reaper {
     const { store, clock } = this.#options
     let now = clock.now()
     if (!clock.isKnown) return
-    for (let count = 1; !this.#closed; count++) {
+    for (let count = 1; !this.#task.isClosed; count++) {
       const key = store.index.firstDue(now)
       if (key === undefined) break
       const reading = store.read(key, 'scan')
       this.#look(key, reading instanceof Promise ? await reading : reading, now)
       if (count % RECORDS_A_TURN > 0) continue
-      await new Promise<void>((resolve) => clock.soon(resolve))
+      await nextTurn(clock)
       if (this.#recordings.size > 0) await this.#recorded()
       now = clock.now()
     }
@@ -147,9 +145,7 @@ export class Reaper {
   }
 
   async close(): Promise<void> {
-    this.#closed = true
-    this.#timer?.cancel()
-    await this.#running
+    await this.#task.close()
   }
 }
 

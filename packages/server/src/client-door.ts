@@ -1,5 +1,7 @@
 /** Opens the client listener once the replica is ready. Earlier, clients would miss existing sessions. */
+
 import type { Clock } from '@sojourn/core/internal'
+import { Task } from '@sojourn/core/internal'
 import type { ClientListener, TokenBook } from '@sojourn/region/clients'
 import type { Settings } from './config/schema.js'
 import type { Part } from './part.js'
@@ -38,11 +40,11 @@ export class ClientDoor implements Part {
   readonly name = 'clients'
   readonly #options: ClientDoorOptions
   #listener: ClientListener | undefined
-  #opening: Promise<void> | undefined
-  #isStopping = false
+  readonly #task: Task
 
   constructor(options: ClientDoorOptions) {
     this.#options = options
+    this.#task = new Task(options.clock)
   }
 
   /** Undefined before clients can connect. */
@@ -51,20 +53,18 @@ export class ClientDoor implements Part {
   }
 
   start(): void {
-    this.#opening = this.#open().catch(this.#options.failed)
+    const { mayOpen, failed } = this.#options
+    if (mayOpen()) this.#task.track(this.#open()).catch(failed)
+    else this.#task.after(READY_STEP_MS, () => this.start())
   }
 
   async #open(): Promise<void> {
-    const { clock, mayOpen, open, opened } = this.#options
-    while (!mayOpen() && !this.#isStopping) await new Promise<void>((resolve) => clock.after(READY_STEP_MS, resolve))
-    if (this.#isStopping) return
-    this.#listener = await open()
-    if (!this.#isStopping) opened()
+    this.#listener = await this.#options.open()
+    if (!this.#task.isClosed) this.#options.opened()
   }
 
   async stop(): Promise<void> {
-    this.#isStopping = true
-    await this.#opening
+    await this.#task.close()
     await Promise.all([this.#listener?.close({ drainMs: this.#options.drainMs }), this.#options.others?.stop()])
   }
 }

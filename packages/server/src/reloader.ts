@@ -1,5 +1,5 @@
 /** Reloads changed certificates, tokens and keys, periodically and on request. */
-import { type Clock, isSojournError, SojournError, type Timer } from '@sojourn/core/internal'
+import { type Clock, isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import type { Tokens } from '@sojourn/region/clients'
 import type { Config } from './config/load.js'
@@ -25,23 +25,20 @@ export class Reloader implements Part {
   readonly name = 'reload'
   readonly #options: ReloaderOptions
   #tokenText: string
-  #timer: Timer | undefined
+  readonly #task: Task
 
   constructor(options: ReloaderOptions) {
     this.#options = options
+    this.#task = new Task(options.clock)
     this.#tokenText = JSON.stringify(options.config.readTokens())
   }
 
   start(): void {
-    const { clock, config } = this.#options
-    this.#timer = clock.after(config.settings.reloadInterval, () => {
-      this.reload()
-      this.start()
-    })
+    this.#task.every(this.#options.config.settings.reloadInterval, () => this.reload())
   }
 
   stop(): void {
-    this.#timer?.cancel()
+    this.#task.close()
   }
 
   /** If a changed file is invalid, the server logs an error and keeps the previous one. */

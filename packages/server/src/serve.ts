@@ -1,6 +1,6 @@
 /** Runs a replica as a server process. */
 import { existsSync, rmSync } from 'node:fs'
-import { type Clock, systemClock, VERSION } from '@sojourn/core/internal'
+import { type Clock, sleep, systemClock, VERSION } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { forgetRestored, isRestored } from '@sojourn/region'
 import { type ClientListener, listenForClients, Tokens } from '@sojourn/region/clients'
@@ -73,7 +73,7 @@ export const serve = async ({
   const parts = await startParts(server.parts())
   const stop = async (): Promise<'done' | 'cut'> => {
     log.info('stopping')
-    const over = new Promise<void>((resolve) => clock.after(config.settings.shutdownTimeout, resolve))
+    const over = sleep(clock, config.settings.shutdownTimeout)
     const outcome = await parts.stop(over)
     log.info({ outcome }, 'stopped')
     return outcome

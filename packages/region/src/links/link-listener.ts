@@ -1,13 +1,14 @@
 /** Listens for links, or takes the port over when the process that has it ends. */
+
 import type {
   Clock,
   Connection,
   ConnectionHandler,
   Listener,
-  Timer,
   Transport,
   TransportOptions,
 } from '@sojourn/core/internal'
+import { Task } from '@sojourn/core/internal'
 
 /** How often a process tries to get the port from another worker of its machine. */
 export const RETRY_MS = 200
@@ -24,14 +25,13 @@ export interface LinkListenerOptions {
 export class LinkListener {
   readonly #options: LinkListenerOptions
   #listener: Listener | undefined
-  #opening: Promise<void> | undefined
-  #timer: Timer | undefined
-  #isClosed = false
+  readonly #task: Task
   /** Set while another process uses the port. */
   #inUse: unknown
 
   constructor(options: LinkListenerOptions) {
     this.#options = options
+    this.#task = new Task(options.clock)
   }
 
   get address(): Listener['address'] {
@@ -44,20 +44,18 @@ export class LinkListener {
 
   /** @throws INVALID_OPTION if no process could listen on the address */
   open(): Promise<void> {
-    this.#opening = this.#open()
-    return this.#opening
+    return this.#task.track(this.#open())
   }
 
   async #open(): Promise<void> {
-    const { at, transport, transportOptions, accept, clock, failed } = this.#options
+    const { at, transport, transportOptions, accept, failed } = this.#options
     try {
       this.#listener = await transport.listen(at, accept, transportOptions)
       this.#inUse = undefined
     } catch (error) {
       if (!isInUse(error)) throw error
       this.#inUse = error
-      if (this.#isClosed) return
-      this.#timer = clock.after(RETRY_MS, () => this.open().catch(failed))
+      this.#task.after(RETRY_MS, () => this.open().catch(failed))
     }
   }
 
@@ -71,9 +69,7 @@ export class LinkListener {
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true
-    this.#timer?.cancel()
-    await this.#opening?.catch(() => {})
+    await this.#task.close()
     await this.#listener?.close()
   }
 }

@@ -1,6 +1,6 @@
 /** Finds out if another process of the region has the port of links, or a program that does not belong to it. */
 import { hostname } from 'node:os'
-import { type Clock, type Member, SojournError } from '@sojourn/core/internal'
+import { type Clock, type Member, SojournError, sleep } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import type { AnswerRequest } from '../routing/process-requests.js'
 
@@ -40,7 +40,7 @@ export const havePort = async (
       return jsonIn(Buffer.from(part).toString()) !== false
     return true
   }
-  const late = new Promise<boolean>((resolve) => clock.after(ANSWER_MS, () => resolve(true)))
+  const late = sleep(clock, ANSWER_MS).then(() => true)
   const answers = processes.map((process) => Promise.race([isOwner(process).catch(() => true), late]))
   return (await Promise.all(answers)).includes(true)
 }

@@ -1,6 +1,8 @@
 /** Links the shards that this process runs to those of other regions, and passes on links for shards that it does not run. */
+
 import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 import type { Connection, ConnectionHandler, Listener, Transport } from '@sojourn/core/internal'
+import { sleep } from '@sojourn/core/internal'
 import { CertificateWatch, type ReplicaOptions } from '@sojourn/replica'
 import { type LinkShard, linkShard, shardRefusal, shardUrl } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
@@ -89,7 +91,7 @@ export class RegionLinks implements LinkHost {
       const others = roster.members.filter(({ id }) => id !== member.id)
       if (await havePort(others, links.listen!.port, ask, clock)) return
       if (others.length === 0 || attempt === MAX_ATTEMPTS) throw this.#listener.inUse
-      await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve).hold())
+      await sleep(clock, RETRY_MS, true)
     }
   }
 

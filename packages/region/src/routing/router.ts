@@ -10,11 +10,11 @@ import {
   asUncertain,
   type Call,
   type Clock,
-  deferred,
   type ErrorCode,
   isSojournError,
   type Member,
   OpenWork,
+  pause,
   type Random,
   SHARD,
   SojournError,
@@ -227,13 +227,11 @@ export class Router {
   async #turn(shard: number, place: Place, until: number): Promise<void> {
     const { clock, timeoutMs } = this.#options
     const order = this.#orders[shard]!
-    const { promise, resolve } = deferred()
-    place.wake = resolve
     const leftMs = until - clock.monotonic()
     if (leftMs <= 0 && (!order.isSure || order.hasBarrier)) throw this.#unavailable(shard, timeoutMs)
-    const timer = leftMs > 0 ? clock.after(leftMs, resolve) : undefined
-    await promise
-    timer?.cancel()
+    const { over, end } = pause(clock, leftMs > 0 ? leftMs : timeoutMs)
+    place.wake = end
+    await over
   }
 
   #probe(shard: number, owner: Client): Promise<unknown> {

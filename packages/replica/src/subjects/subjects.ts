@@ -15,7 +15,6 @@ import type {
   SessionRecord,
   Stamp,
   SubjectHash,
-  Timer,
 } from '@sojourn/core/internal'
 import {
   compareStamps,
@@ -28,8 +27,10 @@ import {
   holderRecord,
   isVisible,
   joinRecords,
+  nextTurn,
   providerSessionOf,
   sameRecord,
+  Task,
 } from '@sojourn/core/internal'
 import type { Commit, Reading, RecordStore } from '@sojourn/store'
 import { glance } from '../calls/call-order.js'
@@ -80,12 +81,11 @@ export class Subjects {
   readonly #due = new Set<SubjectHash>()
   /** Logins whose provider session is not recorded yet. Limited in the same way. */
   readonly #origins = new Map<ProviderSession, ProviderLogin>()
-  #running: Promise<void> | undefined
-  #timer: Timer | undefined
-  #closed = false
+  readonly #task: Task
 
   constructor(options: SubjectsOptions) {
     this.#options = options
+    this.#task = new Task(options.clock)
   }
 
   /** Loads all cutoffs, and ends the sessions that the previous process may have left. */
@@ -204,7 +204,7 @@ export class Subjects {
     const shown: SubjectEntry[] = []
     const keys = await this.#keysOf(name)
     for (const [count, key] of keys.entries()) {
-      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await new Promise<void>((resolve) => clock.soon(resolve))
+      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await nextTurn(clock)
       store.readAhead(keys, count)
       const entry = await store.readCommitted(key, 'scan')
       if (entry.state !== 'held' || !isVisible(entry.record, clock.now())) continue
@@ -221,13 +221,14 @@ export class Subjects {
 
   #look(subject: SubjectHash): void {
     this.#due.add(subject)
-    if (!this.#closed) this.#running ??= this.#work()
+    if (!this.#task.isClosed && !this.#task.isBusy) void this.#work()
   }
 
   async #work(): Promise<void> {
-    await new Promise<void>((resolve) => this.#options.clock.soon(resolve))
+    this.#task.enter()
+    await nextTurn(this.#options.clock)
     for (const subject of this.#due) {
-      if (this.#closed) break
+      if (this.#task.isClosed) break
       // Deleted first, so that later changes are handled again.
       this.#due.delete(subject)
       try {
@@ -236,11 +237,12 @@ export class Subjects {
         await this.#displace(subject)
       } catch (error) {
         this.#options.failed(error)
-        this.#timer = this.#options.clock.after(RETRY_MS, () => this.#look(subject))
+        this.#due.add(subject)
+        this.#task.after(RETRY_MS, () => this.#look(subject))
         break
       }
     }
-    this.#running = undefined
+    this.#task.leave()
   }
 
   /** Records the subject of a provider's session, so that a logout that names only this session finds it. */
@@ -262,7 +264,7 @@ export class Subjects {
     const { store, clock } = this.#options
     if (!this.#cutoffs.has(subject)) return
     for (const [count, key] of (await this.#keysOf(subject)).entries()) {
-      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await new Promise<void>((resolve) => clock.soon(resolve))
+      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await nextTurn(clock)
       const made = await store.transact(key, (reading) => {
         if (reading.state !== 'held' || reading.record.kind !== 'live') return GONE
         const entry = this.cutOf(key, reading.record)
@@ -283,9 +285,7 @@ export class Subjects {
   }
 
   async close(): Promise<void> {
-    this.#closed = true
-    this.#timer?.cancel()
-    await this.#running
+    await this.#task.close()
   }
 }
 

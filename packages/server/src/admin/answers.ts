@@ -1,5 +1,5 @@
 /** Encodes the streamed answers and the errors of the admin API. */
-import { type Clock, httpStatusOf, isSojournError } from '@sojourn/core/internal'
+import { type Clock, httpStatusOf, isSojournError, pause } from '@sojourn/core/internal'
 import type { HttpAnswer } from '@sojourn/net'
 
 /** A silent stream sends a comment after this long, so that proxies keep it open. */
@@ -42,11 +42,9 @@ const withSilences = async function* <T>(values: AsyncIterable<T>, clock: Clock)
       const next = source.next()
       next.then(settled, settled)
       while (!isSettled) {
-        const timer = clock.after(KEEP_ALIVE_MS, () => wake())
-        await new Promise<void>((resolve) => {
-          wake = resolve
-        })
-        timer.cancel()
+        const silence = pause(clock, KEEP_ALIVE_MS)
+        wake = silence.end
+        await silence.over
         if (!isSettled) yield undefined
       }
       const { done, value } = await next

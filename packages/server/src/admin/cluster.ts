@@ -1,8 +1,7 @@
 /** Reaches the admin API of every region with the caller's token, as the command line does. */
-import { type Clock, isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
+import { type Clock, isSojournError, messageOf, SojournError, sleep } from '@sojourn/core/internal'
 import type { TlsOptions } from '@sojourn/net'
 import type { AdminAnswer, AdminRequest, Member, RegionUpdate } from '@sojourn/wire'
-import { pause } from '../pause.js'
 import type { AdminCaller, AdminHandlers } from './calls.js'
 import { AdminClient, type SettingNames } from './client.js'
 import { type AskedRegion, compareRegions, verdictOf } from './compare.js'
@@ -60,6 +59,6 @@ export const verifyCluster = async (
 ): Promise<AdminAnswer<'verify'>> => {
   const asked = await Promise.all(regions.map(askStatus))
   const present = regions.filter((_, index) => index === 0 || asked[index]!.status)
-  const options = { repair, waitMs, clock, pause: (ms: number) => pause(clock, ms) }
+  const options = { repair, waitMs, clock, pause: (ms: number) => sleep(clock, ms) }
   return verdictOf(await compareRegions(present, options, { report: () => {} }), asked)
 }

@@ -1,7 +1,8 @@
 /** Ends all sessions of a region, and streams how many are left. */
+
 import type { SessionApi } from '@sojourn/core/internal'
+import { sleep } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, type AdminLine, type AdminReceipt, type AdminRequest } from '@sojourn/wire'
-import { pause } from '../pause.js'
 import { deliveries, type ReceiptHost } from './receipt.js'
 
 /** The interval of progress lines, well below the caller's timeout. Milliseconds. */
@@ -26,7 +27,7 @@ export const endAllInLines = async function* (
   ending.catch(() => {})
   let ended: number | undefined
   while (ended === undefined) {
-    ended = await Promise.race([ending, pause(clock, REPORT_MS)])
+    ended = await Promise.race([ending, sleep(clock, REPORT_MS)])
     if (ended === undefined) yield { left: await sessions.count() }
   }
   let regions: AdminReceipt['regions'] = {}

@@ -6,6 +6,8 @@ import {
   EVENT_KINDS,
   EVENT_TYPE_PREFIX,
   type EventKind,
+  nextTurn,
+  sleep,
 } from '@sojourn/core/internal'
 import type { EventPage } from '@sojourn/replica'
 import { type AdminLine, type AdminRequest, type EventPlace, parsePosition, positionText } from '@sojourn/wire'
@@ -82,7 +84,7 @@ class Cursor {
         ends.set(shard, Math.min(head, ends.get(shard) ?? head))
         if (next.entry <= ends.get(shard)!) left.push(shard)
       }
-      await new Promise<void>((resolve) => clock.soon(resolve))
+      await nextTurn(clock)
     }
     this.#time = startedAt
   }
@@ -117,7 +119,7 @@ export const streamEvents = async (
         toldAt = clock.monotonic()
         yield { id: cursor.position, event: 'position', data: {} }
       }
-      await new Promise<void>((resolve) => clock.after(POLL_MS, resolve))
+      await sleep(clock, POLL_MS)
     }
   })()
 }

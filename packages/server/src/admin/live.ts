@@ -1,7 +1,8 @@
 /** Streams the status and the activity of every region. */
+
 import type { Clock } from '@sojourn/core/internal'
+import { sleep } from '@sojourn/core/internal'
 import type { RegionUpdate } from '@sojourn/wire'
-import { pause } from '../pause.js'
 import type { ServerSentEvent } from './answers.js'
 import type { AdminCaller } from './calls.js'
 import { askStatus } from './cluster.js'
@@ -32,7 +33,7 @@ export const liveUpdates = async function* (
     for (const asked of regions().filter(({ region }) => !asking.has(region))) {
       const after = cursorOf(asked.region)
       const ask = () => (signal.aborted ? { region: asked.region } : updateOf(asked, after))
-      asking.set(asked.region, pause(clock, delayMs).then(ask))
+      asking.set(asked.region, sleep(clock, delayMs).then(ask))
     }
     const update = await Promise.race(asking.values())
     asking.delete(update.region)

@@ -1,7 +1,8 @@
 /** Follows which regions hold the commits that this region has made so far. */
+
 import type { Clock } from '@sojourn/core/internal'
+import { sleep } from '@sojourn/core/internal'
 import type { AdminLine, AdminReceipt, ReplicaStatus } from '@sojourn/wire'
-import { pause } from '../pause.js'
 
 /** The interval of checking if other regions hold the commits. Milliseconds. */
 const LOOK_MS = 100
@@ -43,7 +44,7 @@ export const deliveries = async function* (
     for (const { peer } of pending) regions[peer] = 'pending'
     yield { regions, isOnItsWay: pending.some(({ state }) => state !== 'down') }
     if (pending.length === 0 || clock.monotonic() >= until) return
-    await pause(clock, LOOK_MS)
+    await sleep(clock, LOOK_MS)
   }
 }
 

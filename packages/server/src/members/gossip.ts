@@ -1,7 +1,7 @@
 /** Exchanges the list of regions between servers. */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, RequestListener } from 'node:http'
-import { type Clock, isSojournError, SojournError, type Timer } from '@sojourn/core/internal'
+import { type Clock, isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import {
   answerHttp,
   askHttp,
@@ -42,22 +42,21 @@ export interface GossipOptions {
 export class Gossip {
   readonly #options: GossipOptions
   readonly #asking = new Map<string, Promise<Notice>>()
-  #timer: Timer | undefined
-  #closed = false
+  readonly #task: Task
 
   constructor(options: GossipOptions) {
     this.#options = options
+    this.#task = new Task(options.clock)
   }
 
   /** Asks at once, because a region that was removed while it was down must not serve outdated sessions. */
   start(): void {
     void this.sendAll()
-    this.#timer = this.#options.clock.after(INTERVAL_MS, () => this.start())
+    this.#task.every(INTERVAL_MS, () => void this.sendAll())
   }
 
   close(): void {
-    this.#closed = true
-    this.#timer?.cancel()
+    this.#task.close()
   }
 
   /** Exchanges lists with every region that can be dialed. */
@@ -72,7 +71,7 @@ export class Gossip {
   /** Sends one request at a time to each region. A call during a request waits for the next one. */
   async send(region: string, url: string | null): Promise<Notice> {
     if (url === null) return 'dials this region'
-    if (this.#closed) return 'unreachable'
+    if (this.#task.isClosed) return 'unreachable'
     await this.#asking.get(region)
     const asking = this.#exchange(region, url).catch((error: unknown): Notice => {
       if (!isSojournError(error)) return 'unreachable'

@@ -1,6 +1,6 @@
 /** Keeps the regions of a server up to date, and distributes changes to the other regions. */
 import type { RequestListener } from 'node:http'
-import { type Clock, SojournError } from '@sojourn/core/internal'
+import { type Clock, SojournError, sleep } from '@sojourn/core/internal'
 import { askHttp, type HostOf, readBody, type TlsOptions, tlsFault } from '@sojourn/net'
 import type { Region } from '@sojourn/region'
 import { CLIENTS_NOTICE } from '@sojourn/region/clients'
@@ -123,7 +123,7 @@ export class Regions implements Part {
           option: 'url',
           cause: fault,
         })
-      await new Promise<void>((resolve) => clock.after(REACH_PAUSE_MS, resolve))
+      await sleep(clock, REACH_PAUSE_MS)
     }
   }
 

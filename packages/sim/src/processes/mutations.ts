@@ -141,6 +141,14 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     20,
   ),
   mutation(
+    'forget-the-ids-of-writes',
+    'the next owner of a shard makes a repeated write again',
+    'store/dist/recovery.js',
+    'this.#options.writeIds.add(id, true);',
+    ';',
+    60,
+  ),
+  mutation(
     'make-a-write-twice',
     'a write whose shard moves before its answer is sent is made again',
     'gateway/dist/watched-answers.js',
