@@ -3,12 +3,13 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { attempt, refuseOption } from '@sojourn/core/internal'
 import { holdResponse, type MiddlewareOptions, SessionMiddleware, type Visit } from '@sojourn/middleware'
+import { ExpressSession, giveSessionId } from './members.js'
+import { SojournStore } from './store.js'
 
 type Next = (error?: unknown) => void
 
 interface SessionRequest extends IncomingMessage {
   session?: unknown
-  /** Set by express-session. */
   sessionStore?: unknown
 }
 
@@ -23,21 +24,26 @@ const isHandshake = (request: IncomingMessage, response: Partial<ServerResponse>
  * @throws INVALID_OPTION
  */
 export const session = (options: MiddlewareOptions) => {
-  const middleware = new SessionMiddleware(options)
+  const middleware = new SessionMiddleware(options, ExpressSession)
+  const { counters, atomic, subject, clock } = options
+  // For apps that read or end other sessions by their ids.
+  const sessionStore = new SojournStore({ sessions: middleware.sessions, counters, atomic, subject, clock })
   return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
     const held: SessionRequest = request
+    if (!middleware.claim(request)) {
+      next()
+      return
+    }
     if (held.sessionStore !== undefined)
       refuseOption(
         'adoptFrom',
         'express-session has already given this request a session. Remove it, and take its sessions over with this option',
       )
-    if (!middleware.claim(request)) {
-      next()
-      return
-    }
     const visited = (visit: Visit) => {
+      held.sessionStore = sessionStore
+      giveSessionId(request, visit)
       const save = () => visit.close((held.session ?? null) as object | null)
-      if (!isHandshake(request, response)) holdResponse(response, save, next)
+      if (!isHandshake(request, response)) holdResponse(response, save, next, () => visit.cookies())
       next()
     }
     const opened = attempt(() =>

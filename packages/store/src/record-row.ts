@@ -7,8 +7,8 @@ import type { VersionSum } from './index/version-sums.js'
 
 /**
  * The first byte of each kind of key: data keys, the time of the last erasure, data for the next process (only while
- * closed), copies of the index, readers of the journal, records, the store's state, and ids of writes. Add new kinds to
- * `encryption/rekey.ts`, which otherwise deletes the keys that they were sealed with.
+ * closed), copies of the index, readers of the journal, records, the store's state, records in doubt, and ids
+ * of writes. Add new kinds to `encryption/rekey.ts`, which otherwise deletes the keys that they were sealed with.
  */
 const SPACE = {
   dataKeys: 0x64,
@@ -18,6 +18,7 @@ const SPACE = {
   readers: 0x6a,
   record: 0x72,
   state: 0x73,
+  doubts: 0x75,
   writeIds: 0x77,
 } as const
 
@@ -33,6 +34,7 @@ export const ERASED_KEY: Uint8Array = Uint8Array.of(SPACE.erased)
 export const READERS_KEY: Uint8Array = Uint8Array.of(SPACE.readers)
 
 export const WRITE_IDS_KEY: Uint8Array = Uint8Array.of(SPACE.writeIds)
+export const DOUBTS_KEY: Uint8Array = Uint8Array.of(SPACE.doubts)
 
 export const HANDOVER_KEY: Uint8Array = Uint8Array.of(SPACE.handover)
 

@@ -42,6 +42,7 @@ export class RecordStore {
   readonly tail: JournalTail
   readonly notes: Parts<Pending>['notes']
   readonly writeIds: Pick<Parts<Pending>['writeIds'], 'has'>
+  readonly doubts: Parts<Pending>['doubts']
   /** The named readers of the journal. */
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>
   readonly #options: RecordStoreOptions
@@ -64,6 +65,7 @@ export class RecordStore {
     this.notes = parts.notes
     this.writeIds = parts.writeIds
     this.readers = parts.readers
+    this.doubts = parts.doubts
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
     this.#head = this.#committed = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
@@ -334,6 +336,7 @@ export class RecordStore {
   markCorrupt(key: SessionKey): void {
     const { clock, maxLifetimeMs, corrupt } = this.#options
     this.#index.markCorrupt(key, clock.now() + longestLifeMs(maxLifetimeMs))
+    this.doubts.add(key)
     corrupt(key)
   }
 

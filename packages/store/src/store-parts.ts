@@ -12,6 +12,7 @@ import type {
 import { isSojournError, longestLifeMs } from '@sojourn/core/internal'
 import { Checkpoint } from './checkpoint.js'
 import type { Annotator, Commit } from './commit.js'
+import { Doubts } from './doubts.js'
 import { type CompleteStorage, completeStorage } from './engines/complete.js'
 import { Erasure } from './erasure.js'
 import { handOver, takeOver } from './handover.js'
@@ -74,6 +75,7 @@ export interface Parts<C extends JournalCommit> {
   readonly storage: CompleteStorage
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
+  readonly doubts: Doubts
   readonly readers: JournalReaders
   readonly notes: JournalNotes<Annotator>
   readonly writeIds: WriteIds
@@ -128,19 +130,16 @@ const partsOf = async <C extends JournalCommit>(
     fault: failed,
     fenced,
   })
-  const readers = await JournalReaders.open({
-    storage,
-    clock,
-    head: () => writer.head,
-    maxBytes: limits.maxHeldJournalBytes,
-  })
+  const head = () => writer.head
+  const readers = await JournalReaders.open({ storage, clock, head, maxBytes: limits.maxHeldJournalBytes })
+  const doubts = await Doubts.open(rows)
   const checkpoint = new Checkpoint(
-    { journal, rows, clock, limits, writer, readers, state: owner.stateAt, beside, failed },
+    { journal, rows, clock, limits, writer, readers, doubts, state: owner.stateAt, beside, failed },
     state?.checkpoint ?? 0,
   )
   const now = clock.now()
   const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
-  const recovered = await recover({ storage, index, checkpoint, writeIds, state, now, corruptDueAt })
+  const recovered = await recover({ storage, index, checkpoint, doubts, writeIds, state, now, corruptDueAt })
   const inherited = await takeOver(storage, index, recovered)
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
@@ -151,24 +150,12 @@ const partsOf = async <C extends JournalCommit>(
     intervalMs: options.erasureIntervalMs ?? ERASURE_INTERVAL_MS,
     checkpoint: () => checkpoint.now(),
     readers,
-    head: () => writer.head,
+    head,
     failed,
   })
   await erasure.start()
-  return {
-    storage,
-    index,
-    checkpoint,
-    readers,
-    notes,
-    writeIds,
-    beside,
-    erasure,
-    writer,
-    recovered,
-    incarnation,
-    inherited,
-  }
+  const parts = { storage, index, checkpoint, doubts, readers, notes, writeIds, beside, erasure, writer }
+  return { ...parts, recovered, incarnation, inherited }
 }
 
 /**
@@ -177,7 +164,7 @@ const partsOf = async <C extends JournalCommit>(
  * @param handover data for the next process
  */
 export const closeParts = async <C extends JournalCommit>(
-  { storage, index, writer, checkpoint, beside, erasure, incarnation }: Parts<C>,
+  { storage, index, writer, checkpoint, doubts, beside, erasure, incarnation }: Parts<C>,
   stateAt: (checkpoint: number, indexRows: number) => StoreState,
   handover?: () => Uint8Array | undefined,
 ): Promise<void> => {
@@ -185,6 +172,7 @@ export const closeParts = async <C extends JournalCommit>(
   try {
     await writer.close()
     await checkpoint.close()
+    await doubts.save()
     const state = stateAt(writer.head, await writeIndexCopy(storage.rows, index))
     const left = handOver(storage, index, incarnation.actor, writer.head, handover?.())
     await storage.rows.write(

@@ -48,19 +48,19 @@ export const openTarget = async ({ flags, env }: Pick<Call<typeof TARGET_FLAGS>,
     return { sessions, close: () => sessions.close() }
   }
   const { region, keys } = loadPart(configInput(flags, env))
-  const { openRegion } = await import('@sojourn/region')
+  const { notedSession, visitRegion } = await import('@sojourn/region')
   const subjectKey = env.SOJOURN_SUBJECT_KEY ?? env.SOJOURN_SECRET
   const { maxLifetime } = flags
-  const sessions = await openRegion({
+  const sessions = await visitRegion({
     region,
     location: location!,
     subjectKey,
     encryption: keys,
-    session: { maxLifetime },
+    ...(maxLifetime !== undefined && { session: { maxLifetime } }),
   })
   return {
     sessions,
-    isLifetimeGuessed: maxLifetime === undefined && sessions.replicas.size > 0,
+    isLifetimeGuessed: maxLifetime === undefined && sessions.replicas.size > 0 && !(await notedSession(location!)),
     close: () => sessions.close(),
   }
 }

@@ -13,6 +13,7 @@ import {
 } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
+import type { Roles } from './guests.js'
 import { OwnShard } from './own-shard.js'
 import { Handovers, hasSurplus, isShort, sharesOf } from './shares.js'
 
@@ -34,6 +35,7 @@ export interface ShardsOptions {
   readonly member: Member
   readonly clock: Clock
   readonly grants: Grants
+  readonly rolesIn: (roster: Roster) => Roles
   readonly openReplica: (shard: number, storage: Storage, isOwner: () => boolean) => Promise<Replica>
   readonly opened: (shard: OwnShard) => void
   /** A shard takes no more calls, and another process will open it. */
@@ -73,6 +75,8 @@ export class Shards {
   /** Reads the roster. Closed when all shards are. */
   readonly #task: Task
   #roster: Roster = { members: [], owners: [] }
+  #runners: Roster = this.#roster
+  #isGuest = false
   #heldUntil = 0
   #isReading = false
   #isPoked = false
@@ -95,7 +99,7 @@ export class Shards {
 
   /** The shards of each process if they are evenly divided. */
   get fairShare(): number {
-    return Math.ceil(this.count / Math.max(1, this.#roster.members.length))
+    return Math.ceil(this.count / Math.max(1, this.#runners.members.length))
   }
 
   /** This process. */
@@ -177,7 +181,7 @@ export class Shards {
     const isAwaited =
       this.#isPoked ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
-      isShort(this.member.id, this.#roster)
+      (this.#isGuest ? this.all.length > 0 : isShort(this.member.id, this.#runners))
     this.#later(isAwaited ? this.#retryMs : this.#intervalMs)
   }
 
@@ -206,10 +210,13 @@ export class Shards {
   async #turn(): Promise<void> {
     const { storage, clock, member } = this.#options
     const askedAt = clock.monotonic()
-    const { members, owners } = await storage.renew()
+    const { roster, runners, isGuest } = this.#options.rolesIn(await storage.renew())
+    const { members, owners } = roster
     // A shard that this process is still opening has no owner yet.
     const isOpen = (owner: Member | undefined, shard: number) => owner?.id !== member.id || this.own(shard)
     this.#roster = { members, owners: owners.map((owner, shard) => (isOpen(owner, shard) ? owner : undefined)) }
+    this.#runners = { ...runners, owners: runners.owners.map((owner, shard) => owner && this.#roster.owners[shard]) }
+    this.#isGuest = isGuest
     // This roster may be older than the lease of a shard. But after a lapse, only a lease that it lists is certain.
     const hasLapsed = !this.isHeld()
     this.#heldUntil = askedAt + (storage.leaseMs ?? Number.POSITIVE_INFINITY) * (1 - MARGIN)
@@ -219,7 +226,16 @@ export class Shards {
       if ('own' in state && (hasLapsed || state.own.openedAt < askedAt)) this.#lose(state.own)
     }
     for (const [shard, owner] of owners.entries()) if (owner) this.#former.set(shard, owner.id)
-    if (!this.#isClosing) this.#balance()
+    if (this.#isClosing) return
+    if (isGuest) this.#giveAway()
+    else this.#balance()
+  }
+
+  /** A guest runs no shard. */
+  #giveAway(): void {
+    for (const [shard, state] of this.#states.entries())
+      if (state.name === 'free') this.#states[shard] = ELSEWHERE
+      else if (state.name === 'open' && this.#moving < MAX_MOVING) void this.#leave(state.own)
   }
 
   /** True while no other process can have taken a shard of this one over. @param forMs true for so long, at least */
@@ -235,15 +251,15 @@ export class Shards {
       else if (state.name === 'elsewhere') this.#states[shard] = { name: 'free', since: now }
       if (this.#states[shard]!.name === 'free') free.push(shard)
     }
-    const mine = sharesOf(member.id, free, this.#roster, this.#former)
+    const mine = sharesOf(member.id, free, this.#runners, this.#former)
     for (const shard of free) {
       const { since, failure } = this.#states[shard] as Extract<ShardState, { name: 'free' }>
-      const pauseMs = failure ? pauseAfter(failure, this.#roster) : mine.includes(shard) ? 0 : ORPHANED_MS
+      const pauseMs = failure ? pauseAfter(failure, this.#runners) : mine.includes(shard) ? 0 : ORPHANED_MS
       if (now - since >= pauseMs && this.#moving < MAX_MOVING) void this.#take(shard, since, failure)
     }
     if (free.length > 0 || this.#moving > 0 || this.#handovers.isPaused(now)) return
     const last = this.all.at(-1)
-    if (last === undefined || !hasSurplus(member.id, this.#roster)) return
+    if (last === undefined || !hasSurplus(member.id, this.#runners)) return
     this.#handovers.gave(last.number, now)
     void this.#leave(last)
   }
