@@ -18,6 +18,7 @@ export {
   MIDDLEWARE_OPTIONS,
   type MiddlewareOptions,
 } from './options.js'
+export { checkPeer } from './peers.js'
 export { plainFields, toPlain } from './plain.js'
 export { refusal, respond } from './response.js'
 export { type SaveOrder, saveInOrder } from './save-order.js'

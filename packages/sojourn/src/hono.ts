@@ -1,9 +1,15 @@
 /** The entry point `sojourn/hono`: a middleware for Hono. */
 import type { AnyData } from '@sojourn/core'
-import { type AppSession, type MiddlewareOptions, refusal, respond, SessionMiddleware } from '@sojourn/middleware'
+import {
+  type AppSession,
+  checkPeer,
+  type MiddlewareOptions,
+  refusal,
+  respond,
+  SessionMiddleware,
+} from '@sojourn/middleware'
 import type { MiddlewareHandler } from 'hono'
 import { HTTPException } from 'hono/http-exception'
-import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions }
 

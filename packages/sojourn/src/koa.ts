@@ -1,8 +1,13 @@
 /** The entry point `sojourn/koa`: sessions for Koa, and the store for koa-session. */
 import type { AnyData } from '@sojourn/core'
-import { type AppSession, holdResponse, type MiddlewareOptions, SessionMiddleware } from '@sojourn/middleware'
+import {
+  type AppSession,
+  checkPeer,
+  holdResponse,
+  type MiddlewareOptions,
+  SessionMiddleware,
+} from '@sojourn/middleware'
 import type { DefaultState, Middleware } from 'koa'
-import { checkPeer } from './peers.js'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
 export type { AppSession, MiddlewareOptions }

@@ -3,9 +3,8 @@ import { ConfigurableModuleBuilder, Inject, type NestModule, type OnApplicationS
 import { HttpAdapterHost } from '@nestjs/core'
 import type { SessionApi } from '@sojourn/core'
 import { session as onExpress } from '@sojourn/express'
-import type { MiddlewareOptions } from '@sojourn/middleware'
+import { checkPeer, type MiddlewareOptions } from '@sojourn/middleware'
 import { session as onFastify } from './fastify.js'
-import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions } from '@sojourn/middleware'
 

@@ -2,13 +2,13 @@
 import type { AnyData } from '@sojourn/core'
 import {
   type AppSession,
+  checkPeer,
   type MiddlewareOptions,
   openOnce,
   refusal,
   respond,
   SessionMiddleware,
 } from '@sojourn/middleware'
-import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions }
 

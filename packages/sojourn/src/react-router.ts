@@ -2,6 +2,7 @@
 import { type AnyData, systemClock } from '@sojourn/core'
 import {
   type AppSession,
+  checkPeer,
   type MiddlewareOptions,
   refusal,
   respond,
@@ -11,7 +12,6 @@ import {
 import type { Session, SessionData, SessionStorage } from 'react-router'
 // Version 6 lacks `createSession`, and a named import would fail before the version is checked.
 import * as router from 'react-router'
-import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions }
 
