@@ -113,7 +113,10 @@ export const buildProject = async (
     if ((await run('cp', ['-al', modules, project])).code !== 0) await output('cp', ['-R', modules, project])
   await cp(join(ROOT, folder), project, { recursive: true })
   await cp(join(ROOT, 'test/frameworks/routes.mjs'), join(project, 'routes.mjs'))
-  for (const [file, text] of Object.entries(files)) await writeFile(join(project, file), text)
+  for (const [file, text] of Object.entries(files)) {
+    await mkdir(dirname(join(project, file)), { recursive: true })
+    await writeFile(join(project, file), text)
+  }
   await output('npm', ['run', 'build', '--if-present'], { cwd: project, env: NPM })
   return project
 }
