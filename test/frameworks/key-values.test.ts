@@ -8,7 +8,7 @@ import { until } from '../support/until.js'
 
 const MINUTE_MS = 60_000
 
-describe('values by key, in two regions', () => {
+describe('[KV-1] values by key, in two regions', () => {
   const clock = steppedClock()
   let regions: Awaited<ReturnType<typeof openRegions<'eu' | 'us'>>>
   beforeAll(async () => {
