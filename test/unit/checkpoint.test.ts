@@ -35,6 +35,7 @@ const slow = () => {
       },
       limits: { ...DEFAULT_LIMITS, maxUncheckpointedBytes: MAX_BYTES },
       writer: { head: 1, fenced: undefined, fence: (error) => expect.unreachable(String(error)) },
+      doubts: { save: () => undefined },
       readers: { isKeeping: false, noted: () => [], drop: async () => {} },
       state: (through) => ({
         ...{ actor: '0'.repeat(32), lineage: [], vector: [], head: 0, expiredThrough: 0 },

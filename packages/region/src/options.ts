@@ -24,6 +24,7 @@ import { REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
 import { ownAddress } from './own-address.js'
 import { localSockets, networkSockets, type ProcessSockets } from './process-sockets.js'
+import type { SharedSettings } from './shards/setting-marks.js'
 
 export interface RegionSettings {
   readonly region: string
@@ -47,6 +48,7 @@ export interface RegionSettings {
   /** Copies that all other processes may keep of the sessions of this one. */
   readonly maxGrantsInAll: number
   readonly links: LinkSettings
+  readonly shared: SharedSettings
   readonly lifetimes: Lifetimes
   /** Undefined without a limit. */
   readonly maxPerSubject: number | undefined
@@ -68,7 +70,7 @@ const read = settingsReader(REGION_OPTIONS, 'openRegion')
 export const resolveRegion = async (given: RegionOptions, host: RegionHost = {}): Promise<RegionSettings> => {
   const settings = read(given)
   // Checked here, too, because this process may get its first shard much later.
-  eventSettings(settings, given.archive, 1)
+  const events = eventSettings(settings, given.archive, 1)
   const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
@@ -95,6 +97,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     maxGrantBytes: processes.maxGrantBytes,
     maxGrantsInAll: processes.maxGrantsInAll,
     links,
+    shared: { ...settings, session, sinks: events.isOn ? events.sinks.map(({ name }) => name) : undefined },
     lifetimes: {
       idleTimeoutMs: session.idleTimeout,
       maxLifetimeMs: session.maxLifetime,
