@@ -19,7 +19,7 @@ export const TARGET_FLAGS = {
     about: 'Instead of --url: the directory that an app opens with openRegion, also while it runs',
   }),
   region: text({ about: 'With --location: the name of its region [SOJOURN_REGION]' }, '<name>'),
-  maxLifetime: duration({ about: 'With --location: session.maxLifetime of the app, if it sets one' }),
+  maxLifetime: duration({ about: 'With --location: session.maxLifetime of an app that has never opened it' }),
   encryptionKeysFile: SETTING_FLAGS.encryptionKeysFile!,
   encryptionActive: SETTING_FLAGS.encryptionActive!,
 }
