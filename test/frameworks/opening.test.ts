@@ -79,6 +79,15 @@ describe('[OPEN-1] a function that a hot reload makes again', () => {
     expect(await region.count()).toBe(1)
   })
 
+  it('closes no region that the app has opened itself', async () => {
+    vi.stubEnv('NODE_ENV', 'development')
+    const open = await regionsInDirectory()
+    const regions = [await open('eu'), await open('eu')]
+    for (const region of regions)
+      for (const given of [region, Promise.resolve(region)]) await openOnce(openOnce(given))()
+    for (const region of regions) expect(await region.count()).toBe(0)
+  })
+
   it.each([
     ['of another region', 'development', ['a', 'b']],
     ['in production', 'production', ['a', 'a']],

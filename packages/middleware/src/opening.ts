@@ -35,29 +35,36 @@ const openers = new WeakSet<object>()
 /** Opens the sessions at the first call. After a failure, the next call tries again. */
 export const openOnce = (option: SessionsOption): Opener => {
   if (openers.has(option)) return option as Opener
-  if (typeof option === 'function') return opener(option)
+  const open = openerOf(option)
+  openers.add(open)
+  return open
+}
+
+const openerOf = (option: SessionsOption): Opener => {
+  if (typeof option === 'function') return calledOnce(option)
   if (!isThenable(option)) return () => option
   const promised = Promise.resolve(option)
   promised.catch((error: unknown) =>
     warnOnce('SOJOURN_NOT_OPENED', `the promise in \`sessions\` was rejected, so requests fail: ${error}`),
   )
-  return opener(() => promised)
+  return calledOnce(() => promised, false)
 }
 
 interface Opened {
   sessions: Sessions & { readonly member?: Member; readonly roster?: Roster; close?(): Promise<void> }
 }
 
-const opener = (open: () => MaybePromise<SessionApi>): Opener => {
+/** @param isOurs false if the app holds the sessions, too, so that no hot reload may close them */
+const calledOnce = (open: () => MaybePromise<SessionApi>, isOurs = true): Opener => {
   let opened: Opened | undefined
   let opening: Promise<Sessions> | undefined
   const keep = async (sessions: SessionApi) => {
     if (!OPENED.takes(sessions, 'sessions', 'session'))
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')
-    opened = node?.env.NODE_ENV === 'development' ? await succeed(String(open), sessions) : { sessions }
+    opened = isOurs && node?.env.NODE_ENV === 'development' ? await succeed(String(open), sessions) : { sessions }
     return opened.sessions
   }
-  const once: Opener = () => {
+  return () => {
     if (opened) return opened.sessions
     opening ??= Promise.resolve(attempt(open))
       .then(keep)
@@ -66,8 +73,6 @@ const opener = (open: () => MaybePromise<SessionApi>): Opener => {
       })
     return opening
   }
-  openers.add(once)
-  return once
 }
 
 /** In development: the region that each function opened last, by the function's source text. */
