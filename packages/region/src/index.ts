@@ -37,5 +37,9 @@ export { ownAddress } from './own-address.js'
 export type { ProcessSockets } from './process-sockets.js'
 export { Region } from './region.js'
 export { forgetRestored, isRestored } from './restored-region.js'
+/** @internal For requests of operators, which `Region.askOwners` routes. */
+export { beginList, isMoved } from './routing/router.js'
 export { notedSession } from './session-note.js'
+/** @internal */
+export { moved } from './shards/own-shard.js'
 export type { RegionStatus, ShardStatus } from './status.js'

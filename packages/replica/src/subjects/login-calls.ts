@@ -25,7 +25,9 @@ import {
   rotateSecret,
   SojournError,
   succeedSession,
+  type WriteId,
   withNewSecret,
+  writeIdOf,
 } from '@sojourn/core/internal'
 import type { Committed, Entry } from '@sojourn/store'
 import type { Changes } from '../calls/changes.js'
@@ -38,6 +40,9 @@ const LOGGED_OUT: Refusal = {
     state: 'ended',
   }),
 }
+
+/** See `CallOrder.creating`. */
+type Created = (key: SessionKey) => void
 
 type NewLogin = NonNullable<Parameters<typeof succeedSession>[2]['login']>
 
@@ -69,7 +74,7 @@ export class LoginCalls {
     const names = logins.namesOf(options)
     // A login may start a new limit before this call ends.
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
-    const created = this.#commits.order.creating(key)
+    const created = this.#commits.order.creating()
     const make = (made: WriteOptions) => {
       // Created when it is its turn, so that the login is later than the ends for which it has waited.
       const identity = logins.identity(secret, options, clock.now())
@@ -83,20 +88,21 @@ export class LoginCalls {
           return subjects.cutOf(key, decided.next as LiveRecord) ? LOGGED_OUT : decided
         },
         ({ entry }) => {
-          created()
+          created(key)
           return this.#commits.session<T>(id, key, entry!)
         },
       )
     }
     const [subject] = names
     if (subject === undefined) return this.#commits.order.next(key, () => make(options))
-    return this.#login(names, key, options, async (late) => this.#withRoom(subject, key, () => make(late)))
+    return this.#login(names, key, options, async (late) => this.#withRoom(subject, key, late, () => make(late)))
   }
 
   async elevate<T extends object>(id: string, options: ElevateOptions): Promise<Session<T>> {
     const resolved = resolveId(id)
     const names = this.#runtime.logins.namesOf(options)
-    return this.#login(names, resolved.key, options, (late) => this.#elevate<T>(id, resolved, names[0]!, late))
+    const created = this.#commits.order.creating()
+    return this.#login(names, resolved.key, options, (late) => this.#elevate<T>(id, resolved, names[0]!, late, created))
   }
 
   /**
@@ -116,7 +122,9 @@ export class LoginCalls {
       for (const cutoff of cutoffs) order.follow(session.handle, cutoff)
       return session
     }
-    return order.late([key, ...names], options, make, [key, ...cutoffs])
+    const underWay = { key, names }
+    order.logins.add(underWay)
+    return order.late([key, ...names], options, make, [key, ...cutoffs]).finally(() => order.logins.delete(underWay))
   }
 
   async #elevate<T extends object>(
@@ -124,6 +132,7 @@ export class LoginCalls {
     resolved: ResolvedId,
     subject: SubjectHash,
     options: ElevateOptions,
+    created: Created,
   ): Promise<Session<T>> {
     const { settings, store, logins } = this.#runtime
     const { key } = resolved
@@ -133,17 +142,20 @@ export class LoginCalls {
     const entry = await this.#commits.readHealed(key)
     const before = entry?.record.kind === 'live' ? entry.record.identity?.authentication?.stamp : undefined
     const login = (secret: SecretHash | undefined) => logins.identity(secret, options, clock.now(), before)
-    if (needsSuccessor(resolved, entry, subject, clock.now() + lifetimeMs))
-      return this.#withRoom(subject, key, () =>
-        this.#succeed<T>(id, options, (newSecret) => ({
+    const hasSuccessor = this.#commits.wasMade(options)
+      ? entry?.record.kind !== 'live'
+      : needsSuccessor(resolved, entry, subject, clock.now() + lifetimeMs)
+    if (hasSuccessor)
+      return this.#withRoom(subject, key, options, () =>
+        this.#succeed<T>(id, options, created, (newSecret) => ({
           identity: login(newSecret),
           lifetimeMs,
           prolongedMs: settings.maxLifetimeMs,
           idleTimeoutMs,
         })),
       )
-    return this.#withRoom(subject, key, () => {
-      const newId = withNewSecret(id, random)
+    return this.#withRoom(subject, key, options, () => {
+      const newId = withNewSecret(id, random, writeIdOf(options)?.newId)
       const identity = login(resolveId(newId).secret)
       const request = { identity, lifetimeMs, renewal: this.#changes.renewal(idleTimeoutMs, 0), stamps: store.actor }
       return this.#commits.write(
@@ -160,8 +172,11 @@ export class LoginCalls {
     const resolved = resolveId(id)
     const { key, secret } = resolved
     const { order } = this.#commits
-    if (secret === undefined) return order.late([key], options, (late) => this.#succeed<T>(id, late))
-    const newId = withNewSecret(id, this.#runtime.settings.ports.random)
+    if (secret === undefined) {
+      const created = order.creating()
+      return order.late([key], options, (late) => this.#succeed<T>(id, late, created))
+    }
+    const newId = withNewSecret(id, this.#runtime.settings.ports.random, writeIdOf(options)?.newId)
     const graceMs = options.grace === undefined || options.grace === 0 ? 0 : parseDuration(options.grace, 'grace')
     const { store } = this.#runtime
     const renewal = this.#changes.renewal(undefined)
@@ -181,26 +196,36 @@ export class LoginCalls {
   async #succeed<T extends object>(
     id: string,
     options: WriteOptions,
+    created: Created,
     login?: (secret: string) => NewLogin,
   ): Promise<Session<T>> {
     const { settings, store, actors } = this.#runtime
     const resolved = resolveId(id)
     await this.#commits.readHealed(resolved.key)
-    const newId = settings.newId()
+    const writeId = writeIdOf(options)
+    const newId = writeId?.newId ?? settings.newId()
     const next = resolveId(newId)
     const document = (entry: Entry) =>
       createDocument(store.viewOf(entry)!.data, actors.mint(), this.#changes.dataOptions({}))
     return this.#commits.run(
       options,
-      () => this.#handOver(resolved, next, document, login?.(next.secret!)),
-      (made) => this.#commits.session<T>(newId, next.key, made.entry!),
+      () => this.#handOver(resolved, next, document, login?.(next.secret!), writeId),
+      (made) => {
+        created(next.key)
+        return this.#commits.session<T>(newId, next.key, made.entry!)
+      },
     )
   }
 
   /** Runs a login if the subject may have another session, counting logins in progress. @throws SUBJECT_LIMIT */
-  #withRoom<T>(subject: SubjectHash, key: SessionKey, login: () => MaybePromise<T>): MaybePromise<T> {
+  #withRoom<T>(
+    subject: SubjectHash,
+    key: SessionKey,
+    options: WriteOptions,
+    login: () => MaybePromise<T>,
+  ): MaybePromise<T> {
     const { maxPerSubject, atLimit } = this.#runtime.settings
-    if (maxPerSubject === undefined || atLimit !== 'refuse') return login()
+    if (maxPerSubject === undefined || atLimit !== 'refuse' || this.#commits.wasMade(options)) return login()
     return this.#ifRoom(subject, key, maxPerSubject, login)
   }
 
@@ -230,10 +255,16 @@ export class LoginCalls {
     newId: ResolvedId,
     document: (entry: Entry) => Uint8Array,
     login: NewLogin | undefined,
+    writeId: WriteId | undefined,
   ): MaybePromise<Committed> {
     const { store, settings } = this.#runtime
     return store.load([id.key, newId.key], ([before, room]) => {
       const now = settings.ports.clock.now()
+      if (writeId && store.writeIds.has(writeId)) {
+        const again = this.#commits.repeated(newId, writeId, room!)
+        if ('refusal' in again) throw again.refusal
+        return store.enter(newId.key, room!, again, {})
+      }
       if (before!.state === 'corrupt') throw UNREADABLE.refusal
       const entry = before!.state === 'held' ? before : undefined
       if (entry && !this.#commits.opens(id, entry.record, now)) throw notFound().refusal
@@ -246,7 +277,7 @@ export class LoginCalls {
       if ('refusal' in decided) throw decided.refusal
       const ending = this.#commits.ending(id.key, entry?.record, now, 'rotated')
       if ('refusal' in ending) throw ending.refusal
-      const created = store.enter(newId.key, room!, decided, {})
+      const created = store.enter(newId.key, room!, decided, { writeId })
       const ended = store.enter(id.key, before!, ending, { isAdmitted: true })
       return { ...created, sequence: ended.sequence, done: ended.done, bytes: created.bytes + ended.bytes }
     })
