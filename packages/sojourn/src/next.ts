@@ -1,7 +1,13 @@
 /** The entry point `sojourn/next`: sessions for the App Router of Next.js. */
 import type { AnyData } from '@sojourn/core'
-import { type AppSession, type MiddlewareOptions, openOnce, respond, SessionMiddleware } from '@sojourn/middleware'
-import { checkPeer } from './peers.js'
+import {
+  type AppSession,
+  checkPeer,
+  type MiddlewareOptions,
+  openOnce,
+  respond,
+  SessionMiddleware,
+} from '@sojourn/middleware'
 
 export type { AppSession, MiddlewareOptions }
 

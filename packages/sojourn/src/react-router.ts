@@ -1,10 +1,16 @@
 /** The entry point `sojourn/react-router`: a middleware and a session storage for React Router. */
 import { type AnyData, systemClock } from '@sojourn/core'
-import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware, type Visit } from '@sojourn/middleware'
+import {
+  type AppSession,
+  checkPeer,
+  type MiddlewareOptions,
+  respond,
+  SessionMiddleware,
+  type Visit,
+} from '@sojourn/middleware'
 import type { Session, SessionData, SessionStorage } from 'react-router'
 // Version 6 lacks `createSession`, and a named import would fail before the version is checked.
 import * as router from 'react-router'
-import { checkPeer } from './peers.js'
 
 export type { AppSession, MiddlewareOptions }
 
