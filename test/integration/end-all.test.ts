@@ -1,5 +1,5 @@
 /** Ending every session takes as long as it makes progress, not only the timeout of one call. */
-import { type Clock, type SessionApi, systemClock } from '@sojourn/core/internal'
+import { type Clock, type SessionApi, SojournError, systemClock } from '@sojourn/core/internal'
 import { SojournStore } from '@sojourn/express'
 import type { Replica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -121,5 +121,8 @@ describe('endAll', () => {
     expect((hung as Error).message).toContain('1999 that were ended')
     const refused = with_((key) => (key === keys[900] ? Promise.reject(new Error('no')) : Promise.resolve(true)))
     await expect(refused).rejects.toThrow('no')
+    const full = new SojournError('STORE_FAILED', 'the disk is full')
+    const partly = with_((key) => (key === keys[900] ? Promise.reject(full) : Promise.resolve(true)))
+    await expect(partly).rejects.toMatchObject({ code: 'STORE_FAILED', mayHaveApplied: true })
   })
 })

@@ -1,6 +1,6 @@
 /** Speaks the client protocol over one connection to a server. */
-import type { Clock, Connection, SessionKey, Timer } from '@sojourn/core/internal'
-import { isSojournError, SojournError } from '@sojourn/core/internal'
+import type { Clock, Connection, SessionKey } from '@sojourn/core/internal'
+import { isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import { FrameBatch } from '@sojourn/net'
 import {
   type Answer,
@@ -51,8 +51,7 @@ export class Channel {
   /** Collects the requests of one turn in one frame. */
   readonly #batch: FrameBatch
   #welcome: Welcome | undefined
-  #timer: Timer | undefined
-  #isClosed = false
+  readonly #task: Task
   #isProven = false
   #isGranted = false
   /** The number of received `changed` messages. */
@@ -72,6 +71,7 @@ export class Channel {
     this.client = client
     this.#settings = settings
     this.#clock = clock
+    this.#task = new Task(clock)
     this.#handler = handler
     this.#heardAt = clock.monotonic()
     this.#batch = new FrameBatch({
@@ -131,14 +131,14 @@ export class Channel {
   }
 
   send(message: FromClient): void {
-    if (this.#isClosed) return
+    if (this.#task.isClosed) return
     writeFromClient(this.#batch.out, withinBounds(message, this.can))
     this.#batch.written()
   }
 
   #flush(): void {
     const { out } = this.#batch
-    if (this.#isClosed || out.length === 0) return
+    if (this.#task.isClosed || out.length === 0) return
     const settled = this.#handler.settled()
     if (this.#welcome && settled > this.#settled) {
       this.#settled = settled
@@ -148,11 +148,11 @@ export class Channel {
   }
 
   #received(frame: Uint8Array): void {
-    if (this.#isClosed) return
+    if (this.#task.isClosed) return
     this.#heardAt = this.#clock.monotonic()
     try {
       for (const message of readFromServer(frame, this.#settings.limits.maxFrameBytes)) {
-        if (this.#isClosed) return
+        if (this.#task.isClosed) return
         this.#heard(message)
       }
     } catch (error) {
@@ -207,9 +207,8 @@ export class Channel {
   /** Sends pings, and closes the connection to a server that is silent for too long. */
   #watch(): void {
     const { heartbeatMs, silenceMs } = this.#settings
-    this.#timer = this.#clock.after(heartbeatMs, () => {
+    this.#task.every(heartbeatMs, () => {
       if (this.#welcome) this.#ping()
-      this.#watch()
       // Frames that arrived while this process was busy are read first.
       if (this.#clock.monotonic() - this.#heardAt > silenceMs)
         this.#clock.soon(() => {
@@ -220,15 +219,14 @@ export class Channel {
   }
 
   close(why: string): void {
-    if (this.#isClosed) return
+    if (this.#task.isClosed) return
     this.#connection.close(why)
     this.#ended(why)
   }
 
   #ended(why: string): void {
-    if (this.#isClosed) return
-    this.#isClosed = true
-    this.#timer?.cancel()
+    if (this.#task.isClosed) return
+    this.#task.close()
     this.#handler.closed(this, why)
   }
 }

@@ -1,6 +1,14 @@
 /** Ends all sessions of a region in parallel, with a timeout that restarts on progress. */
-import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
-import { nextTurn, SojournError } from '@sojourn/core/internal'
+import type { Clock, SessionKey } from '@sojourn/core/internal'
+import {
+  asUncertain,
+  type Deferred,
+  deferred,
+  isSojournError,
+  nextTurn,
+  SojournError,
+  Task,
+} from '@sojourn/core/internal'
 
 /** Parallel ends: enough to keep the disk and the links busy, and few compared with `limits.maxPendingCommits`. */
 const MAX_UNDER_WAY = 512
@@ -18,66 +26,59 @@ export interface EndAllOptions {
 /**
  * Returns the number of live sessions that it ended.
  * @throws the first error of `end`; TIMEOUT after `stallMs` without progress. Sessions that were already ended stay
- * ended
+ * ended, so the error has `mayHaveApplied`
  */
-export const endAll = ({ clock, slices, end, stallMs }: EndAllOptions): Promise<number> =>
-  new Promise((resolve, reject) => {
-    let count = 0
-    let underWay = 0
-    let isOver = false
-    let watch: Timer | undefined
-    /** Wakes the loop that waits for a running end. */
-    let freed = () => {}
+export const endAll = async ({ clock, slices, end, stallMs }: EndAllOptions): Promise<number> => {
+  const watch = new Task(clock)
+  const failure = deferred<never>()
+  let count = 0
+  let underWay = 0
+  /** Set while the loop waits for running ends. */
+  let freed: Deferred | undefined
 
-    const settle = (finish: () => void) => {
-      isOver = true
-      watch?.cancel()
-      freed()
-      finish()
+  const progressed = () => {
+    watch.after(stallMs, () => failure.reject(stalled(stallMs, count)))
+    watch.timer?.hold()
+    freed?.resolve()
+  }
+  const downTo = async (most: number) => {
+    while (underWay > most) {
+      freed = deferred()
+      await freed.promise
     }
-    const progressed = () => {
-      watch?.cancel()
-      if (isOver) return
-      watch = clock.after(stallMs, () => settle(() => reject(stalled(stallMs, count))))
-      watch.hold()
-    }
-    const isDown = (to: number) =>
-      new Promise<void>((go) => {
-        freed = () => {
-          if (underWay <= to || isOver) go()
-        }
-        freed()
-      })
-    const begin = (key: SessionKey) => {
-      underWay++
-      end(key).then(
-        (wasAlive) => {
-          underWay--
-          if (wasAlive) count++
-          progressed()
-          freed()
-        },
-        (error: unknown) => settle(() => reject(error)),
-      )
-    }
-    const run = async () => {
-      for (const slice of slices) {
-        const keys = await slice()
-        for (const key of keys) {
-          if (underWay >= MAX_UNDER_WAY) await isDown(MAX_UNDER_WAY / 2)
-          if (isOver) return
-          begin(key)
-        }
-        progressed()
-        // Lets other tasks run, even with a synchronous engine.
-        if (keys.length > 0) await nextTurn(clock)
+  }
+  const begin = (key: SessionKey) => {
+    underWay++
+    end(key).then((wasAlive) => {
+      underWay--
+      if (wasAlive) count++
+      progressed()
+    }, failure.reject)
+  }
+  const run = async () => {
+    for (const slice of slices) {
+      const keys = await slice()
+      for (const key of keys) {
+        if (underWay >= MAX_UNDER_WAY) await downTo(MAX_UNDER_WAY / 2)
+        if (watch.isClosed) return
+        begin(key)
       }
-      await isDown(0)
-      if (!isOver) settle(() => resolve(count))
+      progressed()
+      if (keys.length > 0) await nextTurn(clock)
     }
+    await downTo(0)
+  }
+  try {
     progressed()
-    run().catch((error: unknown) => settle(() => reject(error)))
-  })
+    await Promise.race([run(), failure.promise])
+    return count
+  } catch (error) {
+    const isPartly = count > 0 || underWay > 1
+    throw isPartly && isSojournError(error) && error.code !== 'INVALID_OPTION' ? asUncertain(error) : error
+  } finally {
+    watch.close()
+  }
+}
 
 const stalled = (ms: number, count: number): SojournError =>
   new SojournError('TIMEOUT', `no session could be ended for ${ms} ms; the ${count} that were ended stay ended`, {
