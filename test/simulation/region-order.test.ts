@@ -73,7 +73,13 @@ describe.each([{}, { maxPerSubject: 9 }, { maxPerSubject: 9, atLimit: 'refuse' }
               return result
             },
         )
-        const [found, expected] = await Promise.all([outcomesOf(region, steps), outcomesOf(single, inTurn)])
+        const startedAt = world.time.now
+        const [found, expected] = await Promise.all([
+          outcomesOf(region, steps).finally(() =>
+            expect(world.time.now - startedAt, 'a call was not woken').toBeLessThan(2_000),
+          ),
+          outcomesOf(single, inTurn),
+        ])
         expect(found, steps.join('\n')).toEqual(expected)
       }
     },
