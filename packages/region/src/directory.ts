@@ -100,7 +100,6 @@ class SharedDirectory implements SharedStorage {
   readonly #clock: Clock
   /** The shards that are locked although no process of the region runs them, and since when. */
   readonly #lockedSince = new Map<number, number>()
-
   /** The other processes whose address was read. A process that closes removes its file before its socket. */
   readonly #known = new Map<string, Member>()
 

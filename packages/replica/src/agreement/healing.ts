@@ -1,5 +1,5 @@
 /** Requests corrupt records from peers until one has supplied them, and then from all, which may have more (ADR 45). */
-import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
+import { type Clock, type SessionKey, Task } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Want } from '@sojourn/wire'
 
@@ -33,18 +33,17 @@ export class Healing {
   readonly #corrupt = new Set<SessionKey>()
   /** Keys found in this turn, which are requested together. */
   #found: SessionKey[] = []
-  /** Set while records are in doubt. */
-  #confirming: Timer | undefined
-  #closed = false
+  readonly #confirming: Task
 
   constructor(options: HealingOptions) {
     this.#options = options
+    this.#confirming = new Task(options.clock)
   }
 
   /** Reports a corrupt record once, and requests it from every peer. */
   corrupt(key: SessionKey): void {
     this.confirmLater()
-    if (this.#corrupt.has(key) || this.#closed) return
+    if (this.#corrupt.has(key) || this.#confirming.isClosed) return
     const { clock, links, found } = this.#options
     this.#corrupt.add(key)
     found(key)
@@ -57,13 +56,9 @@ export class Healing {
 
   /** Asks the peers for the records in doubt, until there are none. */
   confirmLater(): void {
-    const { clock, doubts } = this.#options
-    if (this.#confirming || this.#closed || doubts.size === 0) return
-    this.#confirming = clock.after(CONFIRM_MS, async () => {
-      await this.#confirm()
-      this.#confirming = undefined
-      this.confirmLater()
-    })
+    const task = this.#confirming
+    if (task.timer || task.isBusy || this.#options.doubts.size === 0) return
+    task.after(CONFIRM_MS, () => task.track(this.#confirm()).then(() => this.confirmLater()))
   }
 
   async #confirm(): Promise<void> {
@@ -72,7 +67,7 @@ export class Healing {
     const isLinkedWithAll = () => [...links()].length >= peers.size
     const keys = isLinkedWithAll() ? [...doubts.keys()] : []
     // A question that is refused, for example by an overload, is asked again in the next round.
-    while (keys.length > 0 && !this.#closed && isLinkedWithAll())
+    while (keys.length > 0 && !this.#confirming.isClosed && isLinkedWithAll())
       await Promise.allSettled(keys.splice(-CONFIRMED_AT_A_TIME).map(confirm))
   }
 
@@ -88,8 +83,7 @@ export class Healing {
   }
 
   close(): void {
-    this.#closed = true
-    this.#confirming?.cancel()
+    void this.#confirming.close()
   }
 }
 
