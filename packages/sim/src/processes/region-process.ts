@@ -46,7 +46,9 @@ export class RegionProcess extends Program<RunningHost, Region> {
     this.number = number
     this.role = role
     this.#host = host
-    const { sites } = world.plan.processes!
+    const { sites, options = {} } = world.plan.processes!
+    // The check of a limit reports that a shard does not answer, and is repeated.
+    if ('session.maxPerSubject' in options) this.expected.add('UNAVAILABLE')
     const rolesIn = (site: SitePlan) => site.processes.map((each) => each.role)
     if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expected.add('OPTIONS_DIFFER')
     // A guest that stands in records no events, so the sink gets a gap.
