@@ -1,4 +1,4 @@
-import { processPlanOf, runPlan } from '@sojourn/sim'
+import { processPlanOf, runDirectories, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { expectClean, worldSeeds } from '../support/clean-world.js'
 
@@ -9,6 +9,33 @@ describe('simulated worlds whose regions have several processes', () => {
       for (const seed of seeds) expectClean(await runPlan(processPlanOf(seed)))
     },
   )
+
+  it.each(worldSeeds(10))(
+    '[PROC-3] [BACKUP-3] a real directory is refused or whole, in the worlds from $first on',
+    async ({ seeds }) => {
+      for (const seed of seeds) {
+        const { violations, transcript } = await runDirectories(seed)
+        expect(violations, `npm run sim -- --directories --seed ${seed}\n${transcript.join('\n')}`).toEqual([])
+      }
+    },
+  )
+
+  it('[SIM-9] limits of logins, sinks, encryption, shards, guests and restores all meet each other', () => {
+    const FEATURES = [
+      '"session.maxPerSubject"',
+      '"refuse"',
+      '"events.sinks"',
+      '"encryption"',
+      '"shards":4',
+      '"command"',
+      '"script"',
+      '"server"',
+      '"database"',
+    ]
+    const plans = Array.from({ length: 150 }, (_, seed) => JSON.stringify(processPlanOf(seed + 1).processes))
+    const pairs = FEATURES.flatMap((one) => FEATURES.map((other) => [one, other]))
+    expect(pairs.filter((pair) => !plans.some((plan) => pair.every((each) => plan.includes(each))))).toEqual([])
+  })
 
   it('[SIM-2] a seed is one history, with several processes, too', async () => {
     const [one, two] = [await runPlan(processPlanOf(5)), await runPlan(processPlanOf(5))]

@@ -26,6 +26,7 @@ export {
   type MiddlewareOptions,
 } from './options.js'
 export type { VisitedRequest } from './other-sites.js'
+export { checkPeer } from './peers.js'
 export { plainFields, toPlain } from './plain.js'
 export { refusal, respond } from './response.js'
 export { getSession, replaceSession, type Sessions, touchSession } from './sessions.js'

@@ -24,6 +24,7 @@ import {
   readIfThere,
   refuseForeign,
   refuseServerDirectory,
+  reportingLevelEngine,
   restoredNoteOf,
   shardsAt,
   shardsFileOf,
@@ -49,7 +50,7 @@ export const processesIn = (location: string): string => join(location, PROCESSE
  * expire.
  * @param engine stores the shards
  */
-export const directoryEngine = (engine: StorageEngine = levelEngine): SharedEngine => ({
+export const directoryEngine = (engine: StorageEngine = reportingLevelEngine()): SharedEngine => ({
   async connect(location, options) {
     refuseServerDirectory(location)
     makePrivateDirectory(location)
@@ -99,7 +100,6 @@ class SharedDirectory implements SharedStorage {
   readonly #clock: Clock
   /** The shards that are locked although no process of the region runs them, and since when. */
   readonly #lockedSince = new Map<number, number>()
-
   /** The other processes whose address was read. A process that closes removes its file before its socket. */
   readonly #known = new Map<string, Member>()
 

@@ -29,7 +29,8 @@ export const openShard = async (
   isOwner: () => boolean,
   shard?: LinkShard,
   archiveSink?: EventSink,
-): Promise<Replica> => new Replica(await Runtime.open(resolveOptions(options, newId, isOwner, shard, archiveSink)))
+): Promise<Replica> =>
+  new Replica(await Runtime.open(resolveOptions(options, newId, isOwner, shard, archiveSink), true))
 
 export {
   type Authenticated,

@@ -88,8 +88,8 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     'keep-a-lost-shard',
     'a process goes on with a shard that the database has given to another one',
     'region/dist/shards/shards.js',
-    'this.#lose(own);\n        for (const [shard, owner]',
-    ';\n        for (const [shard, owner]',
+    'this.#lose(state.own);',
+    ';',
     20,
   ),
   mutation(
@@ -105,7 +105,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     'a read shows the change of another region while other processes still show their copy of the session',
     'region/dist/routing/grants.js',
     'if (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0)',
-    'if (!CALLS[name].changes || (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0))',
+    'if (!call.declaration.changes || (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0))',
     30,
   ),
   mutation(
@@ -141,6 +141,14 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     20,
   ),
   mutation(
+    'forget-the-ids-of-writes',
+    'the next owner of a shard makes a repeated write again',
+    'store/dist/recovery.js',
+    'this.#options.writeIds.add(id, true);',
+    ';',
+    60,
+  ),
+  mutation(
     'make-a-write-twice',
     'a write whose shard moves before its answer is sent is made again',
     'gateway/dist/watched-answers.js',
@@ -148,4 +156,41 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     '',
     60,
   ),
+  mutation(
+    'serve-a-restored-region-at-once',
+    'an app opens a restored region without asking its storage for the note',
+    'region/dist/restored-region.js',
+    '!(await isRestored(storage)) || awaits',
+    'true',
+    30,
+  ),
+  mutation(
+    'let-guests-run-shards',
+    'a command or script takes its share of the shards',
+    'region/dist/shards/setting-marks.js',
+    'if (isCommand)',
+    "return { role: 'app' }; if (isCommand)",
+    30,
+  ),
+  {
+    ...mutation(
+      'miss-the-note-of-a-directory',
+      'a directory of several shards looks for the note of a restore in the wrong place',
+      'region/dist/directory.js',
+      'name === RESTORED &&',
+      'false &&',
+      20,
+    ),
+    worlds: 'directories',
+  },
+  {
+    name: 'open-shards-as-one-store',
+    what: 'openReplica begins an empty store in a directory of several shards',
+    within: 20,
+    edits: [
+      { file: 'store/dist/engines/level.js', find: 'refuseDivided(location);', replace: ';' },
+      { file: 'region/dist/directory.js', find: 'if (shards > 1)', replace: 'if (false)' },
+    ],
+    worlds: 'directories',
+  },
 ]
