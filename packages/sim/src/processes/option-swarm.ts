@@ -19,7 +19,7 @@ export const withOptions = (plan: Plan, processes: ProcessesPlan): Plan => {
   )
   const steps = [
     ...plan.steps,
-    ...promised(drawErrands(random, plan, sites, options), processes.shards > 1 && 'session.maxPerSubject' in options),
+    ...drawErrands(random, plan, sites, options),
     ...(restored ? drawRestore(random, plan, restored, sites[restored]!) : []),
   ]
   return {
@@ -28,12 +28,6 @@ export const withOptions = (plan: Plan, processes: ProcessesPlan): Plan => {
     steps: steps.sort((a, b) => a.at - b.at),
   }
 }
-
-/** A region keeps no order for `endSubject`, or under a limit of logins over several shards. */
-const promised = (errands: readonly ErrandStep[], hasLimitOverShards: boolean): ErrandStep[] =>
-  hasLimitOverShards
-    ? []
-    : errands.map((step) => ({ ...step, calls: step.calls.filter((call) => call.do !== 'endSubject') }))
 
 /** The first process is never a guest, and at most one is. */
 const withRoles = (random: Prng, site: SitePlan, isRestored: boolean): SitePlan => {
