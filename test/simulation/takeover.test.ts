@@ -98,6 +98,25 @@ describe('[PROC-6] a write whose answer is lost with its owner is made once', ()
   })
 })
 
+it.each(['endSubject', 'endOthers'])(
+  '[NET-16] %s that is repeated at the next owner spares a later login',
+  async (name) => {
+    world = new VirtualProcesses('repeated end', { subjectKey })
+    const [owner, { region }] = [await world.open('owner'), await world.open('caller')]
+    const { id } = await region.create({}, { subject: 'ada' })
+    world.mute('owner', 'caller')
+    const calls = Promise.all([
+      name === 'endSubject' ? region.endSubject('ada') : region.endOthers(id),
+      region.create({}, { subject: 'ada' }),
+    ])
+    await world.after(50)
+    owner.process.kill(true)
+    world.reset('owner', 'caller')
+    const [, login] = await calls
+    expect(await region.isLive(login.handle)).toBe(true)
+  },
+)
+
 /** Two processes that run two of four shards each. */
 const openTwo = async (session = {}) => {
   world = new VirtualProcesses('two', { shards: 4, subjectKey, session, processes: { timeout: '1s' } })

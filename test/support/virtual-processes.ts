@@ -124,6 +124,11 @@ export class VirtualProcesses {
     this.#network.block(b, a)
   }
 
+  /** Like {@link part}, in one direction. */
+  mute(from: string, to: string): void {
+    this.#network.block(from, to)
+  }
+
   join(a: string, b: string): void {
     this.#network.unblock(a, b)
     this.#network.unblock(b, a)

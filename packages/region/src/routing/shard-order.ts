@@ -26,6 +26,8 @@ export class ShardOrder {
   #owner: Owner
   /** Its open calls, in their order. Their keys are not needed, which saves a hash for each. */
   readonly #sent = new Set<Place>()
+  /** The ends of subjects among them. */
+  readonly #sentEnds = new Set<Place>()
   /** All other open calls, in their order. */
   readonly #waiting = new Set<Place>()
   /** The same calls by session, and the barriers among them. Only the first of a queue may be made. */
@@ -53,7 +55,7 @@ export class ShardOrder {
     this.#owner = undefined
     if (this.#sent.size === 0) return
     const all = [...this.#sent, ...this.#waiting]
-    for (const each of [this.#sent, this.#waiting, this.#queues]) each.clear()
+    for (const each of [this.#sent, this.#sentEnds, this.#waiting, this.#queues]) each.clear()
     this.#barriers.length = 0
     for (const place of all) this.reserve(place)
   }
@@ -79,21 +81,35 @@ export class ShardOrder {
   admit(place: Place, owner: Owner): boolean {
     if (owner !== this.#owner) this.doubt()
     const { isSure } = this
-    if (place.rank === undefined && !(isSure && this.#waiting.size === 0)) this.reserve(place)
+    if (place.rank === undefined && !(isSure && this.#waiting.size === 0 && !this.#awaitsEnd(place)))
+      this.reserve(place)
     if (place.rank !== undefined && !this.#isDue(place)) return false
     if (isSure) {
       this.#release(place)
       this.#sent.add(place)
+      if (isBarrier(place.call) && place.call.name !== 'endAll') this.#sentEnds.add(place)
     }
     return true
   }
 
   leave(place: Place): void {
     if (!this.#sent.delete(place)) this.#release(place)
+    if (this.#sentEnds.delete(place)) this.#wakeDue()
+  }
+
+  /** True for a login after an unanswered end of its subject, which would end the login if it had to be repeated. */
+  #awaitsEnd({ call }: Place): boolean {
+    if (this.#sentEnds.size === 0 || call.subject === undefined || isBarrier(call)) return false
+    return [...this.#sentEnds].some((end) => (end.call.subject ?? call.subject) === call.subject)
+  }
+
+  #wakeDue(): void {
+    for (const next of this.#waiting) if (this.#isDue(next)) next.wake?.()
   }
 
   #isDue(place: Place): boolean {
     if (isBarrier(place.call)) return place === this.#first
+    if (this.#awaitsEnd(place)) return false
     const [barrier] = this.#barriers
     return (barrier === undefined || barrier.rank! > place.rank!) && (this.#queueOf(place)?.[0] ?? place) === place
   }
@@ -113,7 +129,7 @@ export class ShardOrder {
     const queue = this.#queueOf(place)
     queue?.splice(queue.indexOf(place), 1)
     if (queue === this.#barriers) {
-      for (const next of this.#waiting) if (this.#isDue(next)) next.wake?.()
+      this.#wakeDue()
       return
     }
     if (queue?.length === 0) this.#queues.delete(place.call.key!)
