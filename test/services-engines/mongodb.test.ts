@@ -1,8 +1,17 @@
 /** The contracts of engines on MongoDB, and on two other servers that speak its protocol. */
 import { mongodbEngine } from '@sojourn/engines/mongodb'
 import type { RefusedLocation } from '@sojourn/store/contract'
-import { describe } from 'vitest'
-import { behindProxy, describeContracts, forgetting, hasSlowServer, useServer } from '../support/engine-contract.js'
+import { MongoClient } from 'mongodb'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import {
+  behindProxy,
+  describeContracts,
+  forgetting,
+  freshIn,
+  hasSlowServer,
+  oneShardOf,
+  useServer,
+} from '../support/engine-contract.js'
 import { EVERYTHING } from '../support/runs.js'
 import { hasService } from '../support/services.js'
 
@@ -26,6 +35,24 @@ describe.runIf(await hasService('mongod'))('[STORE-1] MongoDB', () => {
         refused: refusedAt(server().url),
       }),
     )
+
+    it('[STORE-23] repeats a call for which the driver has connected with the previous password', async () => {
+      const admin = new MongoClient(server().url)
+      onTestFinished(() => admin.close())
+      let password = 'first'
+      await admin.db().command({ createUser: 'rotated', pwd: password, roles: ['readWrite'] })
+      const engine = oneShardOf(mongodbEngine({ password: () => password }))
+      const storage = await engine.open(freshIn(server().url.replace('//', '//rotated@')))
+      onTestFinished(() => storage.close())
+      await storage.journal.append(0, Buffer.from('entry'))
+      password = 'second'
+      await admin.db().command({ updateUser: 'rotated', pwd: password })
+      // Concurrent calls make the driver open more connections.
+      const read = async () => {
+        for await (const entry of storage.journal.read(0)) return entry
+      }
+      expect(await Promise.all(Array.from({ length: 8 }, read))).not.toContain(undefined)
+    })
   })
 
   describe.runIf(EVERYTHING)('as a replica set', () => {

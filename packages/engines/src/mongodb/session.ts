@@ -83,9 +83,10 @@ export class MongoSession implements Session {
       if (result === LATE) throw failure(this.#location.name, 'no answer', true)
       return result
     } catch (error) {
+      // The driver opens connections with the password of its start. The next client has the current one.
+      if ((error as MongoBulkWriteError).code === WRONG_PASSWORD) this.abort()
       const failed = this.#failure(error)
-      // The next client has the current password.
-      if (mayPass(failed) || (error as MongoBulkWriteError).code === WRONG_PASSWORD) this.abort()
+      if (mayPass(failed)) this.abort()
       throw failed
     }
   }
