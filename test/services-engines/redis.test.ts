@@ -1,8 +1,16 @@
 /** The contracts of engines on real Redis and Valkey servers. */
 import { redisEngine } from '@sojourn/engines/redis'
 import type { RefusedLocation } from '@sojourn/store/contract'
-import { describe } from 'vitest'
-import { behindProxy, describeContracts, forgetting, hasSlowServer, useServer } from '../support/engine-contract.js'
+import { describe, expect, it } from 'vitest'
+import {
+  behindProxy,
+  describeContracts,
+  forgetting,
+  freshIn,
+  hasSlowServer,
+  oneShardOf,
+  useServer,
+} from '../support/engine-contract.js'
 import { hasService } from '../support/services.js'
 
 const PASSWORD = 'the-password'
@@ -38,6 +46,11 @@ for (const service of ['redis', 'valkey'] as const)
         refused: refusedAt(server().url),
       }),
     )
+
+    it('[STORE-23] takes a login without a colon for the user, if a function gives the password', async () => {
+      const engine = oneShardOf(redisEngine({ password: () => PASSWORD }))
+      await expect(engine.open(freshIn(as('guest', server().url)))).rejects.toThrow(/lacks a right/)
+    })
   })
 
 describe.runIf(await hasSlowServer('redis-cluster'))('[STORE-1] Redis Cluster', () => {

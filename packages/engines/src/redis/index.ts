@@ -18,7 +18,7 @@ export const redisEngine = (options: EngineOptions = {}): SharedEngine => {
   const limits = resolveEngine(options, 'redisEngine')
   return engineOf(
     limits,
-    parseLocation,
+    (address) => parseLocation(address, limits.password !== undefined),
     async (place, region) => new RedisDatabase(place, await loadDriver(), limits, region),
   )
 }

@@ -15,9 +15,10 @@ const STANDARD_PORT = 6379
 
 /**
  * @example parseLocation('rediss://app:secret@cache1,cache2:6380/2?wait=1')
+ * @param hasPassword true if the option `password` supplies it
  * @throws INVALID_OPTION, without the password
  */
-export const parseLocation = (location: string): RedisLocation => {
+export const parseLocation = (location: string, hasPassword = false): RedisLocation => {
   const address = parseAddress(location.replace(/^valkey/i, 'redis'), ['redis', 'rediss'], {
     known: ['prefix', 'wait', ...TLS_PARAMETERS],
     ignored: /^family$/,
@@ -31,7 +32,7 @@ export const parseLocation = (location: string): RedisLocation => {
   const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
   return {
     // As for redis-cli, a login without a colon is a password.
-    ...(password === undefined ? { user: undefined, password: user } : { user, password }),
+    ...(password === undefined && !hasPassword ? { user: undefined, password: user } : { user, password }),
     prefix,
     hosts,
     database: Number(database),
