@@ -37,6 +37,14 @@ describe('[SINK-4] the settings of sinks', () => {
     })
   })
 
+  it('[STORE-23] let the archive read its file again', async () => {
+    const file = join(await scratchDirectory(), 'archive.url')
+    await writeFile(file, 'postgres://app:first@a.test/shop\n')
+    const { archive } = await load(`archive: { toFile: ${JSON.stringify(file)} }`)
+    await writeFile(file, 'postgres://app:second@a.test/shop\n')
+    expect((archive!.to as () => string)()).toBe('postgres://app:second@a.test/shop')
+  })
+
   it.each([
     ['events: { sinks: [stdout, "kafka://u:hunter2@a.test"] }', 'events.sinks.1: url: must end with a topic'],
     ['events: { sinks: { kafka: "kafka://u:hunter2@a.test/t" } }', 'give a list'],

@@ -50,13 +50,18 @@ export const SINK_OPTIONS = {
   ),
 }
 
+const ARCHIVE_URL = urlRule(
+  'postgres://user@host/database, mongodb://host/database or file:./archive',
+  /^((postgres(ql)?|mongodb(\+srv)?):\/\/|file:)./,
+)
+
 export const ARCHIVE_OPTIONS = {
   to: required(
-    urlRule(
-      'postgres://user@host/database, mongodb://host/database or file:./archive',
-      /^((postgres(ql)?|mongodb(\+srv)?):\/\/|file:)./,
-    ),
-    'The database or directory of the archive',
+    typedOption<string | (() => string | Promise<string>)>('string | (() => string | Promise<string>)', {
+      ...ARCHIVE_URL,
+      takes: (value, ...place) => typeof value === 'function' || ARCHIVE_URL.takes(value, ...place),
+    }),
+    'The database or directory of the archive. A function is called for each new connection',
   ),
   keep: optional(RETENTION_RULE, 'How long after its end a session is deleted from the archive', 'for ever'),
   data: option(DATA_RULE, 'none', 'JSON pointers to the session data to archive'),

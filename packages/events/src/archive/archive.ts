@@ -3,7 +3,7 @@ import { hash } from 'node:crypto'
 import { resolve } from 'node:path'
 import { ARCHIVE_OPTIONS, type Clock, checkOption, settingsReader, systemClock } from '@sojourn/core/internal'
 import { Destination } from '../sinks/destination.js'
-import type { FindOptions } from '../sinks/options.generated.js'
+import type { ArchiveOptions, FindOptions } from '../sinks/options.generated.js'
 import { FIND_OPTIONS } from '../sinks/options.js'
 import { pathOfUrl } from '../sinks/url.js'
 import { DirectoryStore } from './directory.js'
@@ -22,7 +22,9 @@ export interface Archive {
   close(): Promise<void>
 }
 
-export const connectStore = async (to: string, destination: Destination): Promise<ArchiveStore> => {
+export const connectStore = async (given: ArchiveOptions['to'], destination: Destination): Promise<ArchiveStore> => {
+  const to = typeof given === 'string' ? given : String(await given())
+  checkOption(to, 'the result of to()', ARCHIVE_OPTIONS.to)
   if (to.startsWith('file:')) return new DirectoryStore(resolve(pathOfUrl(to)))
   return to.startsWith('mongodb') ? mongodbStore(to, destination) : postgresStore(to, destination)
 }
@@ -37,7 +39,7 @@ export const erasureHash = (subject: string): string => hash('sha256', `sojourn 
  * await archive.close()
  * @throws INVALID_OPTION; SINK_FAILED, also if there is no archive, so that a mistyped URL cannot pass for an erasure
  */
-export const openArchive = async (to: string, clock: Clock = systemClock): Promise<Archive> => {
+export const openArchive = async (to: ArchiveOptions['to'], clock: Clock = systemClock): Promise<Archive> => {
   checkOption(to, 'to', ARCHIVE_OPTIONS.to)
   const destination = new Destination('the archive', clock)
   let store: ArchiveStore

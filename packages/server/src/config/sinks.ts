@@ -37,9 +37,9 @@ export const eventOptions = (settings: Settings, given: ReadonlyMap<string, unkn
   const events = [...given.keys()].some((path) => path.startsWith('events.'))
     ? { ...settings.events, sinks }
     : undefined
-  const { toFile: _, ...rest } = settings.archive
+  const { toFile, ...rest } = settings.archive
   const to = readArchiveUrl(settings)
-  const archive = to === undefined ? undefined : { ...rest, to }
+  const archive = to === undefined ? undefined : { ...rest, to: toFile ? () => readArchiveUrl(settings)! : to }
   // So that `sojourn config check` refuses everything that the region would.
   eventSettings({ ...settings, events, archive }, undefined, 1)
   return { events, archive }
