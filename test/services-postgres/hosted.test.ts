@@ -1,4 +1,5 @@
 /** PostgreSQL as hosts run it: with TLS, poolers, default privileges, rotated passwords and standbys. */
+import { execFileSync } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { archiveSink } from 'sojourn/events'
@@ -19,11 +20,11 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
   let server: PostgresServer
   beforeAll(async () => {
     // As at Neon.
-    server = await PostgresServer.start('-c fsync=off -c neon.timeline_id=0123')
+    server = await PostgresServer.start('-c fsync=off -c neon.timeline_id=0123 -c ssl_max_protocol_version=TLSv1.2')
     const hba = join(server.directory, 'primary/pg_hba.conf')
     const rules = ['hostssl all plain all reject', 'hostnossl all secure all reject', 'host all clear all password']
     await writeFile(hba, [...rules, 'host all all all scram-sha-256', 'local all all scram-sha-256'].join('\n'))
-    const roles = ['plain', 'secure', 'clear', 'rotated', 'served']
+    const roles = ['plain', 'secure', 'clear', 'rotated', 'served', 'archived']
     await server.execute(
       ...roles.map((role) => `create role ${role} login superuser password '${server.password}'`),
       'select pg_reload_conf()',
@@ -58,6 +59,36 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     else await expect(using).rejects.toThrow(/pg_hba|certificate|not bound/)
   })
 
+  it('[STORE-21] is refused if its TLS is older than ssl_min_protocol_version', async () => {
+    const from = (version: string) => use(server.at({ search: `sslmode=require&ssl_min_protocol_version=${version}` }))
+    await from('TLSv1.2')
+    await expect(from('TLSv1.3')).rejects.toThrow(/protocol version/)
+  })
+
+  it('[STORE-21] is refused if PGSSLCRL revokes its certificate', async () => {
+    const { directory } = server
+    await writeFile(join(directory, 'index'), '')
+    await writeFile(join(directory, 'ca.cnf'), '[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\n')
+    const authority = 'ca -config ca.cnf -cert server.crt -keyfile primary/server.key -crldays 1 -gencrl -out revoked'
+    const sign = (...more: string[]) =>
+      execFileSync('openssl', [...authority.split(' '), ...more], { cwd: directory, stdio: 'pipe' })
+    vi.stubEnv('PGSSLCRL', join(directory, 'revoked'))
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const location = server.at({ search: `sslrootcert=${encodeURIComponent(join(directory, 'server.crt'))}` })
+    sign()
+    await use(location)
+    sign('-revoke', 'server.crt')
+    sign()
+    await expect(use(location)).rejects.toThrow(/revoked/)
+  })
+
+  it('[STORE-21] is not waited for if the file of sslrootcert is missing', async () => {
+    await expect(use(server.at({ search: 'sslrootcert=missing.crt' }))).rejects.toMatchObject({
+      code: 'INVALID_OPTION',
+      message: expect.stringMatching(/sslrootcert.*ENOENT/),
+    })
+  })
+
   it('[STORE-22] gives new tables to no other role, and leaves the rights to existing ones', async () => {
     await server.execute(
       `create role "an'on"; create schema "it's $$"`,
@@ -84,6 +115,16 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     await disconnect('rotated')
     expect((await region.renew()).members).toHaveLength(1)
     await region.close()
+  })
+
+  it('[STORE-23] gets the current password of the archive, from a function', async () => {
+    let { password } = server
+    const to = async () => server.at({ username: 'archived', password, search: 'prefix=rotated_' })
+    const sink = await opened(archiveSink({ to }))
+    password = 'second'
+    await server.execute("alter role archived password 'second'")
+    await (await opened(sink)).send([endOn(1, { subject: 'ada' })])
+    expect(await server.query('select subject from rotated_archive')).toBe('ada')
   })
 
   it('[STORE-23] gets the current password of locationFile', async () => {

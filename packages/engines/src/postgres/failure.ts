@@ -19,6 +19,8 @@ const ADVICE: Readonly<Record<string, string>> = {
 const PASSING = /^(08|57P|53300|40P01|40001|25006)/
 
 export const isPassing = (error: unknown): boolean => {
+  // The cause of a missing certificate file has the code of a missing Unix socket.
+  if (isSojournError(error, 'INVALID_OPTION')) return false
   if (isSojournError(error)) return mayPass(error) || (error.cause !== undefined && isPassing(error.cause))
   const code = codeOf(error)
   // The driver reports a lost connection without a code.

@@ -1,11 +1,14 @@
 /** The TLS settings of a PostgreSQL location, with the meaning that they have for psql. */
-import type { ConnectionOptions } from 'node:tls'
+import type { ConnectionOptions, SecureVersion } from 'node:tls'
 import { readText } from '@sojourn/net'
 import { refuse } from '../shared/address.js'
 import type { Parameters } from './parameters.js'
 
 /** `no-verify` is the driver's name for `require` without authorities. */
 const MODES = ['disable', 'allow', 'prefer', 'require', 'no-verify', 'verify-ca', 'verify-full'] as const
+
+/** A file has a list for each authority of the chain, and Node.js reads only the first one of a text. */
+const NEXT_CRL = /(?<=-----END X509 CRL-----\s*)(?=-----BEGIN)/
 
 export interface TlsSettings {
   readonly sslmode: (typeof MODES)[number]
@@ -14,6 +17,9 @@ export interface TlsSettings {
   readonly sslcert: string | undefined
   readonly sslkey: string | undefined
   readonly sslpassword: string | undefined
+  /** A file with revoked certificates. */
+  readonly sslcrl: string | undefined
+  readonly minVersion: SecureVersion | undefined
   readonly channelBinding: 'disable' | 'prefer' | 'require'
 }
 
@@ -40,18 +46,22 @@ export const tlsSettingsOf = (parameters: Parameters): TlsSettings => {
   return {
     ...{ sslmode, sslrootcert: isSystem ? undefined : root, channelBinding },
     ...{ sslcert, sslkey: parameters.text('sslkey'), sslpassword: parameters.text('sslpassword') },
+    sslcrl: parameters.text('sslcrl'),
+    minVersion: parameters.choice('ssl_min_protocol_version', ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3']),
   }
 }
 
 /** The ways to connect, in the order in which they are tried; false is plain text. Reads the files anew. */
 export const transportsOf = (settings: TlsSettings, host: string): (ConnectionOptions | false)[] => {
-  const { sslmode, sslrootcert, sslcert, sslkey, sslpassword } = settings
+  const { sslmode, sslrootcert, sslcert, sslkey, sslpassword, sslcrl, minVersion } = settings
   if (sslmode === 'disable' || host.startsWith('/')) return [false]
   const secure: ConnectionOptions = {
     ...(sslrootcert !== undefined && { ca: readText(sslrootcert, 'sslrootcert') }),
     ...(sslcert !== undefined && { cert: readText(sslcert, 'sslcert') }),
     ...(sslkey !== undefined && { key: readText(sslkey, 'sslkey') }),
     ...(sslpassword !== undefined && { passphrase: sslpassword }),
+    ...(sslcrl !== undefined && { crl: readText(sslcrl, 'sslcrl').split(NEXT_CRL) }),
+    ...(minVersion !== undefined && { minVersion }),
     ...(sslmode !== 'verify-full' && {
       rejectUnauthorized: sslrootcert !== undefined && sslmode !== 'no-verify',
       checkServerIdentity: () => undefined,
