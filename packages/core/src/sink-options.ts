@@ -61,7 +61,7 @@ export const ARCHIVE_OPTIONS = {
       ...ARCHIVE_URL,
       takes: (value, ...place) => typeof value === 'function' || ARCHIVE_URL.takes(value, ...place),
     }),
-    'The database or directory of the archive. A function is called for each new connection',
+    'The database or directory of the archive',
   ),
   keep: optional(RETENTION_RULE, 'How long after its end a session is deleted from the archive', 'for ever'),
   data: option(DATA_RULE, 'none', 'JSON pointers to the session data to archive'),

@@ -179,7 +179,7 @@ export const SERVER_OPTIONS = {
   archive: group(
     {
       ...ARCHIVE_TABLE,
-      to: optional(textRule(ARCHIVE_TABLE.to.allowed), 'The database or directory of the archive', 'no archive'),
+      to: optional(textRule(ARCHIVE_TABLE.to.allowed), ARCHIVE_TABLE.to.about, 'no archive'),
       toFile: optional(FILE_RULE, 'A file with `archive.to`, read for each connection'),
     },
     REPLICA_OPTIONS.archive.about,
