@@ -90,6 +90,21 @@ describe('takes what people type', () => {
     }
   })
 
+  it('repeated flags of a list or map, which add up after the last empty one', async () => {
+    const flags = [
+      ...['--keyspace-final', 'a:*', '--keyspace-final', 'b:*, c:*'],
+      ...['--keyspace-unpooled', 'a:*', '--keyspace-unpooled', ''],
+      ...['--peers', 'us=null', '--peers', 'ap=null', '--links-port', '0'],
+    ]
+    const env = { SOJOURN_REGION: 'eu', SOJOURN_SECRET: 'a-secret-of-the-tests' }
+    const { stdout } = await sojourn(['config', 'check', '--given', '--json', ...flags], env)
+    expect(JSON.parse(stdout).settings).toMatchObject({
+      'keyspace.final': { value: ['a:*', 'b:*', 'c:*'] },
+      'keyspace.unpooled': { value: [] },
+      peers: { value: { us: null, ap: null } },
+    })
+  })
+
   it('flags by the names of the first version, with a warning', async () => {
     const check = ['config', 'check', '--region', 'eu', '--given']
     expect(await sojourn([...check, '--clients-limits-max-walks', '3'])).toMatchObject({

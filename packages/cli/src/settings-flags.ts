@@ -42,6 +42,9 @@ const codeName = (flag: string): string => flag.slice(2).replace(/-(.)/g, (_, le
 
 const withFlags = SETTINGS.filter((setting): setting is Setting & { flag: string } => setting.flag !== undefined)
 
+/** Repeated lists add up. An empty one discards those before it. */
+const joined = (lists: readonly string[]): string => lists.slice(lists.lastIndexOf('') + 1).join(',')
+
 /** Values are passed on as text, and the schema checks all settings together. */
 const flagOf = (setting: Setting): Flag<string | undefined> => {
   const group = setting.path.split('.').slice(0, -1).join('.')
@@ -50,7 +53,8 @@ const flagOf = (setting: Setting): Flag<string | undefined> => {
     value: VALUE[setting.kind],
     group: group === '' ? 'Settings:' : `Settings of ${group}:`,
     ...offerOf(setting),
-    read: (given) => (given === undefined ? undefined : String(given)),
+    ...((setting.kind === 'list' || setting.kind === 'map') && { repeats: true }),
+    read: (given) => (typeof given === 'object' ? joined(given) : given?.toString()),
   }
 }
 
