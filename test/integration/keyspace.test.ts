@@ -133,6 +133,12 @@ describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
     expect(await load(a)).toBe(BOB)
   })
 
+  it('and a server warns of keyspace.whole without keyspace.merge', async () => {
+    const warns = async (flags: object) =>
+      (await oneServer({ ...flags, 'keyspace.whole': 'w*' })).server.log.join().includes('has no effect')
+    expect([await warns({}), await warns(MERGE)]).toEqual([true, false])
+  })
+
   it('between regions and protocols; of opaque values, one wins', async () => {
     const { a, b, us, apart } = await twoRegions(MERGE)
     await Promise.all([save(a, ADA), a.call('HSET', 'h', 'old', 1, 'kept', 1), a.call('SET', 'o', 'old')])
@@ -237,6 +243,12 @@ describe('[KEYS-3] a deleted key', () => {
     },
   )
 
+  it('is also one whose expiry was set in the past', async () => {
+    const { a, b } = await oneServer({ 'keyspace.final': 'k*' })
+    await Promise.all([save(a, ADA), a.call('EXPIRE', 'k', 0)])
+    expect([await save(b, BOB), await load(b)]).toEqual(['+OK', null])
+  })
+
   it('takes nothing, however late, if it is in keyspace.final', async () => {
     const { a, b, clock } = await oneServer({ 'keyspace.final': 'k*' })
     await Promise.all([save(a, ADA), a.call('DEL', 'k')])
@@ -332,6 +344,15 @@ describe('[KEYS-4] order and quorums', () => {
     const release = (owner: string) => a.call('EVALSHA', SCRIPTS.phpRelease, 1, 'b_LOCK', owner)
     expect([await release('yours'), await release('mine')]).toEqual([':0', ':1'])
     expect(server.status().replica.totals.commits).toBe(0)
+  })
+
+  it('a lock lasts 5 minutes without a renewal', async () => {
+    const { a, clock } = await oneServer()
+    await a.call('SET', 'a_LOCK', 'mine', 'NX', 'EX', 600)
+    clock.advance(200_000)
+    expect([await a.call('EXPIRE', 'a_LOCK', 600), await a.call('TTL', 'a_LOCK')]).toEqual([':1', ':300'])
+    clock.advance(300_000)
+    expect(await a.call('GET', 'a_LOCK')).toBeNull()
   })
 
   it('the servers of a region share keys, counters, locks and cursors', async () => {

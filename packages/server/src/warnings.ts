@@ -22,6 +22,8 @@ export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void
     if (dangerouslyAllowAnyone) log.warn({ listener: name }, 'accepts anyone without a token')
   if ([clients, redis, memcached].every(({ port }) => port === undefined))
     log.info({}, 'accepts no clients. Set clients.port (--clients-port) to let apps connect')
+  if (settings.keyspace.whole.length > 0 && settings.keyspace.merge.length === 0)
+    log.warn({ option: 'keyspace.whole' }, 'has no effect, because no JSON merges. Set keyspace.merge, or remove it')
   for (const option of ['secret', 'acceptedSecret', 'subjectKey'] as const)
     if (config[option] !== undefined && bareText(config[option]) !== config[option])
       log.warn(
