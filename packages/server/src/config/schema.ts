@@ -180,7 +180,7 @@ export const SERVER_OPTIONS = {
     {
       ...ARCHIVE_TABLE,
       to: optional(textRule(ARCHIVE_TABLE.to.allowed), ARCHIVE_TABLE.to.about, 'no archive'),
-      toFile: optional(FILE_RULE, 'A file with `archive.to`'),
+      toFile: optional(FILE_RULE, 'A file with `archive.to`, read for each connection'),
     },
     REPLICA_OPTIONS.archive.about,
   ),
