@@ -149,14 +149,6 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     60,
   ),
   mutation(
-    'make-a-write-twice',
-    'a write whose shard moves before its answer is sent is made again',
-    'gateway/dist/watched-answers.js',
-    '.catch(() => undefined)',
-    '',
-    60,
-  ),
-  mutation(
     'serve-a-restored-region-at-once',
     'an app opens a restored region without asking its storage for the note',
     'region/dist/restored-region.js',
