@@ -5,7 +5,7 @@ import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Browser } from '../support/browser.js'
-import { closeOpened, pause, regionsOf, serve } from '../support/express-app.js'
+import { closeOpened, login, pause, regionsOf, serve, show } from '../support/express-app.js'
 import { FRAMEWORKS, fastifyApp, listening, OLDER_FRAMEWORKS, type Route } from '../support/frameworks.js'
 import { until } from '../support/until.js'
 
@@ -118,10 +118,10 @@ const NAMING = [...FRAMEWORKS, ...OLDER_FRAMEWORKS].filter(([name]) => !/^koa-se
 
 it.each(NAMING)('[SUBJ-1] a login names its browser under %s', async (_name, framework) => {
   const { eu } = await regionsOf(['eu'])
-  const login: Route = ({ fields }) => {
+  const logIn: Route = ({ fields }) => {
     fields.user = 'ada'
   }
-  const url = await framework(eu, { '/login': login }, { subject })
+  const url = await framework(eu, { '/login': logIn }, { subject })
   expect((await fetch(`${url}/login`, { headers: { 'user-agent': 'Phone' } })).status).toBe(200)
   expect(await devicesOf(eu, 'ada')).toEqual([expect.objectContaining({ device: 'Phone' })])
 })
@@ -141,18 +141,20 @@ describe('[EXPR-13] option subject', () => {
     expect((await eu.get('b'))?.data).not.toHaveProperty('user')
   })
 
-  it.each<[string, RequestHandler]>([
+  const ANSWERS: [string, RequestHandler][] = [
     ['at once', (_req, res) => void res.json({})],
     ['in a stream', (_req, res) => void res.writeHead(200).end('{}')],
     ['after a save', (req, res) => void req.session.save(() => res.json({}))],
-  ])('gives a login without regenerate a new id under express-session, if it answers %s', async (_name, answer) => {
+  ]
+  const set =
+    (fields: object, then: RequestHandler = (req, res) => void res.json(req.session)): RequestHandler =>
+    (req, res, next) => {
+      Object.assign(req.session, fields)
+      then(req, res, next)
+    }
+
+  it.each(ANSWERS)('gives a login without regenerate a new id, if the app answers %s', async (_name, answer) => {
     const { eu } = await regionsOf(['eu'])
-    const set =
-      (fields: object, then: RequestHandler = (req, res) => void res.json(req.session)): RequestHandler =>
-      (req, res, next) => {
-        Object.assign(req.session, fields)
-        then(req, res, next)
-      }
     const routes = { '/guest': set({ views: 1 }), '/login': set({ user: 'ada' }, answer), '/': set({}) }
     const { url, errors } = await serve(eu, routes, { subject })
     const browser = new Browser()
@@ -162,6 +164,50 @@ describe('[EXPR-13] option subject', () => {
     expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
     expect(Object.keys(await guest.json('GET', url))).toEqual(['cookie'])
     expect([(await devicesOf(eu, 'ada')).length, errors]).toEqual([1, []])
+  })
+
+  it.each(ANSWERS)(
+    'ends a login whose user is removed, and keeps the rest, if the app answers %s',
+    async (_name, answer) => {
+      const { eu } = await regionsOf(['eu'])
+      const routes = { '/login': set({ user: 'ada', views: 1 }), '/logout': set({ user: null }, answer), '/': set({}) }
+      const { url, errors } = await serve(eu, routes, { subject })
+      const browser = new Browser()
+      await browser.json('GET', `${url}/login`)
+      const loggedIn = browser.copy()
+      await browser.json('GET', `${url}/logout`)
+      expect(await devicesOf(eu, 'ada')).toEqual([])
+      expect(await browser.json('GET', url)).toMatchObject({ user: null, views: 1 })
+      expect(Object.keys(await loggedIn.json('GET', url))).toEqual(['cookie'])
+      expect(errors).toEqual([])
+    },
+  )
+
+  it('ends a login whose user is removed, if the app destroys the session after the headers', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const destroy: RequestHandler = (req, res) => {
+      res.writeHead(200)
+      req.session.destroy(() => res.end('{}'))
+    }
+    const routes = { '/login': set({ user: 'ada' }), '/logout': set({ user: null }, destroy) }
+    const { url } = await serve(eu, routes, { subject })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    await browser.json('GET', `${url}/logout`)
+    expect(await devicesOf(eu, 'ada')).toEqual([])
+  })
+
+  it('ends a login whose user is removed, even if the rest cannot be stored', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const routes = {
+      '/login': set({ user: 'ada' }),
+      '/logout': set({ user: null, note: 'x'.repeat(100_000) }, ANSWERS[2]![1]),
+    }
+    const { url } = await serve(eu, routes, { subject, onSaveError: () => {} })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    await browser.json('GET', `${url}/logout`)
+    expect(await devicesOf(eu, 'ada')).toEqual([])
   })
 
   it('names what the function may return', async () => {
@@ -183,4 +229,17 @@ describe('[EXPR-13] option subject', () => {
     expect((await fetch(`${await listening(app)}/login`)).status).toBe(200)
     expect(await devicesOf(eu, 'ada')).toHaveLength(1)
   })
+})
+
+it("serves a session whose data has no cookie, as Sojourn's middleware leaves it, with the app's cookie", async () => {
+  const { eu } = await regionsOf(['eu'])
+  const routes = { '/login': login, '/': show }
+  const cookie = { maxAge: 60_000, sameSite: 'strict' } as const
+  const { url, errors } = await serve(eu, routes, { session: { cookie, rolling: true } })
+  const response = await fetch(`${url}/login`)
+  const { id } = (await response.json()) as { id: string }
+  await eu.replace(id, { user: 'ada' })
+  const next = await fetch(url, { headers: { cookie: response.headers.get('set-cookie')!.split(';')[0]! } })
+  expect([await next.json(), errors]).toEqual([{ user: 'ada', id }, []])
+  expect(next.headers.get('set-cookie')).toMatch(/Expires=.*SameSite=Strict/)
 })

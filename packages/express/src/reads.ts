@@ -14,7 +14,7 @@ export class Read implements SaveOrder, Tracked {
   saving: Promise<void> | undefined
   /** The data of the last save, which may still wait. */
   latest: Data | undefined
-  /** The session from before a login, which ends when this one is stored. */
+  /** The session from before a login or logout, which this one replaces. */
   replaced: Read | undefined
 
   constructor(owner: Reads, sid: string, base = NO_DATA, found?: Session) {

@@ -40,7 +40,7 @@ import { watchNumber } from './progress.js'
 import { isRenewed, newGiven, Read, Reads } from './reads.js'
 import { reporterOf, type SaveFailure } from './save-failure.js'
 import { snapshotOf } from './snapshot.js'
-import { checkSubject, deviceOf, isLogin } from './subject.js'
+import { checkSubject, deviceOf } from './subject.js'
 import { Warnings, watchCookie } from './warnings.js'
 
 type Second<T> = Callback<T> | KoaCall | number | string | undefined
@@ -106,7 +106,7 @@ export class SojournStore extends session.Store {
         this.#generate = (request) => {
           generate(request)
           this.#cap(request.session, undefined)
-          this.#watchLogin(request)
+          this.#watchUser(request)
         }
       },
     })
@@ -151,37 +151,54 @@ export class SojournStore extends session.Store {
   override createSession(request: Request, data: SessionData): Session & SessionData {
     // The read is passed on by `taken` below, so the `toJSON` of the prototype is not needed.
     Object.setPrototypeOf(data, Object.prototype)
+    data.cookie ??= this.#newCookie(request)
     const made = super.createSession(request, data) as Session & SessionData
     // express-session leaves out keys that a session object inherits, such as `constructor`.
     if (Object.hasOwn(data, 'constructor'))
       Object.defineProperty(made, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
     this.#reads.taken(data, made)
     this.#cap(made, this.#reads.find(made.id, made, undefined)?.found?.createdAt)
-    this.#watchLogin(request)
+    this.#watchUser(request)
     return made
   }
 
-  #watchLogin(request: Request): void {
-    if (this.#subjectOf) beforeCookie(request as SessionRequest, () => this.#moveLogin(request.session))
+  /** The cookie that the app's options give. Sessions of the session API and of Sojourn's middleware have none. */
+  #newCookie(request: Request): SessionData['cookie'] {
+    // `load` passes no real request.
+    if (!this.#generate || !request.headers) return { originalMaxAge: null }
+    const scratch: Request = Object.create(request, { res: { value: undefined } })
+    this.#generate(scratch)
+    return (scratch.session.cookie as unknown as { toJSON(): SessionData['cookie'] }).toJSON()
   }
 
-  /** Gives a login that has not been saved yet its new id. The save at the end of the response completes it. */
-  #moveLogin(session: Session | null | undefined): void {
+  #watchUser(request: Request): void {
+    if (this.#subjectOf) beforeCookie(request as SessionRequest, () => this.#moveEarly(request.session))
+  }
+
+  /** Gives an unsaved login or logout its new id. The save at the end of the response completes it. */
+  #moveEarly(session: Session | null | undefined): void {
     const read = session && this.#reads.find(session.id, session, undefined)
     if (!read?.data) return
     try {
       // Most requests keep their user, and need no copy.
       if (this.#subjectOf!(session) === this.#subjectOf!(read.data)) return
-      this.#moved(read, session!, snapshotOf(session as unknown as SessionData).data)
+      const { data } = snapshotOf(session as unknown as SessionData)
+      if (!this.#moved(read, session!, data) || subjectIn(data, this.#subjectOf) !== undefined) return
+      // The app may now destroy the new session instead of saving it. A save repeats this, and reports a failure.
+      Promise.resolve(saveInOrder(read, () => this.#end(read.sid))).catch(nothing)
     } catch {
       // The save reports a faulty `subject`.
     }
   }
 
-  /** Returns the request's new session, if the data is that of a login without `regenerate`. */
+  /**
+   * Returns the request's new session, if the data is that of a login without `regenerate`, or of a logout without
+   * `destroy`. A session keeps its subject, so it would still count as a login.
+   */
   #moved(read: Read, session: object, next: Data): Moved | undefined {
     const previous = (read.saving && read.latest) ?? read.data
-    const moved = previous && isLogin(next, previous, this.#subjectOf) ? withNewId(session) : undefined
+    if (!previous || subjectIn(next, this.#subjectOf) === subjectIn(previous, this.#subjectOf)) return undefined
+    const moved = withNewId(session)
     if (moved) this.#reads.of(moved.session.id, moved.session, undefined).replaced = read
     return moved
   }
@@ -206,9 +223,14 @@ export class SojournStore extends session.Store {
     const { replaced } = read
     read.latest = next.data
     const device = base ? undefined : deviceOf(data, context)
-    const saved = saveInOrder(read, () => this.#save(read, next, idleMs, device))
-    if (!replaced) return saved
-    return andThen(saved, () => saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, 'rotated')))
+    const save = () => this.#save(read, next, idleMs, device)
+    if (!replaced) return saveInOrder(read, save)
+    const end = (reason: 'logout' | 'rotated') =>
+      saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, reason))
+    // A logout must hold even if the remaining data cannot be stored.
+    if (subjectIn(next.data, this.#subjectOf) === undefined)
+      return saveInOrder(read, () => andThen(end('logout'), save))
+    return andThen(saveInOrder(read, save), () => end('rotated'))
   }
 
   async #setMoved({ session, undo }: Moved): Promise<void> {

@@ -3,7 +3,7 @@ import { type Data, SojournError } from '@sojourn/core/internal'
 import { deviceNamed, type SubjectOf, subjectIn } from '@sojourn/middleware'
 
 /** True if the data names a user who was not logged in before. */
-export const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): boolean => {
+const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): boolean => {
   const subject = subjectIn(next, subjectOf)
   return subject !== undefined && subject !== subjectIn(base, subjectOf)
 }
