@@ -130,7 +130,7 @@ describe('a request whose store fails', () => {
     const { visit } = await opened('end', failing(2))
     visit.session.destroy()
     await expect(visit.close()).rejects.toThrow('UNAVAILABLE')
-    expect(visit.cookies()).toEqual(CLEARED)
+    expect(visit.failureCookies()).toEqual(CLEARED)
   })
 
   it('[WEB-10] logs out a user whom it has treated as a guest', async () => {
@@ -158,6 +158,13 @@ describe('a request whose store fails', () => {
     await Promise.all([renewal, visit.session.save()])
     const cookie = (await visit.close())[0]!.split(';')[0]
     expect((await sessionCookie().find({ cookie }, sessions))?.subject).toBe('bob')
+  })
+
+  it('[WEB-9] renews no cookie, because a login may have replaced it', async () => {
+    const { visit } = await opened('replace', failing(1))
+    visit.session.views++
+    await expect(visit.close()).rejects.toThrow('UNAVAILABLE')
+    expect(visit.failureCookies()).toEqual([])
   })
 
   it('[WEB-1] counts once if too few regions confirm a save', async () => {

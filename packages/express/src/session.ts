@@ -43,7 +43,7 @@ export const session = (options: MiddlewareOptions) => {
       held.sessionStore = sessionStore
       giveSessionId(request, visit)
       const save = () => visit.close((held.session ?? null) as object | null)
-      if (!isHandshake(request, response)) holdResponse(response, save, next, () => visit.cookies())
+      if (!isHandshake(request, response)) holdResponse(response, save, next, () => visit.failureCookies())
       next()
     }
     const opened = attempt(() =>

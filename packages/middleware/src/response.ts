@@ -52,7 +52,7 @@ export const respond = async (
     // Middleware with another cookie may have put its own session there.
     return withCookies(response, await visit.close((BaseSession.ownerOf(left) ?? visit) === visit ? left : undefined))
   } catch (error) {
-    return refused(withCookies(refusal(error), visit?.cookies() ?? []), error as Error)
+    return refused(withCookies(refusal(error), visit?.failureCookies() ?? []), error as Error)
   } finally {
     visits.set(context, outer)
   }

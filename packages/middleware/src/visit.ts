@@ -16,7 +16,7 @@ import {
   thaw,
 } from '@sojourn/core/internal'
 import { type AppSession, appSession, type SessionClass, type SessionOwner } from './app-session.js'
-import { BrowserCookies, NO_COOKIES, type SentCookies, type Use } from './browser-cookies.js'
+import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type Use } from './browser-cookies.js'
 import type { Settings } from './options.js'
 import type { VisitedRequest } from './other-sites.js'
 import { type End, Saver, type SaverContext } from './saver.js'
@@ -159,9 +159,11 @@ export class Visit implements SessionOwner, SaverContext {
   async save(): Promise<void> {
     try {
       await this.#save(this.#session)
-    } finally {
-      this.#options.send?.(this.cookies())
+    } catch (error) {
+      this.#options.send?.(this.failureCookies())
+      throw error
     }
+    this.#options.send?.(this.#cookies())
   }
 
   async reload(): Promise<void> {
@@ -185,7 +187,7 @@ export class Visit implements SessionOwner, SaverContext {
     this.#replaceFields(Object.fromEntries(Object.entries(this.#session).filter(([key]) => keep?.includes(key))))
     const ending = saveInOrder(this.#order, () => this.#endAll({ state: ended.state, reason: 'logout' }))
     try {
-      this.#options.send?.(this.cookies())
+      this.#options.send?.(this.#cookies())
     } finally {
       await ending
     }
@@ -235,11 +237,16 @@ export class Visit implements SessionOwner, SaverContext {
    * @returns the `Set-Cookie` headers of the response
    */
   close(held: object | null = this.#session): MaybePromise<readonly string[]> {
-    return andThen(held === null ? this.destroy() : this.#save(held), () => this.cookies())
+    return andThen(held === null ? this.destroy() : this.#save(held), () => this.#cookies())
   }
 
-  /** The `Set-Cookie` headers that are due now. The response to a failed save needs them, too. */
-  cookies(): readonly string[] {
+  /** The cookies of a logout or a new id, after a failed save. A renewal is left out: its id may be dead by now. */
+  failureCookies(): readonly string[] {
+    const cookies = this.#cookies()
+    return isRenewal(cookies) ? NO_COOKIES : cookies
+  }
+
+  #cookies(): readonly string[] {
     const { state, base, hasWritten } = this.#saver
     // Most responses have none.
     if (state.name === 'live' && !hasWritten && !this.#browser.isBehind(state.stored)) return NO_COOKIES
@@ -271,14 +278,14 @@ export class Visit implements SessionOwner, SaverContext {
   /** Returns the cookies at once, for a response that cannot wait for its save. */
   closeAhead(held: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
     const saved = attempt(() => (held === null ? this.destroy() : this.#save(held)))
-    if (!types.isPromise(saved) || held === null) return { cookies: this.cookies(), saved }
+    if (!types.isPromise(saved) || held === null) return { cookies: this.#cookies(), saved }
     const [saver, { data }] = [this.#saver, snapshotOf(held)]
     const isStored = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
     if (saver.hasPromisedId && (isStored || this.#stored))
       return { cookies: this.#tellAhead(saver.idFor(data), this.idleTimeoutMs, data), saved }
     if (this.#stored && saver.idleTimeout !== undefined)
       return { cookies: this.#tellAhead(this.#stored.id, this.idleTimeoutMs, data), saved }
-    return { cookies: this.cookies(), saved }
+    return { cookies: this.#cookies(), saved }
   }
 
   /** The cookie knows of no renewal, so the next response corrects its life. */

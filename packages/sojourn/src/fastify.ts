@@ -79,7 +79,7 @@ const hold = (visit: Visit, request: FastifyRequest, reply: FastifyReply): ((don
     request.log.error(error)
     answerFailure(reply.raw, error)
   }
-  const save = holdResponse(reply.raw, close, failed, () => visit.cookies())
+  const save = holdResponse(reply.raw, close, failed, () => visit.failureCookies())
   return (done) => {
     isInHook = true
     const saved = save()

@@ -33,7 +33,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
       ctx.res,
       () => visit.close(ctx.session ?? null),
       (error) => ctx.onerror(error as Error),
-      () => visit.cookies(),
+      () => visit.failureCookies(),
     )
     await next()
     await save()

@@ -111,7 +111,7 @@ export const session = (options: MiddlewareOptions) => {
       node.res,
       () => visit.close(context.session ?? null),
       failed,
-      () => visit.cookies(),
+      () => visit.failureCookies(),
     )
   }
 }

@@ -129,6 +129,7 @@ class Browsing {
       // Requests that overlap may each begin a session. The browser keeps one.
       if (creates(other) && this.#all.some((each) => overlap(each, other) && creates(each))) return true
       if (other === write) return false
+      if (this.#identities.some((each) => overlap(other, each) && this.#replacesBlindly(other, each))) return true
       // A login keeps the data, if the browser sent its cookie.
       if (step)
         return empties(step) || !isAlone || other.kind === 'return' || !this.#isAnswered(other) || metOutage(other)
