@@ -167,6 +167,21 @@ describe('a request whose store fails', () => {
     expect(visit.failureCookies()).toEqual([])
   })
 
+  it('[WEB-5] counts once if it saves again after a lost answer', async () => {
+    let calls = 0
+    const lost = async (call: () => Promise<never>) => {
+      const written = await call()
+      if (++calls === 1) throw new SojournError('CONNECTION_LOST', 'the server died', { mayHaveApplied: true })
+      return written
+    }
+    const { sessions, id, visit } = await opened('replace', lost)
+    visit.session.views++
+    await expect(visit.session.save()).rejects.toThrow('CONNECTION_LOST')
+    visit.session.theme = 'dark'
+    await visit.close()
+    expect((await sessions.get(id))?.data).toMatchObject({ views: 2, theme: 'dark' })
+  })
+
   it('[WEB-1] counts once if too few regions confirm a save', async () => {
     const unmet = async (call: () => Promise<never>) => {
       throw new SojournError('QUORUM_UNMET', 'one region', { session: await call() })

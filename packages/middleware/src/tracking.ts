@@ -10,7 +10,9 @@ import {
   type Data,
   type EndReason,
   type IsAssigned,
+  isPlainObject,
   isSojournError,
+  keysOf,
   type MaybePromise,
   type ReplaceOptions,
   type Session,
@@ -116,8 +118,25 @@ export const changeTracked = (
   if (!types.isPromise(made)) return made
   return made.catch((error: unknown) => {
     if (isSojournError(error, 'SESSION_NOT_FOUND')) return false
+    // A later save writes the fields again. It must not repeat increments that may have been made.
+    if (isSojournError(error) && error.mayHaveApplied && tracked.base !== next)
+      tracked.base = withCounters(tracked.base, next.data, options.counters ?? [])
     throw error
   })
+}
+
+/** A copy of a snapshot whose counters have the values of other data. */
+const withCounters = (snapshot: Snapshot, counted: Data, counters: readonly string[]): Snapshot => {
+  const sources = new Map(snapshot.sources)
+  const copy = (data: Data, other: Data, [key = '', ...rest]: readonly string[]): Data => {
+    const [was = {}, is] = [data[key], other[key]]
+    const isDeeper = isPlainObject(was) && isPlainObject(is)
+    if (rest.length > 0 ? !isDeeper : typeof is !== 'number') return data
+    const made = { ...data, [key]: rest.length > 0 ? copy(was as Data, is as Data, rest) : is! }
+    if (sources.has(data)) sources.set(made, sources.get(data)!)
+    return made
+  }
+  return { data: counters.reduce((data, path) => copy(data, counted, keysOf(path)), snapshot.data), sources }
 }
 
 export const endTracked = async (sessions: Sessions, id: string, reason: EndReason): Promise<void> => {

@@ -7,7 +7,8 @@ import { type Exchange, FROM_CACHE } from './world.js'
 const isBefore = (one: Exchange, other: Exchange) => one.arrivedAt < other.sentAt
 const overlap = (one: Exchange, other: Exchange) => one !== other && !isBefore(one, other) && !isBefore(other, one)
 const isOk = ({ status }: Exchange) => status === 200 || status === 204
-const metOutage = ({ fault }: Exchange) => fault === 'away' || fault === 'refuses'
+/** An increment whose answer is lost fails, because it cannot be repeated. */
+const metOutage = ({ fault, steps }: Exchange) => fault !== undefined && (fault !== 'loses' || steps.includes('count'))
 const isRefused = ({ steps }: Exchange) => steps.includes('login too large')
 const writes = ({ steps }: Exchange) => steps.some((step) => step !== 'pause')
 const creates = ({ sentIds, setIds }: Exchange) => setIds.some((id) => id !== '' && !sentIds.includes(id))
@@ -153,9 +154,7 @@ class Browsing {
     const least = kept.flatMap((each) => valuesOf(each, 'count')).length
     const most = begun.flatMap(({ steps }) => steps).filter((step) => step === 'count').length
     const { views = 0 } = page.seen!
-    // If an answer is lost beside other writes, an increment may be missing.
-    const isLossy = begun.some((each) => each.fault === 'loses' && begun.some((other) => overlap(other, each)))
-    if (views > most || (views < least && !isLossy)) yield `${page.name} counts ${views} views, not ${least} to ${most}`
+    if (views > most || views < least) yield `${page.name} counts ${views} views, not ${least} to ${most}`
   }
 
   *#messageFaults(page: Exchange): Generator<string> {
