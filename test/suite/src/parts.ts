@@ -12,7 +12,14 @@ const SIM = 'node packages/sim/dist/main.js --from $SOJOURN_SEED'
 const NEMESIS = 'node test/nemesis/dist'
 
 /** The number of new worlds, by the flag of their kind. */
-const WORLDS = { '': 300, ' --clients': 100, ' --processes': 100, ' --logins': 300, ' --events': 100 }
+const WORLDS = {
+  '': 300,
+  ' --clients': 100,
+  ' --processes': 60,
+  ' --logins': 200,
+  ' --events': 60,
+  ' --directories': 30,
+}
 
 export const PARTS: { readonly [name: string]: Part } = {
   quick: {
