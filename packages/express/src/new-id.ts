@@ -1,5 +1,5 @@
 /** Gives the session of an express-session request a new id, as `regenerate` does, and keeps its data. */
-import type { Session } from 'express-session'
+import type { Cookie, Session } from 'express-session'
 
 const WATCH = Symbol('sojourn.watch')
 
@@ -31,6 +31,15 @@ export const withNewId = (session: object): Moved | undefined => {
   req.sessionStore.generate(req)
   const undo = () => void (res.headersSent || Object.assign(req, { session, sessionID }))
   return { session: Object.assign(req.session!, session), undo }
+}
+
+/** The cookie that the app's options give. Sessions of the session API and of Sojourn's middleware have none. */
+export const newCookie = (request: SessionRequest, generate: ((request: never) => void) | undefined): Cookie => {
+  // `store.load` passes no real request.
+  if (!generate || !('headers' in request)) return { originalMaxAge: null }
+  const scratch = Object.create(request, { res: { value: undefined } })
+  generate(scratch as never)
+  return scratch.session.cookie.toJSON()
 }
 
 /** Shared by all responses, so that they keep their hidden class. */

@@ -1,8 +1,8 @@
-/** The state of a session at the time of a save. */
-import type { Data } from '@sojourn/core/internal'
+/** The state of a session at the time of a save, and the session made from it again. */
+import { type Copied, type Data, thaw } from '@sojourn/core/internal'
 import { type Snapshot, snapshotOf as snapshotWithout } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
-import { storedCookie } from './cookie.js'
+import { revivedCookie, storedCookie } from './cookie.js'
 
 /** Copies a session's data as its middleware would serialize it. */
 export const snapshotOf = (session: SessionData, base?: Data): Snapshot => {
@@ -12,4 +12,19 @@ export const snapshotOf = (session: SessionData, base?: Data): Snapshot => {
   const cookie = storedCookie(held.cookie, base?.cookie)
   if (cookie !== undefined) Object.assign(snapshot.data, { cookie })
   return snapshot
+}
+
+/** Fills a session with a writable copy of stored data. */
+export const revive = (
+  data: Data,
+  expiresAt: number,
+  session: Record<string, unknown> = {},
+  copied?: Copied,
+): SessionData => {
+  for (const key of Object.keys(data)) {
+    const value = data[key]
+    if (key === 'cookie') session[key] = revivedCookie(thaw(value), expiresAt)
+    else session[key] = typeof value === 'object' ? thaw(value, copied) : value
+  }
+  return session as unknown as SessionData
 }

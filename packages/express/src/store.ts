@@ -2,7 +2,6 @@
 
 import type {
   Clock,
-  Copied,
   CreateOptions,
   Data,
   DataOptions,
@@ -10,7 +9,7 @@ import type {
   Lifetimes,
   MaybePromise,
 } from '@sojourn/core/internal'
-import { andThen, isPlainObject, isSojournError, SojournError, sameValue, thaw } from '@sojourn/core/internal'
+import { andThen, isPlainObject, isSojournError, SojournError, sameValue } from '@sojourn/core/internal'
 import {
   type Adopter,
   Adoption,
@@ -31,15 +30,15 @@ import {
 } from '@sojourn/middleware'
 import session, { type Session, type SessionData } from 'express-session'
 import { type AnswerOptions, Answers, type Callback } from './answers.js'
-import { askedMs, capCookie, capKoaCookie, isCookieOver, revivedCookie, storedCookie, withoutJitter } from './cookie.js'
+import { askedMs, capCookie, capKoaCookie, isCookieOver, storedCookie, withoutJitter } from './cookie.js'
 import { contextOf, type KoaCall } from './koa-call.js'
-import { beforeCookie, type Moved, type SessionRequest, withNewId } from './new-id.js'
+import { beforeCookie, type Moved, newCookie, type SessionRequest, withNewId } from './new-id.js'
 import { holdForTurn } from './one-piece.js'
 import { checkOptions, type SojournStoreOptions } from './options.js'
 import { watchNumber } from './progress.js'
 import { isRenewed, newGiven, Read, Reads } from './reads.js'
 import { reporterOf, type SaveFailure } from './save-failure.js'
-import { snapshotOf } from './snapshot.js'
+import { revive, snapshotOf } from './snapshot.js'
 import { checkSubject, deviceOf } from './subject.js'
 import { Warnings, watchCookie } from './warnings.js'
 
@@ -131,27 +130,16 @@ export class SojournStore extends session.Store {
   #given(sid: string, found: Found | undefined, context: object | undefined): SessionData | null {
     if (!found || isCookieOver(found.data, this.#clock.now())) return null
     const sources = new Map<object, object>()
-    const revived = this.#revive(found.data, found.expiresAt, newGiven(), (copy, original) =>
-      sources.set(original, copy),
-    )
+    const revived = revive(found.data, found.expiresAt, newGiven(), (copy, original) => sources.set(original, copy))
     this.#reads.given(revived, new Read(this.#reads, sid, { data: found.data, sources }, found), context)
     return revived
-  }
-
-  #revive(data: Data, expiresAt: number, session: Record<string, unknown> = {}, copied?: Copied): SessionData {
-    for (const key of Object.keys(data)) {
-      const value = data[key]
-      if (key === 'cookie') session[key] = revivedCookie(thaw(value), expiresAt)
-      else session[key] = typeof value === 'object' ? thaw(value, copied) : value
-    }
-    return session as unknown as SessionData
   }
 
   /** Called by express-session to make a session object from the result of `get`; both share one base. */
   override createSession(request: Request, data: SessionData): Session & SessionData {
     // The read is passed on by `taken` below, so the `toJSON` of the prototype is not needed.
     Object.setPrototypeOf(data, Object.prototype)
-    data.cookie ??= this.#newCookie(request)
+    data.cookie ??= newCookie(request as SessionRequest, this.#generate)
     const made = super.createSession(request, data) as Session & SessionData
     // express-session leaves out keys that a session object inherits, such as `constructor`.
     if (Object.hasOwn(data, 'constructor'))
@@ -160,15 +148,6 @@ export class SojournStore extends session.Store {
     this.#cap(made, this.#reads.find(made.id, made, undefined)?.found?.createdAt)
     this.#watchUser(request)
     return made
-  }
-
-  /** The cookie that the app's options give. Sessions of the session API and of Sojourn's middleware have none. */
-  #newCookie(request: Request): SessionData['cookie'] {
-    // `load` passes no real request.
-    if (!this.#generate || !request.headers) return { originalMaxAge: null }
-    const scratch: Request = Object.create(request, { res: { value: undefined } })
-    this.#generate(scratch)
-    return (scratch.session.cookie as unknown as { toJSON(): SessionData['cookie'] }).toJSON()
   }
 
   #watchUser(request: Request): void {
@@ -345,7 +324,7 @@ export class SojournStore extends session.Store {
       const out: SessionData[] = []
       for await (const { data, expiresAt } of this.#sessions.sessions()) {
         progressed()
-        if (!isCookieOver(data, this.#clock.now())) out.push(this.#revive(data, expiresAt))
+        if (!isCookieOver(data, this.#clock.now())) out.push(revive(data, expiresAt))
       }
       return out
     })
