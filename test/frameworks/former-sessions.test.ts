@@ -84,6 +84,16 @@ describe('[EXPR-15] with adoptFrom, the middleware without express-session', () 
     },
   )
 
+  it('takes a secret of bytes, as express-session does', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const [store, secret] = [new MemoryStore(), Buffer.alloc(32, 0xff)]
+    const legacy = await serve(eu, { '/login': login }, { session: { store, secret } })
+    const browser = new Browser()
+    await browser.json('GET', `${legacy.url}/login`)
+    const url = await moved({ sessions: eu, adoptFrom: formerSessions({ store, secret, cookie: 'sid' }) })
+    expect((await browser.json('GET', url)).before).toEqual({ user: 'ada' })
+  })
+
   it('asks the previous store for ids only that one of its secrets has signed', async () => {
     const { eu } = await regionsOf(['eu'])
     const asked: string[] = []

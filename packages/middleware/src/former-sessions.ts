@@ -18,13 +18,13 @@ const read = settingsReader(FORMER_OPTIONS, 'formerSessions')
 
 class SignedSessions extends Adoption implements FormerSessions {
   readonly #cookie: string
-  readonly #secrets: readonly string[]
+  readonly #secrets: readonly (string | Uint8Array)[]
 
   constructor(options: FormerSessionsOptions) {
     const { store, secret, cookie, timeout } = read(options)
     super(store, timeout)
     this.#cookie = cookie
-    this.#secrets = typeof secret === 'string' ? [secret] : secret
+    this.#secrets = [secret].flat()
   }
 
   idIn(headers: RequestHeaders): string | undefined {

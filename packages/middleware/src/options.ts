@@ -1,4 +1,5 @@
 /** The options of sessions in web frameworks, and their checks. */
+import { types } from 'node:util'
 import {
   type Clock,
   DURATION_OR_ZERO_RULE,
@@ -109,7 +110,8 @@ export const MIDDLEWARE_OPTIONS = {
   ),
 }
 
-const isSecret = (value: unknown): boolean => typeof value === 'string' && value !== ''
+const isSecret = (value: unknown): boolean =>
+  (typeof value === 'string' || types.isUint8Array(value)) && value.length > 0
 
 export const LEGACY_STORE_RULE = typedOption<LegacyStore>('LegacyStore', {
   ...portRule('get'),
@@ -120,10 +122,13 @@ export const FORMER_OPTIONS = {
   store: optional(LEGACY_STORE_RULE, 'The previous store. Without it, only sessions in Sojourn are found', 'none'),
   secret: required(
     secretOption(
-      typedOption<string | readonly string[]>('string | readonly string[]', {
-        allowed: 'a text, or an array of them',
-        takes: (value) => isSecret(value) || (Array.isArray(value) && value.length > 0 && value.every(isSecret)),
-      }),
+      typedOption<string | Uint8Array | readonly (string | Uint8Array)[]>(
+        'string | Uint8Array | readonly (string | Uint8Array)[]',
+        {
+          allowed: 'a text or bytes, or an array of them',
+          takes: (value) => isSecret(value) || (Array.isArray(value) && value.length > 0 && value.every(isSecret)),
+        },
+      ),
     ),
     'The secret that signed its cookies, or several',
   ),
