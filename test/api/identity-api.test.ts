@@ -11,7 +11,10 @@ afterEach(closeOpened)
 const subjectKey = 'a key for subjects, of the tests'
 const IDLE = { idleTimeout: '20m', maxLifetime: '1h', touchGranularity: 0 } as const
 
-const listed = async (sessions: Pick<SessionApi, 'sessionsOf'>, subject: string): Promise<SubjectSession[]> => {
+const listed = async (
+  sessions: Pick<SessionApi, 'sessionsOf'>,
+  subject: string | number,
+): Promise<SubjectSession[]> => {
   const all: SubjectSession[] = []
   for await (const each of sessions.sessionsOf(subject)) all.push(each)
   return all
@@ -49,6 +52,14 @@ describe('handles and ids', () => {
     await refuses(eu.elevate(wrong, { subject: 'eve' }), 'SESSION_NOT_FOUND')
     await refuses(eu.endOthers(wrong), 'SESSION_NOT_FOUND')
     expect(await eu.get(id)).toMatchObject({ data: { n: 1 }, subject: 'ada' })
+  })
+
+  it('[SUBJ-1] an integer names the same user as its text, and no other number names any', async () => {
+    const eu = await open({ subjectKey })
+    const { handle } = await eu.create({}, { subject: '7' })
+    expect(await listed(eu, 7)).toMatchObject([{ handle }])
+    await refuses(eu.endSubject(Number.NaN), 'INVALID_OPTION', { option: 'subject' })
+    expect(await eu.endSubject(7)).toMatchObject({ ended: 1 })
   })
 
   it('[API-1] a session says when it was used last, and nothing of a subject where there is none', async () => {

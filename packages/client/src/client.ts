@@ -16,6 +16,7 @@ import {
   runDraft,
   SessionCalls,
   SUBJECT_RULE,
+  subjectText,
   tokensIn,
 } from '@sojourn/core/edge'
 import type {
@@ -192,7 +193,8 @@ export class Client extends SessionCalls implements AsyncDisposable {
     return isHandle(handle) && super.isLive(handle)
   }
 
-  override async *sessionsOf(subject: string): AsyncIterable<SubjectSession> {
+  override async *sessionsOf(user: string | number): AsyncIterable<SubjectSession> {
+    const subject = subjectText(user)
     checkOption(subject, 'subject', SUBJECT_RULE)
     yield* this.#transport.list(CALLS.sessionsOf, [subject]) as AsyncIterable<SubjectSession>
   }

@@ -9,6 +9,10 @@ import type { SessionApi } from './session.js'
 /** The options of all calls. Unchecked until a replica or a client makes the call. */
 export type CallOptions = CreateOptions & EndSubjectOptions & ReadOptions & ReplaceOptions
 
+/** A user's id may be an integer, as in the option `subject` of middleware. Other values are left to be checked. */
+export const subjectText = <T>(subject: T | number): T | string =>
+  Number.isSafeInteger(subject) ? String(subject) : (subject as T)
+
 export class Call {
   readonly declaration: CallDeclaration
   /** The parameters in order, then the options. */
@@ -19,7 +23,7 @@ export class Call {
 
   constructor(name: CallName, args: readonly unknown[], isAssigned?: IsAssigned) {
     this.declaration = CALLS[name]
-    this.args = args
+    this.args = this.declaration.takes[0] === 'subject' ? [subjectText(args[0]), ...args.slice(1)] : args
     this.#isAssigned = isAssigned
   }
 

@@ -1,6 +1,6 @@
 /** The functions that clients in edge runtimes need. No file that they import needs a module of Node.js. */
 
-export { SessionCalls } from './call.js'
+export { SessionCalls, subjectText } from './call.js'
 export { SUBJECT_RULE } from './call-options.js'
 export { CALLS, checkCall } from './calls.js'
 export { assignedAt, editsFor, runDraft } from './document/diff.js'

@@ -208,7 +208,7 @@ export interface SessionApi {
    * @example
    * for await (const { handle, device, lastUsedAt } of sessions.sessionsOf('ada')) console.log(handle, device, lastUsedAt)
    */
-  sessionsOf(subject: string): AsyncIterable<SubjectSession>
+  sessionsOf(subject: string | number): AsyncIterable<SubjectSession>
   /**
    * True if a session with this handle is live in this region. No other region is asked. Use it to check tokens for
    * revocation.
@@ -236,7 +236,7 @@ export interface SessionApi {
    * const { ended, regions } = await sessions.endSubject('ada', { reason: 'revoked', write: 'majority' })
    * await sessions.endSubject(claims.sub, { sid: claims.sid }) // the claims of a logout token
    */
-  endSubject(subject: string | undefined, options?: EndSubjectOptions): Promise<EndReceipt>
+  endSubject(subject: string | number | undefined, options?: EndSubjectOptions): Promise<EndReceipt>
   /**
    * Lists all live sessions in this region, ordered by key.
    * @example

@@ -227,7 +227,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     return this.#logins.rotate<T>(id, options)
   }
 
-  async *sessionsOf(subject: string): AsyncIterable<SubjectSession> {
+  async *sessionsOf(subject: string | number): AsyncIterable<SubjectSession> {
     this.#open()
     yield* this.#subjects.sessionsOf(subject)
   }
@@ -254,7 +254,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     return this.#subjects.endOthers(id, options)
   }
 
-  async endSubject(subject: string | undefined, options: EndSubjectOptions = {}): Promise<EndReceipt> {
+  async endSubject(subject: string | number | undefined, options: EndSubjectOptions = {}): Promise<EndReceipt> {
     checkCall('endSubject', options)
     this.#open()
     return this.#subjects.endSubject(subject, options)

@@ -30,6 +30,7 @@ import {
   refuseOption,
   regionsNeeded,
   resolveId,
+  subjectText,
 } from '@sojourn/core/internal'
 import type { Reading } from '@sojourn/store'
 import { glance } from '../calls/call-order.js'
@@ -49,9 +50,9 @@ export class SubjectCalls {
     this.#ends = ends
   }
 
-  async *sessionsOf(subject: string): AsyncIterable<SubjectSession> {
+  async *sessionsOf(subject: string | number): AsyncIterable<SubjectSession> {
     const { subjects, logins } = this.#runtime
-    for (const shown of await subjects.shownOf(logins.hashOf(subject))) yield logins.listed(shown)
+    for (const shown of await subjects.shownOf(logins.hashOf(subjectText(subject)))) yield logins.listed(shown)
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions): Promise<EndReceipt> {
@@ -86,7 +87,8 @@ export class SubjectCalls {
       : this.#cut(subject, [resolved.key], options)
   }
 
-  async endSubject(subject: string | undefined, options: EndSubjectOptions): Promise<EndReceipt> {
+  async endSubject(user: string | number | undefined, options: EndSubjectOptions): Promise<EndReceipt> {
+    const subject = subjectText(user)
     const except = [...new Set(options.except ?? [])].sort()
     if (except.length > MAX_EXCEPT) refuseOption('except', `has ${except.length} handles. Give at most ${MAX_EXCEPT}`)
     const { sid } = options
