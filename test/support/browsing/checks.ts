@@ -134,7 +134,8 @@ class Browsing {
       // A login keeps the data, if the browser sent its cookie.
       if (step)
         return empties(step) || !isAlone || other.kind === 'return' || !this.#isAnswered(other) || metOutage(other)
-      return other.kind === 'return' && this.#replacesBlindly(other, write)
+      const replacesSpare = write.hasSpare === true && !identityStep(write) && creates(other)
+      return other.kind === 'return' && (replacesSpare || this.#replacesBlindly(other, write))
     }
     const isReplaced = identityStep(write) && this.#all.some((late) => this.#replacesBlindly(late, write))
     return !isReplaced && !this.#all.some(ends)

@@ -34,6 +34,8 @@ export interface Exchange extends Plan {
   /** The session ids in the request, and in the response. That of a deleted cookie is empty. */
   readonly sentIds: readonly string[]
   setIds: readonly string[]
+  /** True if the request or its response had a guest's spare cookie. */
+  hasSpare?: boolean
   status: number
   seen?: Seen
   /** The fault of the store while the app had the request. */
@@ -202,6 +204,7 @@ class Play {
       jar.setCookieSync(cookie, SITE)
     }
     exchange.setIds = cookies.map(({ value }) => idIn(value))
+    exchange.hasSpare = [...held, ...cookies].some(({ key }) => key.endsWith('-guest'))
     exchange.arrivedAt = this.#tick++
     exchange.status = cached ? FROM_CACHE : answer.status
     if (answer.status === 200 && (kind === 'page' || kind === 'return'))
