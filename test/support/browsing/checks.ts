@@ -82,8 +82,8 @@ class Browsing {
     const hadNone = late.sentIds.length === 0 && late.kind !== 'return'
     const checkedAt = answersEarly || seesOnlyCookie ? late.sentAt : late.handledAt
     const wasSaved = late.setIds.some((id) => late.sentIds.includes(id)) && checkedAt < other.answeredAt
-    // A login from another site cannot end the session whose cookie the browser withheld.
-    return foreignCookies || hadNone || wasSaved || (other.kind === 'return' && late.kind !== 'return')
+    // A login without a cookie cannot end the other session of its browser.
+    return foreignCookies || hadNone || wasSaved || (other.sentIds.length === 0 && late.kind !== 'return')
   }
 
   *#userFaults(page: Exchange): Generator<string> {
