@@ -41,6 +41,8 @@ const SOCKET = /^([0-9a-f]+)\.sock$/
 const LOCKED_MS = 10_000
 /** A new socket refuses connections until its process listens, so only an older one is removed. */
 const NEW_SOCKET_MS = 10_000
+/** A process without an address file after this time is of an earlier version. */
+const STARTING_MS = 3_000
 
 /** The folder of a region's directory with the sockets of its processes. */
 export const processesIn = (location: string): string => join(location, PROCESSES)
@@ -147,15 +149,23 @@ class SharedDirectory implements SharedStorage {
       byId.get(readIfThere(this.#ownerFile(shard)) ?? ''),
     )
     for (const [shard, owner] of owners.entries()) if (owner) this.#lockedSince.delete(shard)
-    return { members: [...byId.values()], owners }
+    return { members: [...byId.values()].filter((each) => owners.includes(each) || !this.#isStarting(each)), owners }
+  }
+
+  /** True until a new process has published its settings. It may be a guest, for which no shard should move. */
+  #isStarting({ id }: Member): boolean {
+    return id !== this.#member.id && !this.#known.has(id) && this.#ageOfSocket(id) < STARTING_MS
+  }
+
+  #ageOfSocket(id: string): number {
+    return Math.abs(this.#clock.now() - (statSync(this.#socketFile(id), { throwIfNoEntry: false })?.mtimeMs ?? 0))
   }
 
   async #live(id: string): Promise<Member | undefined> {
     if (id === this.#member.id) return this.#member
     const path = this.#socketFile(id)
     if (await isListening(path)) return this.#known.get(id) ?? this.#read(id)
-    const createdAt = statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
-    if (Math.abs(this.#clock.now() - createdAt) > NEW_SOCKET_MS) rmSync(path, { force: true })
+    if (this.#ageOfSocket(id) > NEW_SOCKET_MS) rmSync(path, { force: true })
     return undefined
   }
 
