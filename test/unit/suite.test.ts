@@ -16,11 +16,14 @@ describe('[CI-1] a run', () => {
       file('unit/a.test.ts', 'failed', 'passed', 'failed'),
       file('unit/b.test.ts', 'failed'),
     ]
-    expect(showReports(files, [['install kafka', 'SKIPPED', '3']])).toBe(`Skipped:
+    expect(
+      showReports(files, [['install kafka', 'SKIPPED', '3']], ['test/unit/a.test.ts', 'test/long/rot.test.ts']),
+    ).toBe(`Skipped:
   test/services-sinks/kafka.test.ts
     case 1
     case 2
     and 1 more
+  test/long/rot.test.ts: the whole file
 
 tests                 passed  failed  skipped
 test/services-sinks/       1       0        3

@@ -1,7 +1,7 @@
 /** The command `npm run test:all`. */
 import { spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
-import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -30,6 +30,11 @@ const readArguments = () => {
   return { ...values, seed, names: positionals.length > 0 ? positionals : Object.keys(PARTS) }
 }
 
+const testFiles = (): string[] =>
+  readdirSync('test', { recursive: true, encoding: 'utf8' }).flatMap((path) =>
+    path.endsWith('.test.ts') ? `test/${path}` : [],
+  )
+
 /** Runs all commands, also after a failure. @returns the parts that failed */
 const runParts = (names: readonly string[], seed: string, reports: string): string[] => {
   const env = { ...process.env, SOJOURN_TESTS: 'all', SOJOURN_SEED: seed, TEST_REPORTS: reports }
@@ -51,7 +56,7 @@ const runParts = (names: readonly string[], seed: string, reports: string): stri
 const main = ({ names, seed, table, help }: ReturnType<typeof readArguments>): number => {
   // `.ci/run` has its own steps, and asks for the table alone.
   if (help || table) {
-    console.log(table ? showReportsIn(table) : USAGE)
+    console.log(table ? showReportsIn(table, testFiles()) : USAGE)
     return 0
   }
   const reports = mkdtempSync(join(tmpdir(), 'sojourn-reports-'))

@@ -39,7 +39,12 @@ const countsOf = (files: readonly FileReport[]): [passed: number, failed: number
   return [sum((file) => titlesOf(file, 'passed').length), sum(failedIn), sum((file) => skippedIn(file).length)]
 }
 
-export const showReports = (files: readonly FileReport[], steps: readonly Step[]): string => {
+/** @param expected the test files to name if they have no report */
+export const showReports = (
+  files: readonly FileReport[],
+  steps: readonly Step[],
+  expected: readonly string[] = [],
+): string => {
   const paths = [...new Set(files.map(pathOf))].sort()
   const below = (start: string) => files.filter((file) => pathOf(file).startsWith(start))
   const folders = new Set(paths.map((path) => `${path.split('/', 2).join('/')}/`))
@@ -48,6 +53,7 @@ export const showReports = (files: readonly FileReport[], steps: readonly Step[]
     const more = titles.length > SHOWN_TITLES ? [`and ${titles.length - SHOWN_TITLES} more`] : []
     return titles.length === 0 ? [] : [[path, ...titles.slice(0, SHOWN_TITLES), ...more].join('\n    ')]
   })
+  for (const path of expected) if (!paths.includes(path)) skipped.push(`${path}: the whole file`)
   const [passed, failed, notRun] = countsOf(files)
   return [
     `Skipped:\n  ${skipped.join('\n  ') || 'nothing'}`,
@@ -57,7 +63,7 @@ export const showReports = (files: readonly FileReport[], steps: readonly Step[]
   ].join('\n\n')
 }
 
-export const showReportsIn = (folder: string): string => {
+export const showReportsIn = (folder: string, expected: readonly string[] = []): string => {
   const read = (name: string) => (existsSync(join(folder, name)) ? readFileSync(join(folder, name), 'utf8') : '')
   const files = readdirSync(folder)
     .filter((name) => name.endsWith('.json'))
@@ -66,5 +72,6 @@ export const showReportsIn = (folder: string): string => {
   return showReports(
     files,
     lines.map((line) => line.split('\t') as unknown as Step),
+    expected,
   )
 }
