@@ -152,9 +152,9 @@ describe('[QUO-3] a majority read', () => {
     const eu = await regions.reopen('eu')
     await until(() => eu.status().links.ap!.state === 'live', 'the link')
     await expect(eu.get(id, { read: 'majority' })).rejects.toMatchObject({ code: 'QUORUM_UNMET', need: 2 })
-    // Once ap has healed it with the old state, the region counts again.
+    // ap heals it with the old state, so the region counts again only once us has answered, too.
     await until(() => eu.status().totals.repaired.corrupt === 1, 'the record to be healed')
-    await regions.cutOff('ap')
+    await expect(eu.get(id, { read: 'majority' })).rejects.toMatchObject({ code: 'QUORUM_UNMET', need: 2 })
     await regions.reopen('us')
     await until(() => eu.status().links.us!.state === 'live', 'the link to us')
     expect((await eu.get(id, { read: 'majority' }))!.data).toEqual({ balance: 'new' })

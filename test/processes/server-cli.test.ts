@@ -435,7 +435,7 @@ describe('[BACKUP-3] sojourn restore', () => {
     await servers.stop('ap')
     const again = await servers.start('eu')
     await until(() => again.status().reasons.join().includes('ap'), 'eu to wait for ap')
-    await until(() => again.status().replica.links.us!.toReceive === 0, 'eu to have caught up with us')
+    await until(() => !again.status().reasons.join().includes('"us"'), 'eu to have caught up with us')
     expect(again.status()).toMatchObject({
       ready: false,
       reasons: ['restored from a backup, and "ap" has not reported what ended since'],

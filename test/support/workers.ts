@@ -35,9 +35,10 @@ export class Visitor {
           let text = ''
           for await (const chunk of response) text += chunk
           const [cookie] = response.headers['set-cookie'] ?? []
-          if (cookie && cookie.split(';')[0] !== this.#cookie) {
+          if (cookie) {
+            // The id is followed by the time of its last renewal.
+            if (cookie.split(/[.;]/)[0] !== this.#cookie.split('.')[0]) this.sessions++
             this.#cookie = cookie.split(';')[0]!
-            this.sessions++
           }
           const { statusCode: status = 0 } = response
           const body = status === 200 ? JSON.parse(text) : { text }
