@@ -16,7 +16,7 @@ fi
 language=$2
 cd "$here/../services-protocols/apps/$language"
 # A changed app is built again.
-built=$here/../../node_modules/.cache/languages/$language-$(cat ./* | cksum | cut -d' ' -f1)
+built=$programs/languages/$language-$(cat ./* | cksum | cut -d' ' -f1)
 
 # once <command>…: fetches and builds, in CI or with INSTALL=1 only.
 once() {
