@@ -4,9 +4,9 @@
 #   docker-compose up --build -d                          shops at localhost:3001, 3002 and 3003
 #   docker-compose --profile balancer up -d               and nginx before them at localhost:8080 (any region) and 8081 (sticky)
 #   docker-compose --profile observability up -d          and Prometheus at localhost:9090, Grafana at localhost:3300
+#   docker-compose exec -T server-eu sojourn status --token-file /run/secrets/admin_token
 #
-# docs/operations.md says what to do with it. Everything is published on this machine only, and nothing speaks TLS: that page says how
-# regions on machines of their own do.
+# Everything is published on this machine only, and nothing uses TLS. docs/operations.md explains TLS between machines.
 
 x-server: &server
   image: ${SERVER_IMAGE:-sojourn}

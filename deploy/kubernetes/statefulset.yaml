@@ -70,7 +70,7 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 2
           resources:
-            # One thread does the work. What the limits allow in memory, added up, the server logs at its start: docs/operations.md, "Memory".
+            # One thread does the work. What the limits allow in memory, added up, the server logs at its start: docs/server.md, "Memory".
             requests: { cpu: "1", memory: 512Mi }
             limits: { memory: 1792Mi }
           securityContext:

@@ -1,4 +1,4 @@
-/** The app of the README in three containers that share a PostgreSQL database. */
+/** The app of the manual in three containers that share a PostgreSQL database. */
 import { afterAll, describe, expect, it } from 'vitest'
 import { eventually, POSTGRES_IMAGE, portOf, whyNoCluster, whyNoDatabase } from '../support/cluster.js'
 import { output, run } from '../support/program.js'
@@ -7,16 +7,16 @@ import { ROOT } from '../support/sources.js'
 import { Visitor } from '../support/workers.js'
 
 const without = (await whyNoCluster()) ?? (await whyNoDatabase())
-if (without !== undefined) process.stderr.write(`SKIPPED: the app of the README in containers, because ${without}\n`)
+if (without !== undefined) process.stderr.write(`SKIPPED: the app of the manual in containers, because ${without}\n`)
 
 const NODE_IMAGE = process.env.NODE_IMAGE ?? 'node:22-bookworm-slim'
 const NETWORK = `sojourn-app-${process.pid}`
 
-const app = snippetsOfPage('README.md')
+const app = snippetsOfPage('docs/getting-started.md')
   .find(({ mark }) => mark === 'run: app')!
   .code.replace("'./data/eu'", "'postgres://shop:tea@database/shop', secret: 'the secret of all three containers'")
 
-describe.skipIf(without !== undefined)('the app of the README in containers', () => {
+describe.skipIf(without !== undefined)('the app of the manual in containers', () => {
   const containers: string[] = []
   const start = async (...args: readonly string[]) => {
     const container = await output('docker', ['run', '--detach', '--network', NETWORK, ...args])

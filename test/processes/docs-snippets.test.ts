@@ -34,6 +34,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: page': ['js'],
   'run: region': ['js', 'ts'],
   'run: app': ['js', 'ts'],
+  'run: second region of the app': ['js'],
   'run: login app': ['js'],
   'run: framework': ['js', 'ts'],
   'run: client': ['js', 'ts'],
@@ -153,6 +154,26 @@ describe.each(marked('run: app'))('the app %s', (_name, snippet) => {
     // Another browser gets its own session.
     expect(await new Browser().json('GET', url)).toEqual({ views: 1 })
     expect(running.output()).toBe('')
+  })
+})
+
+describe.each(marked('run: second region of the app'))('the regions of %s', (_name, lines) => {
+  it('[README-1] count on in each other, and one serves without the other', async () => {
+    const [, app] = marked('run: app').find(([, { page }]) => page === lines.page)!
+    const code = app.code.replace(/^.*openRegion\(.*\n/m, () => lines.code)
+    const browser = new Browser()
+    const viewsAt = async (running: Running) =>
+      (await browser.json('GET', `http://localhost:${await running.port(3000)}`)).views
+    await using eu = await runSnippet({ code })
+    expect([await viewsAt(eu), await viewsAt(eu)]).toEqual([1, 2])
+    const env = { REGION: 'us' }
+    await using us = await runSnippet({ code }, { env, ports: { 7101: await eu.port(7101) } })
+    const url = `http://localhost:${await us.port(3000)}`
+    // A copy, because a region that lacks the session starts another.
+    await until(async () => (await browser.copy().json('GET', url)).views === 3, 'the session to arrive')
+    await eu[Symbol.asyncDispose]()
+    expect(await viewsAt(us)).toBe(4)
+    expect([eu.output(), us.output()]).toEqual(['', ''])
   })
 })
 

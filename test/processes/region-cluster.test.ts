@@ -1,12 +1,12 @@
-/** The app of the README in several workers of node:cluster. */
+/** The app of the manual in several workers of node:cluster. */
 import { describe, expect, it } from 'vitest'
 import { snippetsOfPage } from '../support/snippets.js'
 import { until } from '../support/until.js'
 import { startLoad, startWorkers, Visitor } from '../support/workers.js'
 
-const app = snippetsOfPage('README.md').find(({ mark }) => mark === 'run: app')!.code
+const app = snippetsOfPage('docs/getting-started.md').find(({ mark }) => mark === 'run: app')!.code
 
-describe('[PROC-1] the app of the README under node:cluster', () => {
+describe('[PROC-1] the app of the manual under node:cluster', () => {
   it('counts right, whichever workers answer', async () => {
     await using workers = await startWorkers(app)
     const visitor = new Visitor()

@@ -64,10 +64,10 @@ const start = async (directory: string, app: string) => {
 }
 
 describe('PM2 in cluster mode', () => {
-  it('[PROC-1] runs the app of the README, which counts right', async ({ skip }) => {
+  it('[PROC-1] runs the app of the manual, which counts right', async ({ skip }) => {
     skip(!isInstalled, NEEDS_REGISTRY)
     const directory = await emptyDirectory()
-    const app = snippetsOfPage('README.md').find(({ mark }) => mark === 'run: app')!.code
+    const app = snippetsOfPage('docs/getting-started.md').find(({ mark }) => mark === 'run: app')!.code
     await writeFile(join(directory, 'app.mjs'), app)
     const { url, visitor } = await start(directory, 'app.mjs')
     const before = visitor.views

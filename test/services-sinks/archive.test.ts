@@ -35,7 +35,7 @@ describe.skipIf(!(await hasPostgres()))('the archive in PostgreSQL', () => {
 
   it('[README-1] answers the queries of its page', async () => {
     await opened(archiveSink({ to: server.url }))
-    const page = readFileSync(join(ROOT, 'docs/archive.md'), 'utf8')
+    const page = readFileSync(join(ROOT, 'docs/events.md'), 'utf8')
     const queries = [...page.matchAll(/```sql\n([^`]*)```/g)].map(([, sql]) => sql!)
     expect(queries).not.toEqual([])
     await server.execute(...queries)

@@ -9,7 +9,7 @@ import { openProgress } from '../../packages/cli/src/progress.js'
 import { SETTING_FLAGS } from '../../packages/cli/src/settings-flags.js'
 import { ROOT } from '../support/sources.js'
 
-const README = join(ROOT, 'packages/cli/README.md')
+const PAGE = join(ROOT, 'docs/commands.md')
 const MAX_WORDS = 25
 const all = commandPaths(COMMANDS)
 
@@ -31,17 +31,17 @@ describe('[CLI-8] the table of commands', () => {
     expect(sentences.length).toBeGreaterThan(60)
   })
 
-  it('is what the README says', () => {
+  it('is what the manual says', () => {
     const rows = all.map(({ path, command }) => {
       const words = ['sojourn', ...path, ...command.arguments.map(argumentName)]
       return `| \`${words.join(' ')}\` | ${command.about} |`
     })
     const table = ['| | |', '|---|---|', ...rows].join('\n')
-    const readme = readFileSync(README, 'utf8')
-    const current = readme.replace(/(<!-- commands -->\n)[\s\S]*?(\n<!-- \/commands -->)/, `$1${table}$2`)
-    if (process.env.UPDATE_DOCS) writeFileSync(README, current)
-    expect(readme, 'out of date: UPDATE_DOCS=1 npx vitest run cli-table').toBe(current)
-    expect(readme).toContain(table)
+    const page = readFileSync(PAGE, 'utf8')
+    const current = page.replace(/(<!-- commands -->\n)[\s\S]*?(\n<!-- \/commands -->)/, `$1${table}$2`)
+    if (process.env.UPDATE_DOCS) writeFileSync(PAGE, current)
+    expect(page, 'out of date: UPDATE_DOCS=1 npx vitest run cli-table').toBe(current)
+    expect(page).toContain(table)
   })
 
   it('has an example of each command, with flags that the command has', () => {

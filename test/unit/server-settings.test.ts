@@ -337,8 +337,8 @@ describe('[CFG-3] secrets come from the environment or from files', () => {
   })
 })
 
-it('[CFG-4] every setting of the schema is in the README, or in the manual as an option of a region; limits of listeners are printed', () => {
-  const pages = ['packages/server/README.md', 'docs/options.md', 'docs/events.md'].map((path) =>
+it('[CFG-4] every setting of the schema is in the manual, perhaps as an option of a region; limits of listeners are printed', () => {
+  const pages = ['docs/server.md', 'docs/options.md', 'docs/events.md'].map((path) =>
     readFileSync(join(ROOT, path), 'utf8'),
   )
   const settings = settingsTable().matchAll(/^\| `([\w.]+)`/gm)

@@ -55,7 +55,7 @@ type Part =
 export interface MemoryNeed {
   /** Bytes. */
   readonly total: number
-  /** Bytes by purpose, with the names of docs/operations.md. */
+  /** Bytes by purpose, with the names of docs/server.md. */
   readonly parts: { readonly [part in Part]: number }
   /** The part of the total that V8's heap must hold, in bytes. */
   readonly heap: number
@@ -76,7 +76,7 @@ const records = (count: number, bytes: number): number => count * WEIGHT.record 
 const linkBytes = ({ maxFrameBytes, maxBufferedBytes, maxUnackedBytes }: Limits): number =>
   maxFrameBytes + maxBufferedBytes + 2 * maxUnackedBytes
 
-/** See docs/operations.md, "Memory". The sessions of a store in memory need additional space. */
+/** See docs/server.md, "Memory". The sessions of a store in memory need additional space. */
 export const memoryNeed = ({ limits, clients, protocols, peers }: MemoryNeedOptions): MemoryNeed => {
   const kept = {
     process: WEIGHT.process,

@@ -1,4 +1,4 @@
-/** The archive in MongoDB. docs/archive.md describes its collections. */
+/** The archive in MongoDB. docs/events.md describes its collections. */
 import { SojournError } from '@sojourn/core/internal'
 import type * as Mongo from 'mongodb'
 import { type Destination, loadPackage } from '../sinks/destination.js'

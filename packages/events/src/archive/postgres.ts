@@ -1,4 +1,4 @@
-/** The archive in PostgreSQL. docs/archive.md describes its tables. */
+/** The archive in PostgreSQL. docs/events.md describes its tables. */
 import type { Destination } from '../sinks/destination.js'
 import { type ArchiveStore, type Erasure, entryOfRow, PRUNE_ENTRIES } from './store.js'
 
