@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path'
 import { sessionKey } from '@sojourn/replica'
-import { ClassicLevel } from 'classic-level'
+import { Level } from 'level'
 
 /** The first byte of the keys of records, and of the index's copy from a clean close (docs/formats.md). */
 const RECORD = 0x72
@@ -12,10 +12,13 @@ const INDEX = 0x69
 
 const rowKey = (id: string): Uint8Array => Buffer.concat([Uint8Array.of(RECORD), Buffer.from(sessionKey(id), 'hex')])
 
-type Rows = ClassicLevel<Uint8Array, Uint8Array>
+type Rows = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, end: Uint8Array): Promise<void> }
 
 const withRows = async <T>(location: string, work: (rows: Rows) => Promise<T>): Promise<T> => {
-  const rows: Rows = new ClassicLevel(join(location, 'rows'), { keyEncoding: 'view', valueEncoding: 'view' })
+  const rows = new Level<Uint8Array, Uint8Array>(join(location, 'rows'), {
+    keyEncoding: 'view',
+    valueEncoding: 'view',
+  }) as Rows
   // The store's setting, because a compaction here would otherwise compress the rows.
   await rows.open({ compression: false })
   try {

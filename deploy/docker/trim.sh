@@ -11,7 +11,7 @@ if [ -d "$level/prebuilds/$platform" ]; then
   find "$level/prebuilds/$platform" -name '*.musl.node' -delete
   rm -rf "$level/deps" "$level/binding.cc" "$level/binding.gyp"
 fi
-rm -rf "$app/node_modules/@types"
+rm -rf "$app/node_modules/@types" "$app/node_modules/browser-level"
 # The native part of msgpackr, which is not loaded.
 rm -rf "$app/node_modules/msgpackr-extract" "$app/node_modules/@msgpackr-extract"
 # What npm notes for itself, and links to workspaces that are not there.
@@ -21,7 +21,7 @@ find "$app" -type f \( -name '*.d.ts' -o -name '*.d.mts' -o -name '*.d.cts' -o -
 # What is there must still load.
 cd "$app"
 node --input-type=module -e '
-  import { ClassicLevel } from "classic-level"
+  import { Level } from "level"
   import "msgpackr/pack"
-  await new ClassicLevel("/tmp/trimmed").open()'
+  await new Level("/tmp/trimmed").open()'
 rm -rf /tmp/trimmed

@@ -143,7 +143,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
 
   it('and only these rooms touch disks', () => {
     const doors: Record<string, readonly string[]> = {
-      'classic-level': ['packages/store/src/engines/level-rows.ts'],
+      level: ['packages/store/src/engines/level-rows.ts'],
       'node:fs': [
         'packages/store/src/engines/level.ts',
         'packages/store/src/engines/level-rows.ts',

@@ -3,7 +3,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { SojournError, sessionKey } from '@sojourn/core/internal'
 import { levelEngine } from '@sojourn/store'
-import { ClassicLevel } from 'classic-level'
+import { Level } from 'level'
 import { describe, expect, it } from 'vitest'
 import { THREE } from '../support/quorum.js'
 import { openRegions } from '../support/region.js'
@@ -141,7 +141,7 @@ describe('[QUO-3] a majority read', () => {
     await regions.eu.update(id, { balance: 'new' }, { write: 'majority' })
     await regions.shut('eu')
     const encodings = { keyEncoding: 'view', valueEncoding: 'view' } as const
-    const level = new ClassicLevel<Uint8Array, Uint8Array>(join(regions.location('eu'), 'rows'), encodings)
+    const level = new Level<Uint8Array, Uint8Array>(join(regions.location('eu'), 'rows'), encodings)
     const key = Buffer.concat([Buffer.from('r'), Buffer.from(sessionKey(id), 'hex')])
     const row = new Uint8Array((await level.get(key))!)
     row[30]! ^= 1
@@ -175,7 +175,7 @@ describe('[ROT-2] a region that lost most of its rows', () => {
     await regions.settled()
     await regions.shut('us')
     const encodings = { keyEncoding: 'view', valueEncoding: 'view' } as const
-    const level = new ClassicLevel<Uint8Array, Uint8Array>(join(regions.location('us'), 'rows'), encodings)
+    const level = new Level<Uint8Array, Uint8Array>(join(regions.location('us'), 'rows'), encodings)
     await level.clear({ gte: Buffer.from('r'), lt: Buffer.from('s') })
     await level.clear({ gte: Buffer.from('i'), lt: Buffer.from('j') })
     await level.close()

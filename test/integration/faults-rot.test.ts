@@ -2,7 +2,7 @@ import { readdir, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type SessionKey, sessionKey } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
-import { ClassicLevel } from 'classic-level'
+import { Level } from 'level'
 import { describe, expect, test } from 'vitest'
 import { contents, openRegions } from '../support/region.js'
 import { refuses } from '../support/replica.js'
@@ -21,7 +21,7 @@ const rewrite = async (
   change: (value: Uint8Array, index: number, key: Uint8Array) => Uint8Array | undefined,
 ): Promise<number> => {
   const encodings = { keyEncoding: 'view', valueEncoding: 'view' } as const
-  const level = new ClassicLevel<Uint8Array, Uint8Array>(rowsAt(location), encodings)
+  const level = new Level<Uint8Array, Uint8Array>(rowsAt(location), encodings)
   const from = Buffer.from(kind)
   const rows: Row[] = await level.iterator({ gte: from, lt: Uint8Array.of(from[0]! + 1) }).all()
   for (const [index, [key, value]] of rows.entries()) {

@@ -11,7 +11,7 @@ export interface EdgeBundle {
 
 const ENTRY = 'virtual:program'
 /** Installed packages that no edge runtime can run. */
-const NATIVE = ['ws', 'classic-level', 'msgpackr']
+const NATIVE = ['ws', 'level', 'msgpackr']
 
 /**
  * @param program a module

@@ -3,11 +3,15 @@ import { closeSync, fdatasync, openSync, readdirSync, statfsSync, statSync } fro
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
-import { ClassicLevel } from 'classic-level'
+import { Level } from 'level'
 import { ONE_OWNER } from '../directory-lock.js'
 import { makeFilesPrivate } from '../private-directory.js'
 
-type Database = ClassicLevel<Uint8Array, Uint8Array>
+/** In Node.js, `Level` is LevelDB. Its types leave out the methods that browsers lack. */
+interface Database extends Level<Uint8Array, Uint8Array> {
+  compactRange(start: Uint8Array, end: Uint8Array, options: { readonly keyEncoding: 'view' }): Promise<void>
+}
+const LevelDb = Level as typeof Level & { repair(directory: string): Promise<void> }
 
 const ENCODINGS = { keyEncoding: 'view', valueEncoding: 'view' } as const
 const ROWS_A_CHUNK = 1_024
@@ -55,14 +59,14 @@ const translate = (error: unknown, doing: string): SojournError => {
 }
 
 const openLevel = async (directory: string): Promise<Database> => {
-  const level = new ClassicLevel<Uint8Array, Uint8Array>(directory, { ...ENCODINGS, ...TUNING })
+  const level = new LevelDb<Uint8Array, Uint8Array>(directory, { ...ENCODINGS, ...TUNING }) as Database
   await level.open()
   return level
 }
 
 /** After damage to the manifest or a table, LevelDB can rebuild the rest. The peers supply the lost rows. */
 const repairLevel = async (directory: string): Promise<Database> => {
-  await ClassicLevel.repair(directory)
+  await LevelDb.repair(directory)
   return openLevel(directory)
 }
 
