@@ -301,6 +301,52 @@ describe('[CON-5] an inspection', () => {
   })
 })
 
+describe('[CON-8] browsing', () => {
+  const pageOf = (server: Server, request: object) => ask<AdminAnswer<'recent'>>(server, '/recent', request)
+  const pagesOf = async (server: Server, limit: number, between = async () => {}) => {
+    const pages = [await pageOf(server, { limit })]
+    for (; pages.at(-1)!.next; pages.push(await pageOf(server, { limit, before: pages.at(-1)!.next }))) await between()
+    return pages.map(({ sessions }) => sessions.map(({ handle }) => handle))
+  }
+
+  it.each(['1', '4'])(
+    'lists each live session of %s shards once, the latest first, while new ones begin',
+    async (shards) => {
+      const { clock, advance } = manualClock()
+      const server = await start({ shards }, { clock }, await temporary())
+      const client = await clientOf(server)
+      const live: string[] = []
+      for (let index = 0; index < 23; index++) {
+        const { id, handle } = await client.create({}, { subject: index % 5 === 1 ? 'gone' : `user ${index}` })
+        if (index % 5 === 0) await client.end(id)
+        if (index % 5 > 1) live.unshift(handle)
+        await advance(1_000)
+      }
+      await client.endSubject('gone')
+      expect((await pageOf(server, { limit: 1 })).sessions).toMatchObject([{ subject: 'user 22', region: 'eu' }])
+      const pages = await pagesOf(server, 5, async () => void (await client.create({})))
+      expect(pages).toEqual([live.slice(0, 5), live.slice(5, 10), live.slice(10)])
+      for (const wrong of [{ before: '1-2' }, { before: 'x' }, { limit: 0 }, { limit: 201 }])
+        expect(await pageOf(server, wrong)).toMatchObject({ error: { code: 'INVALID_OPTION' } })
+    },
+  )
+
+  it('names the region in which an event happened', async () => {
+    await using servers = await openServers(['eu', 'us'])
+    const [eu, us] = [servers.get('eu'), servers.get('us')]
+    const stream = await send(eu, 'GET', '/console/api/events', await signIn(eu, TOKENS.admin))
+    const [inEu, inUs] = [await clientOf(eu), await clientOf(us)]
+    await inEu.end((await inUs.create({}, { write: 'all' })).id, { write: 'all' })
+    await inUs.end((await inEu.create({}, { write: 'all' })).id, { write: 'all' })
+    const seen: string[] = []
+    for await (const line of readLines(stream)) {
+      const { type, origin } = line.includes('specversion') ? JSON.parse(line.slice(6)) : { type: '', origin: '' }
+      if (type && seen.push(`${type.split('.').at(-1)} ${origin}`) === 4) break
+    }
+    expect(seen).toEqual(['created us', 'ended eu', 'created eu', 'ended us'])
+  })
+})
+
 it('[CON-6] a receipt confirms a region only when it holds the end', async () => {
   await using servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.timeout': '50ms' } } })
   const eu = servers.get('eu')

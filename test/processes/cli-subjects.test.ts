@@ -101,6 +101,27 @@ describe('[CLI-9] sojourn sessions', () => {
     await client.close()
   })
 
+  it('[CON-8] lists the recent sessions in pages, and names browsers', async () => {
+    await using servers = await openServers(['eu'])
+    const eu = servers.get('eu')
+    const client = await clientOf(eu)
+    const first = await login(client, 'bob', 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0')
+    const second = await login(client, ADA, 'Phone')
+    await client.close()
+    const page = await json(eu, ['sessions', '--recent', '--limit', '1'], 0)
+    expect(page.sessions).toMatchObject([{ handle: second.handle, subject: ADA }])
+    const { stdout, stderr } = await run(eu, ['sessions', '--recent', '--before', page.next])
+    expect([stdout.split('\n')[1], stderr]).toEqual([
+      expect.stringContaining(`${first.handle}  bob      Firefox on Linux`),
+      '',
+    ])
+    for (const wrong of [
+      ['--recent', '--subject', 'bob'],
+      ['--limit', '1'],
+    ])
+      expect((await run(eu, ['sessions', ...wrong])).code).toBe(2)
+  })
+
   it('ends with 1 where there is none, and with 2 where no subject is given', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')

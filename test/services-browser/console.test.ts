@@ -12,7 +12,7 @@ import { checkBackup } from '@sojourn/server/parts'
 import type { Page } from 'playwright-core'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { openAuthority } from '../support/certificates.js'
-import { expectAccessible, hasChromium, useChromium } from '../support/chromium.js'
+import { expectAccessible, hasChromium, inEachFont, useChromium } from '../support/chromium.js'
 import { openConsoleCluster, REGIONS } from '../support/console-cluster.js'
 import { startServer, TOKENS } from '../support/servers.js'
 import { openReceiver, scratchDirectory, WEBHOOK_SECRET } from '../support/sinks.js'
@@ -20,6 +20,8 @@ import { until } from '../support/until.js'
 
 /** Pictures need enough traffic to fill their charts. */
 const [SESSIONS, TRAFFIC_MS] = process.env.SCREENSHOTS ? [1_500, 75_000] : [20, 0]
+
+const FIREFOX = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0'
 
 const press = (page: Page, name: string) => page.getByRole('button', { name, exact: true }).click()
 const visit = (page: Page, name: string) => page.getByRole('link', { name, exact: true }).click()
@@ -29,7 +31,7 @@ const enter = async (page: Page, label: string, text: string) => {
   await page.getByLabel(label).fill(text)
   await page.keyboard.press('Enter')
 }
-const search = (page: Page, text: string) => enter(page, 'Subject or handle', text)
+const search = (page: Page, text: string) => enter(page, 'Subject, handle or session id', text)
 /** Not the verdict, which also depends on the free disk of this machine. */
 const inSync = (page: Page) => card(page, 'Links').getByText('in sync').nth(5).waitFor()
 
@@ -166,7 +168,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     const ada = 'ada@example.net'
     const [phone, laptop] = [
       await login(ada, 'Safari on iPhone'),
-      await login(ada, 'Firefox on Linux'),
+      await login(ada, FIREFOX),
       await login(ada, 'Chrome on Windows'),
     ]
     const page = await signedIn()
@@ -184,7 +186,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     expect(await cluster.client('eu').get(phone.id)).toBeDefined()
     await page.keyboard.press('Enter')
     await press(page, 'End session')
-    for (const text of ['us confirmed', 'ap pending', '2 live sessions']) await see(page, text)
+    for (const text of ['Firefox on Linux', 'us confirmed', 'ap pending', '2 live sessions']) await see(page, text)
     await expectAccessible(page, 'console-sessions')
     await cluster.start('ap')
     await see(page, 'ap confirmed')
@@ -200,6 +202,63 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await see(page, '(2 live sessions). Every region has confirmed it')
     expect(await cluster.client('us').get(laptop.id)).toBeUndefined()
     expect(page.url()).not.toContain('ada')
+  })
+
+  it('[CON-8] lists recent sessions in pages, and returns to the page after a look at one', async () => {
+    for (let index = 0; index < 22; index++) await login(`user${index}@example.net`, index % 3 ? 'Shop app' : FIREFOX)
+    const page = await signedIn()
+    await visit(page, 'Sessions')
+    await page.getByRole('row', { name: /^user21@example.net Firefox on Linux pwd \+ otp in eu/ }).waitFor()
+    await expectAccessible(page, 'console-recent')
+    await press(page, 'Older')
+    await page
+      .getByRole('row', { name: /^user1@/ })
+      .getByRole('button')
+      .last()
+      .click()
+    await see(page, '"tea": 2')
+    await press(page, 'Back to recent sessions')
+    await see(page, 'Page 2')
+    await press(page, 'Newer')
+    await see(page, 'user21@')
+  })
+
+  it('[CON-9] finds a session by a pasted id or cookie, and neither shows nor sends it', async () => {
+    const [chosen, unknown] = ['Zk3-q_9XbT0aLw7PnR5sVuYc2dEfGhIj', 'Qk3-q_9XbT0aLw7PnR5sVuYc2dEfGhIj']
+    const [made, other] = [await login('alan', FIREFOX), await cluster.client('eu').create({}, { id: chosen })]
+    const sent: unknown[] = []
+    const page = await signedIn({
+      prepare: async (page) => page.on('request', (each) => sent.push(each.url(), each.postData())),
+    })
+    await visit(page, 'Sessions')
+    const cases: [text: string, shown: string][] = [
+      [made.id, made.handle],
+      [`connect.sid=s%3A${chosen}.${'x'.repeat(43)}`, other.handle],
+      [`${'a'.repeat(22)}.${made.id.slice(23)}`, 'Unknown session'],
+      [chosen, other.handle],
+      [unknown, 'Nothing found'],
+    ]
+    for (const [text, shown] of cases) {
+      await search(page, text)
+      await see(page, shown)
+      const visible = `${await page.content()} ${await page.getByRole('searchbox').inputValue()}`
+      for (const hidden of [made.id.slice(23), chosen, unknown, 'End all']) expect(visible).not.toContain(hidden)
+    }
+    for (const secret of [made.id.slice(23), chosen]) expect(sent.join()).not.toContain(secret)
+  })
+
+  it('shows every tab on a narrow phone, and a chart in a region without a history', async () => {
+    const page = await open(`${cluster.admin('us')}/console`, { viewport: { width: 320, height: 640 } })
+    await enter(page, 'Token', TOKENS.read)
+    await card(page, 'Sessions')
+      .getByText(/^live \d/)
+      .last()
+      .waitFor()
+    await see(page, 'Last minutes')
+    await inEachFont(page, async (font) => {
+      const { x, width } = (await page.getByRole('link', { name: 'Maintenance' }).boundingBox())!
+      expect(x + width, font).toBeLessThanOrEqual(320 - 15)
+    })
   })
 
   it('shows markup in a device as text, and finds a subject that looks like a handle', async () => {
@@ -219,12 +278,12 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await visit(page, 'Events')
     await page.getByText('Waiting for events').or(card(page, 'The latest 100 events')).waitFor()
     const us = cluster.client('us')
-    const { id } = await us.create({}, { subject: 'grace', device: 'Tablet' })
-    await page.getByRole('row', { name: /created .*grace Tablet/ }).waitFor()
+    const { id } = await us.create({}, { subject: 'grace', device: FIREFOX })
+    await page.getByRole('row', { name: /created us .*grace Firefox on Linux/ }).waitFor()
     await press(page, 'Pause')
     await us.end(id)
     await press(page, 'Resume')
-    const ended = page.getByRole('row', { name: /ended logout grace/ })
+    const ended = page.getByRole('row', { name: /ended us logout grace/ })
     await ended.waitFor()
     await expectAccessible(page)
     await ended.getByRole('link').click()

@@ -11,7 +11,7 @@ const SCRIPT = join(ROOT, 'test/services/chromium.sh')
 /** Ends a wait that hangs, even on a busy machine. */
 const TIMEOUT_MS = 120_000
 
-const DESKTOP = { width: 1360, height: 900 }
+const DESKTOP = { width: 1366, height: 900 }
 const PHONE = { width: 360, height: 740 }
 
 /** False if the tests must be skipped, which it reports. */
@@ -52,6 +52,14 @@ export const useChromium = (): ((url: string, options?: PageOptions) => Promise<
     await prepare?.(page)
     await page.goto(url)
     return page
+  }
+}
+
+/** Runs a check in the page's own font and in a wide one, because few systems have the first. */
+export const inEachFont = async (page: Page, check: (font: string) => Promise<void>): Promise<void> => {
+  for (const font of ['"DejaVu Sans", Verdana', '']) {
+    await page.evaluate(`document.body.style.fontFamily = ${JSON.stringify(font)}`)
+    await check(font)
   }
 }
 

@@ -1,4 +1,5 @@
 /** `sojourn sessions` lists the sessions of a subject, without ids and data. */
+import { deviceName } from '@sojourn/core/internal'
 import type { AdminLine } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
 import { EXIT } from './exit-codes.js'
@@ -37,7 +38,7 @@ export const listSessions = async (
         ['HANDLE', 'DEVICE', 'CREATED', 'LAST USED', 'EXPIRES', 'LOGIN', 'REGION'],
         sessions.map(({ handle, device, createdAt, lastUsedAt, expiresAt, auth, region }) => [
           handle,
-          device && printable(device),
+          device && printable(deviceName(device)),
           dateText(createdAt),
           dateText(lastUsedAt),
           dateText(expiresAt),

@@ -3,6 +3,7 @@
 export { SessionCalls, subjectText } from './call.js'
 export { SUBJECT_RULE } from './call-options.js'
 export { CALLS, checkCall } from './calls.js'
+export { deviceName } from './device-name.js'
 export { assignedAt, editsFor, runDraft } from './document/diff.js'
 export { identifyByToken, NO_TOKEN, objectsIn, tokensIn } from './document/identity.js'
 export { checkIncrement } from './document/increment.js'
@@ -10,7 +11,7 @@ export { checkPointer, childOf } from './document/pointer.js'
 export { checkTop, dataFromJson, dataKeys, dataToJson, isPlainObject, sameValue } from './document/value.js'
 export { optionalDuration } from './duration.js'
 export { messageOf } from './errors.js'
-export { checkHandle, checkId, isHandle } from './key.js'
+export { checkHandle, checkId, isHandle, sessionKey } from './key.js'
 export { LazySession } from './lazy-session.js'
 export {
   choiceRule,

@@ -52,6 +52,7 @@ export {
   UNCHANGED,
 } from './decide.js'
 export { cutOff, cutSession, elevateSession, rotateSecret, succeedSession } from './decide-identity.js'
+export { deviceName } from './device-name.js'
 export { decodeChange, type EncodedChange, encodeChange } from './document/change.js'
 export { assignedIn, type DiffOptions, diff, type Edit, type IsAssigned } from './document/diff.js'
 export {

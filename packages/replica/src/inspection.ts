@@ -1,5 +1,5 @@
 /** Describes a session to operators, also after it has ended or expired. */
-import { dataToJson, type End, expiresAt, keysOf, type SessionKey } from '@sojourn/core/internal'
+import { dataToJson, decodeDetails, type End, expiresAt, keysOf, type SessionKey } from '@sojourn/core/internal'
 import type { Inspection } from '@sojourn/wire'
 import type { Runtime } from './runtime.js'
 
@@ -22,10 +22,11 @@ export const inspectSession = async (
   const { record } = reading
   if (record.kind === 'ended') return endedBy(record.end)
   const { lease, limit, identity } = record
+  const login = identity?.authentication
   const details = {
     createdAt: limit.createdAt,
     lastUsedAt: lease.stamp.time,
-    ...(identity?.authentication && logins.shown(identity.authentication)),
+    ...(login && { ...logins.shown(login), region: decodeDetails(login.details).region }),
   }
   const cut = subjects.cutOf(key, record)
   if (cut) return { ...endedBy(cut), ...details }

@@ -64,7 +64,7 @@ const RECENT_COMMITS = 4_096
 const RECENT_MS = 10 * 60_000
 
 /** The subjects of the latest logins, whose limit the previous owner of a shard may not have checked. */
-export const recentSubjects = async (
+const recentSubjects = async (
   runtime: Listed & { readonly logins: Logins },
   isOver: () => boolean,
 ): Promise<ReadonlySet<string>> => {
@@ -86,3 +86,9 @@ export const recentSubjects = async (
   }
   return subjects
 }
+
+/** The end of the feed. @param open throws once the replica is closed */
+export const feedEnd = (open: () => Listed & { readonly logins: Logins }, isOver: () => boolean) => ({
+  subjects: async () => recentSubjects(open(), isOver),
+  sessions: (before: number, count: number) => open().store.index.latestLive(before, count),
+})

@@ -53,7 +53,7 @@ import { FormerNames } from './deprecated.js'
 import type { ReplicaEvents } from './events.js'
 import { inspectSession } from './inspection.js'
 import { checkPeer, checkRekey, checkRemoval } from './options.js'
-import { keysAlive, listSessions, recentSubjects } from './record-scan.js'
+import { feedEnd, keysAlive, listSessions } from './record-scan.js'
 import type { Runtime } from './runtime.js'
 import { statusOf } from './status.js'
 import { LoginCalls } from './subjects/login-calls.js'
@@ -313,9 +313,9 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     return inspectSession(this.#open(), handle, pointers)
   }
 
-  /** @internal The subjects of the latest logins. */
-  async recentSubjects(): Promise<ReadonlySet<string>> {
-    return recentSubjects(this.#open(), () => this.#closing !== undefined)
+  /** @internal The subjects of the latest logins, and the keys of the sessions that were written last. */
+  get recent(): ReturnType<typeof feedEnd> {
+    return feedEnd(this.#open.bind(this), () => this.#closing !== undefined)
   }
 
   /** @internal Reads and replays durable events. */

@@ -45,6 +45,8 @@ export interface Running {
    * one.
    */
   reload(): void
+  /** @internal For `sojourn dev`: closes and refuses the links of the shards that run here now, or allows them again. */
+  isolate(isCutOff: boolean): void
   /**
    * Refuses new requests, answers pending ones, sends the last commits to the peers, and closes. `cut`: shutdownTimeout
    * was too short.
@@ -81,6 +83,7 @@ export const serve = async ({
   return {
     status: () => server.status(),
     reload: () => server.reload(),
+    isolate: (isCutOff) => server.isolate(isCutOff),
     stop() {
       stopping ??= stop()
       return stopping
@@ -198,6 +201,12 @@ class Server {
 
   reload(): void {
     this.#reloader.reload()
+  }
+
+  isolate(isCutOff: boolean): void {
+    for (const replica of this.#opened.region.replicas.values())
+      if (isCutOff) replica.isolate()
+      else replica.rejoin()
   }
 
   status(): AdminStatus {

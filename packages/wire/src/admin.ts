@@ -6,6 +6,7 @@ import {
   MAX_EXCEPT,
   MAX_ID_CHARS,
   SUBJECT_RULE,
+  wholeRule,
 } from '@sojourn/core/internal'
 import { activity, history } from './admin-activity.js'
 import { adminStatus, member } from './admin-status.js'
@@ -75,6 +76,20 @@ const login = {
   auth: maybe(struct({ time: figure, acr: maybe(text()), amr: maybe(list(text())) })),
 }
 
+/** A live session in a list, without its id and data. */
+const listed = {
+  handle: text(),
+  createdAt: figure,
+  lastUsedAt: figure,
+  expiresAt: figure,
+  ...login,
+  /** The region of the login. */
+  region: maybe(text()),
+}
+
+/** The sessions in a page of `recent`. */
+export const RECENT_SESSIONS = { usual: 20, max: 200 } as const
+
 /** The longest time that a request may ask the server to wait: an hour. */
 export const MAX_ADMIN_WAIT_MS = 3_600_000
 
@@ -123,6 +138,8 @@ export const ADMIN_ROUTES = {
       expiresAt: maybe(figure),
       subject: maybe(text()),
       ...login,
+      /** The region of the login. */
+      region: maybe(text()),
       /** The fields in `console.showData` of a live session, by pointer. Undefined if that list is empty. */
       data: maybe(record(anything)),
     }),
@@ -164,17 +181,16 @@ export const ADMIN_ROUTES = {
     scope: 'admin',
     isLogged: true,
     request: exactly({ subject: ruled(SUBJECT_RULE) }),
-    answer: lines(
-      struct({
-        handle: text(),
-        createdAt: figure,
-        lastUsedAt: figure,
-        expiresAt: figure,
-        ...login,
-        /** The region of the login. */
-        region: maybe(text()),
-      }),
-    ),
+    answer: lines(struct(listed)),
+  },
+  /** Lists a page of this region's live sessions, those that were written last first. `before` takes a page's `next`. */
+  recent: {
+    method: 'POST',
+    path: '/recent',
+    scope: 'admin',
+    isLogged: true,
+    request: exactly({ before: maybe(text()), limit: maybe(ruled(wholeRule(1, RECENT_SESSIONS.max))) }),
+    answer: struct({ sessions: list(struct({ ...listed, subject: maybe(text()) })), next: maybe(text()) }),
   },
   /** Ends the sessions of a subject in all regions, or the session with a handle. */
   end: {
@@ -328,6 +344,7 @@ export type AdminLine<N extends AdminCall> = Routes[N]['answer'] extends Lines<i
 /** The routes that answer in lines. */
 export type AdminLines = { [N in AdminCall]: Routes[N]['answer'] extends Lines<unknown> ? N : never }[AdminCall]
 export type Inspection = AdminAnswer<'inspect'>
+export type RecentSession = AdminAnswer<'recent'>['sessions'][number]
 /** The result of an end. */
 export type AdminReceipt = JsonOf<typeof receipt>
 /** The result of notifying a region. */

@@ -7,6 +7,7 @@ export const CONSOLE_CALLS = [
   'events',
   'history',
   'sessions',
+  'recent',
   'inspect',
   'end',
   'receipt',

@@ -3,4 +3,5 @@
 export * from './admin-ends.js'
 export * from './call-rates.js'
 export * from './json-calls.js'
+export * from './pasted-id.js'
 export * from './shard-ranges.js'

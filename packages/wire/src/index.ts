@@ -17,6 +17,8 @@ export {
   type Inspection,
   MAX_ADMIN_WAIT_MS,
   type Notice,
+  RECENT_SESSIONS,
+  type RecentSession,
 } from './admin.js'
 export {
   type Activity,

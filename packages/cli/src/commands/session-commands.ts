@@ -1,11 +1,12 @@
 /** Commands for sessions. */
 
 import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS, SojournError } from '@sojourn/core/internal'
-import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS } from '@sojourn/wire'
+import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS, RECENT_SESSIONS } from '@sojourn/wire'
 import { ADMIN_FLAGS, clientsOf } from '../admin-flags.js'
 import { type Call, type Command, command, flagName } from '../command.js'
 import { endAll, endHandle, endSubject } from '../ends.js'
-import { choice, duration, handle, handles, level, QUIET_FLAG, secretText, toggle } from '../flags.js'
+import { choice, count, duration, handle, handles, level, QUIET_FLAG, secretText, text, toggle } from '../flags.js'
+import { listRecent } from '../recent-sessions.js'
 import { callSession } from '../session.js'
 import { givenOrRead } from '../standard-input.js'
 import { listSessions } from '../subject-sessions.js'
@@ -65,15 +66,29 @@ export const touch = command({
 
 export const sessions = command({
   name: 'sessions',
-  about: 'List the live sessions of a subject',
-  flags: { ...ADMIN_FLAGS, ...SUBJECT },
+  about: 'List the sessions of a subject, or the recent ones',
+  flags: {
+    ...ADMIN_FLAGS,
+    ...SUBJECT,
+    recent: toggle('List a page of the sessions that were written last'),
+    limit: count(
+      { about: `With --recent, the sessions in a page (default: ${RECENT_SESSIONS.usual})` },
+      RECENT_SESSIONS.max,
+    ),
+    before: text({ about: 'With --recent, the position that the previous page has given' }, '<position>'),
+  },
   example: {
     line: `printf %s "$USER_NAME" | sojourn sessions --subject`,
     does: 'A table shows handle, device, times and region of each session of the user',
   },
   more: SUBJECT_MORE,
   run: async ({ flags, env, input, out }) => {
-    if (flags.subject === undefined) throw refused('subject', '--subject is not given. Give whose sessions to list')
+    const { recent, before, limit } = flags
+    if (recent && flags.subject !== undefined) throw refused('recent', 'give --subject or --recent, not both')
+    if (recent) return listRecent(clientsOf({ flags, env })[0], { before, limit }, flags.json, out)
+    if (before !== undefined || limit !== undefined) throw refused('recent', '--before and --limit need --recent')
+    if (flags.subject === undefined)
+      throw refused('subject', '--subject is not given. Give whose sessions to list, or --recent')
     return listSessions(clientsOf({ flags, env })[0], await readSubject(flags.subject, input), flags.json, out)
   },
 })

@@ -4,7 +4,7 @@ import { useRef, useState } from 'preact/hooks'
 import { pause, subscribe } from './api.js'
 import { timeOfDay } from './format.js'
 import { useWhileVisible } from './hooks.js'
-import { Badge, Card, Choice, Empty, Failure, HandleLink, Table } from './parts/blocks.js'
+import { Badge, Card, Choice, Device, Empty, Failure, HandleLink, Table } from './parts/blocks.js'
 
 const MAX_EVENTS = 100
 /** A busy region has thousands of events a second, so they are drawn in batches. */
@@ -21,6 +21,9 @@ const FILTERS = {
 }
 type Filter = keyof typeof FILTERS
 
+/** The server adds the region where it happened; `region` is always the console's own. */
+type StreamedEvent = CloudEvent & { readonly origin?: string }
+
 const Kind = ({ type }: Pick<CloudEvent, 'type'>) => {
   const kind = type.split('.').at(-1)!
   return (
@@ -29,12 +32,12 @@ const Kind = ({ type }: Pick<CloudEvent, 'type'>) => {
 }
 
 const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) => {
-  const [events, setEvents] = useState<readonly CloudEvent[]>()
+  const [events, setEvents] = useState<readonly StreamedEvent[]>()
   const [error, failed] = useState<Error>()
   const position = useRef('')
   const leftAt = useRef(0)
   /** By id, because an event may be delivered twice. */
-  const latest = useRef(new Map<string, CloudEvent>()).current
+  const latest = useRef(new Map<string, StreamedEvent>()).current
   useWhileVisible(
     async (signal) => {
       if (isPaused) return
@@ -47,7 +50,7 @@ const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) 
         isOpen = true
         failed(undefined)
       }
-      const received = (event: CloudEvent) => {
+      const received = (event: StreamedEvent) => {
         if (latest.set(event.id, event).size > MAX_EVENTS) latest.delete(latest.keys().next().value!)
       }
       void subscribe(`events?types=${FILTERS[filter]}`, signal, { position, opened, received, failed })
@@ -66,9 +69,10 @@ const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) 
           columns={{
             Time: ({ time }) => timeOfDay(Date.parse(time)),
             Event: ({ type }) => <Kind type={type} />,
+            Region: ({ origin }) => origin,
             Reason: ({ data }) => data.reason,
             Subject: ({ data }) => data.subject && <bdi class="prose">{data.subject}</bdi>,
-            Device: ({ data }) => data.device && <bdi class="prose">{data.device}</bdi>,
+            Device: ({ data }) => data.device && <Device label={data.device} />,
             Handle: ({ subject }) => subject && <HandleLink handle={subject} />,
           }}
         />

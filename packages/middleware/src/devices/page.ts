@@ -1,6 +1,6 @@
 /** The page that shows a user's devices, with a button for each. It needs no script. */
 import type { SubjectSession } from '@sojourn/core'
-import { deviceName } from './device-name.js'
+import { deviceName } from '@sojourn/core/internal'
 
 /** Every text of the page, to translate it. */
 export const TEXTS = {

@@ -43,7 +43,7 @@ export class SubjectLimit {
     const loggedIn = ({ key }: Pick<SessionEvent, 'key'>) =>
       replica.inspect(key).then(({ subject }) => this.#look(subject), this.#failed)
     replica.on('created', loggedIn).on('elevated', loggedIn)
-    replica.recentSubjects().then((subjects) => {
+    replica.recent.subjects().then((subjects) => {
       for (const subject of subjects) this.#look(subject)
     }, this.#failed)
   }

@@ -1,5 +1,5 @@
 /** Reads the events of all regions that a journal still has, in pages, from a place or a time. */
-import type { Clock, CloudEvent } from '@sojourn/core/internal'
+import type { Clock, CloudEvent, FeedId } from '@sojourn/core/internal'
 import type { NotedEntry, RecordStore } from '@sojourn/store'
 import { type EventPlace, positionsIn } from '@sojourn/wire'
 import { BATCH_BYTES } from './delivery.js'
@@ -18,8 +18,15 @@ export interface EventStart {
 }
 
 export interface EventPage {
-  /** Each event with the place after it, and the time when it was recorded. */
-  readonly events: readonly { readonly event: CloudEvent; readonly next: EventPlace; readonly time: number }[]
+  readonly events: readonly {
+    readonly event: CloudEvent
+    /** The place after the event. */
+    readonly next: EventPlace
+    /** When it was recorded. */
+    readonly time: number
+    /** The region whose commit caused it, if that is known. For an expiry, the region of the last use. */
+    readonly origin?: string | undefined
+  }[]
   readonly next: EventPlace
   /** The last entry of the journal. */
   readonly head: number
@@ -31,6 +38,7 @@ export interface HistoryOptions {
   readonly store: RecordStore
   readonly clock: Clock
   readonly envelopes: Envelopes
+  readonly regionOf: (feed: FeedId) => string | undefined
 }
 
 export class History {
@@ -70,16 +78,17 @@ export class History {
   }
 
   #eventsOf({ number: entry, notes }: NotedEntry, skipped: number, filter: Filter): EventPage['events'] {
-    const { region, shard, envelopes } = this.#options
+    const { region, shard, envelopes, regionOf } = this.#options
     const { time, bytes } = notes!
     if (bytes.length === 0) return []
     const selection = selectionOf(filter)
     const position = positionsIn(region, time, shard, entry)
-    return factsIn(bytes).flatMap((fact, index) =>
-      index < skipped || !wants(filter, fact.kind)
-        ? []
-        : { event: envelopes.event(fact, selection, time, position + index), next: { entry, index: index + 1 }, time },
-    )
+    return factsIn(bytes).flatMap((fact, index) => {
+      if (index < skipped || !wants(filter, fact.kind)) return []
+      const event = envelopes.event(fact, selection, time, position + index)
+      const origin = fact.sender ? regionOf(fact.sender.feed) : region
+      return { event, next: { entry, index: index + 1 }, time, origin }
+    })
   }
 
   async #placeAt(time: number | undefined): Promise<EventPlace> {

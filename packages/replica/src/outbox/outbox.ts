@@ -44,6 +44,7 @@ export interface OutboxHost {
   readonly store: RecordStore
   readonly links: Iterable<ReportLink>
   readonly logins: { openSubject(sealed: Uint8Array): string | undefined }
+  readonly progress: { regionOf(feed: string): string | undefined }
   failed(error: unknown): void
 }
 
@@ -73,7 +74,8 @@ export class Outbox {
     this.#recorder = new Recorder({ store, clock, purgeGraceMs, filters })
     const openSubject = (sealed: Uint8Array) => host.logins.openSubject(sealed)
     this.#envelopes = new Envelopes({ region, shard, openSubject, maxSubjects: limits.maxCacheEntries })
-    this.#history = new History({ region, shard, store, clock, envelopes: this.#envelopes })
+    const regionOf = (feed: string) => host.progress.regionOf(feed)
+    this.#history = new History({ region, shard, store, clock, envelopes: this.#envelopes, regionOf })
     this.#reports = new PeerReports({ clock, peers, takeoverAfterMs: events.takeoverAfterMs })
   }
 

@@ -40,9 +40,9 @@ const merged = (pages: ReadonlyMap<number, EventPage>) =>
   [...pages]
     .flatMap(([shard, { events }]) => {
       let latest = 0
-      return events.map(({ event, next, time }) => {
+      return events.map(({ event, next, time, origin }) => {
         latest = Math.max(latest, time)
-        return { shard, event, next, latest }
+        return { shard, event, next, latest, origin }
       })
     })
     .sort((a, b) => a.latest - b.latest)
@@ -71,7 +71,7 @@ class Cursor {
    * Reads each shard up to its present end. Yields the events of each step; the position follows those that are taken.
    * @param sink a sink to which the shards also send them
    */
-  async *steps(sink?: string): AsyncGenerator<Iterable<EventPage['events'][number]['event']>> {
+  async *steps(sink?: string): AsyncGenerator<Iterable<Pick<EventPage['events'][number], 'event' | 'origin'>>> {
     const { whole, clock } = this.#host
     const startedAt = clock.now()
     const ends = new Map<number, number>()
@@ -90,15 +90,15 @@ class Cursor {
   }
 
   *#taking(pages: ReadonlyMap<number, EventPage>) {
-    for (const { shard, event, next } of merged(pages)) {
+    for (const { shard, event, next, origin } of merged(pages)) {
       this.#places[shard] = next
-      yield event
+      yield { event, origin }
     }
     for (const [shard, { next }] of pages) this.#places[shard] = next
   }
 }
 
-/** Server-Sent Events without end. @throws INVALID_OPTION, UNAVAILABLE */
+/** Server-Sent Events without end. Each has the extension attribute `origin`. @throws INVALID_OPTION, UNAVAILABLE */
 export const streamEvents = async (
   host: EventsHost,
   { from = 'now', types }: AdminRequest<'events'>,
@@ -113,7 +113,7 @@ export const streamEvents = async (
     for (let toldAt = Number.NEGATIVE_INFINITY; !signal.aborted; ) {
       for await (const events of cursor.steps()) {
         if (signal.aborted) return
-        for (const data of events) yield { id: cursor.position, data }
+        for (const { event, origin } of events) yield { id: cursor.position, data: { ...event, origin } }
       }
       if (clock.monotonic() - toldAt >= POSITION_MS) {
         toldAt = clock.monotonic()
@@ -132,7 +132,7 @@ export const replayEvents = async function* (
   const cursor = new Cursor(host, from, types)
   const totals = { events: 0, gaps: 0 }
   for await (const events of cursor.steps(sink)) {
-    for (const event of events) {
+    for (const { event } of events) {
       totals[event.subject === undefined ? 'gaps' : 'events']++
       if (sink === undefined) yield { event }
     }

@@ -19,6 +19,7 @@ import { endAllInLines } from './end-all.js'
 import { replayEvents, streamEvents } from './events.js'
 import { liveUpdates } from './live.js'
 import { receiptInLines } from './receipt.js'
+import { recentSessions } from './recent.js'
 import { regionStatus } from './region-status.js'
 
 export interface AdminHost {
@@ -59,6 +60,7 @@ export const adminHandlers = (host: AdminHost): AdminHandlers => {
     },
     session: (request) => callSession(sessions, request),
     sessions: ({ subject }) => sessions.sessionsOf(subject),
+    recent: (request) => recentSessions(whole, request),
     end: (request) => endSessions(sessions, request),
     endAll: (request) =>
       endAllInLines({ region, shards, sessions, clock, receiptWaitMs: consistency.timeout }, request),

@@ -12,6 +12,7 @@ export type IndexView = Pick<
   | 'keys'
   | 'keysOfSubject'
   | 'cutoffKeys'
+  | 'latestLive'
   | 'openFeed'
   | 'nextInFeed'
   | 'closeFeed'

@@ -313,13 +313,21 @@ export class SessionIndex {
     if (!isSorted) this.#order.rebuild(sortedBySequence(Int32Array.from(slots), this.#columns.sequences))
   }
 
-  /**
-   * Opens a cursor after all sessions whose latest commit is at or before a sequence. Takes time for each later one.
-   */
+  /** Opens a cursor after all sessions whose last commit is at or before a sequence. Takes time for each later one. */
   openFeed(after: number): FeedCursor {
     let slot = this.#order.last
     while (slot >= 0 && this.#columns.sequences[slot]! > after) slot = this.#order.before(slot)
     return this.#order.open(slot)
+  }
+
+  /** The last sessions in the feed below a sequence that have not ended or expired, the latest first. */
+  latestLive(before: number, count: number): { readonly key: SessionKey; readonly sequence: number }[] {
+    const { sequences, flags } = this.#columns
+    const found = []
+    for (let slot = this.#order.last; slot >= 0 && found.length < count; slot = this.#order.before(slot))
+      if (sequences[slot]! < before && (flags[slot]! & (FLAG.ended | FLAG.expired)) === 0)
+        found.push({ key: this.#columns.keyAt(slot), sequence: sequences[slot]! })
+    return found
   }
 
   closeFeed(cursor: FeedCursor): void {

@@ -13,14 +13,29 @@ type Figure = (typeof FIGURES)[number]
 
 const MINUTE_MS = 60_000
 
+/** Fewer steps than an hour's are hardly visible in a chart of a day. */
+const MIN_STEPS = 12
+
+const isYoung = ({ steps }: AdminAnswer<'history'>): boolean =>
+  !steps.some(({ lastWeek }) => lastWeek) && steps.filter(({ figures }) => figures).length < MIN_STEPS
+
+const nameOf = (figure: Figure): string => (figure === 'live' ? figure : `${figure} a minute`)
+
+/** Stands in for the history of a new region. Samples have no count of live sessions, so it is counted back from now. */
+const RecentChart = ({ region: { status, samples }, figure }: { region: Region; figure: Figure }) => {
+  const sum = (from: number, to: number, of: (sample: (typeof samples)[number]) => number) =>
+    samples.slice(Math.max(0, from), to).reduce((total, sample) => total + of(sample), 0)
+  const values = samples.map((_, index) => {
+    if (figure !== 'live') return sum(index - 59, index + 1, (sample) => sample[figure])
+    const since = sum(index + 1, samples.length, ({ created, ended, expired }) => created - ended - expired)
+    return status && Math.max(0, status.replica.sessions - since)
+  })
+  const lines = [{ name: nameOf(figure), colour: 'accent', values }]
+  return <Chart title="Last minutes" times={samples.map(({ at }) => at)} lines={lines} format={number} height={170} />
+}
+
 const HistoryChart = ({ steps, stepMs, figure }: AdminAnswer<'history'> & { figure: Figure }) => {
   const hasBand = steps.some(({ lastWeek }) => lastWeek)
-  if (!hasBand && !steps.some(({ figures }) => figures))
-    return (
-      <Empty title="No history yet">
-        The chart starts within ten minutes. After a week, it also shows last week’s range.
-      </Empty>
-    )
   const values = (pick: (step: (typeof steps)[number]) => Record<Figure, number> | undefined) =>
     steps.map(pick).map((figures) => figures && figures[figure] / (figure === 'live' ? 1 : stepMs / MINUTE_MS))
   const band = {
@@ -32,13 +47,7 @@ const HistoryChart = ({ steps, stepMs, figure }: AdminAnswer<'history'> & { figu
     <Chart
       title="Last 24 hours"
       times={steps.map(({ at }) => at)}
-      lines={[
-        {
-          name: figure === 'live' ? figure : `${figure} a minute`,
-          colour: 'accent',
-          values: values(({ figures }) => figures),
-        },
-      ]}
+      lines={[{ name: nameOf(figure), colour: 'accent', values: values(({ figures }) => figures) }]}
       band={hasBand ? band : undefined}
       format={number}
       height={170}
@@ -46,7 +55,8 @@ const HistoryChart = ({ steps, stepMs, figure }: AdminAnswer<'history'> & { figu
   )
 }
 
-export const SessionFigures = ({ region: { status, samples } }: { region: Region }) => {
+export const SessionFigures = ({ region }: { region: Region }) => {
+  const { status, samples } = region
   const [figure, choose] = useState<Figure>('live')
   const [history, setHistory] = useState<AdminAnswer<'history'> | 'failed'>()
   useWhileVisible(async (signal) => {
@@ -69,6 +79,8 @@ export const SessionFigures = ({ region: { status, samples } }: { region: Region
       <Choice label="Figure in the chart" options={FIGURES} value={figure} choose={choose} tile={tile} />
       {history === 'failed' ? (
         <Empty title="The history could not be loaded">The console tries again in a minute.</Empty>
+      ) : history && isYoung(history) ? (
+        <RecentChart region={region} figure={figure} />
       ) : (
         history && <HistoryChart {...history} figure={figure} />
       )}

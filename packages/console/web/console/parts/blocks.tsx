@@ -1,4 +1,5 @@
 /** The building blocks of the console's pages. */
+import { deviceName } from '@sojourn/core/edge'
 import type { ComponentChild, ComponentChildren } from 'preact'
 import { useId } from 'preact/hooks'
 import { dateTime, relative, sentence } from '../format.js'
@@ -41,6 +42,12 @@ export const Badge = ({ tone, children }: { tone: Tone; children: ComponentChild
 )
 
 export const Time = ({ at }: { at: number }) => <span title={dateTime(at)}>{relative(at)}</span>
+
+export const Device = ({ label }: { label: string }) => (
+  <bdi class="prose" title={label}>
+    {deviceName(label)}
+  </bdi>
+)
 
 /** Leaves out facts without a value. */
 export const Facts = ({ facts }: { facts: Record<string, ComponentChild> }) => (

@@ -1,11 +1,13 @@
 /** One session: its state, why it ended, and the data that the settings allow. */
+import { deviceName } from '@sojourn/core/edge'
 import type { AdminRequest, Inspection } from '@sojourn/wire'
 import { explainEnd } from '@sojourn/wire/edge'
 import { dateTime } from '../format.js'
 import { Card, Facts, Table } from '../parts/blocks.js'
 
 export interface SessionActions {
-  readonly search: (text: string) => void
+  readonly openSubject: (subject: string) => void
+  readonly openHandle: (handle: string) => void
   /** @param what names the sessions in the question and the receipt */
   readonly end: (request: AdminRequest<'end'>, what: string) => void
 }
@@ -18,8 +20,8 @@ const TITLES = {
   corrupt: 'Corrupt record',
 }
 
-export const loginText = (auth: Inspection['auth']): string =>
-  [auth?.amr?.join(' + '), auth?.acr && `(${auth.acr})`].join(' ').trim()
+export const loginText = ({ auth, region }: Pick<Inspection, 'auth' | 'region'>): string =>
+  [auth?.amr?.join(' + '), auth?.acr && `(${auth.acr})`, region && `in ${region}`].filter(Boolean).join(' ')
 
 const SessionData = ({ data }: Pick<Inspection, 'data'>) => {
   const fields = Object.entries(data ?? {})
@@ -46,10 +48,11 @@ const SessionData = ({ data }: Pick<Inspection, 'data'>) => {
 export const SessionDetails = ({
   handle,
   session,
-  search,
+  isById,
+  openSubject,
   end,
-}: { handle: string; session: Inspection } & SessionActions) => {
-  const { state, cause, subject, device, auth } = session
+}: { handle: string; session: Inspection; isById?: boolean } & SessionActions) => {
+  const { state, cause, subject, device } = session
   const time = (at: number | undefined) => at && dateTime(at)
   const isLive = state === 'live'
   return (
@@ -67,6 +70,9 @@ export const SessionDetails = ({
         )
       }
     >
+      {isById && (
+        <p class="muted">You pasted a session id. It is a secret, so the console sent and shows only its handle.</p>
+      )}
       {!isLive && (
         <p class={cause === 'reused' || state === 'corrupt' ? 'notice warn' : 'notice'} role="status">
           {explainEnd(session)}
@@ -77,16 +83,17 @@ export const SessionDetails = ({
           Handle: <code>{handle}</code>,
           Reason: cause,
           Subject: subject && (
-            <button type="button" class="link" onClick={() => search(subject)}>
+            <button type="button" class="link" onClick={() => openSubject(subject)}>
               {subject}
             </button>
           ),
-          Device: device,
-          Login: loginText(auth),
+          Device: device && deviceName(device),
+          Login: loginText(session),
           Created: time(session.createdAt),
           'Last used': time(session.lastUsedAt),
           Expires: time(session.expiresAt),
           Ended: time(session.endedAt),
+          'User-Agent': device && deviceName(device) !== device && device,
         }}
       />
       {isLive && <SessionData data={session.data} />}

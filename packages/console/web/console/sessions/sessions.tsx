@@ -1,36 +1,19 @@
-/** Finds sessions by subject or handle, and ends them. A subject never enters the address of the page. */
-import type { AdminLine, AdminRequest } from '@sojourn/wire'
+/** Browses, finds and ends sessions. Subjects and ids never enter the address of the page. */
+import { deviceName } from '@sojourn/core/edge'
+import type { AdminRequest } from '@sojourn/wire'
+import { explainEnd } from '@sojourn/wire/edge'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { ask, lines } from '../api.js'
+import { ask } from '../api.js'
 import { count } from '../format.js'
 import { onFields, useTask } from '../hooks.js'
-import { Card, Empty, Failure, Table, Time } from '../parts/blocks.js'
+import { Card, Device, Empty, Failure, Table, Time } from '../parts/blocks.js'
 import { type Action, useConfirm } from '../parts/confirm.js'
 import { loginText, type SessionActions, SessionDetails } from './details.js'
+import { type Found, find, MAX_LISTED, mayBeId, sessionOf, sessionsOf } from './find.js'
 import { Receipt, type ReceiptProps } from './receipt.js'
+import { Recent } from './recent.js'
 
-const MAX_LISTED = 200
-
-const sessionsOf = async (subject: string) => {
-  const sessions: AdminLine<'sessions'>[] = []
-  for await (const line of lines('POST', 'sessions', { subject })) if (sessions.push(line) > MAX_LISTED) break
-  return { subject, sessions }
-}
-
-/** A subject may look like a handle, and pasted text may have spaces around it, so each reading is tried. */
-const find = async (text: string) => {
-  const trimmed = text.trim()
-  const handle = /^[\da-f]{32}$/i.test(trimmed) ? trimmed.toLowerCase() : undefined
-  if (handle) {
-    const session = await ask('POST', 'inspect', { handle })
-    const listed = session.state === 'unknown' ? await sessionsOf(trimmed).catch(() => undefined) : undefined
-    return listed?.sessions.length ? listed : { handle, session }
-  }
-  const exact = await sessionsOf(text)
-  return exact.sessions.length > 0 || trimmed === text || trimmed === '' ? exact : sessionsOf(trimmed)
-}
-
-const Devices = ({ subject, sessions, search, end }: Awaited<ReturnType<typeof sessionsOf>> & SessionActions) => (
+const Devices = ({ subject, sessions, openHandle, end }: Extract<Found, { kind: 'subject' }> & SessionActions) => (
   <Card
     title={subject}
     aside={
@@ -56,20 +39,20 @@ const Devices = ({ subject, sessions, search, end }: Awaited<ReturnType<typeof s
         rows={sessions.slice(0, MAX_LISTED)}
         keyOf={({ handle }) => handle}
         columns={{
-          Device: ({ device }) => <bdi class="prose">{device ?? 'Unnamed device'}</bdi>,
-          Login: ({ auth, region }) => [loginText(auth), region && `in ${region}`].join(' '),
+          Device: ({ device }) => <Device label={device ?? 'Unnamed device'} />,
+          Login: loginText,
           Created: ({ createdAt }) => <Time at={createdAt} />,
           'Last used': ({ lastUsedAt }) => <Time at={lastUsedAt} />,
           Expires: ({ expiresAt }) => <Time at={expiresAt} />,
           '#Actions': ({ handle, device = handle.slice(0, 12) }) => (
             <>
-              <button type="button" onClick={() => search(handle)}>
+              <button type="button" onClick={() => openHandle(handle)}>
                 Details
               </button>{' '}
               <button
                 type="button"
                 class="danger"
-                onClick={() => end({ call: 'handle', handle }, `the session “${device}”`)}
+                onClick={() => end({ call: 'handle', handle }, `the session “${deviceName(device)}”`)}
               >
                 End this one
               </button>
@@ -96,35 +79,65 @@ const endAction = (request: AdminRequest<'end'>, what: string, ended: (receipt: 
   run: async () => ended({ what, first: await ask('POST', 'end', { ...request, write: 'local' }), at: Date.now() }),
 })
 
+const NoMatch = ({ mayBeHandle }: { mayBeHandle: boolean }) => (
+  <Card title="Nothing found">
+    {mayBeHandle && <p class="notice">{explainEnd({ state: 'unknown' })}</p>}
+    <p class="muted" role="status">
+      No session in this region has this id, and no live session has this subject. The text may be a secret, so it was
+      cleared. To log out a subject whose sessions have not arrived here, run <code>sojourn end --subject</code>.
+    </p>
+  </Card>
+)
+
+const Result = ({ found, ...actions }: { found: Found } & SessionActions) =>
+  found.kind === 'session' ? (
+    <SessionDetails {...found} {...actions} />
+  ) : found.kind === 'subject' ? (
+    <Devices {...found} {...actions} />
+  ) : (
+    <NoMatch {...found} />
+  )
+
 export const Sessions = () => {
   const input = useRef<HTMLInputElement>(null)
-  const [{ value: found, error, isBusy }, run] = useTask<Awaited<ReturnType<typeof find>>>()
+  const [{ value: found, error, isBusy }, run] = useTask<Found | undefined>()
   const [receipt, setReceipt] = useState<ReceiptProps>()
   const [dialog, confirm] = useConfirm()
-  const search = (text: string) => {
-    input.current!.value = text
-    void run(() => find(text))
+  const show = (query: string, work: () => Promise<Found | undefined>) => {
+    input.current!.value = query
+    void run(work)
   }
+  // Text that may be an id leaves the field at once, and returns only as a handle or a subject.
+  const search = (text: string) => show(mayBeId(text) ? '' : text, () => find(text))
+  useEffect(() => {
+    if (found && found.kind !== 'none') input.current!.value ||= found.kind === 'session' ? found.handle : found.subject
+  }, [found])
+  const openHandle = (handle: string) => show(handle, () => sessionOf(handle))
+  const openSubject = (subject: string) => show(subject, () => sessionsOf(subject))
   const ended = (made: ReceiptProps) => {
     setReceipt(made)
-    search('handle' in found! ? found.handle : found!.subject)
+    if (found?.kind === 'session') openHandle(found.handle)
+    else if (found?.kind === 'subject') openSubject(found.subject)
   }
-  const actions: SessionActions = { search, end: (request, what) => confirm(endAction(request, what, ended)) }
+  const end: SessionActions['end'] = (request, what) => confirm(endAction(request, what, ended))
+  const actions: SessionActions = { openHandle, openSubject, end }
+  const hasResult = Boolean(found || error || isBusy)
   // The button that had the focus is gone with its session.
   const announced = useRef<HTMLDivElement>(null)
   useEffect(() => receipt && announced.current!.focus(), [receipt])
   const [, linked] = /\/([\da-f]{32})$/.exec(location.hash) ?? []
-  useEffect(() => (linked ? search(linked) : input.current!.focus()), [linked])
+  useEffect(() => (linked ? openHandle(linked) : input.current!.focus()), [linked])
   return (
     <>
       <search>
         <form class="search" onSubmit={onFields(({ query }) => search(query!))}>
           <label>
-            Subject or handle
+            Subject, handle or session id
             <input
               ref={input}
               name="query"
               type="search"
+              placeholder="User id or cookie"
               required
               autocomplete="off"
               autocapitalize="off"
@@ -140,13 +153,16 @@ export const Sessions = () => {
         {receipt && <Receipt key={receipt.at} {...receipt} />}
       </div>
       <Failure error={error} lead="The search failed." />
-      {found && ('handle' in found ? <SessionDetails {...found} {...actions} /> : <Devices {...found} {...actions} />)}
-      {!found && !error && (
-        <Empty title={isBusy ? 'Searching…' : 'Find a user’s devices, or learn why a session ended'}>
-          {!isBusy &&
-            'A subject is the user id that your app gives at login. A handle is the 32 hex digits that name a session in events.'}
-        </Empty>
+      {found && <Result found={found} {...actions} />}
+      {isBusy && <Empty title="Searching…" />}
+      {hasResult && (
+        <p>
+          <button type="button" class="link" onClick={() => show('', async () => undefined)}>
+            Back to recent sessions
+          </button>
+        </p>
       )}
+      <Recent isHidden={hasResult} {...actions} />
       {dialog}
     </>
   )

@@ -1,0 +1,83 @@
+/** The live sessions that were written last, in pages. */
+import type { AdminAnswer } from '@sojourn/wire'
+import { useEffect, useState } from 'preact/hooks'
+import { ask } from '../api.js'
+import { Card, Device, Empty, Failure, Table, Time } from '../parts/blocks.js'
+import { loginText, type SessionActions } from './details.js'
+
+type Page = AdminAnswer<'recent'>
+
+const List = ({ sessions, openSubject, openHandle }: Pick<Page, 'sessions'> & SessionActions) => (
+  <Table
+    label="Live sessions"
+    rows={sessions}
+    keyOf={({ handle }) => handle}
+    columns={{
+      Subject: ({ subject }) =>
+        subject === undefined ? (
+          <span class="muted">Guest</span>
+        ) : (
+          <button type="button" class="link" onClick={() => openSubject(subject)}>
+            <bdi class="prose">{subject}</bdi>
+          </button>
+        ),
+      Device: ({ device }) => device && <Device label={device} />,
+      Login: (session) => (session.subject === undefined ? undefined : loginText(session)),
+      'Last used': ({ lastUsedAt }) => <Time at={lastUsedAt} />,
+      Expires: ({ expiresAt }) => <Time at={expiresAt} />,
+      Handle: ({ handle }) => (
+        <button type="button" class="link" title={handle} onClick={() => openHandle(handle)}>
+          <code>{handle.slice(0, 12)}</code>
+        </button>
+      ),
+    }}
+  />
+)
+
+/** Keeps its page while it is hidden, and loads it again on its return. It does not move while somebody reads it. */
+export const Recent = ({ isHidden, ...actions }: { isHidden: boolean } & SessionActions) => {
+  /** The position of each page after the first, up to the one on display. */
+  const [trail, go] = useState<readonly string[]>([])
+  const [loaded, setLoaded] = useState<{ trail: readonly string[]; page?: Page; error?: Error }>()
+  useEffect(() => {
+    if (isHidden) return undefined
+    const request = new AbortController()
+    ask('POST', 'recent', { before: trail.at(-1) }, request.signal).then(
+      (page) => request.signal.aborted || setLoaded({ trail, page }),
+      (error: Error) => request.signal.aborted || setLoaded({ trail, error }),
+    )
+    return () => request.abort()
+  }, [isHidden, trail])
+  if (isHidden || loaded === undefined) return null
+  const { trail: shown, page, error } = loaded
+  // Not `disabled`, which would take the focus from a button on the last page.
+  const step = (label: string, to: readonly string[] | undefined) => (
+    <button type="button" class="small" aria-disabled={!to} onClick={() => to && go(to)}>
+      {label}
+    </button>
+  )
+  const controls = (
+    <div class="row">
+      <span class="muted small" role="status">
+        Page {shown.length + 1}
+      </span>
+      {step('Newer', shown.length > 0 ? shown.slice(0, -1) : undefined)}
+      {step('Older', page?.next === undefined ? undefined : [...shown, page.next])}
+      {step('Refresh', [])}
+    </div>
+  )
+  return (
+    <Card title="Recent sessions" aside={controls}>
+      <Failure error={error} lead="The list could not be loaded." />
+      {page?.sessions.length ? (
+        <List sessions={page.sessions} {...actions} />
+      ) : (
+        page && (
+          <Empty title={page.next || shown.length > 0 ? 'No live sessions on this page' : 'No live sessions'}>
+            Sessions appear here when an app creates or uses them.
+          </Empty>
+        )
+      )}
+    </Card>
+  )
+}

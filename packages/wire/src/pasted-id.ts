@@ -1,0 +1,67 @@
+/** Recognizes session ids in text that an operator has pasted, so that only their handles leave the page. */
+import { sessionKey } from '@sojourn/core/edge'
+
+/** A Cookie header has few cookies, and each reading costs a request. */
+const MAX_READINGS = 16
+/** Browsers keep cookies of 4,096 bytes, and servers take headers of twice or four times that. */
+const MAX_CHARS = 16_384
+
+/** Cookie values that have an id as their first group. */
+const WRAPPED = [
+  // An id that Sojourn made: alone, or at the start of its cookie.
+  /^([\w-]{22}\.[\w-]{22})(?:$|[!:])/,
+  // Sojourn's cookie with another id.
+  /^(\*?[\w.-]+)![\da-z.]*![\da-z]+(?:![\w-]{43})?$/,
+  // The signed cookies of express-session and @fastify/session.
+  /^(?:s:)?(.+)\.[\w+/]{43}$/,
+]
+
+/** The ids that other libraries choose: random text, or a UUID. User ids can look the same. */
+const RANDOM_TEXT = /^[\w+/=,%.:-]{20,}$/
+
+export interface PastedId {
+  /** The handle of each reading of the text, the most likely first. */
+  readonly handles: readonly string[]
+  /** `id`: only ids and cookies have this form. `token`: an id or a subject. `text`: hardly an id. */
+  readonly form: 'id' | 'token' | 'text'
+}
+
+const orItself = (decode: (text: string) => string, text: string): string => {
+  try {
+    return decode(text)
+  } catch {
+    return text
+  }
+}
+
+/** Sojourn's cookie has an id with unusual characters in Base64, after an asterisk. */
+const unmarked = (id: string): string => {
+  if (!id.startsWith('*')) return id
+  const bytes = atob(id.slice(1).replaceAll('-', '+').replaceAll('_', '/'))
+  return new TextDecoder().decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)))
+}
+
+const unquoted = (text: string): string => text.trim().replace(/^(["'`])(.*)\1$/, '$2')
+
+const idIn = (value: string): string | undefined => {
+  const decoded = orItself(decodeURIComponent, value)
+  const id = WRAPPED.map((form) => form.exec(decoded)?.[1]).find(Boolean)
+  return id && orItself(unmarked, id)
+}
+
+/**
+ * Reads an id, a cookie's value, `name=value`, or a whole Cookie header. Checks no signature.
+ * @example readPasted('connect.sid=s%3Aabc.…').handles[0] === sessionKey('abc')
+ */
+export const readPasted = (pasted: string): PastedId => {
+  const text = unquoted(pasted.slice(0, MAX_CHARS))
+  const cookies = text.split(';').flatMap((pair) => (pair.includes('=') ? pair.slice(pair.indexOf('=') + 1) : []))
+  const values = cookies.length > 0 ? [...cookies.map(unquoted), text] : [text]
+  const ids = values.flatMap((value) => idIn(value) ?? [])
+  const tokens = values.filter((value) => RANDOM_TEXT.test(value))
+  const readings = new Set([...ids, ...tokens, text])
+  return {
+    handles: [...readings].slice(0, MAX_READINGS).map(sessionKey),
+    form: ids.length > 0 ? 'id' : tokens.length > 0 ? 'token' : 'text',
+  }
+}
