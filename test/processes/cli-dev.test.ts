@@ -6,7 +6,8 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from '@sojourn/client'
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import type { RecentSession } from '@sojourn/wire'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { outputOf } from '../support/child-output.js'
 import { BIN, type SojournProcess, sojourn, sojournUnread, startSojourn } from '../support/sojourn-process.js'
 import { until } from '../support/until.js'
@@ -49,6 +50,32 @@ const guideOf = async (child: SojournProcess): Promise<Guide> => {
   await until(() => child.stdout.includes('\n') || isOver, 'the cluster to be ready')
   if (isOver) throw new Error(JSON.stringify(await child.ended))
   return JSON.parse(child.stdout)
+}
+
+/** A cluster whose standard input stays open. */
+const typedInto = async (args: readonly string[]) => {
+  const child = spawn(process.execPath, [BIN, 'dev', '--json', ...args], {
+    env: { PATH: process.env.PATH, TMPDIR: directory },
+  })
+  const output = outputOf(child)
+  let answers = ''
+  child.stderr.on('data', (chunk: Buffer) => {
+    answers += chunk.toString()
+  })
+  onTestFinished(async () => {
+    child.kill('SIGTERM')
+    await output.ended
+  })
+  await until(() => output.stdout.includes('\n'), 'the cluster to be ready')
+  const type = async (line: string, answer: string) => {
+    const { length } = answers
+    child.stdin.write(`${line}\n`)
+    await until(
+      () => answers.includes(answer, length),
+      () => `"${answer}" in ${answers}`,
+    )
+  }
+  return { child, output, guide: JSON.parse(output.stdout) as Guide, type, answers: () => answers }
 }
 
 const isAlive = (pid: number): boolean => {
@@ -125,15 +152,66 @@ describe('[CLI-6] sojourn dev', () => {
     await home.close()
   })
 
-  it('ends all with a clear message when one region ends', async () => {
-    const child = dev(['--regions', '2', '--json'])
-    const guide = await guideOf(child)
+  it('keeps the others running when one region ends, and ends with the last', async () => {
+    const { child, output, guide, type, answers } = await typedInto(['--regions', '2'])
     process.kill(guide.regions.us!.pid, 'SIGKILL')
-    const { code, stderr } = await child.ended
+    await until(() => answers().includes('us ended by SIGKILL. "start us" brings it back'), 'the report')
+    await type('help', 'Now: eu running, us ended.')
+    child.stdin.end()
+    process.kill(guide.regions.eu!.pid, 'SIGKILL')
+    const { code, stderr } = await output.ended
     expect(code).toBe(7)
-    expect(stderr).toContain('sojourn: region "us" ended by SIGKILL. All regions were stopped.')
-    await gone(guide)
+    expect(stderr).toContain('sojourn: region "eu" ended by SIGKILL. All regions were stopped.')
     expect(existsSync(guide.directory)).toBe(false)
+  })
+
+  it('cuts off, heals, stops and starts one region, while its visitors shop in all', async () => {
+    const { child, output, guide, type } = await typedInto(['--regions', '2', '--visitors'])
+    const ask = async (region: string, path: string, body?: object) => {
+      const request = { headers: { authorization: `Bearer ${guide.tokens.ops}` }, body: JSON.stringify(body) }
+      const answer = await fetch(guide.regions[region]!.admin + path, { ...request, method: body ? 'POST' : 'GET' })
+      return JSON.parse(await answer.text())
+    }
+    const shopsIn = (region: string) =>
+      until(async () => {
+        const { sessions } = await ask('eu', '/recent', { limit: 200 })
+        const user = sessions.find((each: RecentSession) => each.region === region && each.subject)
+        return user && (await ask('eu', '/inspect', { handle: user.handle })).data?.['/locale']
+      }, `a user of ${region}, with visible data`)
+    for (const region of ['eu', 'us']) await shopsIn(region)
+
+    const us = await connect({ url: guide.regions.us!.clients, token: guide.tokens.app })
+    await type('cut us', 'us is cut off')
+    const { handle } = await us.create({})
+    await us.close()
+    const stateIn = async (region: string) => (await ask(region, '/inspect', { handle })).state
+    await until(async () => (await ask('eu', '/status')).replica.links.us.state === 'down', 'the link to be down')
+    expect(await stateIn('eu')).toBe('unknown')
+    await type(' Heal  "us" ', 'us links')
+    await until(async () => (await stateIn('eu')) === 'live', 'the session to arrive')
+
+    await type('stop us', 'us has stopped')
+    expect([isAlive(guide.regions.us!.pid), await stateIn('eu')]).toEqual([false, 'live'])
+    await type('cut us', 'us is not running')
+    await type('stop mars', 'There is no region "mars". Give one of eu, us.')
+    await type('start us\nkill us\nrestart us\nstart us', 'us is already running')
+    expect(await stateIn('us')).toBe('live')
+    await until(async () => JSON.stringify(await ask('us', '/activity')).includes('"touch"'), 'visitors to return')
+    child.kill('SIGINT')
+    expect((await output.ended).code).toBe(0)
+    expect(existsSync(guide.directory)).toBe(false)
+  })
+
+  it.each([
+    [[], true],
+    [['--idle'], false],
+  ])('with %j, sample visitors are %s', async (args, hasVisitors) => {
+    const child = dev(['--regions', '1', ...args])
+    await until(() => child.stdout.includes('Ctrl-C'), 'the cluster to be ready')
+    const [, admin, token] = /SOJOURN_ADMIN_URL=(\S+) SOJOURN_TOKEN=(\S+)/.exec(child.stdout)!
+    const env = { SOJOURN_ADMIN_URL: admin, SOJOURN_TOKEN: token }
+    await until(async () => (await sojourn(['sessions', '--recent'], env)).code === (hasVisitors ? 0 : 1), 'the list')
+    expect(child.stdout.includes('Sample visitors')).toBe(hasVisitors)
   })
 
   it('passes on why a region cannot start, with its code', async () => {
@@ -172,6 +250,7 @@ describe('[CLI-6] sojourn dev', () => {
       [['--regions', '10'], '--regions is "10"'],
       [['--regions', 'eu,eu'], '--regions is "eu,eu"'],
       [['--regions', '../eu'], '--regions is "../eu"'],
+      [['--idle', '--visitors'], 'not both'],
       [['--port', '0'], '--port is "0"; give a whole number from 1 to 65535'],
       [['--port', '65530', '--regions', '3'], 'give at most 65527'],
     ]

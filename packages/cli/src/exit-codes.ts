@@ -18,7 +18,7 @@ export const EXIT = {
   unreachable: 5,
   /** A stop exceeded shutdownTimeout and interrupted calls. */
   cut: 6,
-  /** A region of `sojourn dev` ended on its own. */
+  /** A region of `sojourn dev` could not start, or all have ended on their own. */
   child: 7,
   /** A bug. */
   bug: 70,

@@ -15,7 +15,7 @@ Exit codes:
   3    A store could not be opened, a file could not be written, or a backup is damaged or needs a key that was not given.
   4    The server cannot listen on an address.
   5    A region or another store could not be reached, refused the token, or answered with an error.
-  7    A region of \`sojourn dev\` ended by itself.
+  7    The regions of \`sojourn dev\` ended by themselves.
   70   Sojourn has a bug.
 
 Commands take tokens from SOJOURN_TOKEN or --token-file, never from a flag. NO_COLOR and FORCE_COLOR decide about colours.

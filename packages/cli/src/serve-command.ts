@@ -3,7 +3,7 @@ import { isSojournError } from '@sojourn/core/internal'
 import type { Running } from '@sojourn/server'
 import { type ConfigInput, loadConfig, strangeVariables } from '@sojourn/server/parts'
 import { EXIT, exitOf, exitOfSignal } from './exit-codes.js'
-import { ENDS_WITH_PARENT, OTHER_VARIABLES } from './settings-flags.js'
+import { ENDS_WITH_PARENT, OTHER_VARIABLES, type ParentMessage } from './settings-flags.js'
 
 /** Resolves when the store is open; signals then stop the server. @throws the errors of `serve` */
 export const serveHere = async (input: ConfigInput): Promise<void> => {
@@ -46,7 +46,11 @@ export const serveHere = async (input: ConfigInput): Promise<void> => {
       asked = true
       stop()
     })
-    // The listener must not keep a process alive that failed to start.
+    process.on('message', (message: ParentMessage) => {
+      if (!asked) running?.isolate(message.isCutOff)
+      process.send?.(message, () => {})
+    })
+    // The listeners must not keep a process alive that failed to start.
     process.channel?.unref()
   }
 

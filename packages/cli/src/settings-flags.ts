@@ -6,6 +6,11 @@ import { file } from './flags.js'
 /** Set by `sojourn dev`: the server stops when its parent ends. */
 export const ENDS_WITH_PARENT = 'SOJOURN_ENDS_WITH_PARENT'
 
+/** From `sojourn dev` to a server that is ready, which sends it back when it has obeyed. */
+export interface ParentMessage {
+  readonly isCutOff: boolean
+}
+
 /** Variables with the same prefix that are not settings. */
 export const OTHER_VARIABLES = ['SOJOURN_CONFIG', 'SOJOURN_TOKEN', 'SOJOURN_ADMIN_URL', ENDS_WITH_PARENT]
 

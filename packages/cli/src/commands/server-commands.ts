@@ -1,5 +1,5 @@
 /** Commands that run servers or check their settings. */
-import { systemClock } from '@sojourn/core/internal'
+import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { settingsTable } from '@sojourn/server/parts'
 import { command } from '../command.js'
 import { checkConfig } from '../config-check.js'
@@ -48,7 +48,7 @@ export const serve = command({
 
 export const dev = command({
   name: 'dev',
-  about: 'Run a cluster on this machine until Ctrl-C',
+  about: 'Run a cluster with sample visitors on this machine',
   flags: {
     regions: {
       ...text({ about: 'The number of regions, or their names, such as eu,us,ap', default: '3' }, '<regions>'),
@@ -58,6 +58,8 @@ export const dev = command({
       about: 'The directory of data, ports and tokens (default: a temporary one, removed at the end)',
     }),
     port: count({ about: 'The first of three ports for each region (default: the system chooses)' }, 65_535),
+    idle: toggle('Run no sample visitors, which is the default with --json'),
+    visitors: toggle('Run sample visitors even with --json'),
     verbose: toggle('Show the whole log of the regions instead of warnings only'),
     ...JSON_FLAG,
   },
@@ -67,11 +69,15 @@ export const dev = command({
   },
   more: `
 Secrets and tokens are made anew and stand in the directory, for its owner alone. The first line of --json says how to reach each region.
-When a region ends by itself, the command stops the others and ends with 7, or with the region's own 2, 3 or 4.`,
+Type cut, heal, stop, kill, start or restart with the name of a region, or write such lines to standard input.
+When a region cannot start, or all have ended by themselves, the command ends with 7, or with the region's own 2, 3 or 4.`,
   async run({ flags, env, out }) {
     const { runCluster } = await import('../dev/cluster.js')
-    const { regions, data, port, verbose, json } = flags
-    return runCluster({ regions, data, port, isVerbose: verbose, isJson: json, clock: systemClock, env }, out)
+    const { regions, data, port, idle, visitors, verbose, json } = flags
+    if (idle && visitors) refuseOption('idle', 'give --idle or --visitors, not both')
+    // Programs count the sessions that they have made.
+    const isIdle = idle || (json && !visitors)
+    return runCluster({ regions, data, port, isIdle, isVerbose: verbose, isJson: json, clock: systemClock, env }, out)
   },
 })
 

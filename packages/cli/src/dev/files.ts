@@ -12,6 +12,8 @@ import { HOST, type RegionPlan } from './plan.js'
 const SECRET_BYTES = 24
 /** Short, because somebody waits at a terminal. */
 const SHUTDOWN_TIMEOUT = '5s'
+/** The fields of the sample visitors, and those that apps usually have. */
+const SHOWN_DATA = ['/cart', '/locale', '/user', '/passport', '/views']
 
 /** Tokens of clients and commands. */
 export interface Tokens {
@@ -62,6 +64,7 @@ admin:
   host: ${HOST}
   port: ${own.admin}
   peers: ${addresses(({ admin }) => `'http://${HOST}:${admin}'`)}
+console: { showData: [${SHOWN_DATA.join(', ')}] }
 shutdownTimeout: ${SHUTDOWN_TIMEOUT}
 `
 }

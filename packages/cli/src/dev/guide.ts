@@ -1,6 +1,7 @@
 /** Explains how to reach a local cluster, as text or JSON. */
 import type { Paint } from '../colour.js'
 import { table } from '../table.js'
+import { controlsText } from './controls.js'
 import type { ClusterDirectory } from './files.js'
 import { HOST, type RegionPlan } from './plan.js'
 
@@ -41,6 +42,7 @@ const snippet = (plan: readonly RegionPlan[], own: RegionPlan, token: string): s
 export const guideText = (
   plan: readonly RegionPlan[],
   { path, isTemporary, tokens }: ClusterDirectory,
+  isIdle: boolean,
   paint: Paint,
 ): string => {
   const rows = plan.map((region) => {
@@ -53,6 +55,7 @@ export const guideText = (
 ${paint('bold', 'In a browser:')}
   Console  ${pagesOf(first!).console}  (sign in with ${tokens.ops})
   Demo     ${pagesOf(first!).demo}
+  Manual   ${pagesOf(first!).demo}manual.html
 
 ${paint('bold', 'An app connects to its own region first, with one of these lines:')}
   ${IMPORT} 'sojourn'
@@ -62,5 +65,8 @@ ${paint('bold', 'You look at the cluster from another terminal:')}
   export SOJOURN_ADMIN_URL=${urlsOf(first!).admin} SOJOURN_TOKEN=${tokens.ops}
   sojourn status --watch
 
-${isTemporary ? `Ctrl-C ends all regions and removes ${path}, which has their data.` : `Ctrl-C ends all regions. ${path} keeps their data, ports and tokens.`}`
+${paint('bold', 'To try a failure, type here:')}
+  ${controlsText(plan.map(({ name }) => name))}
+
+${isIdle ? '' : 'Sample visitors are shopping in every region; --idle leaves them out.\n'}${isTemporary ? `Ctrl-C ends all regions and removes ${path}, which has their data.` : `Ctrl-C ends all regions. ${path} keeps their data, ports and tokens.`}`
 }

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { ENDS_WITH_PARENT } from '../settings-flags.js'
+import { ENDS_WITH_PARENT, type ParentMessage } from '../settings-flags.js'
 
 const BIN = fileURLToPath(new URL('../../bin/sojourn.js', import.meta.url))
 
@@ -14,6 +14,9 @@ export interface Ended {
   /** The reason that it gave. */
   readonly why: string | undefined
 }
+
+export const endText = ({ code, signal, why }: Ended): string =>
+  `ended ${signal === null ? `with exit code ${code}` : `by ${signal}`}${why === undefined ? '' : `: ${why}`}`
 
 /** A line of a region's output. */
 export interface Line {
@@ -98,6 +101,13 @@ export class RegionProcess {
 
   kill(): void {
     this.#child.kill('SIGKILL')
+  }
+
+  /** Resolves when the region has closed its links or allows them again, or has ended. */
+  async isolate(isCutOff: boolean): Promise<void> {
+    const done = new Promise((resolve) => this.#child.once('message', resolve))
+    this.#child.send({ isCutOff } satisfies ParentMessage)
+    await Promise.race([done, this.ended])
   }
 
   #logged(text: string, wrote: (line: Line) => void): void {

@@ -1,0 +1,84 @@
+/** The commands that a user types into `sojourn dev`, such as `cut us`. */
+import { spawnSync } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import { printable } from '../subject-sessions.js'
+import type { Regions } from './regions.js'
+
+/** Resolves with the outcome, which follows the region's name. */
+type Control = (regions: Regions, name: string) => Promise<string>
+
+const whileUp =
+  (control: Control): Control =>
+  async (regions, name) =>
+    regions.isUp(name) ? control(regions, name) : `is not running. Type "start ${name}"`
+
+const stopping = (how: 'stop' | 'kill', outcome: string) =>
+  whileUp(async (regions, name) => {
+    await regions.stop(name, how)
+    return `${outcome}. "start ${name}" brings it back with its data`
+  })
+
+const isolating = (isCutOff: boolean, outcome: (name: string) => string) =>
+  whileUp(async (regions, name) => {
+    await regions.isolate(name, isCutOff)
+    return outcome(name)
+  })
+
+const start: Control = async (regions, name) =>
+  regions.isUp(name) ? `is already ${regions.stateOf(name)}` : ((await regions.start(name)) ?? 'is running')
+
+const CONTROLS = new Map<string, Control>([
+  ['cut', isolating(true, (name) => `is cut off, and still serves its clients. "heal ${name}" links it again`)],
+  ['heal', isolating(false, () => 'links with the other regions again')],
+  ['stop', stopping('stop', 'has stopped')],
+  ['kill', stopping('kill', 'was killed')],
+  ['start', start],
+  [
+    'restart',
+    async (regions, name) => {
+      if (regions.isUp(name)) await regions.stop(name)
+      return start(regions, name)
+    },
+  ],
+])
+
+export const controlsText = (names: readonly string[]): string =>
+  `${[...CONTROLS.keys()].join(', ')} with a region, such as "cut ${names.at(-1)}"`
+
+const obey = async (line: string, regions: Regions): Promise<string> => {
+  const { names } = regions
+  const [verb = '', name = '', more] = line.toLowerCase().match(/[^\s"']+/g) ?? []
+  const control = CONTROLS.get(verb)
+  if (control === undefined || name === '' || more !== undefined)
+    return `Type one of ${controlsText(names)}. Now: ${names.map((each) => `${each} ${regions.stateOf(each)}`).join(', ')}.`
+  if (names.includes(name)) return `${name} ${await control(regions, name)}.`
+  return `There is no region "${printable(name.slice(0, 32))}". Give one of ${names.join(', ')}.`
+}
+
+/** A terminal suspends a background job that reads from it. `ps` marks the foreground with a plus. */
+const isInBackground = (): boolean => {
+  if (!process.stdin.isTTY) return false
+  const { status, stdout } = spawnSync('ps', ['-o', 'stat=', '-p', String(process.pid)], { encoding: 'utf8' })
+  return status === 0 && !stdout.includes('+')
+}
+
+/**
+ * Obeys the lines of standard input, one after the other. The end of the input changes nothing.
+ * @returns a function that stops reading
+ */
+export const readControls = (regions: Regions, answer: (text: string) => void): (() => void) => {
+  if (isInBackground()) return () => {}
+  const lines = createInterface({ input: process.stdin })
+  const read = async () => {
+    for await (const line of lines) {
+      const text = regions.isStopping || line.trim() === '' ? undefined : await obey(line, regions)
+      if (text !== undefined && !regions.isStopping) answer(text)
+    }
+  }
+  // The regions keep running if the input cannot be read, as under `nohup`.
+  read().catch(() => {})
+  return () => {
+    lines.close()
+    process.stdin.destroy()
+  }
+}

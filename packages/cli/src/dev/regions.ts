@@ -1,0 +1,114 @@
+/** The regions of a local cluster, each of which can be stopped, started and cut off. */
+import { type Clock, deferred } from '@sojourn/core/internal'
+import { type Ended, endText, type RegionProcess } from './region-process.js'
+
+/** Longer than the regions' shutdownTimeout. */
+const STOP_MS = 8_000
+
+/** `stopped`: on request. `ended`: on its own. */
+type State = 'starting' | 'running' | 'cut off' | 'stopped' | 'ended'
+
+interface Region {
+  readonly process: RegionProcess
+  state: State
+}
+
+export interface RegionsOptions {
+  readonly names: readonly string[]
+  readonly spawn: (name: string) => RegionProcess
+  readonly clock: Clock
+  /** Called when a running region ends on its own, and others remain. */
+  readonly lost: (end: Ended) => void
+}
+
+export class Regions {
+  readonly #options: RegionsOptions
+  readonly #regions = new Map<string, Region>()
+  readonly #lastEnd = deferred<Ended>()
+  #isStopping = false
+
+  constructor(options: RegionsOptions) {
+    this.#options = options
+  }
+
+  get names(): readonly string[] {
+    return this.#options.names
+  }
+
+  get pids(): ReadonlyMap<string, number | undefined> {
+    return new Map([...this.#regions].map(([name, { process }]) => [name, process.pid]))
+  }
+
+  get isStopping(): boolean {
+    return this.#isStopping
+  }
+
+  /** Resolves when all regions have ended on their own. */
+  get lastEnd(): Promise<Ended> {
+    return this.#lastEnd.promise
+  }
+
+  stateOf(name: string): State {
+    return this.#regions.get(name)!.state
+  }
+
+  isUp(name: string): boolean {
+    return ['running', 'cut off'].includes(this.stateOf(name))
+  }
+
+  /** Resolves when all regions accept clients, or when one has ended. */
+  startAll(): Promise<'ready' | Ended> {
+    const all = this.names.map((name) => this.#spawn(name))
+    return Promise.race([
+      Promise.all(all.map(({ ready }) => ready)).then(() => 'ready' as const),
+      ...all.map(({ ended }) => ended),
+    ])
+  }
+
+  /** Starts a region that is not up, on its data and ports. @returns why it could not start */
+  async start(name: string): Promise<string | undefined> {
+    if (this.#isStopping) return 'is not started, because all regions stop'
+    const { ready, ended } = this.#spawn(name)
+    return Promise.race([ready.then(() => undefined), ended.then(endText)])
+  }
+
+  #spawn(name: string): RegionProcess {
+    const region: Region = { process: this.#options.spawn(name), state: 'starting' }
+    this.#regions.set(name, region)
+    void region.process.ready.then(() => {
+      if (region.state === 'starting') region.state = 'running'
+    })
+    void region.process.ended.then((end) => {
+      const { state } = region
+      if (state === 'stopped') return
+      region.state = 'ended'
+      if (state === 'starting') return
+      if (this.names.every((each) => this.stateOf(each) === 'ended')) this.#lastEnd.resolve(end)
+      else this.#options.lost(end)
+    })
+    return region.process
+  }
+
+  /** A region that does not stop in time is killed, which its store survives. */
+  async stop(name: string, how: 'stop' | 'kill' = 'stop'): Promise<void> {
+    const region = this.#regions.get(name)!
+    region.state = 'stopped'
+    region.process[how]()
+    const timer = this.#options.clock.after(STOP_MS, () => region.process.kill())
+    await region.process.ended
+    timer.cancel()
+  }
+
+  /** Closes and refuses the links of a region that is up, or allows them again. Its clients stay connected. */
+  async isolate(name: string, isCutOff: boolean): Promise<void> {
+    const region = this.#regions.get(name)!
+    region.state = isCutOff ? 'cut off' : 'running'
+    await region.process.isolate(isCutOff)
+  }
+
+  /** A second call stops the regions at once. */
+  async stopAll(): Promise<void> {
+    this.#isStopping = true
+    await Promise.all(this.names.map((name) => this.stop(name)))
+  }
+}

@@ -1,0 +1,113 @@
+/** Sample visitors of a shop, so that the console of a local cluster has something to show. */
+import { type Client, openClient } from '@sojourn/client'
+import { type Clock, isSojournError, type Random, Task } from '@sojourn/core/internal'
+import { HOST, type RegionPlan } from './plan.js'
+
+/** The pause between two requests, of all visitors together. */
+const REQUEST_MS = 40
+/** The number of visitors rises and falls between these, once in the period. */
+const VISITORS = { min: 30, max: 60, periodMs: 240_000 }
+/** Short, so that sessions expire while somebody watches, and are soon gone from a directory that is kept. */
+const IDLE_TIMEOUT = '1m'
+
+/** The chance of each action in a request, besides reading the session. */
+const CHANCE = { order: 0.15, login: 0.15, logout: 0.012, leave: 0.008, travel: 0.03 }
+
+const USERS = ['ada', 'alan', 'barbara', 'edsger', 'frances', 'grace', 'katherine', 'leslie', 'margaret', 'radia']
+const PRODUCTS = ['tea', 'honey', 'milk', 'bread']
+const LOCALES = ['en-US', 'de-DE', 'ja-JP', 'pt-BR']
+const DEVICES = [
+  'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0',
+  'Mozilla/5.0 (Windows NT 10.0; Win64; x64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Safari/537.36',
+  'Mozilla/5.0 (iPhone; CPU iPhone OS 18_6 like Mac OS X) AppleWebKit/605.1.15 Version/18.6 Mobile/15E148 Safari/604.1',
+  'Mozilla/5.0 (Linux; Android 10; K) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Mobile Safari/537.36',
+]
+
+interface Visitor {
+  readonly id: string
+  readonly home: string
+  readonly device: string
+  readonly isLoggedIn: boolean
+}
+
+export interface WorkloadOptions {
+  readonly plan: readonly RegionPlan[]
+  readonly token: string
+  readonly isUp: (region: string) => boolean
+  readonly clock: Clock
+  readonly random: Random
+}
+
+export class Workload {
+  readonly #options: WorkloadOptions
+  readonly #clients: ReadonlyMap<string, Client>
+  readonly #task: Task
+  /** Visitors without a request in flight. */
+  readonly #waiting: Visitor[] = []
+  /** Including those whose request is in flight, so that a hung region collects no more than these. */
+  #visitors = 0
+
+  constructor(options: WorkloadOptions) {
+    const { plan, token, clock } = options
+    const connection = { maxReconnectDelay: '500ms' } as const
+    this.#options = options
+    this.#clients = new Map(
+      plan.map(({ name, clients }) => [name, openClient({ url: `ws://${HOST}:${clients}`, token, connection })]),
+    )
+    this.#task = new Task(clock)
+    this.#task.every(REQUEST_MS, () => this.#step())
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#task.close(), ...[...this.#clients.values()].map((client) => client.close())])
+  }
+
+  /** From 0 up to, but not including, 1. */
+  #roll(): number {
+    const [high, low] = this.#options.random.bytes(2)
+    return (high! * 256 + low!) / 65_536
+  }
+
+  #pick<T>(choices: readonly T[]): T {
+    return choices[Math.floor(this.#roll() * choices.length)]!
+  }
+
+  #step(): void {
+    const { clock, isUp } = this.#options
+    const up = [...this.#clients.keys()].filter(isUp)
+    if (up.length === 0) return
+    const wave = (1 + Math.sin((2 * Math.PI * clock.monotonic()) / VISITORS.periodMs)) / 2
+    const isNew = this.#visitors < VISITORS.min + wave * (VISITORS.max - VISITORS.min)
+    const [visitor] = isNew ? [] : this.#waiting.splice(Math.floor(this.#roll() * this.#waiting.length), 1)
+    if (isNew) this.#visitors++
+    else if (visitor === undefined) return
+    const isAtHome = visitor && up.includes(visitor.home) && this.#roll() >= CHANCE.travel
+    const region = isAtHome ? visitor.home : this.#pick(up)
+    const request = visitor ? this.#request(visitor, this.#clients.get(region)!) : this.#arrive(region)
+    // The region has stopped, or an operator has ended the session. Either way, the visitor gives up.
+    const failed = (error: unknown) => (isSojournError(error) ? undefined : Promise.reject(error))
+    void this.#task.track(request.catch(failed)).then((staying) => {
+      if (staying) this.#waiting.push(staying)
+      else this.#visitors--
+    })
+  }
+
+  async #arrive(home: string): Promise<Visitor> {
+    const device = this.#pick(DEVICES)
+    const data = { locale: this.#pick(LOCALES), cart: {} }
+    const { id } = await this.#clients.get(home)!.create(data, { device, idleTimeout: IDLE_TIMEOUT })
+    return { id, home, device, isLoggedIn: false }
+  }
+
+  /** @returns the visitor, if it stays */
+  async #request(visitor: Visitor, sessions: Client): Promise<Visitor | undefined> {
+    const { id, device, isLoggedIn } = visitor
+    const happens = (chance: number) => this.#roll() < chance
+    if (happens(CHANCE.leave) || (await sessions.touch(id)) === undefined) return undefined
+    if (happens(CHANCE.logout)) return void (await sessions.end(id))
+    if (happens(CHANCE.order)) await sessions.increment(id, `/cart/${this.#pick(PRODUCTS)}`)
+    if (isLoggedIn || !happens(CHANCE.login)) return visitor
+    const login = { subject: `${this.#pick(USERS)}@example.net`, device, auth: { amr: ['pwd'] } }
+    return { ...visitor, id: (await sessions.elevate(id, login)).id, isLoggedIn: true }
+  }
+}
