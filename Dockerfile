@@ -22,6 +22,9 @@ COPY tsconfig.base.json ./
 COPY packages packages
 COPY demo demo
 COPY tools/release tools/release
+# The demo page links to the manual, which the build turns into HTML.
+COPY README.md ./
+COPY docs docs
 # The commit that `sojourn --version` names: docker build --build-arg SOJOURN_COMMIT=$(git rev-parse HEAD) .
 ARG SOJOURN_COMMIT
 RUN node tools/release/build.mjs packages/cli demo

@@ -27,14 +27,15 @@ process.stdout.on('error', () => {})
 
 /** Prints events. Returns a function that stops reporting links, for the shutdown. */
 const follow = (replica: Replica): (() => void) => {
-  const inStep = new Set<string>()
+  /** The first link with a region is no news. */
+  const inStep = new Map<string, boolean>()
   const linkChanged = ({ region, state, code }: LinkChange) => {
     if (state === 'live') {
       // A link that lagged for a moment becomes live again.
-      if (!inStep.has(region)) log(`in step with ${region}`)
-      inStep.add(region)
-    } else if (state === 'down') {
-      inStep.delete(region)
+      if (inStep.get(region) === false) log(`in step with ${region}`)
+      inStep.set(region, true)
+    } else if (state === 'down' && inStep.get(region)) {
+      inStep.set(region, false)
       log(`lost ${region}`)
     } else if (state === 'refused') log(`cannot link with ${region} (${code})`)
     if (state === 'live' && isLinked(replica)) report({ kind: 'linked' })

@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { brotliCompressSync, gzipSync } from 'node:zlib'
+import { manual } from './manual.mjs'
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url))
 
@@ -15,9 +16,9 @@ const port = (name) => here(`web/demo/platform/${name}.ts`)
 const PORTED = /^node:(crypto|events|zlib|util|buffer)$/
 /** Parts of the replica that the demo's options never select: see web/demo/platform/absent.ts. */
 const ADAPTERS =
-  /\/(engines\/level|peering\/websocket|tls|sealed-(rows|journal)|data-keys|rekey|outbox)\.js$|events\/src\/index\.ts$/
+  /\/(engines\/level|peering\/websocket|tls|sealed-(rows|journal)|key-ring|data-keys|rekey|outbox)\.js$|events\/src\/index\.ts$/
 /** Entry points re-export code that imports these. The bundler drops it. */
-const UNUSED = /^(node:|ws$|classic-level$)/
+const UNUSED = /^(node:|ws$|level$)/
 
 const browserPlatform = {
   name: 'browser-platform',
@@ -47,7 +48,7 @@ const compressedCopies = {
 export default ({ mode: page }) => ({
   root: here(`web/${page}`),
   base: './',
-  plugins: [browserPlatform, compressedCopies],
+  plugins: [browserPlatform, page === 'demo' && manual, compressedCopies],
   resolve: {
     // Sources, so that the pages do not depend on the order in which packages are compiled.
     alias: [

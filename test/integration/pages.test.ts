@@ -32,3 +32,17 @@ describe.each(['demo', 'console'])('the files of the %s', (page) => {
       expect(pageAnswer(`/${page}${rest}`, 'br'), rest).toBeUndefined()
   })
 })
+
+it('[DEMO-5] the manual is served beside the demo, and its links lead to pages and headings', () => {
+  const read = (name: string) => (pageAnswer(`/demo/${name}`) as { text: string } | undefined)?.text ?? ''
+  const names = new Set(['manual.html'])
+  const dead: string[] = []
+  for (const name of names)
+    for (const [link, file, anchor] of read(name).matchAll(/ href="(?!https?:|\.\/)([^"#]*)#?([^"]*)"/g)) {
+      if (!read(file || name).includes(anchor ? ` id="${anchor}"` : '<') && !file!.endsWith('.css'))
+        dead.push(name + link)
+      if (file!.endsWith('.html')) names.add(file!)
+    }
+  expect(dead).toEqual([])
+  expect([...names]).toEqual(expect.arrayContaining(['manual-console.html', 'manual-demo.html']))
+})

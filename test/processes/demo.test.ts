@@ -49,13 +49,17 @@ const isRefused = async (browser: Browser, url: string): Promise<boolean> =>
   (await browser.request('GET', `${url}/account`)).status === 401
 
 describe('the demo', () => {
-  it('[DEMO-5] prints the address of the page in its first line, when the page can be opened', async () => {
+  it('[DEMO-5] prints the address of the page in its first line, when the page can be opened, and three more', async () => {
     const demo = startDemo()
     await demo.said('\n')
     expect(demo.output.split('\n')[0]).toContain(`http://localhost:${port}/demo/`)
     const answer = await fetch(`${urls()[0]}/demo`)
     expect(await answer.text()).toContain('try to lose a write')
     expect(answer.headers.has('set-cookie')).toBe(false)
+    await demo.said(READY)
+    expect(demo.output.trimEnd().split('\n')).toHaveLength(4)
+    const [commands] = /\/demo\/manual\S+/.exec(demo.output)!
+    expect(await (await fetch(urls()[0] + commands)).text()).toContain('curl -c jar')
   })
 
   it('[DEMO-1] one cart from two regions, both halves of a cut, a logout everywhere', async () => {

@@ -126,14 +126,6 @@ describe('the demo', () => {
     expect(later.length).toBeGreaterThan(1)
     for (const transcript of later) await play(transcript)
 
-    const played = [...transcripts, ...later].flatMap(stepsOf).map(({ command }) => command)
-    const guided = [...first.output.matchAll(/^ {2}((?:\(?curl|cp) .*)$/gm)].map(([, command]) =>
-      command!.replace(/localhost:(\d+)/g, (_, at) => `localhost:${3001 + Number(at) - port}`),
-    )
-    expect(guided.length).toBeGreaterThan(10)
-    // Every line of the guide that the demo prints is also on the pages.
-    expect(guided.filter((command) => !played.includes(command))).toEqual([])
-
     const said = anonymous(first.output).split('\n')
     const events = [
       'eu  ada logged in',

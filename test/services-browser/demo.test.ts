@@ -1,7 +1,9 @@
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { describe, expect, it } from 'vitest'
-import { expectAccessible, hasChromium, useChromium } from '../support/chromium.js'
+import { expectAccessible, hasChromium, inEachFont, useChromium } from '../support/chromium.js'
+import { overlapsIn } from '../support/overlaps.js'
 import { servePages } from '../support/page-server.js'
 import { output } from '../support/program.js'
 import { ROOT } from '../support/sources.js'
@@ -46,8 +48,8 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     })
 
   it('[DEMO-7] [DEMO-9] plays four steps by itself, which end with the totals that they promise', async () => {
-    const page = await open('1 of 3 writes')
-    await runUntil(page, '1 of 3 writes')
+    const page = await open(': 1 of 3 writes')
+    await runUntil(page, ': 1 of 3 writes')
     expect(await totals(page)).toEqual([3, 0, 3, 1])
     await carts(page, 'sojourn', '1 tea 1 honey')
     await carts(page, 'blob', '1 honey')
@@ -55,7 +57,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await runUntil(page, '#4')
     expect(await page.locator('.dot').count()).toBe(1)
     await expectAccessible(page, 'demo')
-    await runUntil(page, '2 of 5 writes')
+    await runUntil(page, ': 2 of 5 writes')
     expect(await totals(page)).toEqual([5, 0, 5, 2])
     await carts(page, 'sojourn', '2 tea 2 honey')
 
@@ -63,7 +65,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(await totals(page)).toEqual([7, 0, 7, 2])
     await carts(page, 'sojourn', 'Logged out', 'Logged out', '3 tea 2 honey')
 
-    await runUntil(page, '3 of 7 writes')
+    await runUntil(page, ': 3 of 7 writes')
     expect(await totals(page)).toEqual([7, 0, 7, 3])
     await carts(page, 'sojourn', 'Logged out')
     await carts(page, 'blob', '1 tea 2 honey')
@@ -99,6 +101,42 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(await totals(page)).toEqual([4, 0, 4, 1])
     await press(page, 'Start over')
     await page.getByText('Writes appear here').waitFor()
+  })
+
+  it('[DEMO-9] has no labels that overlap, and shows both scores on the first screen of a phone', async () => {
+    const page = await open(': 1 of 3 writes')
+    for (const moment of [': 1 of 3 writes', 'of the 7 writes', ': 3 of 7 writes']) {
+      await runUntil(page, moment)
+      for (const [width, height] of [
+        [1366, 650],
+        [360, 640],
+      ] as const) {
+        await page.setViewportSize({ width, height })
+        await inEachFont(page, async (font) => expect(await overlapsIn(page), `${moment} ${width} ${font}`).toEqual([]))
+      }
+    }
+    const scores = page.locator('.comparison')
+    expect(await scores.locator('p').allTextContents()).toEqual([
+      'Sojourn0 of 7 writes lost',
+      'Plain store3 of 7 writes lost',
+    ])
+    const { y, height } = (await scores.boundingBox())!
+    expect(y + height).toBeLessThan(400)
+  })
+
+  it('[DEMO-7] shows the code that the shops run, has none of our own words, and links to the manual', async () => {
+    const page = await open(': 1 of 3 writes')
+    await runUntil(page, ': 1 of 3 writes')
+    await press(page, '#2')
+    await page.locator('.why').waitFor()
+    const code = await page.getByRole('region', { name: 'App code' }).locator('pre').innerText()
+    expect(code).toMatch(/create.*update.*end/s)
+    expect(readFileSync(join(ROOT, 'packages/sim/src/shop/shop-app.ts'), 'utf8')).toContain(code)
+    expect(await page.locator('body').innerText()).not.toMatch(/blob|seed/i)
+    await page.getByRole('link', { name: 'Manual', exact: true }).click()
+    await page.locator('a[href="manual-console.html"]').first().click()
+    await page.getByRole('heading', { name: 'Sign in' }).waitFor()
+    await expectAccessible(page)
   })
 
   it('[DEMO-6] shows a command that replays random clicks in Node.js, with the same frames', async () => {

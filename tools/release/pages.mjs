@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { manualSources } from '../../packages/console/manual.mjs'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const CONFIG = join(ROOT, 'packages/console/vite.config.mjs')
@@ -18,6 +19,7 @@ for (const page of ['console', 'demo']) {
   if (built in known && Object.entries(known).every(([file, time]) => modifiedAt(file) === time)) continue
 
   const files = [built, CONFIG, join(ROOT, 'packages/console/web/shared/icon.svg')]
+  if (page === 'demo') files.push(...manualSources())
   const inputs = {
     name: 'inputs',
     buildEnd() {

@@ -12,7 +12,9 @@ const DEFAULT_SEED = '4711'
 
 const given = new URLSearchParams(location.search).get('seed')?.trim() || DEFAULT_SEED
 const isValid = /^0*[1-9]\d{0,14}$/.test(given)
-const notice = isValid ? undefined : `A seed is a positive integer of up to 15 digits. Using ${DEFAULT_SEED} instead.`
+const notice = isValid
+  ? undefined
+  : `The number in the address must be a positive integer of up to 15 digits. Using ${DEFAULT_SEED} instead.`
 
 const root = document.getElementById('app')!
 const world = await ShopWorld.open(Number(isValid ? given : DEFAULT_SEED)).catch((error: unknown) => {

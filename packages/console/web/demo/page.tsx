@@ -1,8 +1,9 @@
-/** The page: heading, tour, the two stores, and the command that replays the world. */
+/** The page: heading, tour, the two stores, the app's code, and the command that replays the world. */
 import { MAX_CLICKS, REPAIRS, type ShopWorld } from '@sojourn/sim/shop'
 import { useMemo } from 'preact/hooks'
+import appSource from '../../../sim/src/shop/shop-app.ts?raw'
 import { type Player, RANDOM_CLICKS, SLOW_MOTION } from './player.js'
-import { BlobStore, SojournStore } from './stores.js'
+import { BlobStore, Comparison, SojournStore } from './stores.js'
 import { TOUR } from './tour.js'
 import { Writes } from './writes.js'
 
@@ -13,12 +14,12 @@ const captionOf = ({ mode, world }: Player): readonly [string, string] => {
   if (mode.name === 'failed')
     return [`The simulation failed: ${mode.reason}`, 'Please report it with the replay command below.']
   if (mode.name === 'tour') return [TOUR[mode.step]!.caption, mode.isDone ? TOUR[mode.step]!.result : '']
-  if (world.isFull) return [`A world takes ${MAX_CLICKS} clicks.`, 'Start over to get a new one.']
+  if (world.isFull) return [`The demo takes ${MAX_CLICKS} clicks.`, 'Start over to go on.']
   if (mode.name === 'random')
     return ['Clicking at random: orders, logouts, cut links and stopped regions. Then everything heals.', '']
   return [
     'Your turn. Log in, cut links, stop a region, and shop on both sides. Then heal the links and compare.',
-    `${world.sojourn.agrees ? 'All regions agree' : 'The regions differ for now'}. Lost writes: ${world.sojourn.lost} in Sojourn, ${world.blob.lost} in the blob.`,
+    `${world.sojourn.agrees ? 'All regions agree' : 'The regions differ for now'}. Lost writes: ${world.sojourn.lost} in Sojourn, ${world.blob.lost} in the plain store.`,
   ]
 }
 
@@ -55,11 +56,11 @@ const Replay = ({ world }: { readonly world: ShopWorld }) => {
   const command = `npm run replay -- --seed ${world.seed}`
   return (
     <section aria-label="Replay">
-      <h2>This world is seed {world.seed}</h2>
+      <h2>Replay your clicks</h2>
       <p class="muted">
-        Run this in a clone to replay your clicks, byte for byte.
+        In a clone, this command repeats them, byte for byte.
         {world.isQuiet && ` It ends with fingerprint ${world.fingerprint}.`}{' '}
-        <a href={`?seed=${world.seed + 1}`}>Try another seed</a>
+        <a href={`?seed=${world.seed + 1}`}>Try other random clicks</a>
       </p>
       <textarea
         readOnly
@@ -71,6 +72,17 @@ const Replay = ({ world }: { readonly world: ShopWorld }) => {
     </section>
   )
 }
+
+const AppCode = () => (
+  <section class="app-code" aria-label="App code">
+    <h2>The app’s code</h2>
+    <p class="muted">
+      Each shop runs these calls on its own region, and has no code for conflicts. <a href="manual.html">The manual</a>{' '}
+      shows the same with Express and other frameworks.
+    </p>
+    <pre>{appSource.slice(appSource.search(/^export /m)).trim()}</pre>
+  </section>
+)
 
 export const Page = ({ player, notice }: { readonly player: Player; readonly notice: string | undefined }) => (
   <>
@@ -95,15 +107,18 @@ export const Page = ({ player, notice }: { readonly player: Player; readonly not
         <button type="button" onClick={() => player.startOver()}>
           Start over
         </button>
+        <a href="manual.html">Manual</a>
       </div>
     </header>
     <main>
       <Tour player={player} />
+      <Comparison player={player} />
       <SojournStore player={player} />
       <BlobStore player={player} />
       <Writes player={player} />
     </main>
     <footer>
+      <AppCode />
       <Replay world={player.world} />
       <section>
         <h2>What counts as lost?</h2>

@@ -171,6 +171,20 @@ const lineOf = (world: ShopWorld, link: LinkName): MapLink => {
   return { from, to, state: isCut ? 'down' : isIdle ? 'unknown' : latencyMs > LATENCY_MS.usual ? 'slow' : 'up' }
 }
 
+/** Both scores side by side, for screens that show only one store at a time. The cards have them for screen readers. */
+export const Comparison = ({ player: { world } }: Props) => (
+  <div class="comparison" aria-hidden="true">
+    {Object.entries({ Sojourn: world.sojourn, 'Plain store': world.blob }).map(([name, { lost, fates }]) => (
+      <p key={name} class={lost > 0 ? 'bad' : 'good'}>
+        <strong>{name}</strong>
+        <span>
+          <b>{lost}</b> of {fates.size} writes lost
+        </span>
+      </p>
+    ))}
+  </div>
+)
+
 export const SojournStore = ({ player }: Props) => {
   const { world, now } = player
   return (
@@ -201,9 +215,9 @@ export const SojournStore = ({ player }: Props) => {
 }
 
 export const BlobStore = ({ player: { world } }: Props) => (
-  <section class="card blob" aria-label="Blob">
-    <Score title="One blob" subtitle="Last writer wins" ledger={world.blob} />
-    <p class="muted">The same clicks on a model of a multi-master Redis string.</p>
+  <section class="card blob" aria-label="Plain store">
+    <Score title="Plain store" subtitle="Last writer wins" ledger={world.blob} />
+    <p class="muted">The same clicks on a model of replicated Redis keys.</p>
     <RegionMap
       regions={REGIONS.map((name) => ({
         name,

@@ -14,7 +14,7 @@ export const TOUR: readonly TourStep[] = [
     title: 'Both add at once',
     caption: 'Ada logs in. Then two of her requests reach different regions at the same moment: tea and honey.',
     script: [1_200, 'eu.login', 1_500, 'us.tea', 'ap.honey', 400],
-    result: 'Sojourn keeps both. The blob keeps only the later write: 1 of 3 writes is lost.',
+    result: 'Sojourn keeps both. The plain store keeps only the later write: 1 of 3 writes is lost.',
   },
   {
     title: 'Asia is cut off',
@@ -33,7 +33,7 @@ export const TOUR: readonly TourStep[] = [
       'us-ap.heal',
       1_500,
     ],
-    result: 'Sojourn merges the two carts. The blob drops one side: 2 of 5 writes are lost.',
+    result: 'Sojourn merges the two carts. The plain store drops one side: 2 of 5 writes are lost.',
   },
   {
     title: 'A logout meanwhile',
@@ -46,6 +46,6 @@ export const TOUR: readonly TourStep[] = [
     caption: 'The logout meets the newer write from Asia. Which one wins?',
     script: [2_200, 'eu-ap.heal', 'us-ap.heal', 1_500],
     result:
-      'In Sojourn the logout holds everywhere. The blob logs Ada back in: 3 of 7 writes are lost. Now try it yourself.',
+      'In Sojourn the logout holds everywhere. The plain store logs Ada back in: 3 of 7 writes are lost. Now try it yourself.',
   },
 ]

@@ -28,7 +28,7 @@ const Explanation = ({ world, write }: { readonly world: ShopWorld; readonly wri
         <b>Sojourn:</b> {whyInSojourn(world.sojourn, write)} <span class="muted">{others.join(' ')}</span>
       </p>
       <p>
-        <b>Blob:</b> {whyInBlob(world.blob, write)}
+        <b>Plain store:</b> {whyInBlob(world.blob, write)}
       </p>
     </div>
   )
@@ -47,7 +47,7 @@ export const Writes = ({ player }: { readonly player: Player }) => {
       <header class="row">
         <h2>Why did it win?</h2>
         <span aria-hidden="true">Sojourn</span>
-        <span aria-hidden="true">Blob</span>
+        <span aria-hidden="true">Plain store</span>
       </header>
       <ul>
         {world.writes.length === 0 && (
@@ -64,7 +64,7 @@ export const Writes = ({ player }: { readonly player: Player }) => {
                   <b class={write.region}>{PLACES[write.region]}</b>
                 </span>
                 <Verdict store="Sojourn" verdict={world.sojourn.verdictOn(write)} />
-                <Verdict store="Blob" verdict={world.blob.verdictOn(write)} />
+                <Verdict store="Plain store" verdict={world.blob.verdictOn(write)} />
               </button>
               {write === opened && <Explanation world={world} write={write} />}
             </li>

@@ -17,6 +17,7 @@ export class Outbox {
 
 export const IN_MEMORY = ':memory:'
 export const levelEngine = { open: absent }
+export const KEY_IDS = ''
 export const DataKeys = { open: absent }
 export const ARCHIVE_OPTIONS = {}
 export const SINK_OPTIONS = {}
@@ -25,6 +26,11 @@ export {
   absent as reportingLevelEngine,
   absent as webSocketTransport,
   absent as TlsFiles,
+  absent as Ring,
+  absent as encryptionFault,
+  absent as isKeyId,
+  absent as keyRefused,
+  absent as ringKeyBytes,
   absent as SealedRows,
   absent as SealedJournal,
   absent as Rekey,
