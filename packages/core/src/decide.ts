@@ -1,4 +1,5 @@
 /** Decides how calls and received items change a record. Pure functions; the store commits the result. */
+import type { Conflict } from './document/conflict.js'
 import type { Edit } from './document/diff.js'
 import { type ChangeDelta, mutate } from './document/mutate.js'
 import type { ActorId } from './document/op.js'
@@ -42,6 +43,8 @@ export interface Decision {
   readonly isRefused?: boolean
   /** A session that had expired here is live again, so the whole record must be sent to every region (ADR 22). */
   readonly isRevived?: boolean
+  /** The edits that were lost, each pointer once. There may be some even if nothing changes. */
+  readonly conflicts?: readonly Conflict[] | undefined
 }
 
 /** Nothing is committed, and the caller receives the error. */
@@ -51,8 +54,13 @@ export interface Refusal {
 
 export type Decided = Decision | Refusal
 
+/** Format 2 adds lists, the times of changes, and sessions that are one value. Both formats are always read. */
+export type DocumentFormat = 1 | 2
+
 /** The actors of the writing region. */
 export interface Writer {
+  /** The latest format that it may write. Default: 1. */
+  readonly format?: DocumentFormat
   /** The actor for stamps of leases and ends. */
   readonly stamps: ActorId
   /** Returns the actor for the next change of a document that names these. */

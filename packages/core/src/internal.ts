@@ -41,6 +41,7 @@ export {
   createSession,
   type Decided,
   type Decision,
+  type DocumentFormat,
   endSession,
   GONE,
   notFound,
@@ -53,6 +54,7 @@ export {
 } from './decide.js'
 export { cutOff, cutSession, elevateSession, rotateSecret, succeedSession } from './decide-identity.js'
 export { decodeChange, type EncodedChange, encodeChange } from './document/change.js'
+export type { Conflict } from './document/conflict.js'
 export { assignedIn, type DiffOptions, diff, type Edit, type IsAssigned } from './document/diff.js'
 export {
   applyChange,
