@@ -62,6 +62,7 @@ describe('status', () => {
         checkpoints: { checkpoints: 0, rows: 0, failed: 0 },
       },
       pending: { commits: 0, writes: 0, reads: 0 },
+      turns: { held: 0, waiting: 0, refused: 0, expired: 0 },
       totals: {
         commits: 3,
         refused: {},

@@ -64,7 +64,7 @@ describe('frames that are none', () => {
     ['a request', frame(get), 'FRAME_UNEXPECTED'],
     ['a ping', frame({ type: 'ping', number: 1 }), 'FRAME_UNEXPECTED'],
     ['somebody else’s magic', frame(join({ magic: 7 })), 'FRAME_INVALID'],
-    ['a later version', frame(join({ min: 7, max: 9 })), 'LINK_VERSION'],
+    ['a later version', frame(join({ min: 90, max: 99 })), 'LINK_VERSION'],
     ['versions that are none', frame(join({ min: 9, max: 7 })), 'LINK_VERSION'],
     ['many capabilities', frame(join({ capabilities: Array(17).fill('x') })), 'FRAME_INVALID'],
     ['a token that is too long', frame(join({ token: 'x'.repeat(1_025) })), 'FRAME_INVALID'],

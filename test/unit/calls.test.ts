@@ -29,6 +29,7 @@ const OPTIONS: { readonly [name in CallName]?: object } = {
   endOthers: { reason: 'revoked' },
   endSubject: { except: [HANDLE], sid: 's' },
   endAll: { timeout: 5 },
+  turn: { step: 'take', ticket: HANDLE, place: 7, pollMs: 5 },
 }
 
 class Recorder extends SessionCalls {

@@ -6,7 +6,7 @@ import { insideOf } from '../../packages/core/dist/option-table.js'
 import { POSTGRES_OPTIONS } from '../../packages/engines/dist/postgres/options.js'
 import { ENGINE_OPTIONS } from '../../packages/engines/dist/shared/options.js'
 import { SINK_TABLES } from '../../packages/events/dist/sinks/options.js'
-import { STORE_OPTIONS } from '../../packages/express/dist/options.js'
+import { LOCK_OPTIONS, STORE_OPTIONS } from '../../packages/express/dist/options.js'
 import { LOGOUT_OPTIONS } from '../../packages/identity/dist/logout-options.js'
 import {
   CHECK_CSRF_OPTIONS,
@@ -143,17 +143,17 @@ const PACKAGES = [
     path: 'packages/express/src',
     about: 'The options of a `SojournStore`',
     imports: [
-      "import type { Clock, Duration } from '@sojourn/core/internal'",
+      "import type { AnyData, Clock, Duration } from '@sojourn/core/internal'",
       "import type { SaveFailure } from './save-failure.js'",
       "import type { LegacyStore, SessionsOption, SubjectOf } from '@sojourn/middleware'",
     ],
-    tables: { SojournStoreOptions: STORE_OPTIONS },
+    tables: { SojournStoreOptions: STORE_OPTIONS, LockOptions: LOCK_OPTIONS },
   },
   {
     path: 'packages/middleware/src',
     about: 'The options of sessions in web frameworks',
     imports: [
-      "import type { Clock, Duration, Random, SessionApi } from '@sojourn/core/internal'",
+      "import type { AnyData, Clock, Duration, Random, SessionApi } from '@sojourn/core/internal'",
       "import type { DeviceTexts } from './devices/page.js'",
       "import type { SessionCookie, SessionCookieOptions } from '@sojourn/identity'",
       "import type { FormerSessions, LegacyStore } from './adoption.js'",

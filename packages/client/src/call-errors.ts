@@ -34,9 +34,10 @@ export const tooLarge = ({ request }: Asked, bytes: number, limit: number): Sojo
 export const unknownTo = (call: Asked, welcome: Welcome): SojournError => {
   const { type } = call.request
   const why = `the server in ${quoted(welcome.region)} speaks version ${welcome.version} of the client protocol`
+  const lacks = type === 'turn' ? 'turns for `lock`' : 'subjects, handles or graces'
   return new SojournError(
     'LINK_VERSION',
-    `${type}: ${why}, which has no subjects, handles or graces. Upgrade the server to a version that has them`,
+    `${type}: ${why}, which has no ${lacks}. Upgrade the server to a version that has them`,
     call.wasElsewhere ? indeterminate(call) : {},
   )
 }

@@ -152,7 +152,8 @@ export class Calls {
       this.#fail(call, tooLarge(call, bytes, channel.maxDataBytes))
       return
     }
-    if (needs(call.request, 'identity') && !channel.can('identity')) {
+    const capability = call.request.type === 'turn' ? 'turns' : 'identity'
+    if (needs(call.request, capability) && !channel.can(capability)) {
       this.#fail(call, unknownTo(call, channel.welcome))
       return
     }

@@ -1,6 +1,6 @@
 /** Sends the calls of a client over a WebSocket, as requests of the client protocol. */
 import type { CallDeclaration, Lifetimes, ReadOptions, Session } from '@sojourn/core/internal'
-import { choicesOf, requestOf, UNNUMBERED } from '@sojourn/wire'
+import { choicesIn, choicesOf, requestOf, UNNUMBERED } from '@sojourn/wire'
 import { pageIn, resultIn, subjectPageIn } from './answers.js'
 import type { Settings } from './options.js'
 import { scan } from './scan.js'
@@ -53,7 +53,7 @@ export class SocketTransport implements CallTransport {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
     const { deadline, step } = timed
-    const until = deadline ?? this.deadline('choices' in request ? request.choices.timeoutMs : undefined)
+    const until = deadline ?? this.deadline(choicesIn(request).timeoutMs)
     return this.#uplink.call(request, until, (answer) => resultIn(call, answer, args[0], this.now), step)
   }
 

@@ -205,6 +205,7 @@ export class Uplink {
   /** Rejects with the errors of the server, and CLIENT_CLOSED, OVERLOADED, UNAVAILABLE, CONNECTION_LOST or TIMEOUT. */
   call<R>(request: ClientRequest, deadline: number, finish: Finish<R>, step?: Step): Promise<R> {
     const cache = this.#cache
+    if (cache && request.type === 'turn') return this.#calls.begin(request, deadline, afterTurn(cache, request, finish))
     const session = cache && !isRead(request) ? sessionOf(request) : undefined
     if (!cache || session === undefined) return this.#calls.begin(request, deadline, finish, step)
     this.#writing(cache, session)
@@ -286,6 +287,14 @@ export class Uplink {
     this.#cache?.clear()
   }
 }
+
+/** A request that gets its turn must see the previous one's write, which may be reported later on another connection. */
+const afterTurn =
+  <R>(cache: NearCache, { handle }: { readonly handle: SessionKey }, finish: Finish<R>): Finish<R> =>
+  (answer, from) => {
+    if (!from.isGranted) cache.changed(handle)
+    return finish(answer, from)
+  }
 
 const isLocal = ({ read }: Pick<ReadChoices, 'read'>): boolean => read === undefined || read === 'local' || read === 1
 

@@ -14,6 +14,7 @@ import {
   secretOption,
   textRule,
   typedOption,
+  wholeRule,
 } from './option-rules.js'
 import { defaultsOf, option, optional, optionalGroup, required } from './option-table.js'
 import { WRITTEN_RULE } from './written.js'
@@ -107,6 +108,10 @@ const LIFETIMES = {
   ),
 }
 
+export const TURN_STEPS = ['take', 'keep', 'leave'] as const
+/** Shorter than the lease of a ticket. */
+const MAX_TURN_WAIT_MS = 1_000
+
 /** The default reason for ending a session. */
 export const DEFAULT_END_REASON = defaultsOf(END).reason
 
@@ -188,4 +193,13 @@ export const CALL_OPTIONS = {
   },
   TouchOptions: { ...WRITE, ...RENEWED },
   EndOptions: END,
+  TurnOptions: {
+    step: required(choiceRule(TURN_STEPS), 'Asks for the turn, renews it, or gives it up'),
+    ticket: required(
+      textRule('32 lower-case hex digits', (ticket) => /^[0-9a-f]{32}$/.test(ticket)),
+      'The random name of the request',
+    ),
+    place: optional(wholeRule(1), 'The answer to the previous `take`', 'the end of the queue'),
+    pollMs: optional(wholeRule(0, MAX_TURN_WAIT_MS), 'Milliseconds that `take` may wait', 'none'),
+  },
 }

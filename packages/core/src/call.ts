@@ -5,6 +5,7 @@ import type { IsAssigned } from './document/diff.js'
 import { hasHandleForm, type SessionKey, sessionKey } from './key.js'
 import type { CreateOptions, EndSubjectOptions, ReadOptions, ReplaceOptions } from './options.generated.js'
 import type { SessionApi } from './session.js'
+import type { TurnCalls } from './turn.js'
 
 /** The options of all calls. Unchecked until a replica or a client makes the call. */
 export type CallOptions = CreateOptions & EndSubjectOptions & ReadOptions & ReplaceOptions
@@ -133,4 +134,4 @@ class Calls {
 }
 
 /** Passes every call of the session API to one function. Subclasses add `lifetimes`. */
-export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi
+export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi & TurnCalls

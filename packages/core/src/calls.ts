@@ -4,8 +4,9 @@ import { shortTimeout, warnOfShort } from './duration.js'
 import type { Options } from './option-table.js'
 import { checkOptions, type OptionTable, optionTable } from './options.js'
 import type { SessionApi } from './session.js'
+import type { TurnCalls } from './turn.js'
 
-export type CallName = Exclude<keyof SessionApi, 'answersWithinMs' | 'now' | 'lifetimes'>
+export type CallName = Exclude<keyof SessionApi | keyof TurnCalls, 'answersWithinMs' | 'now' | 'lifetimes'>
 
 /** The parameters before the options. A `patch` is a merge patch; within one process it can be a function. */
 export type Parameter = 'id' | 'handle' | 'subject' | 'data' | 'patch' | 'next' | 'path' | 'by'
@@ -67,6 +68,7 @@ const DECLARED: { readonly [name in CallName]: Declared } = {
   sessions: { ...LIST, takes: [], scope: 'admin' },
   count: { ...READ, takes: [], gives: 'number', about: 'many' },
   endAll: { ...WRITE, takes: [], options: 'EndOptions', gives: 'number', about: 'many', scope: 'admin', lasts: true },
+  turn: { ...READ, takes: ['handle'], options: 'TurnOptions', gives: 'number', scope: 'write' },
 }
 
 export const CALL_NAMES = Object.keys(DECLARED) as readonly CallName[]

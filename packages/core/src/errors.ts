@@ -17,6 +17,8 @@ const ERRORS = {
   QUORUM_UNMET: [503, 'Too few regions answered in time. A write is stored here and will spread: do not repeat it. Check the links.'],
   OVERLOADED: [503, 'A queue is full; nothing was written. Retry later; the message names the limit.'],
   TIMEOUT: [504, 'No answer came in time. A write may have been applied: read before you repeat it.'],
+  LOCK_TIMEOUT: [503, 'Earlier requests of the session kept its lock for too long. Exempt slow requests from `lock`.'],
+  LOCK_LOST: [503, "The request's turn ended early: it was aborted, streamed or stalled. Its changes were not saved."],
   REPLICA_CLOSED: [503, 'The replica is closed. Make no calls after `close()`.'],
   CLIENT_CLOSED: [503, 'The client is closed. Make no calls after `close()`.'],
   UNAVAILABLE: [503, 'No server can be reached; nothing was written. The message has the answer of each address.'],

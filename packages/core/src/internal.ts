@@ -4,7 +4,7 @@ export { type AtOnce, andThen, attempt, type MaybePromise } from './at-once.js'
 export { VERSION } from './build.js'
 export { ByteReader, ByteWriter } from './bytes.js'
 export { Call, type CallOptions } from './call.js'
-export { CALL_OPTIONS, DEFAULT_END_REASON } from './call-options.js'
+export { CALL_OPTIONS, DEFAULT_END_REASON, TURN_STEPS } from './call-options.js'
 export {
   CALL_NAMES,
   CALLER,
@@ -176,6 +176,7 @@ export {
   type SettingsOf,
   shared,
 } from './option-table.js'
+export type { TurnOptions } from './options.generated.js'
 export {
   checkOptions,
   type OptionFault,
@@ -227,6 +228,7 @@ export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule 
 export { compareStamps, nextStamp, type Stamp, stampText } from './stamp.js'
 export { systemPause } from './system.js'
 export { type Deferred, deferred, nextTurn, OpenWork, type Pause, pause, sleep, Task } from './task.js'
+export { GRANTED, TURN_CLAIM_MS, TURN_LEASE_MS, type TurnCalls } from './turn.js'
 export { type Ancestor, type FeedId, type Held, heldThrough, raise, resumeFrom, type Vector } from './vector.js'
 export { versionHash } from './version-hash.js'
 export { warnDeprecated, warnOnce } from './warning.js'

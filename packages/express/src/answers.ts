@@ -15,6 +15,8 @@ export interface AnswerOptions {
    * read together and answered together, which costs less than one after the other.
    */
   readonly isNextTurn?: boolean
+  /** False for work that has its own time limits. */
+  readonly isTimed?: boolean
   /** Called if the callback has to wait for the answer. */
   readonly waits?: () => void
   /** Called in its own turn with the error of a failed call. */
@@ -39,7 +41,7 @@ export class Answers {
   answer<T>(
     callback: Callback<T> | undefined,
     work: (progressed: () => void) => MaybePromise<T>,
-    { isNextTurn = false, waits, failed }: AnswerOptions = {},
+    { isNextTurn = false, isTimed = true, waits, failed }: AnswerOptions = {},
   ): Promise<T> {
     const progress: Progress = { isMade: false }
     const progressed = () => {
@@ -52,7 +54,7 @@ export class Answers {
       return Promise.resolve(made)
     }
     if (callback) waits?.()
-    const answered = this.#inTime(made, progress)
+    const answered = isTimed ? this.#inTime(made, progress) : made
     if (failed) answered.catch((error: unknown) => this.#clock.soon(() => failed(error)))
     if (!callback) return answered
     return answered.then(

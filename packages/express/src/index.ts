@@ -8,7 +8,7 @@ export {
   type LegacyStore,
   type SubjectOf,
 } from '@sojourn/middleware'
-export { type SojournStoreOptions, STORE_OPTIONS } from './options.js'
+export { LOCK_OPTIONS, type LockOptions, type SojournStoreOptions, STORE_OPTIONS } from './options.js'
 export type { SaveFailure } from './save-failure.js'
 export { session } from './session.js'
 export { SojournStore } from './store.js'

@@ -1,5 +1,6 @@
 /** The options of `SojournStore`, and their checks. */
 import {
+  type AnyData,
   type Clock,
   DURATION_RULE,
   FUNCTION_RULE,
@@ -15,10 +16,10 @@ import {
   systemClock,
   typedOption,
 } from '@sojourn/core/internal'
-import { DATA_OPTIONS, LEGACY_STORE_RULE, openOnce, SESSIONS_RULE } from '@sojourn/middleware'
+import { DATA_OPTIONS, LEGACY_STORE_RULE, LOCK_TIMEOUT, openOnce, SESSIONS_RULE } from '@sojourn/middleware'
 import type { SaveFailure } from './save-failure.js'
 
-export type { SojournStoreOptions } from './options.generated.js'
+export type { LockOptions, SojournStoreOptions } from './options.generated.js'
 
 const MIN_TIMEOUT_MS = 5_000
 /** The store's timeout exceeds that of the session calls by this much. */
@@ -57,11 +58,23 @@ export const STORE_OPTIONS = {
   ),
 }
 
+export const LOCK_OPTIONS = {
+  when: optional(
+    typedOption<(request: AnyData) => boolean>('(request: AnyData) => boolean', FUNCTION_RULE),
+    'Returns true for the requests that take turns',
+    'all',
+  ),
+  timeout: LOCK_TIMEOUT,
+}
+
+export const readLockOptions = settingsReader(LOCK_OPTIONS, 'store.lock')
+
 const LIFETIME = "The middleware's cookie.maxAge says how long a session lives"
 const OF_MIDDLEWARE = 'It is an option of the middleware'
 const OPENED = 'Give `sessions`, which connect or openReplica opens'
 
 const read = settingsReader(STORE_OPTIONS, 'SojournStore', {
+  lock: 'Wrap the middleware of express-session: app.use(store.lock(session({ store, … })))',
   ttl: LIFETIME,
   maxAge: LIFETIME,
   cookie: OF_MIDDLEWARE,

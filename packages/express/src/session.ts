@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { attempt, refuseOption } from '@sojourn/core/internal'
 import { holdResponse, type MiddlewareOptions, SessionMiddleware, type Visit } from '@sojourn/middleware'
+import { isHandshake, isSocket } from './handshake.js'
 import { ExpressSession, giveSessionId } from './members.js'
 import { SojournStore } from './store.js'
 
@@ -12,10 +13,6 @@ interface SessionRequest extends IncomingMessage {
   session?: unknown
   sessionStore?: unknown
 }
-
-/** Socket.IO and users of `ws` pass a stand-in for the response, which can neither wait nor carry a later cookie. */
-const isHandshake = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
-  response.flushHeaders === undefined && request.headers.upgrade !== undefined
 
 /**
  * Middleware that gives each request its session as `request.session`, and saves the changes before the response.
@@ -46,11 +43,10 @@ export const session = (options: MiddlewareOptions) => {
       if (!isHandshake(request, response)) holdResponse(response, save, next, () => visit.failureCookies())
       next()
     }
-    const opened = attempt(() =>
-      middleware.open(request, (session) => {
-        held.session = session
-      }),
-    )
+    const give = (session: unknown) => {
+      held.session = session
+    }
+    const opened = attempt(() => middleware.open(request, give, undefined, isSocket(request, response)))
     if (types.isPromise(opened)) opened.then(visited, next)
     else visited(opened)
   }

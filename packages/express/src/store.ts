@@ -1,14 +1,6 @@
 /** The session store for express-session and compatible middleware. */
 
-import type {
-  Clock,
-  CreateOptions,
-  Data,
-  DataOptions,
-  Session as Found,
-  Lifetimes,
-  MaybePromise,
-} from '@sojourn/core/internal'
+import type { Clock, CreateOptions, Data, DataOptions, Session as Found, MaybePromise } from '@sojourn/core/internal'
 import { andThen, isPlainObject, isSojournError, SojournError, sameValue } from '@sojourn/core/internal'
 import {
   type Adopter,
@@ -30,11 +22,13 @@ import {
 } from '@sojourn/middleware'
 import session, { type Session, type SessionData } from 'express-session'
 import { type AnswerOptions, Answers, type Callback } from './answers.js'
-import { askedMs, capCookie, capKoaCookie, isCookieOver, storedCookie, withoutJitter } from './cookie.js'
+import { capKoaCookie, isCookieOver, storedCookie } from './cookie.js'
 import { contextOf, type KoaCall } from './koa-call.js'
+import { CookieLifetimes } from './lifetimes.js'
+import { Locks } from './locks.js'
 import { beforeCookie, type Moved, newCookie, type SessionRequest, withNewId } from './new-id.js'
 import { holdForTurn } from './one-piece.js'
-import { checkOptions, type SojournStoreOptions } from './options.js'
+import { checkOptions, type LockOptions, type SojournStoreOptions } from './options.js'
 import { watchNumber } from './progress.js'
 import { isRenewed, newGiven, Read, Reads } from './reads.js'
 import { reporterOf, type SaveFailure } from './save-failure.js'
@@ -69,6 +63,8 @@ export class SojournStore extends session.Store {
   readonly #timeoutMs: () => number
   readonly #clock: Clock
   readonly #reads = new Reads()
+  readonly #locks: Locks
+  readonly #lifetimes: CookieLifetimes
   readonly #subjectOf: SubjectOf | undefined
   readonly #onSaveError: ((failure: SaveFailure) => void) | undefined
   readonly #onDropped: ((reason: DropReason) => void) | undefined
@@ -91,6 +87,8 @@ export class SojournStore extends session.Store {
     this.#onDropped = others.onDropped
     this.#timeoutMs = () => timeoutMs(this.#sessions)
     this.#clock = clock
+    this.#lifetimes = new CookieLifetimes(() => this.#sessions?.lifetimes?.(), clock, this.#warnings)
+    this.#locks = new Locks(open, clock)
     this.#answers = new Answers(clock, this.#timeoutMs)
     this.adoption = new Adoption(others.adoptFrom, others.adoptTimeout)
     const dataOf = (legacy: object) => snapshotOf(legacy as SessionData).data
@@ -104,7 +102,7 @@ export class SojournStore extends session.Store {
       set: (generate: Generate) => {
         this.#generate = (request) => {
           generate(request)
-          this.#cap(request.session, undefined)
+          this.#lifetimes.cap(request.session, undefined)
           this.#watchUser(request)
         }
       },
@@ -115,23 +113,35 @@ export class SojournStore extends session.Store {
   /** `never`, because frameworks use different session types in their callbacks. */
   override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null>
   override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null> {
-    return this.#answer(
-      callback as Second<SessionData | null>,
-      () =>
-        andThen(getSession(this.#sessions, sid), (found) =>
-          andThen(found ?? this.adoption.take(sid, { ...this.#adopter, sessions: this.#sessions }), (held) =>
-            this.#given(sid, held, contextOf(callback, call)),
-          ),
-        ),
-      { isNextTurn: true },
-    )
+    const second = callback as Second<SessionData | null>
+    const inTurn = this.#locks.read(() => this.#answer(undefined, () => this.#find(sid)))
+    if (inTurn) {
+      const give = () => inTurn.then(({ found, data }) => this.#given(sid, found, undefined, data))
+      return this.#answers.answer(second as Callback<SessionData | null>, give, { isTimed: false })
+    }
+    const give = (found: Found | undefined) => this.#given(sid, found, contextOf(callback, call))
+    return this.#answer(second, () => andThen(this.#find(sid), give), { isNextTurn: true })
   }
 
-  #given(sid: string, found: Found | undefined, context: object | undefined): SessionData | null {
-    if (!found || isCookieOver(found.data, this.#clock.now())) return null
+  #find(sid: string): MaybePromise<Found | undefined> {
+    const adopt = () => this.adoption.take(sid, { ...this.#adopter, sessions: this.#sessions })
+    return andThen(getSession(this.#sessions, sid), (found) => found ?? adopt())
+  }
+
+  /**
+   * Wraps the middleware of express-session, so that the requests of one session take turns within the region.
+   * @example app.use(store.lock(session({ store, secret }), { when: (req) => req.method !== 'GET' }))
+   * @throws INVALID_OPTION
+   */
+  lock<Middleware>(middleware: Middleware, options?: LockOptions): Middleware {
+    return this.#locks.around(middleware, options)
+  }
+
+  #given(sid: string, found: Found | undefined, context: object | undefined, data = found?.data): SessionData | null {
+    if (!found || !data || isCookieOver(data, this.#clock.now())) return null
     const sources = new Map<object, object>()
-    const revived = revive(found.data, found.expiresAt, newGiven(), (copy, original) => sources.set(original, copy))
-    this.#reads.given(revived, new Read(this.#reads, sid, { data: found.data, sources }, found), context)
+    const revived = revive(data, found.expiresAt, newGiven(), (copy, original) => sources.set(original, copy))
+    this.#reads.given(revived, new Read(this.#reads, sid, { data, sources }, found), context)
     return revived
   }
 
@@ -145,7 +155,7 @@ export class SojournStore extends session.Store {
     if (Object.hasOwn(data, 'constructor'))
       Object.defineProperty(made, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
     this.#reads.taken(data, made)
-    this.#cap(made, this.#reads.find(made.id, made, undefined)?.found?.createdAt)
+    this.#lifetimes.cap(made, this.#reads.find(made.id, made, undefined)?.found?.createdAt)
     this.#watchUser(request)
     return made
   }
@@ -192,17 +202,17 @@ export class SojournStore extends session.Store {
   #set(sid: string, data: SessionData, second: unknown, context: object | undefined): MaybePromise<void> {
     const read = this.#reads.of(sid, data, context)
     const base = read.data
-    const idleMs = this.#idleMs(data, second, base)
+    const idleMs = this.#lifetimes.idleMs(data, second, base)
     if (base === undefined) watchCookie(sid, data, this.#warnings)
-    this.#cap(data, read.found?.createdAt)
-    if (context) capKoaCookie(context, this.#latest(read.found?.createdAt) - this.#clock.now())
+    this.#lifetimes.cap(data, read.found?.createdAt)
+    if (context) capKoaCookie(context, this.#lifetimes.latest(read.found?.createdAt) - this.#clock.now())
     const next = snapshotOf(data, base)
     const moved = this.#moved(read, data, next.data)
     if (moved) return this.#setMoved(moved)
     const { replaced } = read
     read.latest = next.data
     const device = base ? undefined : deviceOf(data, context)
-    const save = () => this.#save(read, next, idleMs, device)
+    const save = () => this.#locks.save(data, read, () => this.#save(read, next, idleMs, device))
     if (!replaced) return saveInOrder(read, save)
     const end = (reason: 'logout' | 'rotated') =>
       saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, reason))
@@ -271,7 +281,7 @@ export class SojournStore extends session.Store {
       callback,
       () => {
         const read = this.#reads.find(sid, data, undefined)
-        const idleMs = this.#idleMs(data, callback, read?.data)
+        const idleMs = this.#lifetimes.idleMs(data, callback, read?.data)
         if (idleMs !== undefined && idleMs <= 0) return this.#end(sid)
         return andThen(read?.saving, () =>
           this.#renew(sid, data, read, idleMs === undefined ? {} : { idleTimeout: idleMs }),
@@ -305,7 +315,7 @@ export class SojournStore extends session.Store {
     if (!isPlainObject(cookie)) return
     const stored = found?.data.cookie
     if (!isPlainObject(stored) || stored.originalMaxAge === cookie.originalMaxAge) return
-    const idleTimeout = this.#idleMs({ cookie: stored } as unknown as SessionData, undefined)
+    const idleTimeout = this.#lifetimes.idleMs({ cookie: stored } as unknown as SessionData, undefined)
     if (idleTimeout !== undefined && idleTimeout > 0)
       return andThen(touchSession(this.#sessions, found!.id, { idleTimeout }), nothing)
   }
@@ -340,38 +350,6 @@ export class SojournStore extends session.Store {
       const stop = watchNumber(this.#clock, this.#timeoutMs() / 2, () => this.#sessions.count(), progressed)
       await this.#sessions.endAll({ reason: 'revoked' }).finally(stop)
     })
-  }
-
-  /**
-   * The session's idle timeout in milliseconds: from its cookie, from koa-session's argument, or the default, and at
-   * most the longest life. 0 or less ends the session. Undefined if not even the default is known.
-   */
-  #idleMs(data: SessionData, second: unknown, base?: Data): number | undefined {
-    const lifetimes = this.#lifetimes()
-    const given = withoutJitter(askedMs(data.cookie, this.#clock.now()), base?.cookie)
-    const asked = given ?? (typeof second === 'number' ? second : undefined)
-    if (asked === undefined) return lifetimes?.idleTimeoutMs
-    if (lifetimes === undefined || asked <= lifetimes.maxLifetimeMs) return asked <= 0 ? asked : Math.ceil(asked)
-    this.#warnings.once('SOJOURN_COOKIE_CUT', asked, lifetimes.maxLifetimeMs)
-    return lifetimes.maxLifetimeMs
-  }
-
-  #lifetimes(): Lifetimes | undefined {
-    const lifetimes = this.#sessions?.lifetimes?.()
-    return (lifetimes?.maxLifetimeMs ?? 0) > 0 ? lifetimes : undefined
-  }
-
-  /** Prevents a cookie from outliving its session. */
-  #cap(data: SessionData, createdAt: number | undefined): void {
-    capCookie(data.cookie, () => this.#latest(createdAt))
-  }
-
-  /**
-   * The latest possible end of a session, in milliseconds since the epoch. A session that does not exist yet begins
-   * now.
-   */
-  #latest(createdAt: number | undefined): number {
-    return (createdAt ?? this.#clock.now()) + (this.#lifetimes()?.maxLifetimeMs ?? Number.POSITIVE_INFINITY)
   }
 
   #answer<T>(

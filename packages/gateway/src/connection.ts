@@ -9,6 +9,7 @@ import {
   type ClientCapability,
   type ClientRequest,
   callOf,
+  choicesIn,
   dataBytes,
   type FromClient,
   type FromServer,
@@ -205,7 +206,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
     }
     let admitted: Admitted
     try {
-      admitted = this.#holdings.admit(bearer, call, 'choices' in request ? request.choices : {}, dataBytes(request))
+      admitted = this.#holdings.admit(bearer, call, choicesIn(request), dataBytes(request))
     } catch (error) {
       this.#say(failure(number, error))
       return

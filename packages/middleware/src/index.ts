@@ -22,6 +22,7 @@ export {
   FORMER_OPTIONS,
   KEY_VALUE_OPTIONS,
   LEGACY_STORE_RULE,
+  LOCK_TIMEOUT,
   MIDDLEWARE_OPTIONS,
   type MiddlewareOptions,
 } from './options.js'
@@ -45,4 +46,5 @@ export {
   type Tracked,
   writeTracked,
 } from './tracking.js'
+export { isAborted, Turn } from './turn.js'
 export type { Visit } from './visit.js'

@@ -19,6 +19,7 @@ import { checkOptions, type MiddlewareOptions, type Settings } from './options.j
 import { checkWrite, type VisitedRequest } from './other-sites.js'
 import { plainFields } from './plain.js'
 import { getSession, type Sessions } from './sessions.js'
+import { isAborted, Turn } from './turn.js'
 import { type Give, type SendCookies, Visit } from './visit.js'
 import { GUEST, type VisitState } from './visit-state.js'
 
@@ -65,18 +66,24 @@ export class SessionMiddleware {
    * Reads the session that the request's cookie names. Without a cookie, nothing is read.
    * @param give receives the session object, and each one that takes its place. By default, `visit.session` stays the same
    * @param send receives the cookies after `save` and `destroy`, for frameworks that have no moment before the response
-   * @throws CSRF_REFUSED if a page of another site writes with the cookie. Errors have the HTTP status as `status`
+   * @param isExempt true for a request that takes no turn, because it stays open or runs within another one
+   * @throws CSRF_REFUSED if a page of another site writes with the cookie; LOCK_TIMEOUT. Errors have the HTTP status as `status`
    */
-  open(request: VisitedRequest, give?: Give, send?: SendCookies): MaybePromise<Visit> {
+  open(request: VisitedRequest, give?: Give, send?: SendCookies, isExempt = false): MaybePromise<Visit> {
     const settings = this.#settings
     const values = settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
-    const visit = (state: VisitState) =>
-      new Visit({ sessions: this.sessions, settings, Session: this.#Session, request, values, state, give, send })
+    const visit = (state: VisitState, turn?: Turn) =>
+      new Visit({ sessions: this.sessions, settings, Session: this.#Session, request, values, state, give, send, turn })
     if (values.length === 0 && formerId === undefined) return visit(GUEST)
     const find = () =>
       andThen(this.#find(values), (session) => (session || formerId === undefined ? session : this.#adopt(formerId)))
-    const visitWith = (stored: Session | undefined) => visit(stored ? { name: 'live', stored } : GUEST)
+    const visitWith = (stored: Session | undefined) => {
+      if (stored === undefined) return visit(GUEST)
+      const { lock } = settings
+      const isLocked = lock !== false && !isExempt && (lock === true || lock(request))
+      return isLocked ? this.#inTurn(request, stored, visit) : visit({ name: 'live', stored })
+    }
     const found = attempt(() => {
       if (request.method !== 'GET') checkWrite(request, settings.cookie.origin, settings.origins)
       return find()
@@ -86,6 +93,21 @@ export class SessionMiddleware {
       if (settings.guestsWhenAway && !isSojournError(error, 'CSRF_REFUSED')) return visit({ name: 'away', find })
       throw withStatus(error)
     })
+  }
+
+  /** Only a request that has opened the session may queue for it. It reads the session again in its turn. */
+  async #inTurn(request: object, { id, handle }: Session, visit: (state: VisitState, turn: Turn) => Visit) {
+    try {
+      const sessions = await this.sessions()
+      const turn = new Turn(sessions, handle, this.#settings, () => isAborted(request))
+      return await turn.take(() =>
+        andThen(getSession(sessions, id), (stored) =>
+          visit(stored ? { name: 'live', stored } : { name: 'displaced', id }, turn),
+        ),
+      )
+    } catch (error) {
+      throw withStatus(error)
+    }
   }
 
   /** Returns the first live session. A browser may send several cookies: see `readAll`. */

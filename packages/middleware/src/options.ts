@@ -1,6 +1,7 @@
 /** The options of sessions in web frameworks, and their checks. */
 import { types } from 'node:util'
 import {
+  type AnyData,
   type Clock,
   DURATION_OR_ZERO_RULE,
   DURATION_RULE,
@@ -54,6 +55,12 @@ export const DATA_OPTIONS = {
   ),
 }
 
+export const LOCK_TIMEOUT = option(
+  DURATION_RULE,
+  '10s',
+  'How long a request waits for its turn before it fails with status 503',
+)
+
 const METHODS = ['serializeAll', 'clearAll', 'readAll'] as const
 
 export const MIDDLEWARE_OPTIONS = {
@@ -70,6 +77,15 @@ export const MIDDLEWARE_OPTIONS = {
     'The options of `sessionCookie`, or its result',
   ),
   ...DATA_OPTIONS,
+  lock: option(
+    typedOption<boolean | ((request: AnyData) => boolean)>('boolean | ((request: AnyData) => boolean)', {
+      allowed: 'true, false, or a function of the request',
+      takes: (value) => typeof value === 'boolean' || typeof value === 'function',
+    }),
+    false,
+    'Requests of one session take turns within the region: all, or those for which a function returns true',
+  ),
+  lockTimeout: LOCK_TIMEOUT,
   fields: option(
     listRule(textRule('the name of a field'), { allowed: "an array of names, such as ['flash']" }),
     [],

@@ -25,6 +25,8 @@ export interface Holding {
   held?(): unknown
   /** Returns the answer to an error of the sessions. By default, it is the given one. */
   refused?(response: Response, error: Error): Response
+  /** True for a request that takes no turn. */
+  readonly isExempt?: boolean | undefined
 }
 
 /** The visits of requests that are being answered, for middleware that is mounted twice. */
@@ -38,14 +40,14 @@ export const respond = async (
   middleware: SessionMiddleware,
   request: Request,
   handle: (session: AppSession) => MaybePromise<Response | undefined>,
-  { context = request, held, refused = (response) => response }: Holding = {},
+  { context = request, held, refused = (response) => response, isExempt }: Holding = {},
 ): Promise<Response> => {
   const outer = visits.get(context) ?? []
   const same = outer.find(({ settings }) => settings.cookie.name === middleware.cookieName)
   if (same) return (await handle(same.session)) as Response
   let visit: Visit | undefined
   try {
-    visit = await middleware.open(request)
+    visit = await middleware.open(request, undefined, undefined, isExempt)
     visits.set(context, [...outer, visit])
     const response = await handle(visit.session)
     const left = held ? ((held() ?? null) as object | null) : visit.session
@@ -55,6 +57,9 @@ export const respond = async (
     return refused(withCookies(refusal(error), visit?.failureCookies() ?? []), error as Error)
   } finally {
     visits.set(context, outer)
+    // Edge runtimes drop calls that outlast the response.
+    const left = visit?.leave()
+    if (left) await left
   }
 }
 

@@ -12,9 +12,10 @@ import {
   type Session,
   type SessionApi,
   type TouchOptions,
+  type TurnCalls,
 } from '@sojourn/core/internal'
 
-export type Sessions = SessionApi & Partial<AtOnce>
+export type Sessions = SessionApi & Partial<AtOnce & TurnCalls>
 
 export const getSession = (sessions: Sessions, id: string): MaybePromise<Session | undefined> =>
   sessions.getNow ? sessions.getNow<Data>(id) : sessions.get<Data>(id)

@@ -22,7 +22,8 @@ import type { VisitedRequest } from './other-sites.js'
 import { type End, Saver, type SaverContext } from './saver.js'
 import { getSession, type Sessions } from './sessions.js'
 import { deviceNamed } from './subject.js'
-import { endTracked, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
+import { endTracked, type SaveOrder, type Snapshot, saveInOrder, snapshotOf } from './tracking.js'
+import type { Turn } from './turn.js'
 import { ENDED, type VisitState } from './visit-state.js'
 
 /** The longest life of a cookie in browsers: 400 days. */
@@ -47,6 +48,8 @@ export interface VisitOptions extends SentCookies {
   readonly state: VisitState
   readonly give: Give | undefined
   readonly send: SendCookies | undefined
+  /** With `lock`. */
+  readonly turn: Turn | undefined
 }
 
 export class Visit implements SessionOwner, SaverContext {
@@ -221,8 +224,34 @@ export class Visit implements SessionOwner, SaverContext {
     if (this.#isAhead && Object.keys(next.data).length > 0) saver.idFor(next.data)
     const id = saver.takeId(next.data)
     const write = () =>
-      !id && !isIdle && isSame(next.data, saver.base.data) ? this.#renewed(saver) : saver.write(next, id)
+      !id && !isIdle && isSame(next.data, saver.base.data) ? this.#renewed(saver) : this.#write(saver, next, id)
     return saveInOrder(this.#order, () => andThen(this.#endAll(), write))
+  }
+
+  #write(saver: Saver, next: Snapshot, id: string | undefined): MaybePromise<void> {
+    const [{ turn, Session }, { state }] = [this.#options, saver]
+    if (!turn || state.name !== 'live' || state.stored.handle !== turn.handle) return saver.write(next, id)
+    const isUnchanged = async () => {
+      const found = await getSession(await this.sessions(), state.stored.id)
+      return !found || sameValue(Session.visible(found.data), saver.base.data)
+    }
+    return turn.write(isUnchanged, () => saver.write(next, id))
+  }
+
+  /** Lets the next request of the session have its turn. Never fails. */
+  leave(): Promise<void> | undefined {
+    return this.#options.turn?.leave()
+  }
+
+  /** Makes the save before the response, which ends the turn. */
+  #finish(held: object | null): MaybePromise<void> {
+    const save = () => (held === null ? this.destroy() : this.#save(held))
+    if (this.#options.turn === undefined) return save()
+    const saved = attempt(save)
+    const leave = () => void this.leave()
+    if (types.isPromise(saved)) saved.then(leave, leave)
+    else leave()
+    return saved
   }
 
   /** A cookie is sent again only if its id still opens the session. Otherwise, it could replace that of a login. */
@@ -237,7 +266,7 @@ export class Visit implements SessionOwner, SaverContext {
    * @returns the `Set-Cookie` headers of the response
    */
   close(held: object | null = this.#session): MaybePromise<readonly string[]> {
-    return andThen(held === null ? this.destroy() : this.#save(held), () => this.#cookies())
+    return andThen(this.#finish(held), () => this.#cookies())
   }
 
   /** The cookies of a logout or a new id, after a failed save. A renewal is left out: its id may be dead by now. */
@@ -277,7 +306,7 @@ export class Visit implements SessionOwner, SaverContext {
 
   /** Returns the cookies at once, for a response that cannot wait for its save. */
   closeAhead(held: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
-    const saved = attempt(() => (held === null ? this.destroy() : this.#save(held)))
+    const saved = attempt(() => this.#finish(held))
     if (!types.isPromise(saved) || held === null) return { cookies: this.#cookies(), saved }
     const [saver, { data }] = [this.#saver, snapshotOf(held)]
     const isStored = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined

@@ -2,6 +2,7 @@
 import type {
   AnyData,
   AtOnce,
+  CallName,
   CreateOptions,
   Data,
   ElevateOptions,
@@ -24,12 +25,14 @@ import type {
   StoredSession,
   SubjectSession,
   TouchOptions,
+  TurnOptions,
   Update,
   UpdateOptions,
 } from '@sojourn/core/internal'
 import {
   assignedAt,
   checkCall,
+  checkHandle,
   checkIncrement,
   checkPointer,
   checkTop,
@@ -49,6 +52,7 @@ import { Changes, mergePatch } from './calls/changes.js'
 import { Commits } from './calls/commits.js'
 import { Ends } from './calls/ends.js'
 import { Reads } from './calls/reads.js'
+import { Turns } from './calls/turns.js'
 import { FormerNames } from './deprecated.js'
 import type { ReplicaEvents } from './events.js'
 import { inspectSession } from './inspection.js'
@@ -66,6 +70,8 @@ import { SubjectCalls } from './subjects/subject-calls.js'
  * replica.on('ended', ({ key, reason }) => console.log(key, reason))
  */
 export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDisposable {
+  /** @internal */
+  readonly turns: Turns
   readonly #runtime: Runtime
   readonly #commits: Commits
   readonly #changes: Changes
@@ -85,6 +91,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     this.#reads = new Reads(runtime, this.#commits)
     this.#logins = new LoginCalls(runtime, this.#commits, this.#changes)
     this.#subjects = new SubjectCalls(runtime, this.#commits, this.#ends)
+    this.turns = Turns.of(runtime)
   }
 
   get region(): string {
@@ -132,8 +139,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   }
 
   async create<T extends object = Data>(data: T, options: CreateOptions = {}): Promise<Session<T>> {
-    checkCall('create', options)
-    this.#open()
+    this.#open('create', options)
     return this.#logins.create(data, options)
   }
 
@@ -143,8 +149,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** @internal Like `get`; see {@link AtOnce}. */
   getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined> {
-    checkCall('get', options)
-    this.#open()
+    this.#open('get', options)
     return this.#reads.get<T>(id, options)
   }
 
@@ -153,8 +158,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     update: Update<T>,
     options: UpdateOptions = {},
   ): Promise<Session<T>> {
-    checkCall('update', options)
-    this.#open()
+    this.#open('update', options)
     return this.#changes.change<T>(id, options, (data) => {
       const dataOptions = this.#changes.dataOptions(options)
       if (typeof update !== 'function') return diff(data, mergePatch(data, checkTop(update)), dataOptions)
@@ -193,8 +197,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   ): Promise<Session<T>> {
     checkPointer(path)
     checkIncrement(by)
-    checkCall('increment', options)
-    this.#open()
+    this.#open('increment', options)
     return this.#changes.change<T>(id, options, (data) => incrementEdits(data, path, by, this.#changes.dataOptions({})))
   }
 
@@ -204,26 +207,22 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** @internal Like `touch`; see {@link AtOnce}. */
   touchNow<T extends object = AnyData>(id: string, options: TouchOptions = {}): MaybePromise<Session<T> | undefined> {
-    checkCall('touch', options)
-    this.#open()
+    this.#open('touch', options)
     return this.#changes.touch<T>(id, options)
   }
 
   async end(id: string, options: EndOptions = {}): Promise<boolean> {
-    checkCall('end', options)
-    this.#open()
+    this.#open('end', options)
     return this.#ends.byId(resolveId(id), options.reason ?? DEFAULT_END_REASON, options)
   }
 
   async elevate<T extends object = AnyData>(id: string, options: ElevateOptions): Promise<Session<T>> {
-    checkCall('elevate', options)
-    this.#open()
+    this.#open('elevate', options)
     return this.#logins.elevate<T>(id, options)
   }
 
   async rotate<T extends object = AnyData>(id: string, options: RotateOptions = {}): Promise<Session<T>> {
-    checkCall('rotate', options)
-    this.#open()
+    this.#open('rotate', options)
     return this.#logins.rotate<T>(id, options)
   }
 
@@ -243,20 +242,17 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions = {}): Promise<EndReceipt> {
-    checkCall('endHandle', options)
-    this.#open()
+    this.#open('endHandle', options)
     return this.#subjects.endHandle(handle, options)
   }
 
   async endOthers(id: string, options: EndHandleOptions = {}): Promise<EndReceipt> {
-    checkCall('endOthers', options)
-    this.#open()
+    this.#open('endOthers', options)
     return this.#subjects.endOthers(id, options)
   }
 
   async endSubject(subject: string | number | undefined, options: EndSubjectOptions = {}): Promise<EndReceipt> {
-    checkCall('endSubject', options)
-    this.#open()
+    this.#open('endSubject', options)
     return this.#subjects.endSubject(subject, options)
   }
 
@@ -269,16 +265,21 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   }
 
   async endAll(options: EndOptions = {}): Promise<number> {
-    checkCall('endAll', options)
-    this.#open()
+    this.#open('endAll', options)
     // Calls `#open` for each slice, so that a replica that closes meanwhile fails the call.
     const keysIn = async (slice: number) => keysAlive(this.#open(), slice)
     return this.#ends.all(options.reason ?? DEFAULT_END_REASON, options, keysIn, this.answersWithinMs)
   }
 
+  /** @internal See `TurnCalls`. */
+  async turn(handle: SessionKey, options: TurnOptions): Promise<number> {
+    this.#open('turn', options)
+    return this.turns.ask(checkHandle(handle), options)
+  }
+
   /** The replica's state, figures and links. After `close`, the last state. */
   status(): ReplicaStatus {
-    return statusOf(this.#runtime)
+    return { ...statusOf(this.#runtime), turns: this.turns.status }
   }
 
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this {
@@ -300,10 +301,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     this.#open().links.rejoin()
   }
 
-  /**
-   * Compares all keys with every peer in step, and repairs differences. Resolves when all messages are sent; repairs
-   * may continue.
-   */
+  /** Compares all keys with every peer in step. Resolves when all messages are sent; repairs may continue. */
   async compareDigests(): Promise<void> {
     await this.#open().compareDigests()
   }
@@ -392,7 +390,9 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     return this.close()
   }
 
-  #open(): Runtime {
+  /** @param call to check its options first */
+  #open(call?: CallName, options?: object): Runtime {
+    if (call) checkCall(call, options)
     if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the replica of ${quoted(this.region)} was closed`)
     if (this.#runtime.fenced) throw this.#runtime.fenced
     return this.#runtime

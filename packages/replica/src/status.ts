@@ -14,7 +14,7 @@ const DOWN = {
   capabilities: [],
 } as const
 
-export const statusOf = (runtime: Runtime): ReplicaStatus => {
+export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
   const { settings, store, progress, links, writes, reads, subjects, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)

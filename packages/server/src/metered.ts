@@ -2,8 +2,9 @@
 import type { Call, CallName, Clock, Level, Lifetimes, SessionApi } from '@sojourn/core/internal'
 import { CALLS, isSojournError, SessionCalls } from '@sojourn/core/internal'
 
-/** Lists and counts are not timed: they take as long as there are sessions. */
-export const isTimed = (name: CallName): boolean => CALLS[name].about === 'one' || CALLS[name].changes
+/** Lists and counts are not timed: they take as long as there are sessions. Nor are turns, which wait for the app. */
+export const isTimed = (name: CallName): boolean =>
+  name !== 'turn' && (CALLS[name].about === 'one' || CALLS[name].changes)
 
 export interface CallSeen {
   readonly operation: CallName

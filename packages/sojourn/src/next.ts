@@ -74,6 +74,9 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
   const middleware = new SessionMiddleware({ ...options, sessions: shared(options) })
   const held = new WeakMap<Cookies, Promise<AppSession>>()
 
+  /** The headers of requests that have asked for their turn. The page after a server action has other `cookies`. */
+  const queued = new WeakSet<Headers>()
+
   const open = async (cookies: Cookies, headers: Headers) => {
     const cookie = cookies.getAll().map(({ name, value }) => `${name}=${value}`)
     // The method is not known here. `proxy` checks the origin of writes.
@@ -81,7 +84,15 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
     const send = (changed: readonly string[]) => {
       for (const header of changed) cookies.set(cookieIn(header))
     }
-    return (await middleware.open(request, undefined, send)).session
+    const isExempt = queued.has(headers)
+    queued.add(headers)
+    const visit = await middleware.open(request, undefined, send, isExempt)
+    if (options.lock && !isExempt) {
+      // @ts-expect-error: the app has it.
+      const { after } = await import('next/server.js')
+      after(() => visit.leave())
+    }
+    return visit.session
   }
 
   return {
@@ -97,7 +108,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
       // @ts-expect-error: the app has it.
       const { NextResponse } = await import('next/server.js')
       if (isForFile(request)) return NextResponse.next()
-      const response = await respond(middleware, request, () => NextResponse.next())
+      const response = await respond(middleware, request, () => NextResponse.next(), { isExempt: true })
       // This header replaces the one that Next.js would give the page.
       if (response.headers.has('set-cookie')) response.headers.set('cache-control', 'private, no-store')
       return response

@@ -80,19 +80,22 @@ export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options)
   /** Saves whose responses have left, at most one for each request. Later requests must see them. */
   const saving = new Set<Promise<unknown>>()
+  /** In a server with sockets, a call without one comes from the app itself, whose request may have the turn. */
+  let hasSockets = false
   return async (event: RequestEvent): Promise<void> => {
     const { node, context } = event
     if (!middleware.claim(node.req)) return
     if (saving.size > 0 && node.req.headers.cookie) await Promise.all(saving)
-    const visit = await middleware.open(node.req, (session) => {
-      context.session = session
-    })
+    const isCalled = '__unenv__' in node.res
+    hasSockets ||= !isCalled
+    const give = (session: object) => Object.assign(context, { session })
+    const visit = await middleware.open(node.req, give, undefined, isCalled && hasSockets)
     // h3 handles no errors once a handler has answered.
     const report = (error: unknown) => {
       console.error(error)
       event.captureError?.(error as Error, { tags: ['session'] })
     }
-    if ('__unenv__' in node.res) {
+    if (isCalled) {
       await visit.openAhead()
       return saveBeside(node.res, () => {
         const closed = visit.closeAhead(context.session ?? null)

@@ -1,5 +1,5 @@
 /** The entry point `sojourn/react-router`: a middleware and a session storage for React Router. */
-import { type AnyData, systemClock } from '@sojourn/core'
+import { type AnyData, SojournError, systemClock } from '@sojourn/core'
 import {
   type AppSession,
   checkPeer,
@@ -71,6 +71,12 @@ interface CommitOptions {
  */
 export const createSojournSessionStorage = <Data = SessionData, FlashData = Data>(options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options)
+  if (options.lock)
+    throw new SojournError(
+      'INVALID_OPTION',
+      'lock: a storage does not see the end of a request. Use the middleware `session`',
+      { option: 'lock' },
+    )
   const visits = new WeakMap<object, Visit>()
   const visitOf = (session: object): Visit => {
     // Without a cookie, nothing is read.

@@ -7,6 +7,8 @@ export type { AppSession, MiddlewareOptions }
 interface RequestEvent {
   readonly request: Request
   readonly locals: object
+  /** True for a call of `event.fetch` within the app, whose request may have the turn. */
+  readonly isSubRequest?: boolean
 }
 
 interface HandleInput<E extends RequestEvent> {
@@ -32,6 +34,10 @@ export const session = (options: MiddlewareOptions) => {
         Object.assign(event.locals, { session })
         return resolve(event)
       },
-      { context: event.locals, held: () => (event.locals as { session?: unknown }).session },
+      {
+        context: event.locals,
+        isExempt: event.isSubRequest,
+        held: () => (event.locals as { session?: unknown }).session,
+      },
     )
 }

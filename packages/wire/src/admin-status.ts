@@ -147,6 +147,8 @@ const replica = struct({
   certificateExpiresAt: maybe(figure),
   /** Commits that wait for the disk, and writes and reads that wait for other regions. */
   pending: struct({ commits: count, writes: count, reads: count }),
+  /** Requests that have a turn (`lock`) or wait for one; since opening, those refused by a limit, and those that fell silent. */
+  turns: maybe(struct({ held: count, waiting: count, refused: count, expired: count })),
   /** Since the replica was opened. */
   totals: struct({
     commits: count,

@@ -31,6 +31,7 @@ import {
   type ReplaceChoices,
   type RotateChoices,
   type SubjectEndChoices,
+  type TurnChoices,
 } from './client-shapes.js'
 import { NOTHING } from './shape.js'
 
@@ -56,7 +57,10 @@ export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaratio
 export const UNNUMBERED = 0
 
 /** The choices of all requests. */
-export type Choices = ReadChoices & CreateChoices & ReplaceChoices & RotateChoices & SubjectEndChoices
+export type Choices = ReadChoices & CreateChoices & ReplaceChoices & RotateChoices & SubjectEndChoices & TurnChoices
+
+/** The choices of a request, if its type has any. */
+export const choicesIn = (request: ClientRequest): Choices => ('choices' in request ? request.choices : NOTHING)
 
 /** The form of an option in a request, if it differs from the option itself. */
 interface Encoding {

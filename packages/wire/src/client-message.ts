@@ -25,6 +25,7 @@ import {
   subject,
   subjectEnds,
   subjectSession,
+  turns,
   updates,
   who,
 } from './client-shapes.js'
@@ -46,7 +47,7 @@ import { MAX_SHARDS } from './shard-of.js'
 /** The client protocol. Version 1 has no capabilities. */
 export const CLIENT_DIALECT = {
   oldest: 1,
-  newest: 6,
+  newest: 7,
   capabilities: {
     /** Writes can name subtrees that are one register, and new objects (`atomic`, `assigned`). */
     objects: 2,
@@ -64,6 +65,8 @@ export const CLIENT_DIALECT = {
     shards: 6,
     /** The client uses another server, too, and opened this connection because that one told it the address. */
     direct: 6,
+    /** Requests of a session can take turns. */
+    turns: 7,
   },
 } as const satisfies Dialect<string>
 
@@ -181,6 +184,9 @@ const fromClient = union({
 
   /** The client has dropped the sessions of so many `changed` messages of this connection. */
   dropped: [24, { changes: uint }],
+
+  /** See `TurnCalls` of @sojourn/core. */
+  turn: [25, { number, handle: key, choices: turns }],
 })
 
 const fromServer = union({

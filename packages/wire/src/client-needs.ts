@@ -36,6 +36,7 @@ const CHOICES: { readonly [choice in keyof Choices]: ClientCapability } = {
 /** True if a server needs the capability for this message. */
 export const needs = (said: FromClient, capability: ClientCapability): boolean => {
   if (capability === 'identity' && IDENTITY_REQUESTS.has(said.type)) return true
+  if (said.type === 'turn') return capability === 'turns'
   if (!('choices' in said) || said.choices === NOTHING) return false
   const choices: Choices = said.choices
   if (capability === 'identity' && IDENTITY_REASONS.has(choices.reason)) return true

@@ -16,6 +16,7 @@ import {
   MAX_SID_CHARS,
   MAX_SUBJECT_CHARS,
   TOKEN_BYTES,
+  TURN_STEPS,
 } from '@sojourn/core/internal'
 import { MAX_REGION_BYTES } from './region-name.js'
 import {
@@ -144,6 +145,8 @@ export const subjectEnds = sparse({
   ifKnown: flag,
   shard: uint,
 })
+export const turns = sparse({ step: word(TURN_STEPS), ticket: instance, pollMs: uint, place: uint })
+export type TurnChoices = Of<typeof turns>
 export type ReadChoices = Of<typeof reads>
 export type WriteChoices = Of<typeof writes>
 export type UpdateChoices = Of<typeof updates>

@@ -39,7 +39,7 @@ export type {
 } from './admin-status.js'
 export { connectionsOf } from './admin-status.js'
 export { callRate, callRates } from './call-rates.js'
-export { type Choices, callIn, callOf, choicesOf, requestOf, UNNUMBERED } from './client-calls.js'
+export { type Choices, callIn, callOf, choicesIn, choicesOf, requestOf, UNNUMBERED } from './client-calls.js'
 export { decodeData, encodeData, type PackedData, packData } from './client-data.js'
 export {
   type Answer,

@@ -45,6 +45,7 @@ interface Options {
   readonly sessions: SessionApi
   readonly clock: Clock
   readonly guestsWhenAway: boolean
+  readonly lock?: boolean
 }
 
 /** Limits that the manual states for an adapter. */
@@ -136,7 +137,7 @@ const expressApp = (middleware: AnyData[], handled: (request: AnyData) => Handle
 }
 
 /** The app that all others are compared with, if its store is the one in memory. */
-export const expressSessionApp = (store: Store, route: Route): App => {
+export const expressSessionApp = (store: Store, route: Route, around = <M>(middleware: M) => middleware): App => {
   const options = { secret: 'a secret', resave: false, saveUninitialized: false, rolling: true }
   const cookie = { maxAge: IDLE_MS, sameSite: 'lax' } as const
   const flash = createRequire(import.meta.url)('connect-flash')
@@ -167,7 +168,7 @@ export const expressSessionApp = (store: Store, route: Route): App => {
   }
   // express-session sends its cookie with any response, so nothing behind it may be public.
   const privately: Route = async (path, session) => ({ ...(await route(path, session)), headers: {} })
-  return expressApp([expressSession({ ...options, store, cookie }), flash()], handled, privately)
+  return expressApp([around(expressSession({ ...options, store, cookie })), flash()], handled, privately)
 }
 
 const h3App = (options: Options, route: Route): H3 =>
@@ -324,9 +325,10 @@ export const ADAPTERS: Record<string, Adapter> = {
   SojournStore: {
     answersEarly: true,
     foreignCookies: true,
-    start({ sessions, clock }, route) {
+    start({ sessions, clock, lock }, route) {
       const { subject, counters } = CONTRACT_OPTIONS
-      return expressSessionApp(new SojournStore({ sessions, clock, subject, counters }), route)
+      const store = new SojournStore({ sessions, clock, subject, counters })
+      return expressSessionApp(store, route, lock ? (middleware) => store.lock(middleware) : undefined)
     },
   },
 }

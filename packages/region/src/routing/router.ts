@@ -88,7 +88,8 @@ export class Router {
   /** Makes a call on one shard, after earlier calls about its sessions. It may answer with a value, or throw. */
   perform(shard: number, call: Call): unknown {
     if (call.declaration.gives === 'list') return this.#list(shard, call)
-    if (call.name === 'count') return this.performUnordered(shard, call)
+    // A call that waits for a turn must not delay the write of the holder.
+    if (call.name === 'count' || call.name === 'turn') return this.performUnordered(shard, call)
     const owner = this.#ownerOf(shard)
     if (owner === undefined || !this.#orders[shard]!.isClear(owner, call)) return this.#route(ordered(shard, call))
     if (!(owner instanceof OwnShard)) {

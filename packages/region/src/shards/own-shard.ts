@@ -64,6 +64,7 @@ export class OwnShard {
   async close(): Promise<void> {
     if (this.#state === 'open') this.#state = 'leaving'
     this.#grants.leaving()
+    this.replica.turns.wake()
     await this.#calls.idle()
     // The next owner does not know them.
     await this.#grants.leaving()

@@ -27,6 +27,7 @@ const NOTHING: Omit<ReplicaStatus, 'region'> = {
   unauthenticated: { connections: 0, evicted: 0 },
   certificateExpiresAt: undefined,
   pending: { commits: 0, writes: 0, reads: 0 },
+  turns: { held: 0, waiting: 0, refused: 0, expired: 0 },
   totals: {
     commits: 0,
     refused: {},

@@ -1,0 +1,22 @@
+/** The call by which the requests of a session take turns, and the times on which both sides rely (ADR 50). */
+import type { SessionKey } from './key.js'
+import type { TurnOptions } from './options.generated.js'
+
+/** The answer for a ticket that has the turn, and to `leave`. */
+export const GRANTED = 0
+
+/** A ticket that has not been heard of for so long loses its turn, or its place in the queue. */
+export const TURN_LEASE_MS = 3_000
+
+/** A shard that has just opened grants no turn for so long, so that holders can claim theirs again. */
+export const TURN_CLAIM_MS = 1_000
+
+/** For adapters, not for applications. */
+export interface TurnCalls {
+  /**
+   * Takes, keeps or leaves the turn of a session. Every step can be repeated.
+   * @returns {@link GRANTED}. Otherwise, `take` returns the ticket's place for the next `take`, and `keep` any other number
+   * @throws OVERLOADED; LINK_VERSION if the session is run by a version without turns
+   */
+  turn(handle: SessionKey, options: TurnOptions): Promise<number>
+}
