@@ -128,7 +128,7 @@ describe('unauthenticated callers', () => {
   test('[HOST-1] no version that both know, which the refusal says', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greeting('b'), min: 7, max: 9 }))
-    expect(remote.ended?.reason).toContain('the other side speaks versions 7 to 9, this side versions 1 to 2')
+    expect(remote.ended?.reason).toContain('the other side speaks versions 7 to 9, this side versions 1 to 3')
   })
 
   test('[HOST-2] the own proof, reflected', async () => {
@@ -301,7 +301,7 @@ describe('who answers when a region dials', () => {
       provingTo({ max: 1, capabilities: [] }, { version: 1 }),
     ],
     ['no capabilities, to a greeting that was changed on the way', 'LINK_SECRET', provingTo({ capabilities: [] })],
-    ['a version that it does not speak', 'LINK_VERSION', proving('b', 'listener', { version: 3 })],
+    ['a version that it does not speak', 'LINK_VERSION', proving('b', 'listener', { version: 9 })],
     ['a capability that it did not name', 'LINK_VERSION', proving('b', 'listener', { capabilities: ['flight'] })],
     ['a capability twice', 'LINK_VERSION', proving('b', 'listener', { capabilities: ['digest', 'digest'] })],
     ['the name of a third region', 'LINK_REGION', proving('c', 'listener')],

@@ -17,7 +17,7 @@ describe('links', () => {
   it('[WIRE-4] speak the latest version that both sides know, and say which', async () => {
     expect(a.status().links.c).toMatchObject({
       version: LINK_DIALECT.newest,
-      capabilities: ['digest', 'options', 'events'],
+      capabilities: ['digest', 'options', 'events', 'format'],
     })
     expect(a.status().links.b).toMatchObject({ version: undefined, capabilities: [] })
     const peers = { a: `ws://127.0.0.1:${a.address!.port}`, c: null }
@@ -33,7 +33,7 @@ describe('links', () => {
   })
 
   it.each([
-    ['a later version', { max: 9 }, LINK_DIALECT.newest, ['digest', 'options', 'events']],
+    ['a later version', { max: 9 }, LINK_DIALECT.newest, ['digest', 'options', 'events', 'format']],
     ['a capability that is unknown here', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
     ['an older version', OLDER, 1, []],
   ] as const)('[WIRE-4] %s of a peer is met', async (_what, speech, version, capabilities) => {

@@ -21,6 +21,7 @@ type Region = (typeof REGIONS)[number]
 type Build = 'older' | 'newer'
 const TOKEN = 'a-client-token-of-the-tests'
 const OLDER = ['--links-max-version', '1', '--clients-max-version', '1']
+const HELD = ['--max-format', '4']
 
 const opened = new Opened()
 afterEach(() => opened.close())
@@ -63,7 +64,7 @@ class Cluster {
     const ports = ['links', 'clients', 'admin'].flatMap((listener) => [`--${listener}-port`, '0'])
     const quick = ['--links-heartbeat', '50ms', '--links-max-reconnect-delay', '100ms', '--ready-peer-wait', '500ms']
     const places = ['--region', region, '--data', join(this.#data, region), '--peers', peers.join(',')]
-    const server = await startServerProcess([...places, ...ports, ...quick, ...(build === 'older' ? OLDER : [])], {
+    const server = await startServerProcess([...places, ...ports, ...quick, ...(build === 'older' ? OLDER : HELD)], {
       SOJOURN_SECRET: SECRET,
       SOJOURN_TOKENS: `app:write:${TOKEN}`,
     })

@@ -135,6 +135,16 @@ const differenceText = (asked: readonly RegionReport[], paint: Paint): string | 
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
+/** Names the regions that do not have the newest format, and why; undefined if there are none. */
+const formatText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
+  const lines = asked.flatMap(({ region, status }) => {
+    const { current, reasons = [] } = status?.replica.format ?? {}
+    const why = reasons.join('; ').replace(/\p{C}/gu, '?')
+    return why === '' ? [] : paint('yellow', `${region} keeps format ${current}, in which arrays do not merge: ${why}`)
+  })
+  return lines.length > 0 ? lines.join('\n') : undefined
+}
+
 const statusText = (asked: readonly RegionReport[], { paint }: Output): string =>
   [
     regionTable(asked, paint),
@@ -144,6 +154,7 @@ const statusText = (asked: readonly RegionReport[], { paint }: Output): string =
     sinkText(asked, paint),
     encryptionTable(asked, paint),
     differenceText(asked, paint),
+    formatText(asked, paint),
     lossText(asked, paint),
   ]
     .filter((part) => part !== undefined)

@@ -102,6 +102,7 @@ export { durationMs, parseDuration, shortPeriod, shortTimeout, warnOfShort } fro
 export * from './edge.js'
 export { asUncertain, httpStatusOf, parseError } from './errors.js'
 export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind, PARTIAL_SUFFIX } from './event-sink.js'
+export { FORMATS } from './formats.js'
 export {
   type Authentication,
   compareAuthentications,

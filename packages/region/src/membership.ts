@@ -87,8 +87,8 @@ export const joinRegion = async (
   const member = { id, address: advertisedUrl(listening, settings.advertise) }
   const marks = marksOf(settings.shared, host.isCommand === true)
   const guests = new Guests({ marks, needsSecret: settings.secret !== '', clock, failed })
-  const storage = await enter(settings, host, withMarks(member, marks), failed).catch((error: unknown) =>
-    processes.close().then(() => Promise.reject(error)),
+  const storage = await enter(settings, host, withMarks(member, marks, settings.maxFormat), failed).catch(
+    (error: unknown) => processes.close().then(() => Promise.reject(error)),
   )
   shards = new Shards({
     storage,
@@ -114,6 +114,7 @@ export const joinRegion = async (
         isOwner,
         { shard, shards: storage.shards },
         settings.archive,
+        guests,
       ),
     opened: (own) => {
       own.replica.on('committed', (keys) => served.changed('committed', keys))

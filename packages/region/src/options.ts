@@ -3,6 +3,7 @@ import { resolve } from 'node:path'
 import {
   type Clock,
   type EventSink,
+  FORMATS,
   type Level,
   type Lifetimes,
   type Limits,
@@ -19,6 +20,7 @@ import { archiveSink } from '@sojourn/events'
 import { eventSettings, type Ports, type ReplicaOptions } from '@sojourn/replica'
 import { withinLifetime } from '@sojourn/replica/options'
 import { IN_MEMORY } from '@sojourn/store'
+import { LINK_DIALECT } from '@sojourn/wire'
 import { aloneEngine, directoryEngine, processesIn } from './directory.js'
 import { databaseEngine } from './engines.js'
 import type { RegionHost } from './host.js'
@@ -54,6 +56,8 @@ export interface RegionSettings {
   /** The sink of the option `archive`, which all shards share. */
   readonly archive: EventSink | undefined
   readonly shared: SharedSettings
+  /** The latest format that the options of this process allow. */
+  readonly maxFormat: number
   readonly lifetimes: Lifetimes
   /** Undefined without a limit. */
   readonly maxPerSubject: number | undefined
@@ -106,6 +110,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     links,
     archive,
     shared: { ...settings, session, sinks: events.isOn ? events.sinks.map(({ name }) => name) : undefined },
+    maxFormat: settings.links.maxVersion < LINK_DIALECT.capabilities.format ? FORMATS.first : settings.maxFormat,
     lifetimes: {
       idleTimeoutMs: session.idleTimeout,
       maxLifetimeMs: session.maxLifetime,

@@ -4,6 +4,7 @@ import type { EventSink, Random } from '@sojourn/core'
 import type { LinkShard } from '@sojourn/wire'
 import type { ReplicaOptions } from './options.js'
 import { resolveOptions } from './options.js'
+import type { FormatHost } from './peering/format-gate.js'
 import { Replica } from './replica.js'
 import { Runtime } from './runtime.js'
 
@@ -29,8 +30,9 @@ export const openShard = async (
   isOwner: () => boolean,
   shard?: LinkShard,
   archiveSink?: EventSink,
+  formatHost?: FormatHost,
 ): Promise<Replica> =>
-  new Replica(await Runtime.open(resolveOptions(options, newId, isOwner, shard, archiveSink), true))
+  new Replica(await Runtime.open(resolveOptions(options, newId, isOwner, shard, archiveSink, formatHost), true))
 
 export {
   type Authenticated,
@@ -83,6 +85,8 @@ export type { EventPage } from './outbox/history.js'
 export { eventSettings } from './outbox/settings.js'
 /** @internal */
 export { CertificateWatch } from './peering/certificate-watch.js'
+/** @internal */
+export type { FormatHost } from './peering/format-gate.js'
 export type { LinkChange } from './peering/link-history.js'
 export { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 export { Replica } from './replica.js'

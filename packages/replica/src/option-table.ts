@@ -5,6 +5,7 @@ import {
   choiceRule,
   DURATION_OR_ZERO_RULE,
   DURATION_RULE,
+  FORMATS,
   group,
   isAddress,
   LEVEL_RULE,
@@ -219,6 +220,11 @@ export const REPLICA_OPTIONS = {
     typedOption<Fsync>('Fsync', choiceRule<Fsync>(['always', 'everysec', 'never'])),
     'everysec',
     'When writes are synced to the disk. A power cut can take nothing (`always`), the last second (`everysec`), or more (`never`)',
+  ),
+  maxFormat: option(
+    wholeRule(FORMATS.first, FORMATS.newest),
+    FORMATS.newest,
+    'The latest format to switch to. With 4, arrays do not merge, and you can return to a version without this option',
   ),
   erasureInterval: option(
     DURATION_RULE,

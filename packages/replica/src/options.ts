@@ -24,6 +24,7 @@ import { TrustedClock } from './agreement/trusted-clock.js'
 import { optionFaults, withinLifetime } from './option-faults.js'
 import { ENCRYPTION_RULE, MIN_SECRET_CHARS, PEERS_RULE, REPLICA_OPTIONS } from './option-table.js'
 import { eventSettings } from './outbox/settings.js'
+import type { FormatHost } from './peering/format-gate.js'
 import { hashShared } from './peering/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 import { engineOf } from './storage-check.js'
@@ -124,6 +125,14 @@ export const certificatesOf = (tls: Tls, region: string, peers: Iterable<string>
 const linkedBy = (listen: object | undefined, { size }: ReadonlyMap<string, unknown>): string | undefined =>
   listen ? 'listen' : size > 0 ? 'peers' : undefined
 
+const linkSettings = (links: ReturnType<typeof read>['links']) => ({
+  heartbeatMs: links.heartbeat,
+  linkTimeoutMs: links.timeout,
+  maxReconnectDelayMs: links.maxReconnectDelay,
+  digestIntervalMs: links.digestInterval,
+  speech: speechOf(LINK_DIALECT, links.maxVersion),
+})
+
 /**
  * @param newId creates ids of sessions
  * @param isOwner returns false if another process may have taken the store over
@@ -135,6 +144,7 @@ export const resolveOptions = (
   isOwner = () => true,
   { shard, shards } = ONLY_SHARD,
   archiveSink?: EventSink,
+  formatHost?: FormatHost,
 ) => {
   const settings = read(given)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
@@ -182,11 +192,9 @@ export const resolveOptions = (
     erasureIntervalMs: others.erasureInterval,
     maxClockSkewMs: maxClockSkew,
     purgeGraceMs: others.purgeGrace,
-    heartbeatMs: links.heartbeat,
-    linkTimeoutMs: links.timeout,
-    maxReconnectDelayMs: links.maxReconnectDelay,
-    digestIntervalMs: links.digestInterval,
-    speech: speechOf(LINK_DIALECT, links.maxVersion),
+    ...linkSettings(links),
+    maxFormat: others.maxFormat,
+    formatHost,
     limits,
     ports: {
       clock: new TrustedClock({

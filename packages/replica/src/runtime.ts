@@ -109,8 +109,7 @@ export class Runtime {
     })
     this.logins = new Logins(settings, store.actor, this.subjects)
     this.links = this.#makeLinks()
-    const { certificates } = settings
-    this.#certificates = new CertificateWatch({ certificates, clock, failed })
+    this.#certificates = new CertificateWatch({ certificates: settings.certificates, clock, failed })
     clock.watch(() => this.#clockChanged())
   }
 
@@ -263,6 +262,7 @@ export class Runtime {
       await runtime.close()
       throw error
     }
+    runtime.links.format.start()
     runtime.#reportRecovery()
     runtime.healing.confirmLater()
     runtime.reaper.start()

@@ -41,6 +41,7 @@ export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
     recentBytes: store.tail.bytes,
     store: store.figures,
     losses: runtime.losses.length > 0 ? [...runtime.losses] : undefined,
+    format: links.format.status,
     events: runtime.outbox.status,
     encryption: runtime.rekey?.status,
     unauthenticated: { ...links.unauthenticated },

@@ -20,6 +20,7 @@ export const replicaOptions = ({ settings, from, secret, acceptedSecret, subject
     session,
     consistency,
     fsync,
+    maxFormat: settings.maxFormat,
     erasureInterval,
     maxClockSkew,
     purgeGrace,

@@ -1,14 +1,21 @@
 /** Encodes journal entries: the commits of one turn of the event loop, or the store's progress (docs/formats.md). */
 import type { SessionKey, WriteId } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, CALLER_BYTES, isSojournError, KEY_BYTES, keyOfItem } from '@sojourn/core/internal'
-import type { Origin } from './index/session-index.js'
 import {
-  checkFormat,
+  ByteReader,
+  ByteWriter,
+  CALLER_BYTES,
+  FORMATS,
+  isSojournError,
+  KEY_BYTES,
+  keyOfItem,
+} from '@sojourn/core/internal'
+import type { Origin } from './index/session-index.js'
+import { checkFormat } from './store-format.js'
+import {
   type Incarnation,
   type Progress,
   readIncarnation,
   readProgress,
-  STORE_FORMAT,
   writeIncarnation,
   writeProgress,
 } from './store-state.js'
@@ -52,6 +59,8 @@ export const notesIn = (bytes: Uint8Array): Notes | undefined => {
 
 /** One entry, with its parts in this order. */
 export interface EntryContent {
+  /** The format of the store. Default: the first one that this version writes. */
+  readonly format?: number
   /** Set at the start of an incarnation. */
   readonly incarnation: Incarnation | undefined
   readonly commits: readonly JournalCommit[]
@@ -86,9 +95,10 @@ const NUMBER_BYTES = 6
 const counts = Buffer.alloc(KEY_BYTES - CALLER_BYTES)
 const writer = new ByteWriter(16 * 1024)
 
-export const encodeEntry = ({ incarnation, commits, writeIds, progress }: EntryContent, notes?: Notes): Uint8Array => {
+export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array => {
+  const { format = FORMATS.first, incarnation, commits, writeIds, progress } = content
   if (notes) writer.u8(WITH_NOTES).f64(notes.time).uint(notes.sequence).bytes(notes.bytes)
-  writer.uint(STORE_FORMAT)
+  writer.uint(format)
   if (incarnation) writeIncarnation(writer.u8(PART.incarnation), incarnation)
   let feed: string | undefined
   for (const { key, sequence, base, item, origin } of commits) {
@@ -122,7 +132,7 @@ export const commitsIn = (bytes: Uint8Array): readonly JournalCommit[] | undefin
 export const decodeEntry = (bytes: Uint8Array): EntryContent => {
   const from = new ByteReader(bytes, 'STORE_CORRUPT')
   if (bytes[0] === WITH_NOTES) readNotes(from)
-  checkFormat(from.uint(), 'the journal')
+  const format = checkFormat(from.uint(), 'the journal')
   let incarnation: Incarnation | undefined
   let progress: Progress | undefined
   const commits: JournalCommit[] = []
@@ -153,5 +163,5 @@ export const decodeEntry = (bytes: Uint8Array): EntryContent => {
       commits.push({ key: keyOfItem(item), sequence, base, item, origin })
     } else from.fail('an entry has an unknown part')
   }
-  return { incarnation, commits, writeIds, progress }
+  return { format, incarnation, commits, writeIds, progress }
 }

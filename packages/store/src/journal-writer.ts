@@ -3,6 +3,7 @@ import type { Clock, Journal, Timer, WriteId } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { encodeEntry, type JournalCommit, type Notes } from './journal-entry.js'
 import type { JournalNotes } from './journal-notes.js'
+import type { StoreFormat } from './store-format.js'
 import type { Incarnation, Progress } from './store-state.js'
 import type { WriteIds } from './write-ids.js'
 
@@ -16,6 +17,7 @@ export interface JournalWriterOptions<C> {
   readonly journal: Journal
   readonly notes: JournalNotes
   readonly writeIds: WriteIds
+  readonly format: Pick<StoreFormat, 'current'>
   readonly clock: Clock
   readonly fsync: Fsync
   readonly maxPending: number
@@ -126,8 +128,9 @@ export class JournalWriter<C extends JournalCommit> {
 
   /** Starts an incarnation. Call it before anything else is appended. */
   async begin(incarnation: Incarnation): Promise<void> {
-    const { journal, fsync, progress } = this.#options
-    const appending = journal.append(this.#head, encodeEntry({ incarnation, commits: [], progress: progress() }))
+    const { journal, fsync, format, progress } = this.#options
+    const entry = encodeEntry({ format: format.current, incarnation, commits: [], progress: progress() })
+    const appending = journal.append(this.#head, entry)
     this.#isRemote = appending !== undefined
     await appending
     this.#head++
@@ -186,7 +189,8 @@ export class JournalWriter<C extends JournalCommit> {
       batch.notes = notes.take(batch.commits)
       const progress = this.#isProgressDue ? this.#options.progress() : undefined
       const { commits, writeIds } = batch
-      const entry = encodeEntry({ incarnation: undefined, commits, writeIds, progress }, batch.notes)
+      const format = this.#options.format.current
+      const entry = encodeEntry({ format, incarnation: undefined, commits, writeIds, progress }, batch.notes)
       const appending = journal.append(this.#head, entry)
       if (appending === undefined && fsync !== 'always') this.#settle(batch)
       else this.#running = this.#finish(batch, appending)

@@ -6,13 +6,14 @@ import type { Origin } from './index/session-index.js'
 import type { VersionSum } from './index/version-sums.js'
 
 /**
- * The first byte of each kind of key: data keys, the time of the last erasure, data for the next process (only while
+ * The first byte of each kind of key: data keys, the time of the last erasure, the format, data for the next process (only while
  * closed), copies of the index, readers of the journal, records, the store's state, records in doubt, and ids
  * of writes. Add new kinds to `encryption/rekey.ts`, which otherwise deletes the keys that they were sealed with.
  */
 const SPACE = {
   dataKeys: 0x64,
   erased: 0x65,
+  format: 0x66,
   handover: 0x68,
   index: 0x69,
   readers: 0x6a,
@@ -30,6 +31,8 @@ export const isDataKeyRow = (row: Uint8Array): boolean => row[0] === SPACE.dataK
 export const STATE_KEY: Uint8Array = Uint8Array.of(SPACE.state)
 
 export const ERASED_KEY: Uint8Array = Uint8Array.of(SPACE.erased)
+
+export const FORMAT_KEY: Uint8Array = Uint8Array.of(SPACE.format)
 
 export const READERS_KEY: Uint8Array = Uint8Array.of(SPACE.readers)
 
@@ -58,8 +61,9 @@ export const keyOfRecordRow = (row: Uint8Array): SessionKey =>
 
 export const isRecordRow = (row: Uint8Array): boolean => row[0] === SPACE.record && row.length === 1 + KEY_BYTES
 
-/** True if a key belongs to a row that this version writes. */
-export const isRowKey = (row: Uint8Array): boolean => isRecordRow(row) || (row.length === 1 && row[0] === SPACE.state)
+/** True if a key belongs to a row that a copy may have. */
+export const isRowKey = (row: Uint8Array): boolean =>
+  isRecordRow(row) || (row.length === 1 && (row[0] === SPACE.state || row[0] === SPACE.format))
 
 /** A checksum before every value, because LevelDB does not detect flipped bits. Little endian. */
 const CHECKSUM_BYTES = 4

@@ -43,6 +43,7 @@ export class RecordStore {
   readonly notes: Parts<Pending>['notes']
   readonly writeIds: Pick<Parts<Pending>['writeIds'], 'has'>
   readonly doubts: Parts<Pending>['doubts']
+  readonly format: Parts<Pending>['format']
   /** The named readers of the journal. */
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>
   readonly #options: RecordStoreOptions
@@ -62,10 +63,8 @@ export class RecordStore {
     this.#parts = parts
     this.#index = index
     this.recovered = recovered
-    this.notes = parts.notes
-    this.writeIds = parts.writeIds
-    this.readers = parts.readers
-    this.doubts = parts.doubts
+    ;({ notes: this.notes, writeIds: this.writeIds, readers: this.readers } = parts)
+    ;({ doubts: this.doubts, format: this.format } = parts)
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
     this.#head = this.#committed = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
@@ -376,8 +375,8 @@ export class RecordStore {
 
   /** @internal */
   stateAt(checkpoint: number, indexRows = 0): StoreState {
-    const { actor, lineage } = this
-    return { actor, lineage, ...this.progress, head: this.#committed, checkpoint, indexRows, isIndexCurrent: true }
+    const known = { format: this.format.current, actor: this.actor, lineage: this.lineage }
+    return { ...known, ...this.progress, head: this.#committed, checkpoint, indexRows, isIndexCurrent: true }
   }
 
   /** A copy of the store for `fillStore`. No record is older than the first step. */

@@ -24,6 +24,7 @@ import {
   rowOf,
   STATE_KEY,
 } from './record-row.js'
+import type { StoreFormat } from './store-format.js'
 import { decodeState, encodeState, type Incarnation, type Progress, type StoreState } from './store-state.js'
 import type { WriteIds } from './write-ids.js'
 
@@ -101,6 +102,7 @@ interface RecoveryOptions {
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
   readonly writeIds: WriteIds
+  readonly format: StoreFormat
   readonly doubts: Pick<Doubts, 'add'>
   readonly state: NotedState | undefined
   readonly now: number
@@ -293,7 +295,8 @@ class Recovery {
     await storage.rows.write(writes, state.unreached > 0)
   }
 
-  async #take({ incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
+  async #take({ format = 0, incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
+    this.#options.format.raise(format)
     for (const id of writeIds) this.#options.writeIds.add(id, true)
     this.#incarnation = incarnation ?? this.#incarnation
     if (this.#lostFrom === undefined) this.#progress = progress ?? this.#progress

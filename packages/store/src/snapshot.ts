@@ -1,16 +1,18 @@
 /** Copies a running store key by key, and fills a new store from a copy. */
 import type { Clock, MaybePromise, Row, RowWrite, SessionKey, StorageEngine } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { FORMATS, SojournError } from '@sojourn/core/internal'
 import type { IndexView } from './index/index-view.js'
 import { isFlat, migratedRows } from './migration/flat-rows.js'
 import type { Journaled } from './record-reader.js'
-import { encodeRecordRow, isRowKey, recordRowKey, rowOf, STATE_KEY } from './record-row.js'
+import { encodeRecordRow, FORMAT_KEY, isRowKey, recordRowKey, rowOf, STATE_KEY } from './record-row.js'
+import { formatIn, formatRows, type StoreFormat } from './store-format.js'
 import { encodeState, type StoreState } from './store-state.js'
 
 /** The part of the store that is copied. */
 export interface Snapshotted {
   readonly committed: number
   readonly index: IndexView
+  readonly format: Pick<StoreFormat, 'current'>
   stateAt(checkpoint: number): StoreState
   readAhead(keys: readonly SessionKey[], at: number): void
   journaled(key: SessionKey): MaybePromise<Journaled>
@@ -27,6 +29,8 @@ export const snapshotRows = async function* (store: Snapshotted, clock: Clock): 
   const state = { ...store.stateAt(0), head: store.committed }
   const cursor = store.index.openFeed(store.committed)
   try {
+    // First, so that an earlier version refuses the copy before it has written anything.
+    if (store.format.current > FORMATS.first) yield formatRows(store.format.current)
     for (const keys of store.index.keys())
       for (let start = 0; start < keys.length; start += ROWS_A_CHUNK) {
         yield await rowsOf(store, keys.slice(start, start + ROWS_A_CHUNK))
@@ -44,7 +48,8 @@ export const snapshotRows = async function* (store: Snapshotted, clock: Clock): 
       // copy's state.
       if (changed.length < ROWS_A_CHUNK) break
     }
-    yield [[STATE_KEY, encodeState(state)]]
+    const format = store.format.current
+    yield [...(format === state.format ? [] : formatRows(format)), [STATE_KEY, encodeState({ ...state, format })]]
   } finally {
     store.index.closeFeed(cursor)
   }
@@ -103,6 +108,7 @@ export const fillStore = async (
     for await (const chunk of presentRows(rows)) {
       const writes = chunk.flatMap(([key, value]): RowWrite[] => {
         if (!isRowKey(key)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
+        if (Buffer.compare(key, FORMAT_KEY) === 0) formatIn(value, 'the copy')
         return isForeign && Buffer.compare(key, STATE_KEY) === 0 ? [] : [{ type: 'put', key, value }]
       })
       count += writes.length

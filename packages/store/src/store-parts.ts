@@ -24,6 +24,7 @@ import { JournalReaders } from './journal-readers.js'
 import { type Fsync, JournalWriter } from './journal-writer.js'
 import { STATE_KEY, WRITE_IDS_KEY } from './record-row.js'
 import { type Recovered, readState, recover } from './recovery.js'
+import { formatRows, StoreFormat } from './store-format.js'
 import { encodeState, type Incarnation, nextIncarnation, type Progress, type StoreState } from './store-state.js'
 import { WriteIds } from './write-ids.js'
 
@@ -79,6 +80,7 @@ export interface Parts<C extends JournalCommit> {
   readonly readers: JournalReaders
   readonly notes: JournalNotes<Annotator>
   readonly writeIds: WriteIds
+  readonly format: StoreFormat
   /** The writes that are stored with the state of a checkpoint. */
   readonly beside: (checkpoint: number) => readonly RowWrite[]
   readonly erasure: Erasure
@@ -103,6 +105,9 @@ export const openParts = async <C extends JournalCommit>(
   }
 }
 
+const formatWrites = ({ current }: StoreFormat): RowWrite[] =>
+  formatRows(current).map(([key, value]) => ({ type: 'put', key, value }))
+
 const partsOf = async <C extends JournalCommit>(
   storage: CompleteStorage,
   options: PartsOptions,
@@ -111,15 +116,18 @@ const partsOf = async <C extends JournalCommit>(
   const { clock, random, fsync, limits, maxLifetimeMs, isShard, failed, fenced } = options
   const { journal, rows } = storage
   const state = await readState(storage)
+  const format = await StoreFormat.open(rows)
+  format.raise(state?.format ?? 0)
   const writeIds = new WriteIds(clock)
   if (isShard) writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
-  const beside = (through: number) => (isShard ? [writeIds.noted(through)] : [])
+  const beside = (through: number) => [...formatWrites(format), ...(isShard ? [writeIds.noted(through)] : [])]
   const index = new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
   const notes = new JournalNotes<Annotator>({ journal, clock, maxBytes: limits.maxRecentBytes, writer: () => writer })
   const writer: JournalWriter<C> = new JournalWriter<C>({
     journal,
     notes,
     writeIds,
+    format,
     clock,
     fsync,
     maxPending: limits.maxPendingCommits,
@@ -139,7 +147,7 @@ const partsOf = async <C extends JournalCommit>(
   )
   const now = clock.now()
   const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
-  const recovered = await recover({ storage, index, checkpoint, doubts, writeIds, state, now, corruptDueAt })
+  const recovered = await recover({ storage, index, checkpoint, doubts, writeIds, format, state, now, corruptDueAt })
   const inherited = await takeOver(storage, index, recovered)
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
@@ -154,7 +162,7 @@ const partsOf = async <C extends JournalCommit>(
     failed,
   })
   await erasure.start()
-  const parts = { storage, index, checkpoint, doubts, readers, notes, writeIds, beside, erasure, writer }
+  const parts = { storage, index, checkpoint, doubts, readers, notes, writeIds, format, beside, erasure, writer }
   return { ...parts, recovered, incarnation, inherited }
 }
 

@@ -1,24 +1,8 @@
 /** The state of a store besides its records: its feed, its lineage, and its progress on other feeds. */
 import type { ActorId, Ancestor, FeedId, Held } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, SojournError, VERSION } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, FORMATS, SojournError } from '@sojourn/core/internal'
 import { STATE_KEY, seal, unseal } from './record-row.js'
-
-/**
- * The version of all stored data. Format 3, without subjects, is read as it is. Format 1 is converted when a directory
- * is opened (see `migration/`). Format 2 was used by a few builds, and nothing reads it.
- */
-export const STORE_FORMAT = 4
-const OLDEST_FORMAT = 3
-
-/** @throws STORE_FORMAT for an unsupported format @param what the name of the data, for the error */
-export const checkFormat = (format: number, what: string): void => {
-  if (format >= OLDEST_FORMAT && format <= STORE_FORMAT) return
-  const read = `${OLDEST_FORMAT} to ${STORE_FORMAT}`
-  throw new SojournError(
-    'STORE_FORMAT',
-    `${what} has format ${format}, and this build (${VERSION}) reads formats ${read}`,
-  )
-}
+import { checkFormat } from './store-format.js'
 
 /** The limit of remembered incarnations. A peer that was offline for more of them receives the whole feed. */
 const MAX_ANCESTORS = 32
@@ -41,6 +25,8 @@ export interface Progress {
 
 /** Written by a checkpoint, when the rows contain everything up to an entry. */
 export interface StoreState extends Incarnation, Progress {
+  /** Default: the first one that this version writes. */
+  readonly format?: number
   /** The last assigned sequence. */
   readonly head: number
   /** Only journal entries after this one are needed. */
@@ -72,7 +58,12 @@ export const readProgress = (from: ByteReader): Progress => ({ expiredThrough: f
 
 /** Encodes the value of the state's row. */
 export const encodeState = (state: StoreState): Uint8Array => {
-  const out = new ByteWriter().uint(STORE_FORMAT).uint(state.head).uint(state.checkpoint).uint(state.indexRows)
+  const { format = FORMATS.first } = state
+  const out = new ByteWriter()
+    .uint(Math.max(format, FORMATS.first))
+    .uint(state.head)
+    .uint(state.checkpoint)
+    .uint(state.indexRows)
   writeIncarnation(out, state)
   writeProgress(out, state)
   return seal(STATE_KEY, out.finish())
@@ -83,10 +74,9 @@ export const decodeState = (row: Uint8Array): StoreState => {
   const body = unseal(STATE_KEY, row)
   if (body === undefined) throw new SojournError('STORE_CORRUPT', 'the state of the store fails its checksum')
   const from = new ByteReader(body, 'STORE_CORRUPT')
-  const format = from.uint()
-  checkFormat(format, 'the directory')
-  const counted = { head: from.uint(), checkpoint: from.uint(), indexRows: from.uint() }
-  return { ...counted, isIndexCurrent: format === STORE_FORMAT, ...readIncarnation(from), ...readProgress(from) }
+  const format = checkFormat(from.uint(), 'the directory')
+  const counted = { format, head: from.uint(), checkpoint: from.uint(), indexRows: from.uint() }
+  return { ...counted, isIndexCurrent: format >= FORMATS.first, ...readIncarnation(from), ...readProgress(from) }
 }
 
 /** The next incarnation, whose feed continues after `head`. */

@@ -121,6 +121,15 @@ const replica = struct({
   }),
   /** Data that was lost before the store was opened and that no other region has, described for people. */
   losses: maybe(list(text())),
+  /** Undefined for earlier versions, and for a process that runs no shard. */
+  format: maybe(
+    struct({
+      /** The format of the store. From 5 on, arrays merge and the later write wins. */
+      current: count,
+      /** The reasons why it is not the newest, for people. */
+      reasons: list(text()),
+    }),
+  ),
   /** Undefined without the options `events` and `archive`. */
   events: maybe(events),
   /** Undefined for a store without encryption. */

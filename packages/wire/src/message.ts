@@ -8,7 +8,7 @@ import { bytes, flag, hex, list, type MessageOf, type Of, optional, struct, text
 /** The link protocol. Version 1 has no capabilities. */
 export const LINK_DIALECT = {
   oldest: 1,
-  newest: 2,
+  newest: 3,
   capabilities: {
     /** Compares checksums by the messages `digest` and `versions`. */
     digest: 2,
@@ -16,6 +16,8 @@ export const LINK_DIALECT = {
     options: 2,
     /** Sends and takes `delivered`. */
     events: 2,
+    /** Reads format 5, and sends and takes `format`. */
+    format: 3,
   },
 } as const satisfies Dialect<string>
 export type LinkCapability = keyof typeof LINK_DIALECT.capabilities
@@ -198,6 +200,17 @@ const messages = union({
       sinks: list(struct({ name: text(64), after: eventMark, through: eventMark }), 64),
     },
   ],
+
+  /** At the start of a link, and after each change. It precedes all records and items of a new format. */
+  format: [
+    18,
+    {
+      /** The format of the sender's store. */
+      current: uint,
+      /** The latest format that its settings and the processes of its region allow. */
+      allowed: uint,
+    },
+  ],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -207,6 +220,7 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   versions: 'digest',
   options: 'options',
   delivered: 'events',
+  format: 'format',
 }
 
 type Typed<T extends Message['type']> = Extract<Message, { type: T }>

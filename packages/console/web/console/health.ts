@@ -72,6 +72,9 @@ const statusFindings = function* (name: string, status: AdminStatus, now: number
       `${name} has shards without a server`,
       'Calls for their sessions wait until a server takes over.',
     )
+  const { current, reasons: waits = [] } = replica.format ?? {}
+  if (waits.length > 0)
+    yield finding('muted', `${name} keeps format ${current}`, `Arrays do not merge yet: ${waits.join('; ')}.`)
   if (replica.encryption?.failure)
     yield finding('warn', `The rekey of ${name} failed`, sentence(replica.encryption.failure))
   for (const [listener, at] of Object.entries(status.certificates)) {

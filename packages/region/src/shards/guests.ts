@@ -1,9 +1,11 @@
 /**
  * Decides which processes run shards. The others are guests, which only make calls: commands while an app runs, and
- * processes whose settings are not those of the region (ADR 44). Each process decides alone, from the same roster.
+ * processes whose settings are not those of the region (ADR 44), or that cannot read its format (ADR 48). Each process
+ * decides alone, from the same roster.
  */
-import { type Clock, type Member, type Roster, SojournError } from '@sojourn/core/internal'
-import { conflictOf, differences, type Marks, marksIn, withoutMarks } from './setting-marks.js'
+import { type Clock, FORMATS, type Member, type Roster, SojournError } from '@sojourn/core/internal'
+import type { FormatHost } from '@sojourn/replica'
+import { conflictOf, differences, formatOf, type Marks, marksIn, withoutMarks } from './setting-marks.js'
 
 /** A roster, and what follows from the settings of its members. */
 export interface Roles {
@@ -68,12 +70,16 @@ export interface GuestsOptions {
   readonly failed: (error: unknown) => void
 }
 
-export class Guests {
+export class Guests implements FormatHost {
   readonly #options: GuestsOptions
   /** The settings of the region, if they differ from those of this process. */
   #others: Marks | undefined
   /** When to report the difference, monotonic. Infinite once it was reported. */
   #reportAt: number | undefined
+  /** Those of the last roster, with marks. */
+  #members: readonly Member[] = []
+  /** True if a shard has the newest format. */
+  #isReached = false
 
   constructor(options: GuestsOptions) {
     this.#options = options
@@ -82,6 +88,7 @@ export class Guests {
   /** @param listed as the storage has it, with marks */
   rolesIn(listed: Roster): Roles {
     const { marks, needsSecret } = this.#options
+    this.#members = listed.members
     const ruling = rulingIn(listed, needsSecret)
     const hasApp = !listed.members.every(isCommand)
     const runs = (member: Member) =>
@@ -99,9 +106,21 @@ export class Guests {
         () => true,
         (owner) => !(isApp && isCommand(owner)),
       ),
-      runners: among(runs),
+      runners: among((member) => runs(member) && !(this.#isReached && formatOf(member) === undefined)),
       isGuest: isApp ? differs : hasApp,
     }
+  }
+
+  obstacle(): string | undefined {
+    // A command knows neither the peers of the app nor its `maxFormat`.
+    if (this.#options.marks.role === 'command') return 'a command runs the region'
+    const behind = this.#members.find((member) => (formatOf(member) ?? 0) < FORMATS.newest)
+    if (behind === undefined) return undefined
+    return `process ${behind.id} ${formatOf(behind) ? 'has a lower maxFormat' : 'runs an earlier version'}`
+  }
+
+  reached(): void {
+    this.#isReached = true
   }
 
   #noteDifference(others: Marks | undefined): void {

@@ -43,11 +43,17 @@ export const marksOf = (settings: SharedSettings, isCommand: boolean): Marks => 
 
 const QUERY = '/?'
 
-/** The marks are the query of the address, which every engine stores and earlier versions ignore. */
-export const withMarks = ({ id, address }: Member, marks: Marks): Member => ({
+/**
+ * The marks are the query of the address, which every engine stores and earlier versions ignore.
+ * @param format the latest one that the process allows. It stands apart, because it makes no process a guest
+ */
+export const withMarks = ({ id, address }: Member, marks: Marks, format: number): Member => ({
   id,
-  address: `${address}${QUERY}${new URLSearchParams(marks as Record<string, string>)}`,
+  address: [address, new URLSearchParams(marks as Record<string, string>), format].join(QUERY),
 })
+
+/** The latest format that a process allows. Undefined if its version reads none after 4. */
+export const formatOf = ({ address }: Member): number | undefined => Number(address.split(QUERY)[2]) || undefined
 
 export const withoutMarks = ({ id, address }: Member): Member => ({ id, address: address.split(QUERY)[0]! })
 

@@ -131,6 +131,8 @@ export class Handshake {
     const { region, secret, speech } = this.#options
     if (message.magic !== LINK_MAGIC)
       throw new SojournError('LINK_VERSION', 'the first frame is not a greeting of this protocol')
+    // So that the status of the link names the reason.
+    this.#peer = message.region
     const agreement = meet(speech, message)
     this.#admit(message.region)
     this.#transcript = { dialer: message, listener: { ...agreement, region, nonce: this.#nonce } }

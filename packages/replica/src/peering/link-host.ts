@@ -6,6 +6,7 @@ import type { QuorumReads } from '../agreement/quorum-reads.js'
 import type { RecordRepair } from '../agreement/record-repair.js'
 import type { TrustedClock } from '../agreement/trusted-clock.js'
 import type { Outbox } from '../outbox/outbox.js'
+import type { FormatGate } from './format-gate.js'
 import type { Intake } from './intake.js'
 import type { ReplicationProgress } from './replication-progress.js'
 import type { LastFrame } from './segments.js'
@@ -39,6 +40,7 @@ export interface LinkHost<Link> {
   readonly digests: Digests
   readonly outbox: Pick<Outbox, 'greet' | 'heard'>
   readonly options: SharedOptions
+  readonly format: FormatGate
   moved(link: Link, state: 'live' | 'lagging'): void
   failed(error: unknown): void
 }

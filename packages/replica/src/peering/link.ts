@@ -142,6 +142,7 @@ export class Link {
 
   /** Starts to send. Call it after the link was registered with the host. */
   start(): void {
+    this.#host.format.greet(this)
     // The holdings in the hello count as an acknowledgement of the current feed.
     const { store, progress } = this.#host
     progress.learn({ region: this.peer.region, holder: this.peer.feed, feed: store.actor, through: this.#heldFrom })
@@ -222,6 +223,9 @@ export class Link {
         break
       case 'options':
         host.options.received(this.peer, message.hashes)
+        break
+      case 'format':
+        host.format.received(this, message)
         break
       case 'delivered':
         host.outbox.heard(this, message)

@@ -5,6 +5,7 @@ import type { Hello, LinkFailure, Speech } from '@sojourn/wire'
 import { Dialers } from './dialers.js'
 import { DuplicateRegions } from './duplicate-regions.js'
 import { FirstLinks } from './first-links.js'
+import { FormatGate, type FormatGateOptions } from './format-gate.js'
 import { Handshake, type Met } from './handshake.js'
 import { settleClaims } from './inbound.js'
 import { Link } from './link.js'
@@ -15,7 +16,7 @@ import { type OptionHashes, SharedOptions } from './shared-options.js'
 import { Stalls } from './stalls.js'
 import type { Succession } from './succession.js'
 
-export interface LinksOptions {
+export interface LinksOptions extends Pick<FormatGateOptions, 'maxFormat' | 'formatHost'> {
   readonly region: string
   readonly peers: ReadonlyMap<string, string | null>
   readonly secret: string
@@ -29,7 +30,7 @@ export interface LinksOptions {
   readonly succession: Succession
   readonly hello: () => Omit<Hello, 'linked'>
   /** The part of the link host that this class does not provide. */
-  readonly host: Omit<LinkHost<Link>, 'options' | 'linked' | 'moved' | 'learned' | 'settle' | 'delivered'>
+  readonly host: Omit<LinkHost<Link>, 'options' | 'format' | 'linked' | 'moved' | 'learned' | 'settle' | 'delivered'>
   /** Called when a newer connection to the same region replaces a link. */
   readonly replaced: (old: Link, link: Link) => void
   readonly changed: (change: LinkChange) => void
@@ -59,6 +60,7 @@ export class Links {
   readonly #duplicates: DuplicateRegions
   readonly #stalls: Stalls
   readonly first: FirstLinks
+  readonly format: FormatGate
   /** Unauthenticated connections, oldest first. */
   readonly #pending = new Set<PendingLink>()
   #listener: Listener | undefined
@@ -67,8 +69,10 @@ export class Links {
 
   constructor(options: LinksOptions) {
     this.#options = options
+    this.format = new FormatGate({ ...options, ...options.host, links: this.#links })
     this.#host = {
       ...options.host,
+      format: this.format,
       options: new SharedOptions(options.sharedOptions, options.host.failed),
       linked: () => this.linked,
       settle: () => {
@@ -210,6 +214,7 @@ export class Links {
   async close(): Promise<void> {
     this.#closed = true
     this.#stalls.close()
+    this.format.close()
     this.#hangUp(new SojournError('LINK_CLOSED', 'the replica closes'))
     await this.#listener?.close()
   }
@@ -229,6 +234,7 @@ export class Links {
       timeoutMs: linkTimeoutMs,
       handshake: (ready) => this.#handshake(connection, dials, ready),
       met: (peer, greetedMs) => {
+        this.format.admit(peer.agreement)
         this.#settleNames(peer.region, peer.hello.feed)
         succession.greeted(peer.region, peer.hello)
         return this.#admit(new Link(this.#host, this.#counted(connection, peer.region), peer, greetedMs))
@@ -253,13 +259,13 @@ export class Links {
   }
 
   #handshake(connection: Connection, dials: string | undefined, ready: (peer: Met) => void): Handshake {
-    const { region, secret, acceptedSecret, speech, random, peers, hello } = this.#options
+    const { region, secret, acceptedSecret, random, peers, hello } = this.#options
     return new Handshake({
       connection,
       region,
       secret,
       acceptedSecret,
-      speech,
+      speech: this.format.speech,
       random,
       dials,
       isMember: (name) => peers.has(name),
@@ -363,6 +369,6 @@ export class Links {
     this.#options.changed({ region, state: 'down', ...(code && { code }), reason, why })
     // Without this check, a link that always fails at once, for example because of a full disk, would be dialed without
     // delays.
-    this.#dialers.lost(region, link.pulse.ageMs >= STEADY_MS)
+    this.#dialers.lost(region, link.pulse.ageMs >= STEADY_MS && code !== 'LINK_VERSION')
   }
 }

@@ -166,6 +166,7 @@ export const SERVER_OPTIONS = {
   reuse: REPLICA_OPTIONS.reuse,
   consistency: REPLICA_OPTIONS.consistency,
   fsync: REPLICA_OPTIONS.fsync,
+  maxFormat: REPLICA_OPTIONS.maxFormat,
   erasureInterval: REPLICA_OPTIONS.erasureInterval,
   maxClockSkew: REPLICA_OPTIONS.maxClockSkew,
   purgeGrace: REPLICA_OPTIONS.purgeGrace,

@@ -48,6 +48,11 @@ export const readHoldings = (instruments: Instruments, replica: OwnShards): void
       gauge.set({ state: 'ended' }, tombstones)
     },
   )
+  instruments.gauge('sojourn_format', 'The earliest format of the shards that this server runs', [], (gauge) => {
+    const { format } = status()
+    if (format) gauge.set(format.current)
+    else gauge.remove()
+  })
   instruments.gauge('sojourn_tombstones', 'Tombstones of ended sessions', [], (gauge) => gauge.set(status().tombstones))
   instruments.gauge('sojourn_cutoffs', 'Subjects of whom an end of all sessions is remembered', [], (gauge) =>
     gauge.set(status().cutoffs ?? 0),

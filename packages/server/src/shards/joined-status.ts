@@ -96,6 +96,17 @@ const joinEncryptions = (all: readonly Encryption[]): Encryption | undefined =>
         isRekeying: all.some(({ isRekeying }) => isRekeying),
       }
 
+type Format = NonNullable<ReplicaStatus['format']>
+
+/** The earliest counts. */
+const joinFormats = (all: readonly Format[]): Format | undefined =>
+  all.length === 0
+    ? undefined
+    : {
+        current: Math.min(...all.map(({ current }) => current)),
+        reasons: unique(all.flatMap(({ reasons }) => reasons)),
+      }
+
 /** Counters add up, and of times the longest counts. */
 const joinEvents = (all: readonly EventsStatus[]): EventsStatus | undefined => {
   if (all.length === 0) return undefined
@@ -140,6 +151,7 @@ export const joinStatuses = (region: string, all: readonly ReplicaStatus[]): Rep
       offBy: farthest(all.map(({ clock }) => clock.offBy)),
     },
     losses: losses.length > 0 ? losses : undefined,
+    format: joinFormats(all.flatMap(({ format }) => format ?? [])),
     events: joinEvents(all.flatMap(({ events }) => events ?? [])),
     encryption: joinEncryptions(all.flatMap(({ encryption }) => encryption ?? [])),
     certificateExpiresAt: expiries.length > 0 ? Math.min(...expiries) : undefined,

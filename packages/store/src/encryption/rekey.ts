@@ -2,7 +2,15 @@
 import type { Clock, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
-import { DOUBTS_KEY, ERASED_KEY, READERS_KEY, recordRowKey, STATE_KEY, WRITE_IDS_KEY } from '../record-row.js'
+import {
+  DOUBTS_KEY,
+  ERASED_KEY,
+  FORMAT_KEY,
+  READERS_KEY,
+  recordRowKey,
+  STATE_KEY,
+  WRITE_IDS_KEY,
+} from '../record-row.js'
 import type { KeysInUse } from './data-keys.js'
 import { type Encryption, Ring } from './key-ring.js'
 import type { StoreSeal } from './sealed-engine.js'
@@ -86,7 +94,7 @@ export class Rekey {
     const { current } = keys
     await this.#passJournal()
     // All other kinds of rows: the checkpoint has dropped the copy of the index.
-    await rows.reseal([STATE_KEY, ERASED_KEY, READERS_KEY, DOUBTS_KEY, WRITE_IDS_KEY])
+    await rows.reseal([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, DOUBTS_KEY, WRITE_IDS_KEY])
     for (const some of this.#store.index.keys())
       for (let start = 0; start < some.length; start += ROWS_A_TURN)
         await this.#rows(some.slice(start, start + ROWS_A_TURN))

@@ -1,0 +1,179 @@
+/**
+ * Switches a store to the newest format when all regions, and all processes of its own, can read it (ADR 48).
+ *
+ * Each side of a link tells the other its format, and the latest one that it allows. A replica switches when all its
+ * peers are linked and allow it. It follows a peer that has switched, unless it knows an obstacle; then the link is
+ * refused. So a store never receives records of a later format than its own.
+ */
+import { type Clock, FORMATS, quoted, SojournError, Task, warnOnce } from '@sojourn/core/internal'
+import type { RecordStore } from '@sojourn/store'
+import { type Agreement, LINK_DIALECT, type Message, type ReplicaStatus, type Speech, speechOf } from '@sojourn/wire'
+
+/** The link between a shard and the other processes of its region. */
+export interface FormatHost {
+  /** The reason why the region does not allow the newest format; undefined if it does. */
+  obstacle(): string | undefined
+  /** Called when the shard has the newest format. */
+  reached(): void
+}
+
+interface Link {
+  readonly peer: { readonly region: string }
+  can(capability: 'format'): boolean
+  send(message: Message): void
+}
+
+export interface FormatGateOptions {
+  readonly region: string
+  readonly store: Pick<RecordStore, 'format' | 'notes' | 'recovered'>
+  readonly clock: Clock
+  readonly peers: ReadonlyMap<string, unknown>
+  readonly maxFormat: number
+  /** The versions that the settings allow. */
+  readonly speech: Speech
+  /** Undefined for a replica that is a whole region. */
+  readonly formatHost: FormatHost | undefined
+  readonly links: ReadonlyMap<string, Link>
+}
+
+/** The first version of the link protocol whose builds read the newest format. */
+const LINK_VERSION = LINK_DIALECT.capabilities.format
+const CHECK_MS = 1_000
+/** A store that has had peers waits this long without any, because an app may add them after it has opened it. */
+const ALONE_MS = 60_000
+
+export class FormatGate {
+  readonly #options: FormatGateOptions
+  readonly #task: Task
+  /** The latest format that the peer of a link allows. */
+  readonly #theirs = new WeakMap<Link, number>()
+  /** The last message that each link has sent. */
+  readonly #told = new WeakMap<Link, string>()
+  /** When the replica last had peers, monotonic. */
+  #accompaniedAt: number
+
+  constructor(options: FormatGateOptions) {
+    const { clock, store } = options
+    this.#options = options
+    this.#task = new Task(clock)
+    const hadPeers = store.recovered.progress.vector.length > 0
+    this.#accompaniedAt = hadPeers ? clock.monotonic() : Number.NEGATIVE_INFINITY
+  }
+
+  get #isReached(): boolean {
+    return this.#options.store.format.current === FORMATS.newest
+  }
+
+  /** The versions of a new link. With the newest format, earlier ones are refused in the handshake. */
+  get speech(): Speech {
+    return this.#isReached ? { ...speechOf(LINK_DIALECT), min: LINK_VERSION } : this.#options.speech
+  }
+
+  get status(): NonNullable<ReplicaStatus['format']> {
+    return { current: this.#options.store.format.current, reasons: this.#isReached ? [] : this.#reasons }
+  }
+
+  /** The option that holds the format back, with its value. */
+  get #hold(): string | undefined {
+    const { maxFormat, speech } = this.#options
+    if (maxFormat < FORMATS.newest) return `maxFormat is ${maxFormat}`
+    return speech.max < LINK_VERSION ? `links.maxVersion is ${speech.max}` : undefined
+  }
+
+  get #ownObstacle(): string | undefined {
+    return this.#hold ?? this.#options.formatHost?.obstacle()
+  }
+
+  /** Undefined if the peer allows the newest format, or has not answered yet. */
+  #obstacleAt(link: Link): string | undefined {
+    const name = quoted(link.peer.region)
+    if (!link.can('format')) return `${name} runs an earlier version, or has an earlier links.maxVersion`
+    const isBehind = (this.#theirs.get(link) ?? FORMATS.newest) < FORMATS.newest
+    return isBehind ? `${name} has a lower maxFormat, or a process of an earlier version` : undefined
+  }
+
+  get #reasons(): string[] {
+    const { peers, links, clock } = this.#options
+    const own = this.#ownObstacle
+    if (own) return [own]
+    if (peers.size === 0 && clock.monotonic() < this.#accompaniedAt + ALONE_MS)
+      return ['the region has had peers, and waits a minute for them to be added']
+    return [...peers.keys()].flatMap((region) => {
+      const link = links.get(region)
+      const isHeard = link !== undefined && this.#theirs.has(link)
+      return (link && this.#obstacleAt(link)) ?? (isHeard ? [] : `${quoted(region)} is not linked`)
+    })
+  }
+
+  start(): void {
+    const { formatHost, region } = this.#options
+    const hold = this.#hold
+    if (this.#isReached) {
+      formatHost?.reached()
+      const text = `${hold}, but ${quoted(region)} has format ${FORMATS.newest} already, and keeps it. Only a backup from before leads back`
+      if (hold) warnOnce('SOJOURN_FORMAT', text)
+    } else if (hold === undefined) {
+      this.#task.every(CHECK_MS, () => this.#check())
+      this.#check()
+    }
+  }
+
+  /** @throws LINK_VERSION if the store has switched during the handshake */
+  admit({ capabilities }: Agreement): void {
+    if (this.#isReached && !capabilities.includes('format'))
+      throw new SojournError('LINK_VERSION', `${quoted(this.#options.region)} has switched to format ${FORMATS.newest}`)
+  }
+
+  /** Call it before the link sends anything else. */
+  greet(link: Link): void {
+    this.#tell(link)
+  }
+
+  /** @throws LINK_VERSION if the peer has a format that this store must not take */
+  received(link: Link, { current, allowed }: Extract<Message, { type: 'format' }>): void {
+    this.#theirs.set(link, Math.max(current, allowed))
+    if (current > this.#options.store.format.current) this.#follow(current)
+    else this.#check()
+  }
+
+  #follow(current: number): void {
+    const { links, region } = this.#options
+    const obstacle =
+      current > FORMATS.newest
+        ? 'it needs an upgrade'
+        : (this.#ownObstacle ?? [...links.values()].map((each) => this.#obstacleAt(each)).find(Boolean))
+    if (obstacle) throw new SojournError('LINK_VERSION', `${quoted(region)} takes no format ${current}: ${obstacle}`)
+    this.#switch()
+  }
+
+  #check(): void {
+    const { peers, links, clock } = this.#options
+    if (this.#isReached || this.#task.isClosed) return
+    if (peers.size > 0) this.#accompaniedAt = clock.monotonic()
+    if (this.#reasons.length === 0) this.#switch()
+    else for (const link of links.values()) this.#tell(link)
+  }
+
+  #switch(): void {
+    const { store, links, formatHost } = this.#options
+    store.format.raise(FORMATS.newest)
+    for (const link of links.values()) this.#tell(link)
+    // Without an entry, a crash before the next commit would undo the switch. The store reports a failure.
+    store.notes.write().catch(() => {})
+    this.close()
+    formatHost?.reached()
+  }
+
+  #tell(link: Link): void {
+    const { current } = this.#options.store.format
+    const allowed = this.#ownObstacle ? current : FORMATS.newest
+    const told = `${current} ${allowed}`
+    if (!link.can('format') || this.#told.get(link) === told) return
+    this.#told.set(link, told)
+    link.send({ type: 'format', current, allowed })
+  }
+
+  close(): void {
+    void this.#task.close()
+  }
+}
