@@ -48,6 +48,7 @@ export const LIMITS = {
   maxRecentBytes: limit(8 * MB, 'Bytes of those commits'),
   maxCacheEntries: limit(50_000, 'Sessions cached in memory'),
   maxCacheBytes: limit(24 * MB, 'Encoded bytes of those sessions'),
+  maxConflictPointers: limit(64, 'Fields whose lost edits are counted in the status. A new one replaces the rarest'),
   maxVectorFeeds: limit(64, 'Feeds whose progress is remembered. Forgetting one costs a longer catch-up'),
   maxHandshakes: limit(256, 'Unauthenticated connections of peers. A new one closes the one that was silent longest'),
   maxHandshakesPerAddress: limit(64, 'Unauthenticated connections from one address (IPv6: one /64 network)'),

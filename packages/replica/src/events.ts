@@ -2,6 +2,7 @@
 import { EventEmitter } from 'node:events'
 import {
   type Clock,
+  type Conflict,
   checkOption,
   choiceRule,
   type EndReason,
@@ -35,6 +36,11 @@ export interface ReplicaEvents {
   reused: [SessionEvent]
   /** The data changed. Renewals do not emit this event. */
   updated: [SessionEvent]
+  /**
+   * A concurrent write has overwritten or dropped an edit. In the pointer, `*` stands for an element of an array, or for
+   * a key that may be personal data. A conflict between regions is usually emitted in both.
+   */
+  conflict: [SessionEvent & Conflict]
   ended: [SessionEvent & { readonly reason: EndReason }]
   /**
    * A deadline passed. If a renewal is still on its way from another region, the session can return; then it emits
@@ -64,6 +70,7 @@ const NAMES: { readonly [name in keyof ReplicaEvents]: true } = {
   rotated: true,
   reused: true,
   updated: true,
+  conflict: true,
   ended: true,
   expired: true,
   committed: true,

@@ -7,6 +7,7 @@ import { Healing, lossesOf } from './agreement/healing.js'
 import { QuorumReads } from './agreement/quorum-reads.js'
 import { RecordRepair } from './agreement/record-repair.js'
 import { WriteQuorum } from './agreement/write-quorum.js'
+import { Conflicts } from './conflicts.js'
 import { drain } from './drain.js'
 import { Events } from './events.js'
 import type { Settings } from './options.js'
@@ -30,6 +31,7 @@ export class Runtime {
   readonly actors: Actors
   readonly #succession: Succession
   readonly events: Events
+  readonly conflicts: Conflicts
   readonly progress: ReplicationProgress
   readonly writes: WriteQuorum
   readonly intake: Intake
@@ -66,18 +68,15 @@ export class Runtime {
     this.#succession = new Succession(store, clock, settings.peers)
     this.actors = new Actors(store, this.#succession)
     this.events = new Events(clock)
+    const { limits } = settings
+    this.conflicts = new Conflicts({ store, events: this.events, clock, maxPointers: limits.maxConflictPointers })
     this.writes = this.#makeWrites()
     this.progress = this.#makeProgress()
-    this.intake = new Intake({
-      store,
-      limits: settings.limits,
-      now: () => clock.now(),
-      actors: this.actors,
-      refused: (region, count) => this.#refusedItems(region, count),
-    })
+    const { actors, conflicts, totals } = this
+    this.intake = new Intake({ store, limits, now: () => clock.now(), actors, conflicts, totals, failed })
     this.repair = new RecordRepair({
       store,
-      limits: settings.limits,
+      limits,
       intake: this.intake,
       repaired: (cause, count) => {
         this.totals.repaired[cause] += count
@@ -326,12 +325,6 @@ export class Runtime {
     if (this.fenced || (this.#closing && isSojournError(error, 'REPLICA_CLOSED'))) return
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
     this.events.emit('fault', { code, message: error instanceof Error ? error.message : String(error) })
-  }
-
-  #refusedItems(region: string, count: number): void {
-    this.totals.refusedItems += count
-    const text = `${region} sent ${count} sessions that were stamped more than a day ahead of the local clock, or are larger than limits.maxRecordBytes. The replica ignored them`
-    this.failed(new SojournError('ITEM_REFUSED', text))
   }
 
   #clockChanged(): void {

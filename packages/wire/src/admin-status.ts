@@ -130,6 +130,8 @@ const replica = struct({
       reasons: list(text()),
     }),
   ),
+  /** Lost edits since the replica was opened, for the pointers with the most. */
+  conflicts: maybe(record(count)),
   /** Undefined without the options `events` and `archive`. */
   events: maybe(events),
   /** Undefined for a store without encryption. */
@@ -175,6 +177,8 @@ const replica = struct({
     corrupt: count,
     /** @deprecated The former name of `corrupt`. */
     rotten: maybe(count),
+    /** Edits that concurrent writes have overwritten or dropped. */
+    conflicts: maybe(count),
     /** Uses of a superseded id after its grace. */
     reused: maybe(count),
     /** Sessions that expired younger than twice their idle timeout. */

@@ -15,6 +15,7 @@ import type {
 } from '@sojourn/core/internal'
 import {
   changeSession,
+  FORMATS,
   GONE,
   isPlainObject,
   notFound,
@@ -54,13 +55,18 @@ export class Changes {
 
   /** The common path of all changes to data: read, edit, commit. */
   change<T extends object>(id: string, options: UpdateOptions, edit: Edits): MaybePromise<Session<T>> {
-    const { store, actors } = this.#runtime
+    const { store, actors, conflicts } = this.#runtime
     const resolved = this.#commits.ids.resolve(id)
     const { key } = resolved
     const touch = options.touch !== false
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const readAt = readAtOf(options)
-    const writer = { stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.for(key, seen) }
+    const format = store.format.current === FORMATS.newest ? 2 : 1
+    const writer = {
+      format,
+      stamps: store.actor,
+      actorFor: (seen: Iterable<ActorId>) => actors.for(key, seen),
+    } as const
     return this.#commits.order.next(key, () =>
       this.#commits.write(
         resolved,
@@ -68,7 +74,10 @@ export class Changes {
         (record, now, entry) =>
           (readAt && entry && this.#changedSince(readAt, id, key, entry)) ||
           changeSession(record, now, { key, edit, view: () => store.viewOf(entry!)!.data, touch, renewal, writer }),
-        (made) => this.#commits.session<T>(id, key, made.entry!),
+        (made) => {
+          conflicts.note(key, made, 'local')
+          return this.#commits.session<T>(id, key, made.entry!)
+        },
         notFound,
       ),
     )

@@ -1,17 +1,19 @@
 /** Applies the items and records that peers send. */
 import type { Decision, Item, Limits, MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
-import { decodeItem, decodeRecord, frontierOf, takeItem, takeRecord } from '@sojourn/core/internal'
+import { decodeItem, decodeRecord, frontierOf, SojournError, takeItem, takeRecord } from '@sojourn/core/internal'
 import type { Origin, Reading, RecordStore, TransactOptions } from '@sojourn/store'
 import type { Records } from '@sojourn/wire'
 import type { Actors } from '../actors.js'
+import type { Conflicts } from '../conflicts.js'
 
 export interface IntakeOptions {
   readonly store: RecordStore
   readonly limits: Limits
   readonly now: () => number
   readonly actors: Actors
-  /** Called after invalid items of a peer were ignored. */
-  readonly refused: (region: string, count: number) => void
+  readonly conflicts: Conflicts
+  readonly totals: { refusedItems: number }
+  readonly failed: (error: SojournError) => void
 }
 
 /** A part of a peer's feed. */
@@ -89,7 +91,7 @@ export class Intake {
       if (written) writes.add(written)
       latest.set(key, decision.next ?? before)
     }
-    if (refused > 0) this.#options.refused(region, refused)
+    if (refused > 0) this.#refused(region, refused)
     for (const { key, decision, reading, bytes } of taken) {
       // The result of an earlier item is on its way to the journal, and therefore in memory.
       const current = reading ?? (store.read(key) as Reading)
@@ -102,11 +104,20 @@ export class Intake {
     return { writes: [...writes], wants: [...wants] }
   }
 
+  /** Reports that invalid items of a peer were ignored. */
+  #refused(region: string, count: number): void {
+    this.#options.totals.refusedItems += count
+    const text = `${region} sent ${count} sessions that were stamped more than a day ahead of the local clock, or are larger than limits.maxRecordBytes. The replica ignored them`
+    this.#options.failed(new SojournError('ITEM_REFUSED', text))
+  }
+
   #enter(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Promise<void> | undefined {
-    const { store, actors } = this.#options
+    const { store, actors, conflicts } = this.#options
     const { next } = decision
     if (reading.state !== 'held' && next?.kind === 'live') actors.arrived(key, frontierOf(next).seen.keys())
-    return store.enter(key, reading, decision, options).done
+    const made = store.enter(key, reading, decision, options)
+    conflicts.note(key, made, options.source!)
+    return made.done
   }
 
   /**
@@ -129,7 +140,7 @@ export class Intake {
         if (decision.isRefused) refused++
       }
     })
-    if (refused > 0) this.#options.refused(region, refused)
+    if (refused > 0) this.#refused(region, refused)
     await Promise.all(keys.map((key) => store.written(key)))
     await store.room()
   }

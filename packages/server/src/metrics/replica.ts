@@ -119,6 +119,9 @@ export const readTraffic = (instruments: Instruments, replica: OwnShards): void 
   instruments.total('sojourn_sessions_reused_total', 'Superseded ids that were shown after their grace', [], (set) =>
     set({}, status().totals.reused ?? 0),
   )
+  instruments.total('sojourn_conflicts_total', 'Edits that concurrent writes overwrote or dropped', [], (set) =>
+    set({}, status().totals.conflicts ?? 0),
+  )
   instruments.total('sojourn_corrupt_records_total', 'Records that failed their checksum', [], (set) =>
     set({}, status().totals.corrupt),
   )

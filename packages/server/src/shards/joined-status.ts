@@ -1,4 +1,5 @@
 /** Joins the statuses of shards into one, in the form of a single replica's. */
+import { DEFAULT_LIMITS } from '@sojourn/core/internal'
 import type { EventsStatus, LinkStatus, ReplicaStatus } from '@sojourn/wire'
 
 /** The status of a process that runs no shard. */
@@ -37,6 +38,7 @@ const NOTHING: Omit<ReplicaStatus, 'region'> = {
     fullCatchUps: 0,
     corrupt: 0,
     rotten: 0,
+    conflicts: 0,
     reused: 0,
     expiredYoung: 0,
   },
@@ -107,6 +109,16 @@ const joinFormats = (all: readonly Format[]): Format | undefined =>
         reasons: unique(all.flatMap(({ reasons }) => reasons)),
       }
 
+type Conflicts = NonNullable<ReplicaStatus['conflicts']>
+
+/** Keeps the most frequent pointers. */
+const joinConflicts = (all: readonly Conflicts[]): Conflicts =>
+  Object.fromEntries(
+    Object.entries(addUp(all))
+      .sort(([, a], [, b]) => b - a)
+      .slice(0, DEFAULT_LIMITS.maxConflictPointers),
+  )
+
 /** Counters add up, and of times the longest counts. */
 const joinEvents = (all: readonly EventsStatus[]): EventsStatus | undefined => {
   if (all.length === 0) return undefined
@@ -152,6 +164,7 @@ export const joinStatuses = (region: string, all: readonly ReplicaStatus[]): Rep
     },
     losses: losses.length > 0 ? losses : undefined,
     format: joinFormats(all.flatMap(({ format }) => format ?? [])),
+    conflicts: joinConflicts(all.map(({ conflicts }) => conflicts ?? {})),
     events: joinEvents(all.flatMap(({ events }) => events ?? [])),
     encryption: joinEncryptions(all.flatMap(({ encryption }) => encryption ?? [])),
     certificateExpiresAt: expiries.length > 0 ? Math.min(...expiries) : undefined,

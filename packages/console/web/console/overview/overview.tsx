@@ -2,6 +2,7 @@
 import type { Cluster } from '../cluster.js'
 import { findingsOf } from '../health.js'
 import { Calls } from './calls.js'
+import { Conflicts } from './conflicts.js'
 import { LinkTable, Regions } from './regions.js'
 import { SessionFigures } from './session-figures.js'
 
@@ -33,6 +34,7 @@ export const Overview = ({ regions, lost }: Cluster) => (
       <SessionFigures region={regions[0]!} />
     </div>
     <Calls regions={regions} />
+    <Conflicts regions={regions} />
     {regions.length > 1 && <LinkTable regions={regions} />}
   </>
 )

@@ -1,0 +1,89 @@
+/** Makes lost edits visible: counts them by field, emits `conflict`, and warns once about each field (ADR 49). */
+import { type Clock, type Conflict, FORMATS, type SessionKey, warnOnce } from '@sojourn/core/internal'
+import type { Committed, RecordStore } from '@sojourn/store'
+import type { Events } from './events.js'
+
+/** A key that a programmer may have chosen: words of letters, and few digits. Others may be personal data. */
+const FIELD_NAME = /^(?=.{1,24}$)[$_]?[A-Za-z][A-Za-z_-]*\d{0,2}$/
+const MAX_SHOWN_KEYS = 4
+
+/** The pointer as it may appear in logs. It is still valid in declarations, where `*` stands for any key. */
+const shownPointer = (pointer: string): string =>
+  pointer
+    .split('/', 1 + MAX_SHOWN_KEYS)
+    .map((key, depth) => (depth === 0 || FIELD_NAME.test(key) ? key : '*'))
+    .join('/')
+
+const CAUSES = {
+  overwritten: 'a concurrent write overwrote it',
+  dropped: 'a concurrent write replaced or removed the array or object that held it',
+} as const satisfies Record<Conflict['kind'], string>
+
+/** For all shards of the process. */
+const warned = new Set<string>()
+const MAX_WARNINGS = 20
+
+const warn = ({ pointer, kind }: Conflict, format: number): void => {
+  if (warned.has(pointer) || warned.size >= MAX_WARNINGS) return
+  warned.add(pointer)
+  const text = [
+    `An edit of ${pointer === '' ? 'a session' : `the session field ${pointer}`} was lost: ${CAUSES[kind]}.`,
+    'To keep both edits, declare an array in `merge`, or a number in `counters`.',
+    'If fields depend on each other, declare their object in `atomic`, or let requests take turns with `lock`.',
+    format < FORMATS.newest && `No array merges while the store has format ${format}; its status says why.`,
+    warned.size === MAX_WARNINGS && 'Further fields are reported only by the event `conflict` and the status.',
+  ]
+  warnOnce(`SOJOURN_CONFLICT: ${pointer}`, text.filter(Boolean).join(' '), 'SojournConflictWarning')
+}
+
+export interface ConflictsOptions {
+  readonly store: Pick<RecordStore, 'format'>
+  readonly events: Events
+  readonly clock: Pick<Clock, 'soon'>
+  readonly maxPointers: number
+}
+
+export class Conflicts {
+  readonly #options: ConflictsOptions
+  /** Lost edits by pointer. A new pointer replaces the rarest one, so counts are lower bounds. */
+  readonly #counts = new Map<string, number>()
+  #total = 0
+
+  constructor(options: ConflictsOptions) {
+    this.#options = options
+  }
+
+  get total(): number {
+    return this.#total
+  }
+
+  get byPointer(): { readonly [pointer: string]: number } {
+    return Object.fromEntries(this.#counts)
+  }
+
+  /**
+   * Reports the lost edits of a commit when the journal has it.
+   * @param origin `'local'`, or the region that sent it
+   */
+  note(key: SessionKey, { decision: { conflicts }, done }: Committed, origin: string): void {
+    if (!conflicts?.length) return
+    const report = () => {
+      for (const { pointer, kind } of conflicts) this.#report(key, { pointer: shownPointer(pointer), kind }, origin)
+    }
+    // The caller hears of a refused commit.
+    if (done) done.then(report, () => {})
+    else this.#options.clock.soon(report)
+  }
+
+  #report(key: SessionKey, conflict: Conflict, origin: string): void {
+    const { store, events, maxPointers } = this.#options
+    const counts = this.#counts
+    const count = counts.get(conflict.pointer) ?? 0
+    if (count === 0 && counts.size >= maxPointers)
+      counts.delete([...counts].reduce((rarest, each) => (each[1] < rarest[1] ? each : rarest))[0])
+    counts.set(conflict.pointer, count + 1)
+    this.#total++
+    warn(conflict, store.format.current)
+    events.emit('conflict', { key, origin, ...conflict })
+  }
+}
