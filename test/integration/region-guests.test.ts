@@ -1,8 +1,11 @@
 /** Processes of one region whose settings differ. */
+import { once } from 'node:events'
+import { statSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { systemClock } from '@sojourn/core'
 import { openRegion, type Region, type RegionOptions, visitRegion } from '@sojourn/region'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { memorySink } from '../support/memory-sink.js'
 import { temporary } from '../support/replica.js'
 import { Opened } from '../support/serve.js'
@@ -17,6 +20,7 @@ const HOUR_MS = 3_600_000
 const directory = async () => {
   const place = { region: 'eu', location: join(await temporary(), 'eu') }
   return {
+    location: place.location,
     enter: async (options: Partial<RegionOptions> = {}) => opened.add(await openRegion({ ...place, ...options })),
     visit: async () => opened.add(await visitRegion(place)),
   }
@@ -93,6 +97,25 @@ describe('[GUEST-1] a process with other settings', () => {
   it('does not take the only shard from its owner, however many have its settings', async () => {
     const { enter } = await directory()
     await expectStaying([await enter({ session: APP.session }), await enter(), await enter()], [1, 0, 0])
+  })
+
+  it('is not counted before it has published its settings', async () => {
+    const { location, enter } = await directory()
+    let stoppedAt: number | undefined
+    const clock = { ...systemClock, now: () => stoppedAt ?? systemClock.now() }
+    const app = await enter({ ...APP, ports: { clock } })
+    const socket = join(location, 'processes', 'ab.sock')
+    stoppedAt = systemClock.now()
+    const starting = createServer((connection) => connection.destroy()).listen(socket)
+    onTestFinished(() => void starting.close())
+    await once(starting, 'listening')
+    stoppedAt = Math.round(statSync(socket).mtimeMs)
+    await expectStaying([app], [4])
+    expect(app.status().processes).toHaveLength(1)
+    // Only a process of an earlier version stays without settings.
+    stoppedAt += 3_500
+    await app.refresh()
+    expect(app.status().processes).toHaveLength(2)
   })
 
   it.each([
