@@ -1,6 +1,6 @@
 /** Keeps a connection to the nearest server that can be reached: dials, waits, fails over, and returns. */
-import type { ErrorCode, SessionKey, Timer } from '@sojourn/core/internal'
-import { parseError, SojournError } from '@sojourn/core/internal'
+import type { ErrorCode, SessionKey } from '@sojourn/core/internal'
+import { parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jittered } from '@sojourn/net'
 import type { Answer, ShardOwners } from '@sojourn/wire'
 import { Channel, type ChannelHandler } from './channel.js'
@@ -48,17 +48,18 @@ export class Route {
   readonly #retired = new Set<Channel>()
   /** The channel that is being dialed. */
   #attempt: Channel | undefined
-  #timer: Timer | undefined
+  /** The next search. */
+  readonly #task: Task
   readonly #backoff: Backoff
   /** The latest refusal of each address since the last channel. */
   readonly #refusals = new Map<string, string>()
   /** True if all addresses were tried since the last channel. */
   #isAway = false
-  #isClosed = false
 
   constructor(settings: Settings, handler: RouteHandler) {
     this.#settings = settings
     this.#handler = handler
+    this.#task = new Task(settings.clock)
     const { random, maxReconnectDelayMs: maxMs } = settings
     this.client = Buffer.from(random.bytes(16)).toString('hex')
     this.#backoff = new Backoff({ random, minMs: MIN_DELAY_MS, maxMs, leastShare: LEAST_SHARE })
@@ -72,7 +73,7 @@ export class Route {
   /** True if a lost server is tried again at once, and may still answer its calls. */
   get isSeeking(): boolean {
     const isWaiting = this.#attempt === undefined && !this.#backoff.isFresh
-    return !this.#current && !this.#isAway && !this.#isClosed && !isWaiting
+    return !this.#current && !this.#isAway && !this.#task.isClosed && !isWaiting
   }
 
   /** True if former connections still wait for answers. */
@@ -102,7 +103,7 @@ export class Route {
   /** Tries these addresses in order. If none can be reached, tries all again after a pause. */
   #search(urls: readonly string[]): void {
     const [url, ...rest] = urls
-    if (this.#isClosed) return
+    if (this.#task.isClosed) return
     if (url === undefined) this.#rest()
     else this.#dial(url, () => this.#search(rest))
   }
@@ -110,7 +111,7 @@ export class Route {
   #rest(): void {
     this.#isAway = true
     this.#handler.away()
-    this.#timer = this.#settings.clock.after(this.#backoff.next(), () => this.#search(this.#settings.urls))
+    this.#task.after(this.#backoff.next(), () => this.#search(this.#settings.urls))
   }
 
   /** Uses the server if it accepts the client. Otherwise calls `failed`. */
@@ -151,7 +152,7 @@ export class Route {
       closed: (channel, why) => {
         if (isIn) return this.#lost(channel, why)
         this.#attempt = undefined
-        if (this.#isClosed) return
+        if (this.#task.isClosed) return
         if (!this.#current) this.#refusals.set(url, why || ENDED)
         this.#report({ state: 'refused', url, why })
         failed()
@@ -198,17 +199,17 @@ export class Route {
   }
 
   #lookNearerLater(): void {
-    this.#timer?.cancel()
-    const { urls, clock, random, failbackMs } = this.#settings
+    this.#task.cancel()
+    const { urls, random, failbackMs } = this.#settings
     const at = this.#current ? urls.indexOf(this.#current.url) : 0
     if (at <= 0) return
     const delayMs = jittered(failbackMs, random, LEAST_SHARE)
-    this.#timer = clock.after(delayMs, () => this.#lookNearer(urls.slice(0, at)))
+    this.#task.after(delayMs, () => this.#lookNearer(urls.slice(0, at)))
   }
 
   #lookNearer(urls: readonly string[]): void {
     const [url, ...rest] = urls
-    if (this.#isClosed || this.#current === undefined || this.#attempt) return
+    if (this.#task.isClosed || this.#current === undefined || this.#attempt) return
     if (url === undefined) this.#lookNearerLater()
     else this.#dial(url, () => this.#lookNearer(rest))
   }
@@ -218,37 +219,35 @@ export class Route {
     const isCurrent = this.#current === channel
     if (isCurrent) {
       this.#current = undefined
-      this.#timer?.cancel()
+      this.#task.cancel()
       this.#refusals.set(channel.url, why || ENDED)
     }
     this.#handler.lost(channel, why)
     if (isCurrent) this.#report({ state: 'down', url: channel.url, region: channel.welcome.region, why })
-    if (!isCurrent || this.#isClosed) return
+    if (!isCurrent || this.#task.isClosed) return
     // The same server first, because it remembers the open calls.
     this.#seek([channel.url, ...this.#settings.urls.filter((other) => other !== channel.url)])
   }
 
   /** Searches at once, or after a pause if the last channels were short-lived. */
   #seek(urls: readonly string[]): void {
-    this.#timer?.cancel()
+    this.#task.cancel()
     this.#attempt?.close('the client needs another server at once')
     if (this.#backoff.isFresh) {
       this.#backoff.skip()
       this.#search(urls)
-    } else this.#timer = this.#settings.clock.after(this.#backoff.next(), () => this.#search(urls))
+    } else this.#task.after(this.#backoff.next(), () => this.#search(urls))
   }
 
   /** Ends the connections when their calls are answered. */
   leave(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
+    void this.#task.close()
     this.#attempt?.close(CLIENT_CLOSES)
     if (this.#current) this.#retire(this.#current)
   }
 
   close(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
+    void this.#task.close()
     this.#attempt?.close(CLIENT_CLOSES)
     for (const channel of [...this.#retired]) channel.close(CLIENT_CLOSES)
     this.#current?.close(CLIENT_CLOSES)

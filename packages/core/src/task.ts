@@ -106,7 +106,7 @@ export class Task extends OpenWork {
 
   /** Plans the next step, in place of one that was planned before. */
   after(delayMs: number, step: () => unknown): void {
-    this.#cancel()
+    this.cancel()
     if (this.#isClosed) return
     this.#timer = this.#clock.after(delayMs, () => {
       this.#timer = undefined
@@ -122,7 +122,8 @@ export class Task extends OpenWork {
     })
   }
 
-  #cancel(): void {
+  /** Drops the planned step. */
+  cancel(): void {
     this.#timer?.cancel()
     this.#timer = undefined
   }
@@ -130,7 +131,7 @@ export class Task extends OpenWork {
   /** Drops the planned step and all later ones. Resolves when the running ones are over; undefined without any. */
   close(): Promise<void> | undefined {
     this.#isClosed = true
-    this.#cancel()
+    this.cancel()
     return this.idle()
   }
 }
