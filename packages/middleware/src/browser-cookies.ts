@@ -22,7 +22,7 @@ export const isRenewal = (cookies: readonly string[]): boolean => renewals.has(c
 /** The fields of a session that its cookie tells. */
 export type Told = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
 
-/** What a request has done with its session. */
+/** The state in which a request has left its session. */
 export interface Use {
   /** True if its session replaces whichever the browser has. */
   readonly isLogin: boolean

@@ -49,7 +49,7 @@ class DirectoryWorld {
   readonly #random: Prng
   readonly #root: string
   readonly #shards: number
-  /** Whether each session lives, by its id. */
+  /** True for each session that lives, by its id. */
   readonly #sessions = new Map<string, boolean>()
   #backup: { readonly rows: (readonly Row[])[]; readonly ids: ReadonlySet<string> } | undefined
   /** The names that lead to the sessions. The first is the data directory. */

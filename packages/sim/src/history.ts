@@ -190,7 +190,7 @@ export interface Errand {
   readonly afterwards: readonly Reply[]
 }
 
-/** What worlds of processes record about their options. */
+/** The records that worlds of processes keep about their options. */
 export interface OptionsHistory {
   readonly errands: readonly Errand[]
   readonly maxPerSubject: number | undefined

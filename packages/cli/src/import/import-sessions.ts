@@ -35,7 +35,7 @@ const NOBODY = '0'.repeat(32)
 
 const DAY_MS = 86_400_000
 
-/** What became of a session. A shortened one counts as imported, too. */
+/** The outcome for a session. A shortened one counts as imported, too. */
 type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'failed'
 
 /**

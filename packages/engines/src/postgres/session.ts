@@ -29,7 +29,7 @@ export class PostgresSession implements Session {
   /** Undefined for a direct connection. */
   #pooled: Pooled | undefined
   #isOpen = true
-  /** The server has stopped waiting for its synchronous standby, and reports a success all the same. */
+  /** The server has stopped waiting for its synchronous standby, and still reports a success. */
   #isUnreplicated = false
   #timeline = "''"
 

@@ -40,7 +40,7 @@ export interface Operation {
   /** Undefined if the command is allowed before authentication. */
   readonly scope: Scope | undefined
   readonly extraBytes: readonly number[]
-  /** What the packet has in the place of the key. */
+  /** The packet's bytes in the place of the key. */
   readonly name: 'key' | 'none' | 'any'
   readonly hasValue?: boolean
   /** The status that a quiet command does not send. */

@@ -1,4 +1,4 @@
-/** What the scripts of lock and session libraries do, by the SHA-1 of their text or of its normalized form. */
+/** The effects of the scripts of lock and session libraries, by the SHA-1 of their text or of its normalized form. */
 import { inTurn } from '../dialogue.js'
 import { type Change, DELETE, type Entry, FOREVER } from '../keyspace/entry.js'
 import { type Call, type Command, integerIn, ttlIn } from './command.js'
