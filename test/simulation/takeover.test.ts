@@ -46,6 +46,19 @@ describe('[PROC-6] a write whose answer is lost with its owner is made once', ()
     expect([answer.data, (await region.get(id))?.data]).toEqual([{ n: 6 }, { n: 6 }])
   })
 
+  it("an update's function does not see its own change at a third process", async () => {
+    world = new VirtualProcesses('own change')
+    world.failing.add('caller')
+    const [owner, { region }] = [await world.open('owner'), await world.open('caller'), await world.open('third')]
+    const { id } = await region.create({ coupons: ['a', 'b'] })
+    owner.region.on('committed', () => owner.process.kill(true))
+    let taken: string | undefined
+    const { data } = await region.update<{ coupons: string[] }>(id, (draft) => {
+      taken = draft.coupons.pop()
+    })
+    expect([taken, data.coupons, world.owner]).toEqual(['b', ['a'], 'third'])
+  })
+
   it('also one that changed nothing, which would undo a later one', async () => {
     const { id, region } = await lostAtKill((region, id) =>
       Promise.all([region.update(id, { n: 5 }), region.update(id, { n: 6 })]),

@@ -18,6 +18,7 @@ import {
   SUBJECT_RULE,
   subjectText,
   tokensIn,
+  writeIdOf,
 } from '@sojourn/core/edge'
 import type {
   AnyData,
@@ -57,6 +58,12 @@ const ARGUMENTS: { readonly [name in Parameter]: (given: never, options: CallOpt
 }
 
 type Draft<T extends object> = Extract<Update<T>, (draft: T) => unknown>
+
+/** One run of a draft function. */
+interface DraftRun {
+  readonly read: ReadSession
+  readonly result: ReturnType<typeof runDraft>
+}
 
 /**
  * The session API of a server, over the network.
@@ -128,18 +135,20 @@ export class Client extends SessionCalls implements AsyncDisposable {
     checkId(id)
     checkCall('update', options)
     const deadline = this.#transport.deadline(optionalDuration(options?.timeout, 'timeout'))
+    const draft = (writeIdOf(options)?.draft ?? {}) as { run?: DraftRun }
+    const send = ({ read: { data, written }, result }: DraftRun, step?: 'last'): Promise<Session<T>> => {
+      const condition = this.#transport.isGranted ? { ...options, unlessAfter: written } : options
+      return this.#replace<T>(id, data, result.next, result.isAssigned, condition, { deadline, step })
+    }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
       if (read === undefined) throw new SojournError('SESSION_NOT_FOUND', 'no live session has this id here')
-      const { data, written } = read
-      const { next, isAssigned } = runDraft(data, edit)
-      const condition = this.#transport.isGranted ? { ...options, unlessAfter: written } : options
-      return this.#replace<T>(id, data, next, isAssigned, condition, { deadline, step })
+      draft.run = { read, result: runDraft(read.data, edit) }
+      return send(draft.run, step)
     }
-    let made: Promise<Session<T>> | Promise<Promise<Session<T>>> = this.#transport.read(
-      id,
-      { deadline, step: 'first' },
-      (read) => write(read, 'last'),
-    )
+    // A previous owner may have made the write. The function must not run on its own change then.
+    let made: Promise<Session<T>> | Promise<Promise<Session<T>>> = draft.run
+      ? send(draft.run)
+      : this.#transport.read(id, { deadline, step: 'first' }, (read) => write(read, 'last'))
     for (;;)
       try {
         return await made

@@ -26,3 +26,4 @@ export {
 export { group, limit, option, optional, settingsReader } from './option-table.js'
 export { checkOption, refuseOption } from './options.js'
 export { utf8Length } from './platform.js'
+export { writeIdOf } from './write-id.js'

@@ -11,6 +11,8 @@ export interface WriteId {
   readonly isRepeated?: boolean | undefined
   /** For a login or rotation: the session's new id, or its new secret. The caller chooses it, because no store keeps it. */
   readonly newId?: string | undefined
+  /** For an update with a function. It stays in the caller, whose attempts share it: the function's latest run. */
+  readonly draft?: { run?: unknown } | undefined
 }
 
 export const CALLER_BYTES = 8

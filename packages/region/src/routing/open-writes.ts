@@ -22,7 +22,7 @@ export class OpenWrites {
     const [settled = number] = this.#open
     // The answer with a new id may be lost, so the id is chosen here.
     const newId = name !== 'create' && declaration.gives === 'new session' ? this.#newId() : undefined
-    const writeId: WriteId = { caller: this.#caller, number, settled, newId }
+    const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
     const isUnnamed = name === 'create' && options?.id === undefined
     const named = call.with(isUnnamed ? { [WRITE_ID]: writeId, id: this.#newId() } : { [WRITE_ID]: writeId })
     if (named !== call) this.#open.add(number)

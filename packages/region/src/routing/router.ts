@@ -52,8 +52,8 @@ interface RoutedCall {
   call: Call
   /** Undefined if its order does not matter. */
   readonly place: Place | undefined
-  /** The error of an attempt that may have been made. */
-  lost: SojournError | undefined
+  /** True after an attempt that may have been made. */
+  wasLost: boolean
 }
 
 const MOVED: readonly ErrorCode[] = [
@@ -116,7 +116,7 @@ export class Router {
 
   /** Makes a call that neither waits for other calls, nor makes them wait. */
   performUnordered(shard: number, call: Call): Promise<unknown> {
-    return this.#route({ shard, call, place: undefined, lost: undefined })
+    return this.#route({ shard, call, place: undefined, wasLost: false })
   }
 
   /** Counts a call of several steps as open between its steps, too. */
@@ -215,7 +215,7 @@ export class Router {
         await this.#nextOwner(shard, changes, until, timeoutMs)
       }
     } catch (error) {
-      throw routed.lost ? afterLoss(routed.lost, error) : error
+      throw routed.wasLost ? afterLoss(error) : error
     } finally {
       if (place) order.leave(place)
       this.#writes[shard]!.settle(routed.call)
@@ -271,7 +271,7 @@ export class Router {
       ? !isUnmet || owner !== this.#ownerOf(routed.shard)
       : isMoved(error) && writeIdOf(options) !== undefined && (owner instanceof OwnShard || owner?.isRouting)
     if (!mayRepeat) throw error
-    routed.lost ??= error
+    routed.wasLost = true
     routed.call = repeated(routed.call)
   }
 
@@ -298,11 +298,10 @@ export class Router {
   }
 }
 
-const ordered = (shard: number, call: Call): RoutedCall => ({ shard, call, place: { call }, lost: undefined })
+const ordered = (shard: number, call: Call): RoutedCall => ({ shard, call, place: { call }, wasLost: false })
 
-/** The error of a write that an earlier attempt may have made. An update's function may have failed on its own change. */
-const afterLoss = (lost: SojournError, error: unknown): SojournError =>
-  isSojournError(error) ? asUncertain(error) : lost
+/** The error of a write that an earlier attempt may have made. An update's function runs again only if none has. */
+const afterLoss = (error: unknown): unknown => (isSojournError(error) ? asUncertain(error) : error)
 
 const begun = (call: Call, result: unknown): unknown =>
   call.declaration.gives === 'list' ? beginList(result as AsyncIterable<unknown>) : result
