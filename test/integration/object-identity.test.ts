@@ -1,4 +1,4 @@
-import { identifyByToken, tokensIn, tokensOf } from '@sojourn/core/internal'
+import { identifyAt, tokensIn, tokensOf } from '@sojourn/core/internal'
 import { openReplica } from '@sojourn/replica'
 import { describe, expect, it } from 'vitest'
 
@@ -18,7 +18,7 @@ describe('objects that were read at one process and are written at another', () 
     await using replica = await openReplica({ region: 'eu', location: ':memory:' })
     const { id, data } = await replica.create<Visit>({ user: { name: 'ada' } })
     const base = structuredClone(data) as Visit
-    identifyByToken(base.user, tokensOf(data)[0]!)
+    identifyAt(base, '/user', tokensOf(data)[0]!)
     await replica.replace<Visit>(id, { user: { name: 'bob' } }, { base: data, assigned: ['/user'] })
     const saved = await replica.replace<Visit>(id, { user: { name: 'ada', seen: 'ada' } }, { base })
     expect(saved.data).toEqual({ user: { name: 'bob' } })

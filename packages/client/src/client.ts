@@ -2,7 +2,8 @@
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import {
-  assignedAt,
+  arrayTokensOf,
+  assignedFor,
   CALLS,
   checkCall,
   checkHandle,
@@ -175,16 +176,16 @@ export class Client extends SessionCalls implements AsyncDisposable {
   ): Promise<Session<T>> {
     checkId(id)
     checkCall('replace', options)
-    const rule = isAssigned ?? (options?.assigned && assignedAt(options.assigned))
+    const rule = isAssigned ?? assignedFor(options)
     return this.#replace<T>(id, options?.base, checkTop(next), rule, options)
   }
 
-  /** Sends only the difference from `base`, and the identities of the objects that contain it. */
+  /** Sends only the difference from `base`, and the identities of the objects and arrays that contain it. */
   #replace<T extends object>(
     id: string,
     base: object | null | undefined,
     next: object,
-    isAssigned: IsAssigned | undefined,
+    isAssigned: IsAssigned,
     options: ReplaceOptions | undefined,
     timed?: Timed,
   ): Promise<Session<T>> {
@@ -195,7 +196,10 @@ export class Client extends SessionCalls implements AsyncDisposable {
     const written = difference(base, next, { atomic, isAssigned })
     const read = tokensIn(base, written.base)
     const within = read.length === 0 ? undefined : read.map(([path, object]) => ({ path, object }))
-    return send(written.next, { ...options, base: written.base, assigned: written.assigned, within })
+    const tokens = arrayTokensOf(written.base)
+    const origins = written.origins.map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
+    const lists = tokens.length > 0 && this.#transport.hasLists !== false ? { tokens, origins } : undefined
+    return send(written.next, { ...options, base: written.base, assigned: written.assigned, within, lists })
   }
 
   override async isLive(handle: SessionKey): Promise<boolean> {

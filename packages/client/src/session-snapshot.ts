@@ -1,6 +1,6 @@
 /** Holds a session as the server sent it, and decodes its data when an app reads it. */
 import type { Authenticated, Data, Session, SessionSource, ShownIdentity } from '@sojourn/core/internal'
-import { identifyByToken, isPlainObject, LazySession, NO_TOKEN, objectsIn } from '@sojourn/core/internal'
+import { identifyAll, isPlainObject, LazySession } from '@sojourn/core/internal'
 import { decodeData, type Who } from '@sojourn/wire'
 
 interface AnsweredSession {
@@ -52,8 +52,7 @@ export class SessionSnapshot {
     if (this.#data) return this.#data
     const data = decodeData(this.bytes)
     if (freeze(data)) this.#data = data
-    if (this.#objects.length > 0)
-      for (const [index, object] of objectsIn(data).entries()) identifyByToken(object, this.#objects[index] ?? NO_TOKEN)
+    identifyAll(data, this.#objects)
     return data
   }
 

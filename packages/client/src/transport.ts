@@ -20,6 +20,8 @@ export interface CallTransport {
   readonly now: () => number | undefined
   /** True if an update can require that the session is as it was read. */
   readonly isGranted: boolean
+  /** False if the server would refuse a write that names the elements of arrays. */
+  readonly hasLists?: boolean
   /** See `Client.isRouting`. */
   readonly isRouting?: boolean
   /** Resolves when a server has accepted the client. @throws UNAVAILABLE, TOKEN_REFUSED, LINK_VERSION */

@@ -1,6 +1,6 @@
 /** Session calls that answer synchronously if they need not wait. */
 import { types } from 'node:util'
-import type { IsAssigned } from './document/diff.js'
+import type { IsAssigned } from './document/lineage.js'
 import type { ReadOptions, ReplaceOptions, TouchOptions } from './options.generated.js'
 import type { AnyData, Session } from './session.js'
 

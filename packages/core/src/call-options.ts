@@ -28,8 +28,13 @@ const WRITE = {
 }
 const DATA = {
   atomic: optional(
-    pointersRule('/user'),
-    'JSON pointers of objects that merge as a whole, as arrays do. Added to those of the store',
+    pointersRule('/user', true),
+    "JSON pointers of objects and arrays that are one value; `''` for the whole session. Added to those of the store",
+    'none',
+  ),
+  merge: optional(
+    pointersRule('/cart', true),
+    'JSON pointers of arrays and objects that always merge, also when they are assigned. Added to those of the store',
     'none',
   ),
 }

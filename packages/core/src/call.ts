@@ -1,7 +1,7 @@
 /** One call of the session API as a value. It is built once, and is the only place that finds its key and options. */
 import type { AtOnce } from './at-once.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
-import type { IsAssigned } from './document/diff.js'
+import type { IsAssigned } from './document/lineage.js'
 import { hasHandleForm, type SessionKey, sessionKey } from './key.js'
 import type { CreateOptions, EndSubjectOptions, ReadOptions, ReplaceOptions } from './options.generated.js'
 import type { SessionApi } from './session.js'

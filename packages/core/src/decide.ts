@@ -1,8 +1,9 @@
 /** Decides how calls and received items change a record. Pure functions; the store commits the result. */
-import type { Conflict } from './document/conflict.js'
-import type { Edit } from './document/diff.js'
-import { type ChangeDelta, mutate } from './document/mutate.js'
+import { type Conflict, Conflicts } from './document/conflict.js'
+import { asOneValue, type Edit } from './document/edit.js'
+import { type ChangeDelta, mutate, type Writing } from './document/mutate.js'
 import type { ActorId } from './document/op.js'
+import { ROOT } from './document/place.js'
 import type { Data } from './document/value.js'
 import type { FieldSet } from './document/view.js'
 import { spliceEdits } from './document-splice.js'
@@ -10,10 +11,10 @@ import { SojournError } from './errors.js'
 import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from './identity.js'
 import type { Item } from './item.js'
 import type { SessionKey } from './key.js'
-import { type EndReason, longestLifeMs, openLease, type Renewal, renewLease } from './lifetime.js'
-import { type MergeContext, mergeItem, mergeRecord } from './merge.js'
+import { changeTime, type EndReason, longestLifeMs, openLease, type Renewal, renewLease } from './lifetime.js'
+import { type Merge, type MergeContext, mergeItem, mergeRecord } from './merge.js'
 import { fromProvider, holderOf } from './provider-session.js'
-import { frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads } from './record.js'
+import { type DocumentFormat, frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads } from './record.js'
 import { RestingRecord, sharesDocument, withLease } from './resting-record.js'
 import { nextStamp } from './stamp.js'
 
@@ -53,9 +54,6 @@ export interface Refusal {
 }
 
 export type Decided = Decision | Refusal
-
-/** Format 2 adds lists, the times of changes, and sessions that are one value. Both formats are always read. */
-export type DocumentFormat = 1 | 2
 
 /** The actors of the writing region. */
 export interface Writer {
@@ -123,20 +121,33 @@ export const changeSession = (
     readonly touch: boolean
     readonly renewal: Renewal
     readonly writer: Writer
+    /** An array with a longer key in an element stays one value. */
+    readonly maxKeyBytes?: number
   },
 ): Decided => {
   if (current === undefined || !isVisible(current, now)) return notFound()
-  const { key, edit, view, touch, renewal, writer } = request
-  const edited = editRecord(current, writer, edit(view()))
+  const { key, edit, view, touch, renewal, writer, maxKeyBytes } = request
+  const data = view()
+  const timeAfter = writer.format === 2 ? (latest: number) => changeTime(latest, now) : undefined
+  const edits = timeAfter ? edit(data) : edit(data).map(inFormat1)
+  const lost = new Conflicts()
+  lost.ofEdits(edits, data, ROOT)
+  const edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: lost })
+  const conflicts = lost.list
   const lease = touch ? renewLease(current.lease, now, writer.stamps, renewal) : current.lease
   const renewed = lease === current.lease ? undefined : lease
   if (edited) {
     const { record, changes, sets } = edited
     const item: Item = { type: 'changes', key, changes, lease: renewed }
-    return { next: withLease(record, lease), item, event: { name: 'updated' }, sets }
+    return { next: withLease(record, lease), item, event: { name: 'updated' }, sets, conflicts }
   }
-  if (renewed === undefined) return UNCHANGED
-  return { next: withLease(current, lease), item: { type: 'lease', key, lease }, event: undefined }
+  if (renewed === undefined) return conflicts ? { ...UNCHANGED, conflicts } : UNCHANGED
+  return { next: withLease(current, lease), item: { type: 'lease', key, lease }, event: undefined, conflicts }
+}
+
+const inFormat1 = (edit: Edit): Edit => {
+  if (edit.kind === 'list') return asOneValue(edit)
+  return edit.kind === 'set' && edit.joins ? { ...edit, joins: undefined } : edit
 }
 
 interface Edited {
@@ -146,14 +157,20 @@ interface Edited {
 }
 
 /** Edits the encoded document if possible, and otherwise the decoded one. Undefined if the edits change nothing. */
-const editRecord = (current: LiveRecord, { actorFor }: Writer, edits: readonly Edit[]): Edited | undefined => {
-  const spliced = current instanceof RestingRecord ? spliceEdits(current.bytes, actorFor, edits) : undefined
+const editRecord = (
+  current: LiveRecord,
+  { actorFor }: Writer,
+  edits: readonly Edit[],
+  writing: Writing,
+): Edited | undefined => {
+  const spliced =
+    current instanceof RestingRecord ? spliceEdits(current.bytes, actorFor, edits, writing.timeAfter) : undefined
   if (spliced) {
     const { document, change, sets } = spliced
     return { record: new RestingRecord(document, current), changes: [change], sets }
   }
   const { document } = current
-  const mutation = edits.length === 0 ? undefined : mutate(document, actorFor(document.seen.keys()), edits)
+  const mutation = edits.length === 0 ? undefined : mutate(document, actorFor(document.seen.keys()), edits, writing)
   return mutation && { record: { ...current, document: mutation.fold }, changes: mutation.changes }
 }
 
@@ -201,7 +218,7 @@ export const takeItem = (current: SessionRecord | undefined, item: Item, context
   if (merge.kind === 'missing') return { ...UNCHANGED, isMissing: true }
   if (merge.kind === 'refused') return { ...UNCHANGED, isRefused: true }
   if (merge.kind === 'known') return UNCHANGED
-  return taken(current, merge.record, context.now, item, merge.encoded, merge.sets)
+  return taken(current, merge, context.now, item)
 }
 
 /** Applies a peer's record that was sent outside its feed. @throws FRAME_INVALID */
@@ -212,16 +229,14 @@ export const takeRecord = (
 ): Decision => {
   const merge = mergeRecord(current, theirs, context)
   if (merge.kind === 'refused') return { ...UNCHANGED, isRefused: true }
-  return merge.kind === 'merged' ? taken(current, merge.record, context.now, undefined, merge.encoded) : UNCHANGED
+  return merge.kind === 'merged' ? taken(current, merge, context.now, undefined) : UNCHANGED
 }
 
 const taken = (
   current: SessionRecord | undefined,
-  next: SessionRecord,
+  { record: next, encoded, sets, conflicts }: Merge & { readonly kind: 'merged' },
   now: number,
   item: Item | undefined,
-  encoded: Uint8Array | undefined,
-  sets?: readonly FieldSet[],
 ): Decision => {
   const isRevived = current?.kind === 'live' && !isVisible(current, now) && isVisible(next, now)
   return {
@@ -231,6 +246,7 @@ const taken = (
     encoded,
     sets,
     isRevived,
+    conflicts,
   }
 }
 

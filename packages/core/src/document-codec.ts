@@ -1,8 +1,8 @@
 /** Encodes a document in a record (docs/formats.md). Actors are stored once, in a table, and referred to by index. */
 import { afterUint, ByteReader, type ByteWriter, uintAt } from './bytes.js'
 import { type Fold, type Head, MAX_MAP_DEPTH, type Seen } from './document/fold.js'
-import type { LiveOp, Lost, LostMap, Register, Registers } from './document/live.js'
-import { isMap, LOST_DIGITS, liveOp, MapNode, nameOf } from './document/live.js'
+import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './document/live.js'
+import { isMap, isOfMaking, LOST_DIGITS, liveOp, MapNode, nameOf } from './document/live.js'
 import type { ActorId, Scalar } from './document/op.js'
 import { compareOpIds, isInteger } from './document/op.js'
 import { MAX_COUNTER } from './document/operation-columns.js'
@@ -11,6 +11,8 @@ import { scalarFault } from './document/value.js'
 
 /** The types of values. An integer is followed by the additions of each actor. */
 export const SCALAR = { null: 0, false: 1, true: 2, text: 3, integer: 4, float: 5, date: 6, bytes: 7, map: 8 } as const
+/** Precedes the time of an operation, and then its value. Operations that made a map with it have the map's time. */
+export const TIMED = 9
 export const ACTOR_BYTES = 16
 export const HASH_BYTES = 32
 export const LOST_BYTES = LOST_DIGITS / 2
@@ -59,11 +61,11 @@ export const writeDocument = (out: ByteWriter, fold: Fold): void => {
   writeRegisters(out, fold.registers, places)
 }
 
-const writeRegisters = (out: ByteWriter, registers: Registers, places: Places): void => {
+const writeRegisters = (out: ByteWriter, registers: Registers, places: Places, map?: LiveMap): void => {
   out.uint(registers.size)
   for (const [key, register] of registers) {
     out.text(key).uint(register.length)
-    for (const op of register) writeOp(out, op, places)
+    for (const op of register) writeOp(out, op, places, map)
   }
 }
 
@@ -116,9 +118,13 @@ interface DocumentReading {
 /** The map that is being read. */
 interface Within {
   readonly counter: number
+  readonly actor: ActorId
+  /** The last operation of its making. */
+  readonly end: number
+  readonly time: number
   readonly depth: number
 }
-const ROOT: Within = { counter: 0, depth: 0 }
+const ROOT: Within = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
 
 const readRegisters = (from: ByteReader, reading: DocumentReading, within: Within): Registers => {
   const registers = new Map<string, Register>()
@@ -147,8 +153,9 @@ const readRegister = (from: ByteReader, reading: DocumentReading, within: Within
   return register
 }
 
-const writeOp = (out: ByteWriter, op: LiveOp, places: Places): void => {
+const writeOp = (out: ByteWriter, op: LiveOp, places: Places, map: LiveMap | undefined): void => {
   out.uint(places.get(op.actor)!).uint(op.counter)
+  if (op.time !== (map && isOfMaking(map, op) ? map.time : 0)) out.u8(TIMED).uint(op.time)
   if (isMap(op)) {
     const { isFresh, end, lost, registers } = op.value
     out
@@ -156,7 +163,7 @@ const writeOp = (out: ByteWriter, op: LiveOp, places: Places): void => {
       .u8(isFresh ? 1 : 0)
       .uint(end - op.counter)
     writeLost(out, lost)
-    writeRegisters(out, registers, places)
+    writeRegisters(out, registers, places, op)
     return
   }
   writeScalar(out, op.value as Scalar)
@@ -173,31 +180,39 @@ const readOp = (from: ByteReader, reading: DocumentReading, within: Within): Liv
   // Also in the root, because peers refuse a change that overwrites an operation 0.
   if (counter <= within.counter) from.fail('an operation is not later than the map that it is in')
   if (counter > maxOp) from.fail('an operation is ahead of its actor')
-  const type = from.u8()
+  let type = from.u8()
+  let time = actor === within.actor && counter <= within.end ? within.time : 0
+  if (type === TIMED) {
+    const implied = time
+    time = from.uint()
+    if (time === implied) from.fail('a time is not in its own form')
+    type = from.u8()
+  }
   if (type === SCALAR.map) {
     if (reading.maps.size === reading.maps.add(nameOf({ counter, actor })).size) from.fail('a map appears twice')
-    return liveOp(counter, actor, readMap(from, reading, { counter, depth: within.depth + 1 }, maxOp))
+    const node = readMap(from, reading, { counter, actor, time, depth: within.depth + 1 }, maxOp)
+    return liveOp(counter, actor, node, undefined, time)
   }
   const value = readScalar(from, type, reading.isSound)
-  if (!isInteger(value)) return liveOp(counter, actor, value)
+  if (!isInteger(value)) return liveOp(counter, actor, value, undefined, time)
   const count = from.uint(from.left)
-  if (count === 0) return liveOp(counter, actor, value)
+  if (count === 0) return liveOp(counter, actor, value, undefined, time)
   const increments = new Map<ActorId, number>()
   for (let index = 0; index < count; index++)
     increments.set(actors[from.uint()] ?? from.fail('an unknown actor'), from.int())
   if (increments.size !== count) from.fail('an increment appears twice')
-  return liveOp(counter, actor, value, increments)
+  return liveOp(counter, actor, value, increments, time)
 }
 
 /** @param maxOp the last operation of the actor that made the map */
-const readMap = (from: ByteReader, reading: DocumentReading, map: Within, maxOp: number): MapNode => {
-  const { counter, depth } = map
+const readMap = (from: ByteReader, reading: DocumentReading, map: Omit<Within, 'end'>, maxOp: number): MapNode => {
+  const { counter, actor, time, depth } = map
   if (depth > MAX_MAP_DEPTH) from.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
   const isFresh = from.flag()
   const end = counter + from.uint(MAX_COUNT)
   if (end > maxOp) from.fail('the making of a map ends ahead of its actor')
   const lost = readLost(from, reading, depth)
-  return new MapNode(readRegisters(from, reading, map), isFresh, end, lost)
+  return new MapNode(readRegisters(from, reading, { counter, actor, end, time, depth }), isFresh, end, lost)
 }
 
 /** A key is followed by 1 if its value is a map, otherwise by 0 and a hash. */

@@ -1,5 +1,6 @@
 /** Finds actors, heads and fields in an encoded document without decoding it. */
-import { LOST_BYTES, SCALAR } from './document-codec.js'
+import { TAG_LIST, TAG_WHOLE } from './document/value.js'
+import { LOST_BYTES, SCALAR, TIMED } from './document-codec.js'
 
 /** A map on the path to a field. */
 export interface MapPlace {
@@ -15,6 +16,8 @@ export interface MapPlace {
   /** True if it and all maps around it are the only values under their keys. */
   readonly isAlone: boolean
   readonly depth: number
+  /** Known once its fields have been visited. */
+  isList: boolean
 }
 
 /** The position of a map's fields. */
@@ -51,6 +54,10 @@ export interface FieldVisitor {
 export class DocumentCursor {
   readonly bytes: Buffer
   at = 0
+  /** The latest time of the visited operations. */
+  latestTime = 0
+  /** True if a visited field holds all data of the session. */
+  isWhole = false
 
   constructor(bytes: Uint8Array) {
     this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
@@ -75,6 +82,14 @@ export class DocumentCursor {
       if (byte < 0x80) return value + (low & 0x40 ? low - 0x80 : low) * scale
       value += low * scale
     }
+  }
+
+  /** Reads the type of a value, and the time before it. */
+  type(): number {
+    const type = this.bytes[this.at++]!
+    if (type !== TIMED) return type
+    this.latestTime = Math.max(this.latestTime, this.uint())
+    return this.bytes[this.at++]!
   }
 
   #skipInt(): void {
@@ -111,8 +126,9 @@ export class DocumentCursor {
     for (let left = count; left > 0; left--) {
       actor = this.uint()
       counter = this.uint()
-      type = this.bytes[this.at++]!
-      if (type !== SCALAR.map) this.#skipScalar(type)
+      type = this.type()
+      if (type === SCALAR.bytes) this.#skipTagged(map)
+      else if (type !== SCALAR.map) this.#skipScalar(type)
       else {
         // Skips the flag for fresh maps.
         this.at++
@@ -120,15 +136,23 @@ export class DocumentCursor {
         this.#skipLost()
         const isAlone = count === 1 && map?.isAlone !== false
         const depth = (map?.depth ?? 0) + 1
-        this.visit(visitor, { counter, actor, end, parent: map, keyAt, keyLength, isAlone, depth })
+        this.visit(visitor, { counter, actor, end, parent: map, keyAt, keyLength, isAlone, depth, isList: false })
       }
     }
     if (visitor.wants(keyAt, keyLength, map))
       visitor.field({ keyAt, keyLength, count, opsAt, endAt: this.at, actor, counter, type }, map)
   }
 
+  #skipTagged(map: MapPlace | undefined): void {
+    const length = this.uint()
+    const tag = this.bytes[this.at]
+    if (tag === TAG_LIST && map) map.isList = true
+    this.isWhole ||= tag === TAG_WHOLE
+    this.at += length
+  }
+
   #skipScalar(type: number): void {
-    if (type === SCALAR.text || type === SCALAR.bytes) this.#skipBytes()
+    if (type === SCALAR.text) this.#skipBytes()
     else if (type === SCALAR.date) this.#skipInt()
     else if (type === SCALAR.float) this.at += FLOAT_BYTES
     else if (type === SCALAR.integer) {

@@ -1,16 +1,17 @@
 /** Applies common changes directly to an encoded document: setting a scalar, and adding to a counter. */
 import { ByteWriter } from './bytes.js'
 import { encodeChange } from './document/change.js'
-import type { Edit } from './document/diff.js'
+import { hasConvertedEnough, isConversion } from './document/conversion.js'
+import type { Edit } from './document/edit.js'
 import type { Context, Head } from './document/fold.js'
-import type { ChangeDelta } from './document/mutate.js'
+import type { ChangeDelta, Writing } from './document/mutate.js'
 import type { ActorId, Change, ChangeHash, OpId, Scalar } from './document/op.js'
 import { isInteger } from './document/op.js'
 import { MAX_COUNTER } from './document/operation-columns.js'
 import { keysOf } from './document/pointer.js'
-import { isContentMap } from './document/value.js'
+import { isArrayScalar, isContentMap, isStructural } from './document/value.js'
 import type { FieldSet } from './document/view.js'
-import { ACTOR_BYTES, HASH_BYTES, writeScalar } from './document-codec.js'
+import { ACTOR_BYTES, HASH_BYTES, TIMED, writeScalar } from './document-codec.js'
 import { DocumentCursor } from './document-cursor.js'
 import {
   type Counter,
@@ -92,6 +93,13 @@ const setsOf = ({ cursor }: Preamble, targets: readonly Target[], ops: readonly 
   return sets
 }
 
+/** Adds the identities of arrays. */
+const identified = (sets: FieldSet[], { actor, startOp }: Change): FieldSet[] => {
+  for (let index = 0; index < sets.length; index++)
+    if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
+  return sets
+}
+
 const NO_PREDS: readonly OpId[] = []
 
 /**
@@ -103,6 +111,7 @@ export const spliceEdits = (
   document: Uint8Array,
   actorFor: (actors: readonly ActorId[]) => ActorId,
   edits: readonly Edit[],
+  timeAfter?: Writing['timeAfter'],
 ): (Spliced & { readonly change: ChangeDelta }) | undefined => {
   if (edits.length === 0 || edits.length > MAX_USUAL_OPS) return undefined
   const preamble = preambleOf(document)
@@ -113,6 +122,8 @@ export const spliceEdits = (
     const isUsualEdit = edit.kind === 'set' ? !isContentMap(edit.value) : edit.kind === 'increment' && edit.by !== 0
     const path = keysOf(edit.path)
     if (!isUsualEdit || !path.every(isAscii)) return undefined
+    const isArray = edit.kind === 'set' && isArrayScalar(edit.value)
+    if (isArray && timeAfter && hasConvertedEnough(actors.map(({ id }) => id))) return undefined
     const action = edit.kind === 'set' ? 'set' : 'inc'
     targets[index] = targetOf(action, path[path.length - 1]!, (map) => isOnPath(cursor.bytes, map, path))
   }
@@ -128,10 +139,14 @@ export const spliceEdits = (
   if (sets === undefined) return undefined
   const actor = actorFor(actors.map(({ id }) => id))
   const seq = (actors.find(({ id }) => id === actor)?.seq ?? 0) + 1
-  const change = { actor, seq, startOp, deps: heads.map(({ hash }) => hash), ops }
+  const change = { actor, seq, startOp, deps: heads.map(({ hash }) => hash), time: timeAfter?.(cursor.latestTime), ops }
   const { bytes, hash } = encodeChange(change)
   const context = heads.map(({ actor: by, seq: last }) => ({ actor: by, seq: last }))
-  return { document: splice(preamble, targets, change, hash), sets, change: { bytes, context } }
+  return {
+    document: splice(preamble, targets, change, hash),
+    sets: identified(sets, change),
+    change: { bytes, context },
+  }
 }
 
 /** Undefined if the edit was made on an object that has been replaced since. */
@@ -156,13 +171,14 @@ export const spliceChange = (
   context: Context,
 ): Spliced | undefined => {
   const { ops } = change
-  if (ops.length === 0 || ops.length > MAX_USUAL_OPS) return undefined
+  if (ops.length === 0 || ops.length > MAX_USUAL_OPS || isConversion(change)) return undefined
   const preamble = preambleOf(document)
   const { cursor, actors } = preamble
   if (!isNext(preamble, change, context)) return undefined
   const targets: Target[] = []
-  for (const { action, key, obj } of ops) {
-    if ((action !== 'set' && action !== 'inc') || !isAscii(key)) return undefined
+  for (const op of ops) {
+    const { action, key, obj } = op
+    if ((action !== 'set' && action !== 'inc') || !isAscii(key) || isStructural(op.value)) return undefined
     const actor = obj && actors.findIndex(({ id }) => id === obj.actor)
     targets.push(targetOf(action, key, (map) => map?.counter === obj?.counter && map?.actor === actor))
   }
@@ -173,7 +189,7 @@ export const spliceChange = (
     if (found && (pred[0]!.counter !== found.counter || pred[0]!.actor !== actors[found.actor]!.id)) return undefined
   }
   const sets = setsOf(preamble, targets, ops as readonly UsualOp[])
-  return sets && { document: splice(preamble, targets, change, hash), sets }
+  return sets && { document: splice(preamble, targets, change, hash), sets: identified(sets, change) }
 }
 
 /** True if the change directly follows everything that the document has seen. */
@@ -226,7 +242,7 @@ const splice = (preamble: Preamble, targets: readonly Target[], change: Change, 
 const patchesOf = (
   cursor: DocumentCursor,
   targets: readonly Target[],
-  { startOp, ops }: Change,
+  { startOp, time, ops }: Change,
   place: number,
 ): Patch[] => {
   const patches: Patch[] = []
@@ -245,6 +261,7 @@ const patchesOf = (
         patch.text(key).uint(1)
       }
       patch.uint(place).uint(startOp + index)
+      if (time) patch.u8(TIMED).uint(time)
       writeScalar(patch, value)
       if (isInteger(value)) patch.uint(0)
     }

@@ -70,6 +70,7 @@ const isUsual = (target: Target): boolean => {
   if (fields === undefined) return false
   const { map } = fields
   if (map && !map.isAlone) return false
+  for (let around = map; around; around = around.parent) if (around.isList) return false
   if (found === undefined) return action === 'set'
   if (found.count !== 1 || found.type === SCALAR.map) return false
   if (action === 'inc') return found.type === SCALAR.integer
@@ -100,10 +101,10 @@ export interface Counter {
 
 export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPlace): Counter => {
   cursor.at = opsAt
-  // Actor, counter, type.
+  // Actor and counter.
   cursor.uint()
   cursor.uint()
-  cursor.uint()
+  cursor.type()
   const value = cursor.int()
   const addedAt = cursor.at
   const added = new Map<number, number>()
@@ -137,5 +138,5 @@ export const pathOf = (bytes: Buffer, map: MapPlace | undefined): string[] => {
 /** Finds the fields of the targets. Returns true if all of them can be changed in place. */
 export const findTargets = (cursor: DocumentCursor, targets: readonly Target[]): boolean => {
   cursor.visit(new Finder(cursor.bytes, targets))
-  return areUsual(targets)
+  return !cursor.isWhole && areUsual(targets)
 }

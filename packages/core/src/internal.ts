@@ -41,7 +41,6 @@ export {
   createSession,
   type Decided,
   type Decision,
-  type DocumentFormat,
   endSession,
   GONE,
   notFound,
@@ -55,7 +54,8 @@ export {
 export { cutOff, cutSession, elevateSession, rotateSecret, succeedSession } from './decide-identity.js'
 export { decodeChange, type EncodedChange, encodeChange } from './document/change.js'
 export type { Conflict } from './document/conflict.js'
-export { assignedIn, type DiffOptions, diff, type Edit, type IsAssigned } from './document/diff.js'
+export { type DiffOptions, diff } from './document/diff.js'
+export type { Edit } from './document/edit.js'
 export {
   applyChange,
   type Context,
@@ -69,9 +69,11 @@ export {
   readiness,
   type Seen,
 } from './document/fold.js'
-export { READ_OBJECTS, type ReadObjects, readObjectsOf, TOKEN_BYTES, tokensOf } from './document/identity.js'
+export { identifyArrays, identifyAt, TOKEN_BYTES, tokensOf } from './document/identity.js'
 export { incrementEdits } from './document/increment.js'
+export { assignedBy, type IsAssigned, type Lineage, ORIGINS } from './document/lineage.js'
 export {
+  isList,
   isMap,
   type LiveMap,
   type LiveOp,
@@ -199,6 +201,8 @@ export {
 } from './provider-session.js'
 export { answer, fail, quorumUnmet, regionsNeeded, startTally, type Tally, type Verdict, verdict } from './quorum.js'
 export {
+  type DocumentFormat,
+  documentFormatOf,
   dueAt,
   type EndedRecord,
   expiresAt,

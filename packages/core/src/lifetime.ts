@@ -62,6 +62,13 @@ const MAX_STAMP_AHEAD_MS = 86_400_000
  */
 export const longestLifeMs = (maxLifetimeMs: number): number => 2 * maxLifetimeMs
 
+/**
+ * The time of a change by the hybrid clock: not before the changes that its author has seen, unless their clock was
+ * wrong.
+ */
+export const changeTime = (latest: number, now: number): number =>
+  Math.floor(latest > now + MAX_STAMP_AHEAD_MS ? now : Math.max(now, latest))
+
 /** True if the stamp is from a wrong clock. */
 export const isFarAhead = ({ stamp }: { readonly stamp: Stamp }, now: number): boolean =>
   stamp.time > now + MAX_STAMP_AHEAD_MS

@@ -1,6 +1,7 @@
 /** Merges items and records from peers or the journal into existing records. */
 import { decodeChange } from './document/change.js'
-import { applyChange, changeFault, readiness } from './document/fold.js'
+import { type Conflict, Conflicts } from './document/conflict.js'
+import { applyChange, changeFault, covers, readiness } from './document/fold.js'
 import type { ChangeDelta } from './document/mutate.js'
 import type { Change, ChangeLimits, Op } from './document/op.js'
 import { segmentFault } from './document/pointer.js'
@@ -10,7 +11,7 @@ import { spliceChange } from './document-splice.js'
 import { isSojournError, SojournError } from './errors.js'
 import type { Item } from './item.js'
 import { isFarAhead, joinLeases } from './lifetime.js'
-import { type LiveRecord, type SessionRecord, sameRecord } from './record.js'
+import { frontierOf, type LiveRecord, type SessionRecord, sameRecord } from './record.js'
 import { decodeRecord, type RecordLimits } from './record-codec.js'
 import { joinRecords } from './record-join.js'
 import { RestingRecord, withLease } from './resting-record.js'
@@ -29,6 +30,7 @@ export type Merge =
       readonly encoded?: Uint8Array
       /** The fields that the only change has set, if it was applied to the encoded document. */
       readonly sets?: readonly FieldSet[] | undefined
+      readonly conflicts?: readonly Conflict[] | undefined
     }
   | { readonly kind: 'missing' }
   | { readonly kind: 'refused' }
@@ -68,7 +70,7 @@ export const mergeItem = (current: SessionRecord | undefined, item: Item, contex
   const { record } = merged
   const lease = item.lease ? joinLeases(record.lease, item.lease) : record.lease
   if (record === current && lease === record.lease) return KNOWN
-  return { kind: 'merged', record: withLease(record, lease), sets: merged.sets }
+  return { kind: 'merged', record: withLease(record, lease), sets: merged.sets, conflicts: merged.conflicts }
 }
 
 /** Merges a whole record into an existing one. */
@@ -82,7 +84,16 @@ export const mergeRecord = (
   // The reaper purges them soon.
   if (current === undefined) return { kind: 'merged', record: theirs }
   const record = joinRecords(current, theirs)
-  return sameRecord(record, current) ? KNOWN : { kind: 'merged', record }
+  return sameRecord(record, current) ? KNOWN : { kind: 'merged', record, conflicts: lostIn(current, theirs, record) }
+}
+
+const lostIn = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecord): readonly Conflict[] | undefined => {
+  if (ours.kind === 'ended' || theirs.kind === 'ended' || joined.kind === 'ended') return undefined
+  const [a, b] = [frontierOf(ours), frontierOf(theirs)]
+  if (covers(a, b) || covers(b, a)) return undefined
+  const lost = new Conflicts()
+  lost.ofJoin(ours.document, theirs.document, joined.document)
+  return lost.list
 }
 
 /**
@@ -98,6 +109,7 @@ const stampsOf = (record: SessionRecord): readonly { readonly stamp: Stamp }[] =
 interface Changed {
   readonly record: LiveRecord
   readonly sets?: readonly FieldSet[]
+  readonly conflicts?: readonly Conflict[] | undefined
 }
 
 /** The record after the changes: the same one if all are known, or undefined if one builds on missing changes. */
@@ -114,15 +126,18 @@ const mergeChanges = (
   }
   const before = current.document
   let document = before
+  const lost = new Conflicts()
   for (const [index, { change, hash }] of decoded.entries()) {
     const state = readiness(document, change, changes[index]!.context)
     if (state === 'missing') return undefined
     if (state === 'known') continue
     const fault = changeFault(document, change) ?? faultIn(change)
     if (fault) throw new SojournError('CHANGE_INVALID', fault)
-    document = applyChange(document, change, hash)
+    const after = applyChange(document, change, hash)
+    lost.ofChange(document, after, change)
+    document = after
   }
-  return { record: document === before ? current : { ...current, document } }
+  return { record: document === before ? current : { ...current, document }, conflicts: lost.list }
 }
 
 /** True if a receiver with these limits accepts the encoded change. */

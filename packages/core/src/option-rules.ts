@@ -148,15 +148,22 @@ export const listRule = <Given>(
   },
 })
 
-/** An array of JSON pointers. @throws INVALID_DATA for an invalid one, like all calls that take a pointer */
-export const pointersRule = (example: string): OptionRule<readonly string[], readonly string[]> => ({
+/**
+ * An array of JSON pointers.
+ * @throws INVALID_DATA for an invalid one, like all calls that take a pointer
+ * @param takesRoot true if `''`, the whole session, is allowed
+ */
+export const pointersRule = (example: string, takesRoot = false): OptionRule<readonly string[], readonly string[]> => ({
   allowed: `an array of JSON pointers, such as ['${example}']`,
   allowedText: `JSON pointers, such as ${example}, separated by commas`,
   type: 'readonly string[]',
   kind: 'list',
   takes: (value, option) => {
     if (!Array.isArray(value)) return false
-    const at = value.findIndex((pointer) => typeof pointer !== 'string' || pointerFault(pointer) !== undefined)
+    const at = value.findIndex(
+      (pointer) =>
+        typeof pointer !== 'string' || (pointerFault(pointer) !== undefined && !(takesRoot && pointer === '')),
+    )
     if (at < 0) return true
     const fault = typeof value[at] === 'string' ? pointerFault(value[at])! : 'a JSON pointer is a string'
     throw new SojournError('INVALID_DATA', `${option}[${at}]: ${fault}`, { path: String(value[at]), option })

@@ -2,6 +2,8 @@
 import { hash } from 'node:crypto'
 import { type Cutoff, cutoffText, sameCutoff } from './cutoff.js'
 import type { Fold } from './document/fold.js'
+import { isMap, type Registers } from './document/live.js'
+import { isStructural } from './document/value.js'
 import { type Identity, identityText, sameIdentity } from './identity.js'
 import type { End, Lease, Limit } from './lifetime.js'
 import { compareStamps, stampText } from './stamp.js'
@@ -110,6 +112,18 @@ export const sameRecord = (a: SessionRecord, b: SessionRecord): boolean => {
     sameIdentity(a.identity, b.identity)
   )
 }
+
+/** Format 2 adds lists, the times of changes, and sessions that are one value. Both formats are always read. */
+export type DocumentFormat = 1 | 2
+
+/** The earliest format that can hold a record. */
+export const documentFormatOf = (record: SessionRecord): DocumentFormat =>
+  record.kind === 'live' && needsFormat2(record.document.registers) ? 2 : 1
+
+const needsFormat2 = (registers: Registers): boolean =>
+  [...registers.values()].some((register) =>
+    register.some((op) => op.time > 0 || isStructural(op.value) || (isMap(op) && needsFormat2(op.value.registers))),
+  )
 
 export const frontierOf = (record: LiveRecord): Frontier => record.frontier ?? record.document
 

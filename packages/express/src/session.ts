@@ -22,9 +22,9 @@ interface SessionRequest extends IncomingMessage {
  */
 export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options, ExpressSession)
-  const { counters, atomic, subject, clock } = options
+  const { counters, atomic, merge, subject, clock } = options
   // For apps that read or end other sessions by their ids.
-  const sessionStore = new SojournStore({ sessions: middleware.sessions, counters, atomic, subject, clock })
+  const sessionStore = new SojournStore({ sessions: middleware.sessions, counters, atomic, merge, subject, clock })
   return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
     const held: SessionRequest = request
     if (!middleware.claim(request)) {

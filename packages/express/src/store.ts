@@ -77,11 +77,12 @@ export class SojournStore extends session.Store {
   /** @throws INVALID_OPTION; INVALID_DATA for a counter that is not a JSON pointer */
   constructor(options: SojournStoreOptions) {
     super()
-    const { open, opened, counters, atomic, subject, onSaveError, timeoutMs, clock, ...others } = checkOptions(options)
+    const { open, opened, counters, atomic, merge, subject, onSaveError, timeoutMs, clock, ...others } =
+      checkOptions(options)
     this.#open = open
     if (opened) this.#sessions = opened
     this.#atomic = atomic.length > 0 ? { atomic } : {}
-    this.#dataOptions = { ...this.#atomic, counters }
+    this.#dataOptions = { ...this.#atomic, counters, ...(merge.length > 0 && { merge }) }
     this.#subjectOf = subject
     this.#onSaveError = onSaveError
     this.#onDropped = others.onDropped

@@ -79,7 +79,7 @@ export class CallExchange implements Connected, Asker {
     this.#inFlight = calls.length
     this.#response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' })
     const maxBytes = limits.maxFrameBytes
-    this.#write(lineOf({ server, region, now: now(), maxBytes, ...this.#sessions.lifetimes() }))
+    this.#write(lineOf({ server, region, now: now(), maxBytes, hasLists: true, ...this.#sessions.lifetimes() }))
     if (calls.length === 0) this.#response.end()
     for (const [number, call] of calls.entries()) void this.#make(call, number, body, bytes / calls.length)
   }

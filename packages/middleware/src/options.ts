@@ -39,9 +39,14 @@ export type { KeyValueOptions, MiddlewareOptions } from './options.generated.js'
 export const DATA_OPTIONS = {
   counters: option(pointersRule('/views'), [], 'JSON pointers of integers whose concurrent increments add up'),
   atomic: option(
-    pointersRule('/user'),
+    pointersRule('/user', true),
     [],
-    'JSON pointers of objects that merge as a whole, as arrays do. Added to those of `sessions`',
+    "JSON pointers of objects and arrays that are one value; `''` for the whole session. Added to those of `sessions`",
+  ),
+  merge: option(
+    pointersRule('/cart', true),
+    [],
+    'JSON pointers of arrays and objects that always merge, also when they are assigned. Added to those of `sessions`',
   ),
   subject: optional(
     typedOption<SubjectOf>('SubjectOf', FUNCTION_RULE),

@@ -14,7 +14,7 @@ const LEFT_OUT = '__proto__'
  * Cycles are copied as they are: the store refuses them and names the place.
  *
  * @example toPlain({ a: NaN, b: () => 1, c: [, 1n] }) // { a: null, c: [null, '1'] }
- * @param copied called with each object of the copy and its original
+ * @param copied called with each object and array of the copy and its original
  * @param key passed to `toJSON`
  * @param above the objects that contain this one
  * @returns undefined for a value that is left out
@@ -68,9 +68,12 @@ const plainObject = (value: object, path: readonly object[], copied: Copied | un
     if (types.isBooleanObject(value)) return Boolean.prototype.valueOf.call(value)
     if (types.isBigIntObject(value)) return withoutToJson(BigInt.prototype.valueOf.call(value), path, copied)
   }
-  // `map` would keep holes.
-  if (Array.isArray(value))
-    return Array.from(value, (item, index) => toPlain(item, undefined, String(index), path) ?? null)
+  if (Array.isArray(value)) {
+    // `map` would keep holes.
+    const items = Array.from(value, (item, index) => toPlain(item, copied, String(index), path) ?? null)
+    copied?.(items, value)
+    return items
+  }
   if (types.isMap(value)) warnOfType('Map', 'an empty object, as in JSON. Store Object.fromEntries(map)')
   if (types.isSet(value)) warnOfType('Set', 'an empty object, as in JSON. Store [...set]')
   const out = plainFields(value, copied, path)

@@ -18,6 +18,7 @@ import {
   reportDrop,
   type Snapshot,
   type Tracked,
+  withoutIdentities,
   writeTracked,
 } from './tracking.js'
 import { ENDED, type VisitState, writeFor } from './visit-state.js'
@@ -165,9 +166,9 @@ export class Saver implements Tracked {
   }
 
   #change(id: string, next: Snapshot): MaybePromise<void> {
-    const { counters, atomic } = this.#context.settings
+    const { counters, atomic, merge } = this.#context.settings
     const changed = andThen(this.#context.sessions(), (sessions) =>
-      changeTracked(sessions, this, id, next, { counters, atomic, ...this.#lifetime(sessions) }),
+      changeTracked(sessions, this, id, next, { counters, atomic, merge, ...this.#lifetime(sessions) }),
     )
     return andThen(changed, (isWritten) => {
       if (isWritten) return
@@ -177,7 +178,7 @@ export class Saver implements Tracked {
   }
 
   /** The data follows the new id: whoever knew the previous one must never see it. */
-  async #elevate({ id }: Session, subject: string, next: Snapshot): Promise<void> {
+  async #elevate({ id, handle }: Session, subject: string, next: Snapshot): Promise<void> {
     const sessions = await this.#context.sessions()
     const options = { subject, device: this.#context.device() ?? null, ...this.#lifetime(sessions) }
     try {
@@ -188,6 +189,7 @@ export class Saver implements Tracked {
       return this.#create(next, undefined)
     }
     const { stored } = this.state as VisitState & { name: 'live' }
+    if (stored.handle !== handle) this.base = withoutIdentities(this.base)
     try {
       await this.#change(stored.id, next)
     } catch (error) {

@@ -2,17 +2,22 @@
 import { types } from 'node:util'
 import {
   type AtOnce,
-  assignedIn,
+  childOf,
   type Data,
   diff,
   type IsAssigned,
+  isPlainObject,
   isSojournError,
   type MaybePromise,
+  ORIGINS,
+  pointerSet,
   type ReplaceOptions,
   type Session,
   type SessionApi,
+  sameValue,
   type TouchOptions,
   type TurnCalls,
+  traceLineage,
 } from '@sojourn/core/internal'
 
 export type Sessions = SessionApi & Partial<AtOnce & TurnCalls>
@@ -37,32 +42,45 @@ export const repeatLost = <T>(call: () => Promise<T>): Promise<T> =>
     throw error
   })
 
-type Replacing = ReplaceOptions & { readonly base: Data }
+/** The options of a write, and its rule for assigned objects and arrays. */
+interface Replacing {
+  readonly options: ReplaceOptions & { readonly base: Data }
+  readonly isAssigned: IsAssigned
+}
+
+/** The same write with each changed array as one value, so that it can be repeated. */
+export const writingArraysWhole = ({ options, isAssigned }: Replacing, next: Data): Replacing => ({
+  options: { ...options, atomic: [...(options.atomic ?? []), ...changedArrays(options.base, next, '')] },
+  isAssigned,
+})
+
+const changedArrays = (was: unknown, is: unknown, path: string): string[] => {
+  if (sameValue(was, is)) return []
+  if (!isPlainObject(is)) return Array.isArray(is) ? [path] : []
+  return Object.keys(is).flatMap((key) =>
+    changedArrays(isPlainObject(was) ? was[key] : undefined, is[key], childOf(path, key)),
+  )
+}
 
 /**
- * Writes the differences between `base` and `next`. If the answer is lost with a server, fields are written again. An
- * increment fails instead, because the data does not show if it was made.
+ * Writes the differences between `base` and `next`. If the answer is lost with a server, fields and whole arrays are
+ * written again. An increment fails instead, because the data does not show if it was made.
  */
-export const replaceSession = (
-  sessions: Sessions,
-  id: string,
-  next: Data,
-  options: Replacing,
-  isAssigned: IsAssigned,
-): MaybePromise<Session> => {
-  const replace = (options: Replacing): MaybePromise<Session> =>
-    sessions.replaceNow
-      ? sessions.replaceNow(id, next, options, isAssigned)
-      : sessions.replace(id, next, { ...options, assigned: assignedIn(options.base, next, isAssigned) })
-  const made = replace(options)
+export const replaceSession = (sessions: Sessions, id: string, next: Data, how: Replacing): MaybePromise<Session> => {
+  const replace = ({ options, isAssigned }: Replacing): MaybePromise<Session> => {
+    if (sessions.replaceNow) return sessions.replaceNow(id, next, options, isAssigned)
+    const { assigned, origins } = traceLineage(options.base, next, '', isAssigned, { assigned: [], origins: [] })
+    return sessions.replace(id, next, { ...options, assigned, ...{ [ORIGINS]: new Map(origins) } })
+  }
+  const made = replace(how)
   if (!types.isPromise(made)) return made
   return made.catch((error: unknown) => {
-    if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, options)) throw error
-    return replace(options)
+    if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, how)) throw error
+    return replace(writingArraysWhole(how, next))
   })
 }
 
-const hasIncrement = (next: Data, { base, counters }: Replacing): boolean =>
-  diff(base, next, { maxDepth: Number.POSITIVE_INFINITY, counters: new Set(counters) }).some(
+const hasIncrement = (next: Data, { options: { base, counters } }: Replacing): boolean =>
+  diff(base, next, { maxDepth: Number.POSITIVE_INFINITY, counters: pointerSet(counters) }).some(
     ({ kind }) => kind === 'increment',
   )

@@ -5,6 +5,7 @@
 import { types } from 'node:util'
 import {
   andThen,
+  assignedBy,
   attempt,
   type CreateOptions,
   type Data,
@@ -16,16 +17,19 @@ import {
   type MaybePromise,
   type ReplaceOptions,
   type Session,
+  thaw,
   warnOnce,
 } from '@sojourn/core/internal'
 import { plainFields } from './plain.js'
-import { repeatLost, replaceSession, type Sessions } from './sessions.js'
+import { repeatLost, replaceSession, type Sessions, writingArraysWhole } from './sessions.js'
 
 /** The data of a session at one time. */
 export interface Snapshot {
   readonly data: Data
-  /** The request's own object for each object of the data. One that is not among them was assigned since. */
+  /** The request's own object for each object and array of the data. One that is not among them was assigned since. */
   readonly sources: ReadonlyMap<object, object>
+  /** True after a write that may have been made. Writing its new elements again could insert them twice. */
+  readonly isInDoubt?: boolean
 }
 
 export const NO_DATA: Snapshot = { data: {}, sources: new Map() }
@@ -34,6 +38,13 @@ export const NO_DATA: Snapshot = { data: {}, sources: new Map() }
 export const snapshotOf = (session: object, leftOut?: string): Snapshot => {
   const sources = new Map<object, object>()
   return { data: plainFields(session, (copy, own) => sources.set(copy, own), [], leftOut) as Data, sources }
+}
+
+/** A base for data that has moved to another session, in which its objects and arrays have other identities. */
+export const withoutIdentities = (snapshot: Snapshot): Snapshot => {
+  const sources = new Map<object, object>()
+  const data = thaw(snapshot.data, (copy, original) => sources.set(copy, snapshot.sources.get(original)!))
+  return { ...snapshot, data, sources }
 }
 
 export interface SaveOrder {
@@ -110,17 +121,25 @@ export const changeTracked = (
   options: ReplaceOptions,
   unowned?: string,
 ): MaybePromise<boolean> => {
-  const { data: base, sources } = tracked.base
-  const isAssigned: IsAssigned = (is, was, path) =>
-    next.sources.get(is) !== sources.get(was) && !(unowned && `${path}/`.startsWith(`${unowned}/`))
-  const write = () => replaceSession(sessions, id, next.data, { ...options, base }, isAssigned)
+  const { data: base, sources, isInDoubt } = tracked.base
+  const byReference = assignedBy(
+    (is) => next.sources.get(is),
+    (was) => sources.get(was),
+  )
+  const isAssigned: IsAssigned = Object.assign(
+    (is: object, was: object, path: string) =>
+      byReference(is, was, path) && !(unowned && `${path}/`.startsWith(`${unowned}/`)),
+    byReference,
+  )
+  const how = { options: { ...options, base, merge: options.merge?.length ? options.merge : undefined }, isAssigned }
+  const write = () => replaceSession(sessions, id, next.data, isInDoubt ? writingArraysWhole(how, next.data) : how)
   const made = andThen(writeTracked(tracked, next, write), () => true)
   if (!types.isPromise(made)) return made
   return made.catch((error: unknown) => {
     if (isSojournError(error, 'SESSION_NOT_FOUND')) return false
     // A later save writes the fields again. It must not repeat increments that may have been made.
     if (isSojournError(error) && error.mayHaveApplied && tracked.base !== next)
-      tracked.base = withCounters(tracked.base, next.data, options.counters ?? [])
+      tracked.base = { ...withCounters(tracked.base, next.data, options.counters ?? []), isInDoubt: true }
     throw error
   })
 }
@@ -129,6 +148,10 @@ export const changeTracked = (
 const withCounters = (snapshot: Snapshot, counted: Data, counters: readonly string[]): Snapshot => {
   const sources = new Map(snapshot.sources)
   const copy = (data: Data, other: Data, [key = '', ...rest]: readonly string[]): Data => {
+    if (key !== '*') return copyField(data, other, key, rest)
+    return Object.keys(other).reduce((made, name) => copyField(made, other, name, rest), data)
+  }
+  const copyField = (data: Data, other: Data, key: string, rest: readonly string[]): Data => {
     const [was = {}, is] = [data[key], other[key]]
     const isDeeper = isPlainObject(was) && isPlainObject(is)
     if (rest.length > 0 ? !isDeeper : typeof is !== 'number') return data

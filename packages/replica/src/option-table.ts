@@ -100,7 +100,20 @@ export const SESSION_OPTIONS = {
     'A use that extends the session by less is not written, so a session may live this much longer. With 0, every use is written',
     '5 % of the idle timeout',
   ),
-  atomic: shared(option(pointersRule('/user'), [], 'JSON pointers of objects that merge as a whole, as arrays do')),
+  atomic: shared(
+    option(
+      pointersRule('/user', true),
+      [],
+      "JSON pointers of objects and arrays that are one value; `''` for the whole session",
+    ),
+  ),
+  merge: shared(
+    option(
+      pointersRule('/cart', true),
+      [],
+      'JSON pointers of arrays and objects that always merge, also when they are assigned',
+    ),
+  ),
   maxPerSubject: shared(optional(wholeRule(1), 'How many sessions a subject may have', 'no limit')),
   atLimit: shared(
     option(

@@ -176,7 +176,8 @@ export const resolveOptions = (
     maxLifetimeMs: session.maxLifetime,
     /** If undefined, a share of each session's idle timeout. */
     touchGranularityMs: session.touchGranularity,
-    atomic: new Set(session.atomic),
+    atomic: session.atomic,
+    merge: session.merge,
     /** Creates an id whose session this replica runs. */
     newId: () => newId(random),
     isOwner,

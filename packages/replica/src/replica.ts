@@ -30,7 +30,7 @@ import type {
   UpdateOptions,
 } from '@sojourn/core/internal'
 import {
-  assignedAt,
+  assignedFor,
   checkCall,
   checkHandle,
   checkIncrement,
@@ -40,8 +40,8 @@ import {
   diff,
   incrementEdits,
   isHandle,
+  pointerSet,
   quoted,
-  readObjectsOf,
   resolveId,
   runDraft,
   SojournError,
@@ -106,7 +106,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   /** The default timeouts of sessions. */
   lifetimes(): Lifetimes {
     const { idleTimeoutMs, maxLifetimeMs, atomic } = this.#runtime.settings
-    return { idleTimeoutMs, maxLifetimeMs, ...(atomic.size > 0 && { atomic: [...atomic] }) }
+    return { idleTimeoutMs, maxLifetimeMs, ...(atomic.length > 0 && { atomic }) }
   }
 
   now(): number {
@@ -181,9 +181,8 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     checkCall('replace', options)
     checkTop(next)
     const dataOptions = Object.assign(this.#changes.dataOptions(options), {
-      counters: new Set(options.counters),
-      isAssigned: isAssigned ?? assignedAt(options.assigned),
-      objects: readObjectsOf(options),
+      counters: pointerSet(options.counters),
+      isAssigned: isAssigned ?? assignedFor(options),
     })
     this.#open()
     return this.#changes.change<T>(id, options, (data) => diff(options.base ?? data, next, dataOptions))

@@ -6,14 +6,12 @@ import {
   Call,
   type CallDeclaration,
   type CallName,
-  checkPointer,
   type ElevateOptions,
   IF_KNOWN,
   MAX_AMR,
   MAX_EXCEPT,
   parseDuration,
   READ_AT,
-  READ_OBJECTS,
   type ReplaceOptions,
   refuseOption,
   SHARD,
@@ -22,6 +20,7 @@ import {
 } from '@sojourn/core/internal'
 import { decodeData, encodeData } from './client-data.js'
 import type { ClientRequest } from './client-message.js'
+import { takeRead } from './client-reads.js'
 import {
   type CreateChoices,
   MAX_ASSIGNED,
@@ -74,7 +73,7 @@ const atMost = <T>(option: string, max: number, what: string, items: readonly T[
   items.length > max ? refuseOption(option, `has ${items.length} ${what}. Give at most ${max}`) : items
 
 const pointersIn = (option: string, max: number, given: readonly string[]): readonly string[] =>
-  atMost(option, max, 'pointers', given).map(checkPointer)
+  atMost(option, max, 'pointers', given)
 
 const authOf = (auth: CreateChoices['auth']) => {
   atMost('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
@@ -99,6 +98,10 @@ const ENCODINGS: { readonly [option: string]: Encoding } = {
     encode: (except: string[]) => atMost('except', MAX_EXCEPT, 'handles', [...new Set(except)]),
   },
   atomic: { choice: 'atomic', encode: (paths: string[]) => pointersIn('atomic', MAX_ATOMIC, paths) },
+  merge: {
+    choice: 'merge',
+    encode: (paths: string[]) => (paths.length === 0 ? undefined : pointersIn('merge', MAX_ATOMIC, paths)),
+  },
   assigned: {
     choice: 'assigned',
     encode: (paths: string[]) => (paths.length === 0 ? undefined : pointersIn('assigned', MAX_ASSIGNED, paths)),
@@ -192,13 +195,13 @@ export const callIn = (request: ClientRequest, caller: object | undefined): Call
   const choices: Choices = request.choices
   const options: Fields = {}
   for (const choice in choices)
-    if (choice !== 'within') options[OPTIONS[choice] ?? choice] = choices[choice as keyof Choices]
+    if (choice !== 'within' && choice !== 'lists') options[OPTIONS[choice] ?? choice] = choices[choice as keyof Choices]
   if (caller !== undefined) options[CALLER] = caller
   if (request.type === 'elevate') options.subject = request.subject
   else if (request.type === 'replace') {
     options.counters = request.counters
     if (request.base !== undefined) options.base = decodeData(request.base)
-    if (choices.within) options[READ_OBJECTS] = new Map(choices.within.map(({ path, object }) => [path, object]))
+    Object.assign(options, takeRead(options.base, choices))
   }
   // Only its `sid` says whose sessions end.
   else if (request.type === 'endSubject' && request.subject === '' && choices.sid !== undefined) args[0] = undefined

@@ -67,6 +67,8 @@ export const CLIENT_DIALECT = {
     direct: 6,
     /** Requests of a session can take turns. */
     turns: 7,
+    /** Writes can change arrays by element (`lists`, `merge`). */
+    lists: 7,
   },
 } as const satisfies Dialect<string>
 

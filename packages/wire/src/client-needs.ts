@@ -1,5 +1,5 @@
 /** Says what a request needs of its server: capabilities, and room. */
-import { boundedId, KEY_BYTES } from '@sojourn/core/internal'
+import { boundedId, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
 import type { Choices } from './client-calls.js'
 import type { ClientCapability, ClientRequest, FromClient } from './client-message.js'
 import { NOTHING } from './shape.js'
@@ -20,6 +20,8 @@ const CHOICES: { readonly [choice in keyof Choices]: ClientCapability } = {
   atomic: 'objects',
   assigned: 'objects',
   within: 'objects',
+  merge: 'lists',
+  lists: 'lists',
   subject: 'identity',
   device: 'identity',
   auth: 'identity',
@@ -55,12 +57,13 @@ export const without = (said: FromClient, capability: ClientCapability): FromCli
   return { ...said, choices: { ...Object.fromEntries(choices), ...(auth && { auth: known }) } } as FromClient
 }
 
-const DISPENSABLE: readonly ClientCapability[] = ['objects', 'providerSessions', 'formerLogins', 'routing']
+const DISPENSABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerSessions', 'formerLogins', 'routing']
 
 /**
  * Adapts a message to the server's limits and capabilities. Overlong ids are shortened, because the server would refuse
  * the whole frame.
  * @param can returns true for the server's capabilities. Without `objects`, the server tells objects apart by itself; without
+ * `lists`, it writes arrays whole; without
  * `providerSessions`, all sessions of the subject end; without `formerLogins`, the login counts as new; without `routing`, a
  * write is not repeated
  */
@@ -78,11 +81,11 @@ export const dataBytes = (request: ClientRequest): number => {
     case 'create':
       return request.data.length + textBytes(request.choices.atomic)
     case 'patch':
-      return request.patch.length + textBytes(request.choices.atomic)
+      return request.patch.length + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
     case 'replace': {
       const { base, next, counters, choices } = request
       const pointers = textBytes(counters) + textBytes(choices.atomic) + textBytes(choices.assigned)
-      return (base?.length ?? 0) + next.length + pointers
+      return (base?.length ?? 0) + next.length + pointers + textBytes(choices.merge) + listBytes(choices.lists)
     }
     case 'increment':
       return Buffer.byteLength(request.path)
@@ -92,6 +95,16 @@ export const dataBytes = (request: ClientRequest): number => {
       return 0
   }
 }
+
+/** A token with its header, and the longest index. */
+const LISTED_TOKEN_BYTES = TOKEN_BYTES + 2
+const INDEX_BYTES = 3
+
+const listBytes = (lists: Choices['lists']): number =>
+  lists?.origins.reduce(
+    (bytes, { path, from }) => bytes + Buffer.byteLength(path) + INDEX_BYTES * from.length,
+    LISTED_TOKEN_BYTES * lists.tokens.length,
+  ) ?? 0
 
 const textBytes = (texts: readonly string[] = []): number => {
   let bytes = 0

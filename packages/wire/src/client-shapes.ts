@@ -47,7 +47,7 @@ const MAX_PATH_BYTES = MAX_POINTER_BYTES
 /** Regions in one answer. */
 const MAX_REGIONS = 1_024
 
-/** Pointers in one `replace` (counters, assigned) and in one write (atomic). */
+/** Pointers in one `replace` (counters, assigned) and in one write (atomic, merge). */
 export const MAX_COUNTERS = 1_024
 export const MAX_ASSIGNED = 1_024
 export const MAX_ATOMIC = 64
@@ -82,6 +82,8 @@ const write = { write: level, timeoutMs: uint }
 const update = { ...write, touch: flag, idleTimeoutMs: uint }
 /** Subtrees that are one register each. */
 const atomic = list(path, MAX_ATOMIC)
+/** Subtrees in which everything merges. */
+const merge = list(path, MAX_ATOMIC)
 const written = text(MAX_WRITTEN_BYTES)
 export const subject = text(MAX_SUBJECT_BYTES)
 const device = text(MAX_DEVICE_BYTES)
@@ -103,7 +105,7 @@ const writeId = struct({
 export const reads = sparse({ read: level, timeoutMs: uint, after: written })
 const writes = sparse(write)
 export const updates = sparse({ ...update, writeId })
-export const patches = sparse({ ...update, atomic, writeId })
+export const patches = sparse({ ...update, atomic, writeId, merge })
 /** An object's identity: see `tokensOf` of @sojourn/core. */
 export const object = hex(TOKEN_BYTES)
 /**
@@ -117,6 +119,12 @@ export const replacements = sparse({
   /** The position of the session as it was read. If it has changed since, the write fails with SESSION_CHANGED. */
   unlessAfter: written,
   writeId,
+  merge,
+  /**
+   * `tokens`: the arrays of the base, as the client read them. `origins`: the arrays that were changed by element, with
+   * the place in the base of each element, counted from 1; 0 if the client does not know it.
+   */
+  lists: struct({ tokens: list(object), origins: list(struct({ path, from: list(uint) })) }),
 })
 /** `shard`: between the processes of a region, the shard whose sessions `endAll` ends. */
 export const ends = sparse({ ...write, reason: word(END_REASONS), shard: uint })
@@ -159,7 +167,7 @@ export type EndChoices = Of<typeof ends>
 export type SubjectEndChoices = Of<typeof subjectEnds>
 
 export const answered = { createdAt: uint, expiresAt: uint, data }
-/** `objects`: the identities of the objects in the data, in the order of `objectsIn` of @sojourn/core. */
+/** `objects`: the identities of the objects and arrays in the data: see `tokensOf` of @sojourn/core. */
 export const shown = { ...answered, objects: list(object) }
 
 const auth = struct({ time: uint, acr: optional(acr), amr })

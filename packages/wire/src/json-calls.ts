@@ -18,6 +18,8 @@ export interface JsonServer extends Lifetimes {
   readonly now: number
   /** The longest body of a request, in bytes. */
   readonly maxBytes: number
+  /** True if `replace` takes the option `lists`. */
+  readonly hasLists?: boolean
 }
 
 /** Each other line of an answer, which belongs to the call at this place of the request. */

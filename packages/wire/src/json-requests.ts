@@ -9,12 +9,12 @@ import {
   LazySession,
   messageOf,
   type Parameter,
-  READ_OBJECTS,
   type Session,
   SojournError,
   shownValue,
   tokensOf,
 } from '@sojourn/core/internal'
+import { takeRead } from './client-reads.js'
 import { anything, checkJson, exactly, list, maybe, struct, text, whole } from './json.js'
 import { holdsData, type JsonError, type JsonSession } from './json-calls.js'
 
@@ -36,6 +36,8 @@ type Fields = { readonly [name: string]: unknown }
 
 /** The objects that a caller of `replace` had read, by pointer. */
 const WITHIN = list(struct({ path: text(), object: text() }))
+/** Its arrays, and the origins of their elements. */
+const LISTS = struct({ tokens: list(text()), origins: list(struct({ path: text(), from: list(whole()) })) })
 
 const isObject = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
@@ -58,15 +60,14 @@ export const callFromJson = (json: unknown): Call => {
   return new Call(call.name, [...args, optionsFrom(options)])
 }
 
-const optionsFrom = ({ base, within, ...others }: Fields): object => ({
-  ...others,
-  ...(base !== undefined && { base: dataFromJson(base) }),
-  ...(within !== undefined && {
-    [READ_OBJECTS]: new Map(
-      checkJson(WITHIN, within, 'FRAME_INVALID', 'within').map(({ path, object }) => [path, object]),
-    ),
-  }),
-})
+const optionsFrom = ({ base: json, within, lists, ...others }: Fields): object => {
+  const base = json === undefined ? undefined : dataFromJson(json)
+  const read = {
+    ...(within !== undefined && { within: checkJson(WITHIN, within, 'FRAME_INVALID', 'within') }),
+    ...(lists !== undefined && { lists: checkJson(LISTS, lists, 'FRAME_INVALID', 'lists') }),
+  }
+  return { ...others, ...(base && { base }), ...takeRead(base, read) }
+}
 
 const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession => {
   const { id, data, createdAt, expiresAt, lastUsedAt, subject, device, auth, written } = session

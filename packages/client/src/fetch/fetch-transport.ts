@@ -53,6 +53,10 @@ export class FetchTransport implements CallTransport {
     return { idleTimeoutMs, maxLifetimeMs, ...(atomic && { atomic }) }
   }
 
+  get hasLists(): boolean {
+    return this.#server?.hasLists === true
+  }
+
   readonly now = (): number | undefined => this.#server && Math.round(this.#settings.clock.monotonic() + this.#ahead)
 
   get status(): ClientStatus {

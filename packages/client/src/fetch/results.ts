@@ -1,7 +1,7 @@
 /** Makes sessions and errors of the JSON that a server answered. */
 
 import { SojournError } from '@sojourn/core'
-import { dataFromJson, identifyByToken, LazySession, NO_TOKEN, objectsIn } from '@sojourn/core/edge'
+import { dataFromJson, identifyAll, LazySession } from '@sojourn/core/edge'
 import type { CallDeclaration, Session, SessionSource, StoredSession } from '@sojourn/core/internal'
 import type { JsonError, JsonSession } from '@sojourn/wire/edge'
 
@@ -14,7 +14,7 @@ const sessionOf = (id: string, json: JsonSession, now: Now): Session<object> => 
     isNamed: subject !== undefined || device !== undefined || auth !== undefined,
     data() {
       const data = dataFromJson(json.data)
-      for (const [at, object] of objectsIn(data).entries()) identifyByToken(object, json.objects?.[at] ?? NO_TOKEN)
+      identifyAll(data, json.objects ?? [])
       return data
     },
     identity: () => ({ subject, device, auth }),

@@ -37,7 +37,7 @@ const columns = new ByteWriter()
 const chunk = new ByteWriter()
 
 /**
- * Encodes a change as an uncompressed chunk (time 0, no message), and computes its hash. Predecessors may be in any
+ * Encodes a change as an uncompressed chunk (without a message), and computes its hash. Predecessors may be in any
  * order; `deps` must be sorted. The caller must respect op.ts and the limits, which only {@link decodeChange} checks. A
  * lone surrogate is written as U+FFFD.
  *
@@ -59,15 +59,15 @@ export const hashOfCreation = (actor: ActorId, fields: FieldList): ChangeHash =>
 
 const NOBODY: readonly string[] = []
 
-const writeHead = ({ actor, seq, startOp, deps }: Omit<Change, 'ops'>, others: readonly ActorId[]): void => {
+const writeHead = ({ actor, seq, startOp, deps, time = 0 }: Omit<Change, 'ops'>, others: readonly ActorId[]): void => {
   // A failed encoding may have left a part of its output.
   content.clear()
   columns.clear()
   content.uint(deps.length)
   for (const dep of deps) content.hex(dep)
   content.u8(ACTOR_BYTES).hex(actor).uint(seq).uint(startOp)
-  // The time, and the length of the message.
-  content.u8(0).u8(0)
+  // The message is empty.
+  content.int(time).u8(0)
   content.uint(others.length)
   for (const other of others) content.u8(ACTOR_BYTES).hex(other)
 }
@@ -124,7 +124,8 @@ export const decodeChange = (
   const seq = reader.uint()
   const startOp = reader.uint()
   if (seq < 1 || startOp < 1) reader.fail('a sequence number is 0')
-  if (reader.int() !== 0 || reader.uint() !== 0) reader.fail('the change has a time or a message')
+  const time = reader.int()
+  if (time < 0 || reader.uint() !== 0) reader.fail('the change has a negative time or a message')
   const actors: ActorId[] = [actor]
   for (let left = reader.uint(limits.maxPreds); left > 0; left--) {
     const other = readActor(reader)
@@ -133,5 +134,5 @@ export const decodeChange = (
     actors.push(other)
   }
   const ops = readOps(reader, startOp, actors, limits)
-  return { change: { actor, seq, startOp, deps, ops }, hash }
+  return { change: { actor, seq, startOp, deps, ops, ...(time > 0 && { time }) }, hash }
 }

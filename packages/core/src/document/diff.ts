@@ -3,43 +3,27 @@
 import { SojournError } from '../errors.js'
 import { isThenable } from '../wording.js'
 import { Allowance } from './allowance.js'
-import { identityAt, type ObjectIdentity } from './identity.js'
+import { isConversion } from './conversion.js'
+import { asOneValue, type Edit, type ElementEdit, isBookkeeping, type ListEdit } from './edit.js'
+import { elementIdsOf, identityOf, type ObjectIdentity } from './identity.js'
+import { assignedBy, type IsAssigned, itemIdOf, itself, matchElements, NEW, type Origins } from './lineage.js'
+import { fitsList } from './list.js'
 import { isInteger } from './op.js'
-import type { Pointer } from './pointer.js'
-import { childOf } from './pointer.js'
+import { childOf, isAtOrBelow, type Pointer, type PointerSet } from './pointer.js'
 import {
   type Content,
   checkTop,
   contentOf,
   type Data,
   dataKeys,
+  isArrayScalar,
+  isContentMap,
   isPlainObject,
   sameValue,
   thaw,
+  toScalar,
   weightOf,
 } from './value.js'
-
-/** An edit of a field, independent of the current document. */
-export type Edit = (
-  | {
-      readonly kind: 'set'
-      readonly value: Content
-      /** True if the field did not exist when it was read. */
-      readonly isNew?: boolean | undefined
-    }
-  | { readonly kind: 'delete' }
-  | { readonly kind: 'increment'; readonly by: number }
-) & {
-  readonly path: Pointer
-  /**
-   * The object that contained the field when it was read. If it has been replaced or deleted since, the edit is
-   * dropped.
-   */
-  readonly within?: ObjectIdentity | undefined
-}
-
-/** Returns true if an object was assigned in place of another, instead of being changed. */
-export type IsAssigned = (next: object, base: object, path: Pointer) => boolean
 
 export interface DiffOptions {
   /** The limit for nested objects and arrays. */
@@ -48,17 +32,14 @@ export interface DiffOptions {
   readonly maxBytes?: number | undefined
   /** The limit for a key of an object, in bytes. Default: none. */
   readonly maxKeyBytes?: number | undefined
-  /** The identities of the objects that were read, by pointer, if the base is a copy: see `tokensOf`. */
-  readonly objects?: ReadonlyMap<Pointer, string> | undefined
   /** Integer fields whose changes are written as increments, so that concurrent ones add up. */
-  readonly counters?: ReadonlySet<Pointer> | undefined
-  /** Objects that are written as a whole. */
-  readonly atomic?: ReadonlySet<Pointer> | undefined
-  /**
-   * Returns true for an object that replaces another, and is written as a new one. Default: an object in both places
-   * was changed.
-   */
-  readonly isAssigned?: ((next: object, base: object, path: Pointer) => boolean) | undefined
+  readonly counters?: PointerSet | undefined
+  /** Objects and arrays that are written as a whole. */
+  readonly atomic?: PointerSet | undefined
+  /** Objects and arrays in which everything merges, also if it was assigned. */
+  readonly merge?: PointerSet | undefined
+  /** Default: an object in both places was changed, and an array was assigned. */
+  readonly isAssigned?: IsAssigned | undefined
 }
 
 /**
@@ -68,19 +49,45 @@ export interface DiffOptions {
  */
 export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[] => {
   const edits: Edit[] = []
-  const { maxDepth, maxBytes, maxKeyBytes, objects, counters, atomic, isAssigned } = options
+  const { maxDepth, maxBytes, maxKeyBytes, counters, atomic, merge, isAssigned } = options
   const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => weightOf(base))
   // Always the same shape, because its fields are read for each key.
-  const bounded = { maxDepth, maxKeyBytes, objects, counters, atomic, isAssigned, allowance }
+  const bounded = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined }
   diffObjects(isPlainObject(base) ? base : {}, checkTop(next), '', maxDepth, bounded, edits)
-  return edits
+  // A renewed cookie alone must not undo the writes of others.
+  if (atomic?.has('') && !edits.every(({ path }) => isBookkeeping(path)))
+    return [{ kind: 'whole', path: '', value: toScalar(next, '', maxDepth), was: base }]
+  // A scalar beside an array may be computed from it, such as a total, and would not fit the merged array.
+  if (!edits.some(isUndeclaredList) || !edits.some(setsScalar)) return edits
+  return edits.map((edit) => (isUndeclaredList(edit) ? asOneValue(edit) : edit))
 }
+
+const isUndeclaredList = (edit: Edit): edit is ListEdit => edit.kind === 'list' && !edit.isDeclared
+
+const setsScalar = (edit: Edit): boolean => edit.kind === 'set' && !isBookkeeping(edit.path) && hasScalar(edit.value)
+
+const hasScalar = (content: Content): boolean =>
+  isContentMap(content) ? [...content.values()].some(hasScalar) : !isArrayScalar(content)
 
 type Plain = Record<string, unknown>
 
-interface Bounded extends DiffOptions {
+interface Bounded extends Omit<DiffOptions, 'maxDepth' | 'maxBytes'> {
   readonly allowance: Allowance | undefined
+  /** Inside an array that was read as one value: the identity of all objects and arrays there. */
+  readonly original: ObjectIdentity | undefined
 }
+
+/** A value that differs from the one that was read. */
+interface Field {
+  readonly was: unknown
+  readonly value: unknown
+  readonly path: Pointer
+  readonly maxDepth: number
+  readonly within: ObjectIdentity | undefined
+}
+
+const isMerged = ({ merge, atomic }: Bounded, path: Pointer): boolean =>
+  merge !== undefined && isAtOrBelow(merge, path) && !atomic?.has(path)
 
 const diffObjects = (
   base: Plain,
@@ -90,7 +97,7 @@ const diffObjects = (
   options: Bounded,
   edits: Edit[],
 ): void => {
-  const { maxKeyBytes, allowance, counters, atomic, isAssigned, objects } = options
+  const { maxKeyBytes, allowance, atomic, isAssigned, original } = options
   const keys = dataKeys(next, path, maxKeyBytes, allowance)
   let kept = 0
   for (const key of keys) {
@@ -101,71 +108,92 @@ const diffObjects = (
     // Fast path: most fields of most updates are unchanged.
     if (Object.is(old, value) && old !== undefined) continue
     const at = childOf(path, key)
-    const isChange =
-      isPlainObject(old) && isPlainObject(value) && maxDepth > 1 && !atomic?.has(at) && !isAssigned?.(value, old, at)
-    if (isChange) diffObjects(old, value, at, maxDepth - 1, options, edits)
+    const areObjects = isPlainObject(old) && isPlainObject(value) && maxDepth > 1 && !atomic?.has(at)
+    if (areObjects && (!isAssigned?.(value, old, at) || isMerged(options, at)))
+      diffObjects(old, value, at, maxDepth - 1, options, edits)
     else if (old === undefined || !sameValue(old, value)) {
-      if (isInteger(value) && counters?.has(at) && (old === undefined || (isInteger(old) && isInteger(value - old))))
-        edits.push({
-          kind: 'increment',
-          path: at,
-          by: value - ((old as number | undefined) ?? 0),
-          within: identityAt(base, path, objects),
-        })
-      else assign(value, at, maxDepth - 1, identityAt(base, path, objects), old === undefined, options, edits)
+      const within = original ?? identityOf(base)
+      diffValues({ was: old, value, path: at, maxDepth: maxDepth - 1, within }, options, edits)
     }
   }
   const before = Object.keys(base)
   if (kept === before.length) return
   for (const key of before) {
     if (!Object.hasOwn(next, key))
-      edits.push({ kind: 'delete', path: childOf(path, key), within: identityAt(base, path, objects) })
+      edits.push({ kind: 'delete', path: childOf(path, key), within: original ?? identityOf(base), was: base[key] })
   }
 }
 
+const diffValues = (field: Field, options: Bounded, edits: Edit[]): void => {
+  const { was, value, path, within } = field
+  const list = Array.isArray(value) ? listEdit(field, value, options) : undefined
+  if (list) edits.push(list)
+  else if (
+    isInteger(value) &&
+    options.counters?.has(path) &&
+    (was === undefined || (isInteger(was) && isInteger(value - was)))
+  )
+    edits.push({ kind: 'increment', path, by: value - ((was as number | undefined) ?? 0), within })
+  else assign(field, options, edits)
+}
+
 /** Counters in a new object are written as increments from 0, so that those of concurrently created objects add up. */
-const assign = (
-  value: unknown,
-  path: Pointer,
-  maxDepth: number,
-  within: ObjectIdentity | undefined,
-  isNew: boolean,
-  { maxKeyBytes, allowance, counters, atomic }: Bounded,
-  edits: Edit[],
-): void => {
+const assign = ({ was, value, path, maxDepth, within }: Field, options: Bounded, edits: Edit[]): void => {
+  const { maxKeyBytes, allowance, counters, atomic, merge } = options
   const sums: Edit[] = []
   const skips = (at: Pointer, item: unknown): boolean => {
     if (!isInteger(item) || !counters?.has(at)) return false
     sums.push({ kind: 'increment', path: at, by: item })
     return true
   }
-  edits.push(
-    {
-      kind: 'set',
-      path,
-      value: contentOf(value, path, { maxDepth, maxKeyBytes, allowance, atomic, skips }),
-      within,
-      isNew,
-    },
-    ...sums,
-  )
+  const content = contentOf(value, path, { maxDepth, maxKeyBytes, allowance, atomic, skips })
+  const joins = merge && isContentMap(content) ? (at: Pointer) => isMerged(options, at) : undefined
+  edits.push({ kind: 'set', path, value: content, within, was, isNew: was === undefined, joins }, ...sums)
 }
 
-/** Converts the option `assigned` to a function. */
-export const assignedAt = (pointers: Iterable<Pointer> = []): IsAssigned => {
-  const paths = new Set(pointers)
-  return (_next, _base, path) => paths.has(path)
+/** Undefined if the array replaces the one that was read. */
+const listEdit = (field: Field, next: readonly unknown[], options: Bounded): ListEdit | undefined => {
+  const { was, path, maxDepth, within } = field
+  if (options.atomic?.has(path)) return undefined
+  const isDeclared = isMerged(options, path)
+  const base = Array.isArray(was) ? was : undefined
+  if (!(base || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
+  const known = base && options.isAssigned?.originsOf?.(next, base, path)
+  if (known === undefined && !isDeclared) return undefined
+  const value = toScalar(next, path, maxDepth, options.allowance)
+  const list = base && (options.original ?? identityOf(base))
+  const ids = base && elementIdsOf(base)
+  const original = list && !ids ? isConversion : undefined
+  const elements = elementEdits(base ?? [], next, known, field, { ...options, allowance: undefined, original })
+  return { kind: 'list', path, within, was, value, list, ids, elements, isDeclared }
 }
 
-/** The pointers of assigned objects, for the option `assigned` of `replace`. */
-export const assignedIn = (base: unknown, next: unknown, isAssigned: IsAssigned, path: Pointer = ''): Pointer[] => {
-  if (!isPlainObject(base) || !isPlainObject(next)) return []
-  return Object.keys(next).flatMap((key) => {
-    const [was, is] = [Object.hasOwn(base, key) ? base[key] : undefined, next[key]]
-    if (!isPlainObject(was) || !isPlainObject(is)) return []
-    const at = childOf(path, key)
-    if (!isAssigned(is, was, at)) return assignedIn(was, is, isAssigned, at)
-    return sameValue(was, is) ? [] : [at]
+const elementEdits = (
+  base: readonly unknown[],
+  next: readonly unknown[],
+  known: Origins | undefined,
+  array: Field,
+  options: Bounded,
+): ElementEdit[] => {
+  const origins = matchElements(base, next, known)
+  const kept = new Set(origins)
+  const maxDepth = array.maxDepth - 1
+  return next.map((value, index) => {
+    const path = `${array.path}/${index}`
+    // As in `steps[2] = answer`. An insertion would shift the others when two requests do this.
+    const isAssignment =
+      origins[index] === NEW &&
+      base.length === next.length &&
+      !kept.has(index) &&
+      itemIdOf(value) === itemIdOf(base[index])
+    const from = isAssignment ? index : origins[index]!
+    if (from === NEW) return { from: undefined, value: contentOf(value, path, { maxDepth, atomic: options.atomic }) }
+    const was = base[from]
+    const edits: Edit[] = []
+    if (!isAssignment && isPlainObject(was) && isPlainObject(value) && !options.atomic?.has(path))
+      diffObjects(was, value, path, maxDepth, options, edits)
+    else if (!sameValue(was, value)) diffValues({ was, value, path, maxDepth, within: undefined }, options, edits)
+    return { from, edits }
   })
 }
 
@@ -176,7 +204,7 @@ export const editsFor = (data: unknown, options: DiffOptions): Edit[] => diff({}
 export interface Drafted {
   readonly next: Record<string, unknown>
   /** Distinguishes assigned objects from changed ones. */
-  readonly isAssigned: NonNullable<DiffOptions['isAssigned']>
+  readonly isAssigned: IsAssigned
 }
 
 /**
@@ -194,11 +222,9 @@ export const runDraft = <T extends object>(data: Data, change: (draft: T) => unk
     })
   // Created on demand, because most updates change scalars only.
   let originals: ReadonlyMap<object, object> | undefined
-  return {
-    next: checkTop(result === undefined ? draft : result),
-    isAssigned(next, base) {
-      originals ??= new Map(copies)
-      return originals.get(next) !== base
-    },
+  const originalOf = (copy: object) => {
+    originals ??= new Map(copies)
+    return originals.get(copy)
   }
+  return { next: checkTop(result === undefined ? draft : result), isAssigned: assignedBy(originalOf, itself) }
 }

@@ -1,6 +1,7 @@
 /**
  * The registers of a document while a change is applied. Only the maps on the path to the changed fields are copied.
  */
+import { isConversion, settled, withConverted } from './conversion.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './live.js'
 import { indexIn, isCounter, isMap, isOfMaking, liveOp, lostOf, MapNode, nameOf } from './live.js'
 import type { ActorId, Change, Op, OpId } from './op.js'
@@ -29,6 +30,9 @@ interface MapPosition {
 export class FoldDraft {
   readonly #before: Registers
   readonly #actor: ActorId
+  readonly #time: number
+  /** The first operation, if the change is a conversion. */
+  readonly #converting: number | undefined
   /** The number of the next operation. */
   #next: number
   #root: Map<string, Register> | undefined
@@ -37,9 +41,11 @@ export class FoldDraft {
   /** Created when an operation names a map that this change did not make. */
   #places: Map<string, MapPosition> | undefined
 
-  constructor(registers: Registers, { actor, startOp }: Pick<Change, 'actor' | 'startOp'>) {
+  constructor(registers: Registers, { actor, startOp, time = 0 }: Pick<Change, 'actor' | 'startOp' | 'time'>) {
     this.#before = registers
     this.#actor = actor
+    this.#time = time
+    this.#converting = isConversion({ actor }) ? startOp : undefined
     this.#next = startOp
   }
 
@@ -80,7 +86,9 @@ export class FoldDraft {
     if (op.obj && map === undefined) return id
     this.#root ??= new Map(this.#before)
     const registers = map?.registers ?? this.#root
-    const register = registers.get(op.key) ?? NOTHING
+    const held = registers.get(op.key) ?? NOTHING
+    const register = id.counter === this.#converting ? withConverted(held, id) : held
+    if (register === undefined) return id
     const after = op.action === 'inc' ? incremented(register, op, id) : this.#overwritten(register, op, id, map)
     if (after.length === 0) registers.delete(op.key)
     else registers.set(op.key, after)
@@ -92,21 +100,23 @@ export class FoldDraft {
     const isNamed = naming(op.pred)
     for (const live of register) {
       if (!isNamed(live)) rest.push(live)
-      else if (map && !map.isNew && isOfMaking(map.live, live)) {
+      // The makings of conversions are never compared.
+      else if (map && !map.isNew && isOfMaking(map.live, live) && !isConversion(live)) {
         map.lost ??= new Map(map.live.value.lost)
         map.lost.set(op.key, lostOf(live))
       }
     }
-    if (op.action === 'set') rest.push(liveOp(id.counter, id.actor, op.value))
+    if (op.action === 'set') rest.push(liveOp(id.counter, id.actor, op.value, undefined, this.#time))
     if (op.action === 'make') {
-      const live = liveOp(id.counter, id.actor, new MapNode(NO_REGISTERS, op.pred.length === 0, id.counter)) as LiveMap
+      const node = new MapNode(NO_REGISTERS, op.pred.length === 0, id.counter)
+      const live = liveOp(id.counter, id.actor, node, undefined, this.#time) as LiveMap
       rest.push(live)
       const registers = new Map<string, Register>()
       this.#open.set(nameOf(id), { live, registers, lost: undefined, parent: map, key: op.key, isNew: true })
       const depth = this.depthOf(op.obj) + 1
       this.#places?.set(nameOf(id), { live, parent: op.obj, key: op.key, depth })
     }
-    return rest.length < 2 ? rest : rest.sort(compareOpIds)
+    return settled(rest.length < 2 ? rest : rest.sort(compareOpIds))
   }
 
   /** Opens the map that an operation names, and those that contain it. */
@@ -158,7 +168,7 @@ export class FoldDraft {
       const node = new MapNode(registers, live.value.isFresh, isNew ? end : live.value.end, lost)
       within.set(
         key,
-        register.map((one) => (one === live ? liveOp(live.counter, live.actor, node) : one)),
+        register.map((one) => (one === live ? liveOp(live.counter, live.actor, node, undefined, live.time) : one)),
       )
     }
     return this.#root ?? this.#before
@@ -193,5 +203,5 @@ const addIncrement = (live: LiveOp, actor: ActorId, by: number): LiveOp => {
   // The sum of one actor is only out of range if it is forged (see mutate.ts). All regions add in the same order, so
   // the limited value is the same everywhere and can be stored.
   increments.set(actor, Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, sum)))
-  return liveOp(live.counter, live.actor, live.value, increments)
+  return liveOp(live.counter, live.actor, live.value, increments, live.time)
 }

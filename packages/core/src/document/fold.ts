@@ -1,9 +1,11 @@
 /** The state of a document without its history. */
+import { isConversion, settled } from './conversion.js'
 import { FoldDraft } from './fold-draft.js'
 import type { LiveOp, Lost, LostMap, Register, Registers } from './live.js'
-import { indexIn, isMap, liveOp, MapNode, nameOf } from './live.js'
+import { indexIn, isMap, liveOp, MARK, MapNode, nameOf } from './live.js'
 import type { ActorId, Change, ChangeHash, OpId } from './op.js'
 import { compareOpIds, isInteger } from './op.js'
+import { isListMark } from './value.js'
 
 /** The changes of an actor that a document includes: all up to `seq`, with operations up to `maxOp`. */
 export interface Seen {
@@ -49,7 +51,7 @@ export const readiness = (fold: Fold, change: Pick<Change, 'actor' | 'seq' | 'op
   if (change.seq <= seq) return 'known'
   if (change.seq > seq + 1) return 'missing'
   if (!context.every((dep) => (fold.seen.get(dep.actor)?.seq ?? 0) >= dep.seq)) return 'missing'
-  // The creation of a counter (see mutate.ts) names its map, but no other change.
+  // The creation of a counter (see first-increment.ts) names its map, but no other change.
   return change.ops.every(({ obj }) => !obj || obj.actor === change.actor || hasSeen(fold, obj)) ? 'ready' : 'missing'
 }
 
@@ -64,6 +66,7 @@ export const changeFault = (fold: Fold, change: Change): string | undefined => {
   if (change.startOp <= (fold.seen.get(change.actor)?.maxOp ?? 0)) return 'a change uses operation numbers again'
   // The operation that made a map counts as seen, because the creation of a counter builds on nothing else.
   if (change.startOp > maxOp + 1) return 'a change leaves out operation numbers'
+  if (isConversion(change) && !makesList(change)) return 'a conversion makes no list'
   const written = new Set<string>()
   const draft = new FoldDraft(fold.registers, change)
   const depths = new Map<number, number>()
@@ -85,6 +88,16 @@ export const changeFault = (fold: Fold, change: Change): string | undefined => {
   }
   return undefined
 }
+
+const makesList = ({ actor, seq, startOp, ops: [make, mark] }: Change): boolean =>
+  seq === 1 &&
+  make?.action === 'make' &&
+  make.pred.length === 0 &&
+  mark?.action === 'set' &&
+  mark.obj?.actor === actor &&
+  mark.obj.counter === startOp &&
+  mark.key === MARK &&
+  isListMark(mark.value)
 
 /** Applies a change that is `ready`. */
 export const applyChange = (fold: Fold, change: Change, hash: ChangeHash): Fold => {
@@ -150,14 +163,15 @@ const joinRegisters = (ours: Register, a: Fold, theirs: Register, b: Fold): Regi
   for (const op of theirs) {
     if (!hasSeen(a, op)) joined.push(op)
   }
-  return joined.sort(compareOpIds)
+  return settled(joined.sort(compareOpIds))
 }
 
 const joinTwins = (ours: LiveOp, a: Fold, twin: LiveOp, b: Fold): LiveOp => {
   if (!isMap(ours) || !isMap(twin)) return joinIncrements(ours, a, twin, b)
   const { isFresh, end, registers, lost } = ours.value
   const joined = joinMaps(registers, a, twin.value.registers, b)
-  return liveOp(ours.counter, ours.actor, new MapNode(joined, isFresh, end, joinLost(lost, twin.value.lost)))
+  const node = new MapNode(joined, isFresh, end, joinLost(lost, twin.value.lost))
+  return liveOp(ours.counter, ours.actor, node, undefined, ours.time)
 }
 
 /** Both belong to the same map, so entries of both sides are equal. */
@@ -176,5 +190,5 @@ const joinIncrements = (ours: LiveOp, a: Fold, theirs: LiveOp, b: Fold): LiveOp 
     const oursIsNewer = (a.seen.get(actor)?.maxOp ?? 0) >= (b.seen.get(actor)?.maxOp ?? 0)
     increments.set(actor, (oursIsNewer ? ours : theirs).increments?.get(actor) ?? 0)
   }
-  return liveOp(ours.counter, ours.actor, ours.value, increments)
+  return liveOp(ours.counter, ours.actor, ours.value, increments, ours.time)
 }

@@ -3,11 +3,10 @@
  * that has replaced it.
  */
 import { sha256Of } from '../platform.js'
-import type { LiveMap } from './live.js'
 import { nameOf } from './live.js'
 import type { OpId } from './op.js'
 import type { Pointer } from './pointer.js'
-import { childOf } from './pointer.js'
+import { childOf, keysOf } from './pointer.js'
 import { type Data, isPlainObject } from './value.js'
 
 /** Returns true for a map that the object showed. */
@@ -16,8 +15,8 @@ export type ObjectIdentity = (map: OpId) => boolean
 /** Weak, so that the entries live as long as the objects. */
 const maps = new WeakMap<object, readonly OpId[]>()
 
-/** @param object a part of a view @param shown the maps that it shows, highest id first */
-export const identify = (object: object, shown: readonly LiveMap[]): void =>
+/** @param object a part of a view @param shown the maps that it shows, the latest first, or the operation of an array */
+export const identify = (object: object, shown: readonly OpId[]): void =>
   void maps.set(
     object,
     shown.map(({ counter, actor }) => ({ counter, actor })),
@@ -33,7 +32,7 @@ export const identifyAs = (object: object, other: object): void => {
 const tokens = new WeakMap<object, string>()
 
 /** Gives an object the identity that a token stands for. */
-export const identifyByToken = (object: object, token: string): void => void tokens.set(object, token)
+const identifyByToken = (object: object, token: string): void => void tokens.set(object, token)
 
 /** The token of an object, wherever it was read. Undefined if it has no identity. */
 const tokenFor = (object: object): string | undefined => {
@@ -44,7 +43,7 @@ const tokenFor = (object: object): string | undefined => {
 }
 
 /** Undefined for a copy, for the whole data, and for an object that is one value. */
-const identityOf = (object: object): ObjectIdentity | undefined => {
+export const identityOf = (object: object): ObjectIdentity | undefined => {
   const shown = maps.get(object)
   if (shown) return (map) => shown.some(({ counter, actor }) => counter === map.counter && actor === map.actor)
   const token = tokens.get(object)
@@ -55,9 +54,9 @@ const identityOf = (object: object): ObjectIdentity | undefined => {
 const TOKEN_DIGITS = 12
 export const TOKEN_BYTES = TOKEN_DIGITS / 2
 /** Stands for an object without an identity. */
-export const NO_TOKEN = '0'.repeat(TOKEN_DIGITS)
+const NO_TOKEN = '0'.repeat(TOKEN_DIGITS)
 
-const tokenOf = (map: OpId): string => sha256Of(nameOf(map)).slice(0, TOKEN_DIGITS)
+export const tokenOf = (map: OpId): string => sha256Of(nameOf(map)).slice(0, TOKEN_DIGITS)
 
 /** The identity that a token stands for. */
 const identityOfToken =
@@ -66,37 +65,20 @@ const identityOfToken =
     tokenOf(map) === token
 
 /**
- * The tokens of all objects in the data, in the order of {@link objectsIn}, for callers that receive a copy. A token
- * stands for the map with the highest id that the object shows.
+ * The tokens of all objects in the data, in the order of {@link objectsIn}, and then those of its arrays, for callers
+ * that receive a copy. A token stands for the latest map that the object shows.
  */
-export const tokensOf = (data: Data): string[] => objectsIn(data).map((object) => tokenFor(object) ?? NO_TOKEN)
+export const tokensOf = (data: Data): string[] =>
+  arrayTokensOf(
+    data,
+    objectsIn(data).map((object) => tokenFor(object) ?? NO_TOKEN),
+  )
 
 /** All objects in the data, except those in arrays. Each comes before the objects in it. */
-export const objectsIn = (data: object): object[] => {
+const objectsIn = (data: object): object[] => {
   const found: object[] = []
   for (const value of Object.values(data)) if (isPlainObject(value)) found.push(value, ...objectsIn(value))
   return found
-}
-
-/** The option by which a server passes on the objects that its client had read. Not for applications. */
-export const READ_OBJECTS: unique symbol = Symbol('sojourn.read-objects')
-
-export interface ReadObjects {
-  readonly [READ_OBJECTS]?: ReadonlyMap<Pointer, string>
-}
-
-/** The objects that were read, by pointer, if the call names them. */
-export const readObjectsOf = (options: object | undefined): ReadonlyMap<Pointer, string> | undefined =>
-  (options as ReadObjects | undefined)?.[READ_OBJECTS]
-
-/** @param base the object that was read at the pointer */
-export const identityAt = (
-  base: object,
-  path: Pointer,
-  read: ReadonlyMap<Pointer, string> | undefined,
-): ObjectIdentity | undefined => {
-  const token = read?.get(path)
-  return token === undefined || token === NO_TOKEN ? identityOf(base) : identityOfToken(token)
 }
 
 /** The tokens of the known objects of `base` that also exist in `part`, by pointer. */
@@ -108,3 +90,84 @@ export const tokensIn = (base: object, part: object, path: Pointer = ''): (reado
     const token = tokenFor(value)
     return [...(token === undefined ? [] : [[at, token] as const]), ...tokensIn(value, inner, at)]
   })
+
+/** Gives the objects of a base that was received from a client the identities of {@link tokensIn}. */
+export const identifyAt = (base: object, path: Pointer, token: string): void => {
+  let value: unknown = base
+  for (const key of keysOf(path)) value = isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined
+  if (isPlainObject(value)) identifyByToken(value, token)
+}
+
+/** The ids of the elements of arrays that show a list. */
+const elementIds = new WeakMap<object, readonly string[]>()
+
+export const identifyElements = (array: object, ids: readonly string[]): void => void elementIds.set(array, ids)
+
+/** Undefined for a copy, and for an array that is one value. */
+export const elementIdsOf = (array: object): readonly string[] | undefined => elementIds.get(array)
+
+/** An element's id is a token without its leading zeros. */
+export const elementIdOf = (token: string): string => token.replace(/^0+/, '')
+
+const ELEMENT_ID = new RegExp(`^[1-9a-f][0-9a-f]{0,${TOKEN_DIGITS - 1}}$`)
+/** Stands for an id that only a forged list can have. */
+const UNKNOWN_ELEMENT = 'f'.repeat(TOKEN_DIGITS)
+
+const innerValues = (object: Record<string, unknown>): unknown[] =>
+  Object.keys(object)
+    .filter((key) => typeof object[key] === 'object')
+    .sort()
+    .map((key) => object[key])
+
+/**
+ * The tokens of all arrays in a value, in the order of their keys. That of a list is followed by the id of each element
+ * and the tokens of the objects and arrays in it; that of another array with elements, by {@link NO_TOKEN}.
+ */
+export const arrayTokensOf = (value: unknown, out: string[] = [], isInList = false): string[] => {
+  if (isPlainObject(value)) {
+    if (isInList) out.push(tokenFor(value) ?? NO_TOKEN)
+    for (const inner of innerValues(value)) arrayTokensOf(inner, out, isInList)
+  } else if (Array.isArray(value)) {
+    out.push(tokenFor(value) ?? NO_TOKEN)
+    const ids = elementIds.get(value)
+    if (ids === undefined && value.length > 0) out.push(NO_TOKEN)
+    for (const [index, id] of ids?.entries() ?? []) {
+      out.push(ELEMENT_ID.test(id) ? id.padStart(TOKEN_DIGITS, '0') : UNKNOWN_ELEMENT)
+      arrayTokensOf(value[index], out, true)
+    }
+  }
+  return out
+}
+
+/** The reverse of {@link arrayTokensOf}. Arrays for which the tokens do not suffice get no identity. */
+export const identifyArrays = (data: object, given: readonly string[], from = 0): void => {
+  let at = from
+  const visit = (value: unknown, isInList: boolean): void => {
+    if (at >= given.length) return
+    if (isPlainObject(value)) {
+      if (isInList) identifyByToken(value, given[at++]!)
+      for (const inner of innerValues(value)) visit(inner, isInList)
+    } else if (Array.isArray(value)) {
+      const token = given[at++]!
+      if (value.length > 0 && given[at] === NO_TOKEN) at++
+      else {
+        const ids = value.map((element) => {
+          const id = elementIdOf(given[at++] ?? UNKNOWN_ELEMENT)
+          visit(element, true)
+          return id
+        })
+        identifyElements(value, ids)
+      }
+      if (at <= given.length) identifyByToken(value, token)
+    }
+  }
+  visit(data, false)
+}
+
+/** The reverse of {@link tokensOf}. An older server sends no tokens of arrays. */
+export const identifyAll = (data: object, given: readonly string[]): void => {
+  if (given.length === 0) return
+  const objects = objectsIn(data)
+  for (const [index, object] of objects.entries()) identifyByToken(object, given[index] ?? NO_TOKEN)
+  identifyArrays(data, given, objects.length)
+}

@@ -2,11 +2,22 @@
 import { SojournError } from '../errors.js'
 import { isBytes, isDate } from '../platform.js'
 import { shownValue } from '../wording.js'
-import type { Edit } from './diff.js'
+import { MAX_COUNT } from './count.js'
+import type { Edit } from './edit.js'
+import type { Registers } from './live.js'
 import { isInteger } from './op.js'
 import type { Pointer } from './pointer.js'
 import { keysOf, segmentsOf } from './pointer.js'
-import { type ContentMap, type ContentOptions, type Data, isPlainObject, lengthFault, type Value } from './value.js'
+import { type Shown, scalarAt } from './shown.js'
+import {
+  type ContentMap,
+  type ContentOptions,
+  type Data,
+  fromScalar,
+  isPlainObject,
+  lengthFault,
+  type Value,
+} from './value.js'
 
 /** Checks the amount of an increment. @throws INVALID_OPTION if it is not an integer */
 export const checkIncrement = (by: number): number => {
@@ -55,6 +66,31 @@ const checkPlace = (path: Pointer, { maxDepth, maxKeyBytes = Number.POSITIVE_INF
   const tooDeep = keys.length > maxDepth ? 'a field nested too deep (limits.maxDepth)' : undefined
   const fault = tooDeep ?? keys.map((key) => lengthFault(key, maxKeyBytes)).find(Boolean)
   if (fault) throw new SojournError('INVALID_DATA', `${shownValue(path)} names ${fault}`, { path })
+}
+
+/** @throws INVALID_DATA if the current value cannot be incremented */
+export const checkCount = (
+  registers: readonly Registers[],
+  key: string,
+  shown: Shown | undefined,
+  path: Pointer,
+  by: number,
+): void => {
+  const value = shown === undefined ? 0 : shown.maps ? undefined : scalarAt(registers, key, shown.top)
+  if (value === undefined || !isInteger(value))
+    throw new SojournError(
+      'INVALID_DATA',
+      `${shownValue(path)} holds ${kindOfData(value === undefined ? undefined : fromScalar(value))}, so it cannot be incremented`,
+      { path },
+    )
+  // Applies to the visible value, even if the exact sum is beyond the limits, so that a counter can return into the
+  // valid range.
+  if (!Number.isSafeInteger(value + by))
+    throw new SojournError(
+      'INVALID_DATA',
+      `${shownValue(path)} would exceed 2^53, the limit of a counter. Only steps towards 0 are allowed`,
+      { path, limit: MAX_COUNT },
+    )
 }
 
 /** The type of a value for errors, which may be logged, so without its content. */

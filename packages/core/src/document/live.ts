@@ -3,12 +3,15 @@ import { sha256Of } from '../platform.js'
 import { shownCount } from './count.js'
 import type { ActorId, OpId, Scalar } from './op.js'
 import { compareOpIds, isInteger } from './op.js'
+import { isConverted, isListMark, isWholeData } from './value.js'
 
 /** An operation that has not been overwritten. The latest one of a key is visible. */
 export interface LiveOp extends OpId {
   readonly value: Scalar | MapNode
   /** The additions to a counter by each actor, kept separately for exact merges. */
   readonly increments: ReadonlyMap<ActorId, number> | undefined
+  /** The time of its change; 0 if that has none. */
+  readonly time: number
 }
 
 /** Creates all live operations with the same shape, because a busy replica reads them most. */
@@ -17,14 +20,16 @@ export const liveOp = (
   actor: ActorId,
   value: Scalar | MapNode,
   increments?: ReadonlyMap<ActorId, number>,
+  time = 0,
 ): LiveOp => ({
   counter,
   actor,
   value,
   increments,
+  time,
 })
 
-/** The live operations of a key in ascending order, never empty. The last one wins. */
+/** The live operations of a key in the order of their ids, never empty. */
 export type Register = readonly LiveOp[]
 
 /**
@@ -65,6 +70,28 @@ export interface LiveMap extends LiveOp {
 }
 
 export const isMap = (live: LiveOp): live is LiveMap => live.value instanceof MapNode
+
+/** The key of the mark of a list, and of the data of a session that is one value. */
+export const MARK = ''
+
+export const isList = (live: LiveOp): boolean => isMap(live) && isListMark(live.value.registers.get(MARK)?.[0]?.value)
+
+/** The data of a session that is one value. It hides all other fields. */
+export const wholeIn = (root: Registers): Uint8Array | undefined => {
+  const wholes = root.get(MARK)?.filter(({ value }) => isWholeData(value))
+  return wholes?.length ? (winner(wholes).value as Uint8Array) : undefined
+}
+
+/** The latest time of the operations in a map; 0 if none has one. */
+export const latestTimeIn = (registers: Registers): number => {
+  let latest = 0
+  for (const register of registers.values())
+    for (const live of register)
+      latest = Math.max(latest, live.time, isMap(live) ? latestTimeIn(live.value.registers) : 0)
+  return latest
+}
+
+export const idOf = ({ counter, actor }: OpId): OpId => ({ counter, actor })
 
 /** A text key for an operation. */
 export const nameOf = ({ counter, actor }: OpId): string => `${counter}@${actor}`
@@ -110,8 +137,15 @@ export const indexIn = (register: Register, id: OpId): number => {
   return -1
 }
 
-/** The visible operation: the one with the highest id, as in Automerge. */
-export const winner = (register: Register): LiveOp => register[register.length - 1]!
+/**
+ * The order in which concurrent operations win: by time, then by actor, so that one change wins all the fields that it
+ * shares with another. Those without a time come first, by id, as in Automerge.
+ */
+export const compareLive = (a: LiveOp, b: LiveOp): number =>
+  a.time - b.time || (a.time === 0 || a.actor === b.actor ? compareOpIds(a, b) : a.actor < b.actor ? -1 : 1)
+
+/** The visible operation. */
+export const winner = (register: Register): LiveOp => register.reduce((a, b) => (compareLive(a, b) < 0 ? b : a))
 
 // Makings. The content that a change gave to its new map never changes, so neither does the comparison of two of them.
 
@@ -155,7 +189,9 @@ export const makingsAgree = (a: Lost, b: Lost): boolean => {
 /** Hex digits of the hash of a scalar. Only an author who makes two collide is affected. */
 export const LOST_DIGITS = 16
 
-const scalarHash = (value: Scalar): string => sha256Of(scalarText(value)).slice(0, LOST_DIGITS)
+/** An array keeps its hash when it becomes a list. */
+export const scalarHash = (value: Scalar): string =>
+  isConverted(value) ? String.fromCharCode(...value.subarray(1)) : sha256Of(scalarText(value)).slice(0, LOST_DIGITS)
 
 /** Different for each scalar; -0 differs from 0. */
 const scalarText = (value: Scalar): string => {

@@ -44,6 +44,8 @@ export interface Change {
   readonly startOp: number
   /** The heads on which the change builds, sorted. */
   readonly deps: readonly ChangeHash[]
+  /** By the writer's hybrid clock, in milliseconds since the epoch. Changes of format 1 have none. */
+  readonly time?: number | undefined
   readonly ops: readonly Op[]
 }
 

@@ -47,6 +47,31 @@ export const keysOf = (pointer: Pointer): string[] => {
   return pointer.split('/').slice(1).map(unescapeSegment)
 }
 
+/** Pointers, in which `*` stands for any key or element. */
+export interface PointerSet {
+  has(pointer: Pointer): boolean
+}
+
+/** Undefined if there are none. */
+export const pointerSet = (pointers: readonly Pointer[] = []): PointerSet | undefined => {
+  if (pointers.length === 0) return undefined
+  const exact = new Set(pointers)
+  const patterns = pointers.filter((pointer) => pointer.includes('/*')).map((pointer) => pointer.split('/'))
+  if (patterns.length === 0) return exact
+  return {
+    has(pointer) {
+      const given = pointer.split('/')
+      const matches = (pattern: readonly string[]) =>
+        pattern.length === given.length && pattern.every((segment, at) => segment === '*' || segment === given[at])
+      return exact.has(pointer) || patterns.some(matches)
+    },
+  }
+}
+
+/** True if the set has the pointer, or that of an object or array around it. */
+export const isAtOrBelow = (set: PointerSet, pointer: Pointer): boolean =>
+  set.has(pointer) || (pointer !== '' && isAtOrBelow(set, pointer.slice(0, pointer.lastIndexOf('/'))))
+
 /** A server would refuse longer pointers. */
 export const MAX_POINTER_BYTES = 64 * 1_024
 

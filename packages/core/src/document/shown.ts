@@ -1,17 +1,30 @@
-/** The visible value of a key: Automerge's rule, and our own for maps that were created concurrently. */
+/** The visible value of a key: the latest one, with a rule for maps that were created concurrently. */
 
+import { isConvertedList, listOf } from './conversion.js'
 import { shownCount } from './count.js'
 import type { LiveMap, LiveOp, Register, Registers } from './live.js'
-import { addedTo, counterSum, isCounter, isMap, liveValue, makingOf, makingsAgree } from './live.js'
+import {
+  addedTo,
+  compareLive,
+  counterSum,
+  isCounter,
+  isList,
+  isMap,
+  liveValue,
+  makingOf,
+  makingsAgree,
+  winner,
+} from './live.js'
 import { compareOpIds, type Scalar } from './op.js'
+import { isConverted } from './value.js'
 
 /** The content of a key, in all the maps that are shown as one. */
 export interface Shown {
-  /** All live operations in ascending order, never empty. */
+  /** The competing operations, the visible one last. Never empty. */
   readonly live: Register
   /** The visible one. */
   readonly top: LiveOp
-  /** If it is a map: the maps that are shown as one with it, including itself, highest id first. */
+  /** The maps that are shown as one object or list, the latest first. Undefined for a scalar. */
   readonly maps: readonly LiveMap[] | undefined
 }
 
@@ -19,24 +32,27 @@ const NOBODY: Register = []
 
 /**
  * Maps under one key are merged field by field if each was created where its author saw nothing, and if their makings
- * do not set a field differently. Otherwise, the map with the highest id is visible, with those that agree with it and
+ * do not set a field differently. Otherwise, the latest map is visible, with those that agree with it and
  * with each other.
- * @param objects the registers of the maps that are shown as one, highest id first
+ * @param objects the registers of the maps that are shown as one, the latest first
  */
 export const shownAt = (objects: readonly Registers[], key: string): Shown | undefined => {
-  const live = liveAt(objects, key)
+  const all = liveAt(objects, key)
+  const live = all.length < 2 ? all : all.filter((op) => !isConvertedList(op)).sort(compareLive)
   const top = live[live.length - 1]
   if (top === undefined) return undefined
-  return { live, top, maps: isMap(top) ? mergedWith(top, live) : undefined }
+  if (isMap(top)) return { live, top, maps: mergedWith(top, live) }
+  const list = isConverted(top.value) ? listOf(top, all) : undefined
+  return { live, top, maps: list && [list] }
 }
 
 const liveAt = (objects: readonly Registers[], key: string): Register => {
   if (objects.length === 1) return objects[0]!.get(key) ?? NOBODY
-  return objects.flatMap((registers) => registers.get(key) ?? NOBODY).sort(compareOpIds)
+  return objects.flatMap((registers) => registers.get(key) ?? NOBODY)
 }
 
 /**
- * The limit of maps that are shown as one, highest ids first. It is far above the number of concurrent writers, and low
+ * The limit of maps that are shown as one, the latest first. It is far above the number of concurrent writers, and low
  * enough that a peer cannot make each read take seconds.
  */
 export const MAX_AS_ONE = 64
@@ -46,7 +62,7 @@ const mergedWith = (top: LiveMap, live: Register): readonly LiveMap[] => {
   const maps = [top]
   for (let at = live.length - 2; at >= 0 && maps.length < MAX_AS_ONE; at--) {
     const other = live[at]!
-    if (!isMap(other) || !other.value.isFresh) continue
+    if (!isMap(other) || !other.value.isFresh || isList(other) !== isList(top)) continue
     const making = makingOf(other)
     if (maps.every((map) => makingsAgree(makingOf(map), making))) maps.push(other)
   }
@@ -64,7 +80,8 @@ export const scalarAt = (objects: readonly Registers[], key: string, top: LiveOp
 export const sumAt = (objects: readonly Registers[], key: string, top: LiveOp): bigint => {
   let sum = counterSum(top)
   for (const registers of objects) {
-    const other = registers.get(key)?.at(-1)
+    const register = registers.get(key)
+    const other = register && winner(register)
     if (other && other.value === top.value && isCounter(other) && compareOpIds(other, top) !== 0) sum += addedTo(other)
   }
   return sum

@@ -4,10 +4,9 @@ import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../platfo
 import { shownValue } from '../wording.js'
 import { type Allowance, FIELD_BYTES } from './allowance.js'
 import type { Scalar } from './op.js'
-import type { Pointer } from './pointer.js'
+import type { Pointer, PointerSet } from './pointer.js'
 import { childOf, segmentFault } from './pointer.js'
 
-/** Arrays are atomic: a write replaces the whole array. */
 export type Value = null | boolean | string | number | Date | Uint8Array | readonly Value[] | Data
 export interface Data {
   readonly [key: string]: Value
@@ -20,6 +19,32 @@ export interface Data {
 const TAG_BYTES = 0
 const TAG_ARRAY = 1
 const TAG_OBJECT = 2
+/** Format 2: an array that has become a list, the mark of a list, and all data of a session as one object. */
+const TAG_CONVERTED = 3
+export const TAG_LIST = 4
+export const TAG_WHOLE = 5
+
+const hasTag =
+  (tag: number) =>
+  (value: unknown): value is Uint8Array =>
+    value instanceof Uint8Array && value[0] === tag
+
+/** True for an array that is one register. */
+export const isArrayScalar = hasTag(TAG_ARRAY)
+/** True for an object that is one register. */
+export const isAtomicObject = hasTag(TAG_OBJECT)
+export const isConverted = hasTag(TAG_CONVERTED)
+export const isListMark = hasTag(TAG_LIST)
+export const isWholeData = hasTag(TAG_WHOLE)
+
+/** True for the values that only format 2 has. */
+export const isStructural = (value: unknown): boolean => value instanceof Uint8Array && value[0]! >= TAG_CONVERTED
+
+/** The rest of an array that has become a list: the hash of its content. */
+export const convertedScalar = (hash: string): Scalar => utf8(String.fromCharCode(TAG_CONVERTED) + hash)
+export const listMark = (name: string): Scalar => utf8(String.fromCharCode(TAG_LIST) + name)
+/** @param object an object that is one register */
+export const wholeData = (object: Scalar): Scalar => (object as Uint8Array).with(0, TAG_WHOLE)
 
 const refuse = (path: Pointer, what: string): never => {
   throw new SojournError('INVALID_DATA', `${what} at ${path === '' ? 'the top level' : shownValue(path)}`, { path })
@@ -63,7 +88,7 @@ export interface ContentOptions {
   /** Default: no limit. */
   readonly allowance?: Allowance | undefined
   /** Objects that are one register. */
-  readonly atomic?: ReadonlySet<Pointer> | undefined
+  readonly atomic?: PointerSet | undefined
   /** Returns true for a field to leave out, because it is written in another way. */
   readonly skips?: ((path: Pointer, value: unknown) => boolean) | undefined
 }
@@ -273,12 +298,16 @@ export const dataFromJson = (json: unknown): Data => {
   }
 }
 
+const CONVERTED = /^[0-9a-f]{16}$/
+
 /** The reason why a scalar from a socket or disk is invalid, if it is. */
 export const scalarFault = (scalar: Scalar): string | undefined => {
   if (!(scalar instanceof Uint8Array)) return undefined
   const [tag] = scalar
-  if (tag === TAG_BYTES) return undefined
-  if (tag !== TAG_ARRAY && tag !== TAG_OBJECT) return 'a bytes value has an unknown tag'
+  if (tag === TAG_BYTES || tag === TAG_LIST) return undefined
+  if (tag === TAG_CONVERTED)
+    return CONVERTED.test(String.fromCharCode(...scalar.subarray(1, 18))) ? undefined : 'a converted array is malformed'
+  if (tag !== TAG_ARRAY && tag !== TAG_OBJECT && tag !== TAG_WHOLE) return 'a bytes value has an unknown tag'
   try {
     storedText(scalar)
     return undefined
@@ -291,11 +320,10 @@ export const scalarFault = (scalar: Scalar): string | undefined => {
 export const fromScalar = (scalar: Scalar): Value => {
   if (scalar instanceof Date) return new Date(scalar)
   if (!(scalar instanceof Uint8Array)) return scalar
+  // Only a forged document shows these.
+  if (scalar[0] === TAG_CONVERTED || scalar[0] === TAG_LIST) return null
   return scalar[0] === TAG_BYTES ? scalar.slice(1) : storedText(scalar)
 }
-
-/** True for an object that is one register. */
-export const isAtomicObject = (scalar: Scalar): boolean => scalar instanceof Uint8Array && scalar[0] === TAG_OBJECT
 
 /** True if a value can be deeply frozen and so shared between readers, which excludes `Date` and bytes. */
 export const isShareable = (value: Value): boolean => {
@@ -331,10 +359,15 @@ export const weightOf = (value: unknown, depth = 0): number => {
 
 /**
  * Returns a mutable copy. Invalid values are kept, and refused when the copy is written.
- * @param copied called with each object of the copy and its original
+ * @param copied called with each object and array of the copy and its original
  */
 export const thaw = <T>(value: T, copied?: Copied): T => {
-  if (Array.isArray(value)) return value.map((item) => thaw(item)) as T
+  if (typeof value !== 'object') return value
+  if (Array.isArray(value)) {
+    const items = value.map((item) => thaw(item, copied))
+    copied?.(items, value)
+    return items as T
+  }
   if (isDate(value)) return new Date(value) as T
   if (isBytes(value)) return new Uint8Array(value) as T
   if (!isPlainObject(value)) return value

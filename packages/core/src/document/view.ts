@@ -1,10 +1,11 @@
 /** Builds the visible data of a document. */
 import type { Fold } from './fold.js'
-import { identify, identifyAs } from './identity.js'
+import { identify, identifyAs, identifyElements } from './identity.js'
+import { elementsOf, registersOf, VALUE } from './list.js'
 import type { LiveMap, Registers } from './live.js'
-import { isMap } from './live.js'
-import type { Scalar } from './op.js'
-import { scalarAt, shownAt } from './shown.js'
+import { isList, isMap, wholeIn } from './live.js'
+import type { OpId, Scalar } from './op.js'
+import { type Shown, scalarAt, shownAt } from './shown.js'
 import type { Data, Value } from './value.js'
 import { fromScalar, isShareable } from './value.js'
 
@@ -19,6 +20,11 @@ export interface View {
 
 /** Builds the data from the registers. */
 export const materialize = (fold: Fold): View => {
+  const whole = wholeIn(fold.registers)
+  if (whole) {
+    const data = fromScalar(whole) as Data
+    return { data, shareable: isShareable(data) }
+  }
   const building = { shareable: true }
   const data = build([fold.registers], building)
   return { data, shareable: building.shareable }
@@ -28,7 +34,7 @@ interface Building {
   shareable: boolean
 }
 
-/** @param objects the registers of the maps that are shown as one, highest id first */
+/** @param objects the registers of the maps that are shown as one, the latest first */
 const build = (objects: readonly Registers[], building: Building): Data => {
   const out: Record<string, Value> = {}
   for (const key of keysOf(objects)) {
@@ -47,17 +53,31 @@ const keysOf = (objects: readonly Registers[]): string[] => {
 const valueAt = (objects: readonly Registers[], key: string, building: Building): Value | undefined => {
   const shown = shownAt(objects, key)
   if (shown === undefined) return undefined
-  if (shown.maps) return objectOf(shown.maps, building)
+  if (shown.maps) return isList(shown.maps[0]!) ? arrayOf(shown, shown.maps, building) : objectOf(shown.maps, building)
   const value = fromScalar(scalarAt(objects, key, shown.top))
+  if (Array.isArray(value)) identify(value, [shown.top])
   building.shareable &&= isShareable(value)
   return value
 }
 
-const objectOf = (maps: readonly LiveMap[], building: Building): Data => {
-  const data = build(
-    maps.map((map) => map.value.registers),
-    building,
+/** The visible value of a key. */
+export const valueIn = (objects: readonly Registers[], key: string): Value | undefined =>
+  valueAt(objects, key, { shareable: true })
+
+const arrayOf = ({ top }: Shown, lists: readonly LiveMap[], building: Building): readonly Value[] => {
+  const elements = elementsOf(lists)
+  const array = Object.freeze(elements.map(({ maps }) => valueAt(registersOf(maps), VALUE, building)!))
+  // A converted array keeps its identity.
+  identify(array, isMap(top) ? lists : [top])
+  identifyElements(
+    array,
+    elements.map(({ id }) => id),
   )
+  return array
+}
+
+const objectOf = (maps: readonly LiveMap[], building: Building): Data => {
+  const data = build(registersOf(maps), building)
   identify(data, maps)
   return data
 }
@@ -67,7 +87,7 @@ const objectOf = (maps: readonly LiveMap[], building: Building): Data => {
  * cannot be shared.
  */
 export const deriveView = (view: View, before: Fold, after: Fold): View | undefined => {
-  if (!view.shareable) return undefined
+  if (!view.shareable || wholeIn(before.registers) || wholeIn(after.registers)) return undefined
   const building = { shareable: true }
   const data = derive(view.data, before.registers, after.registers, building)
   return building.shareable ? { data, shareable: true } : undefined
@@ -83,7 +103,16 @@ const derive = (data: Data, before: Registers, after: Registers, building: Build
     if (old === register) continue
     isSame &&= old !== undefined
     const [was, is] = [old?.length === 1 ? old[0]! : undefined, register.length === 1 ? register[0]! : undefined]
-    if (was && is && isMap(was) && isMap(is) && was.counter === is.counter && was.actor === is.actor) {
+    if (
+      was &&
+      is &&
+      isMap(was) &&
+      isMap(is) &&
+      !isList(was) &&
+      !isList(is) &&
+      was.counter === is.counter &&
+      was.actor === is.actor
+    ) {
       const inner = derive(data[key] as Data, was.value.registers, is.value.registers, building)
       if (inner !== data[key]) identify(inner, [is])
       changed.set(key, inner)
@@ -101,15 +130,18 @@ export interface FieldSet {
   /** Keys from the top down. */
   readonly path: readonly string[]
   readonly value: Scalar
+  /** The operation, if the value is an array. */
+  readonly id?: OpId
 }
 
 /** Updates a view after fields were set. Undefined if it contains values that cannot be shared. */
 export const setInView = (view: View, sets: readonly FieldSet[]): View | undefined => {
   if (!view.shareable) return undefined
   let { data } = view
-  for (const { path, value } of sets) {
+  for (const { path, value, id } of sets) {
     const shown = fromScalar(value)
     if (!isShareable(shown)) return undefined
+    if (id) identify(shown as object, [id])
     data = withField(data, path, 0, shown)
   }
   return { data, shareable: true }

@@ -20,6 +20,7 @@ import {
   isPlainObject,
   notFound,
   optionalDuration,
+  pointerSet,
   readAtOf,
   SojournError,
   touchSession,
@@ -31,6 +32,9 @@ import type { Commits } from './commits.js'
 /** Computes the edits to a session's data. */
 export type Edits = (data: Data) => readonly Edit[]
 
+const declared = (always: readonly string[], given: readonly string[] | undefined) =>
+  pointerSet(given?.length ? [...always, ...given] : always)
+
 /** The common part of all calls that change data. */
 export class Changes {
   readonly #runtime: Runtime
@@ -41,11 +45,17 @@ export class Changes {
     this.#commits = commits
   }
 
-  /** The limits of an edit, and the objects that are written as a whole. */
-  dataOptions({ atomic }: DataOptions): DiffOptions {
-    const { limits, atomic: always } = this.#runtime.settings
-    const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = limits
-    return { maxDepth, maxKeyBytes, maxBytes, atomic: atomic ? new Set([...always, ...atomic]) : always }
+  /** The limits of an edit, and the declarations of the store and the call. */
+  dataOptions({ atomic, merge }: DataOptions): DiffOptions {
+    const { settings } = this.#runtime
+    const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = settings.limits
+    return {
+      maxDepth,
+      maxKeyBytes,
+      maxBytes,
+      atomic: declared(settings.atomic, atomic),
+      merge: declared(settings.merge, merge),
+    }
   }
 
   /** The renewal of a session's lease by a use. @param granularityMs default: from the settings */
@@ -60,6 +70,7 @@ export class Changes {
     const { key } = resolved
     const touch = options.touch !== false
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
+    const { maxKeyBytes } = this.#runtime.settings.limits
     const readAt = readAtOf(options)
     const format = store.format.current === FORMATS.newest ? 2 : 1
     const writer = {
@@ -73,7 +84,15 @@ export class Changes {
         options,
         (record, now, entry) =>
           (readAt && entry && this.#changedSince(readAt, id, key, entry)) ||
-          changeSession(record, now, { key, edit, view: () => store.viewOf(entry!)!.data, touch, renewal, writer }),
+          changeSession(record, now, {
+            key,
+            edit,
+            view: () => store.viewOf(entry!)!.data,
+            touch,
+            renewal,
+            writer,
+            maxKeyBytes,
+          }),
         (made) => {
           conflicts.note(key, made, 'local')
           return this.#commits.session<T>(id, key, made.entry!)

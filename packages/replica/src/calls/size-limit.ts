@@ -2,8 +2,11 @@
 import type { Limits, LiveRecord, Pointer, Registers, Scalar, SessionRecord } from '@sojourn/core/internal'
 import {
   childOf,
+  createDocument,
+  isList,
   isMap,
   isPlainObject,
+  MAX_MAP_DEPTH,
   materialize,
   SojournError,
   sharesDocument,
@@ -35,8 +38,19 @@ export const checkSize = (
     // Other regions refuse a larger record.
     if (bytes <= maxRecordBytes && dataBytes(next) <= dataBytes(before.record)) return
   }
+  // Merged edits need room below the limit of peers.
+  if (bytes <= maxRecordBytes / 2 && hasList(next.document.registers) && plainBytes(next) <= maxSessionBytes) return
   throw tooLarge(next, bytes, maxSessionBytes)
 }
+
+const hasList = (registers: Registers): boolean =>
+  [...registers.values()].some((register) =>
+    register.some((op) => isList(op) || (isMap(op) && hasList(op.value.registers))),
+  )
+
+/** The size of a document with each array as one value. An array must not become too large by being edited. */
+const plainBytes = ({ document, lease }: LiveRecord): number =>
+  createDocument(materialize(document).data, lease.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
 
 /** The size of all names and values, including values that lost against concurrent ones. */
 const dataBytes = ({ document }: LiveRecord): number => bytesIn(document.registers)

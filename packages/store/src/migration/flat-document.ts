@@ -106,7 +106,7 @@ class Nesting {
       const isKept = markers.length > 0 && known !== undefined && map?.isKept !== false
       const { counter, actor } = isKept || !map ? (known ?? made) : this.#follow(map, key, made, index)
       const inside = index === 0 ? this.registers(field, { counter, actor, isKept }) : NOTHING
-      return { counter, actor, value: new MapNode(inside, true, counter), increments: undefined }
+      return { counter, actor, value: new MapNode(inside, true, counter), increments: undefined, time: 0 }
     })
     return register.sort(compareOpIds)
   }

@@ -1,0 +1,268 @@
+/** Writes the operations of one change, with the operations that they overwrite. */
+import { SojournError } from '../errors.js'
+import type { Conflicts } from './conflict.js'
+import { shownCount } from './count.js'
+import { asOneValue, type Edit, type Increment, type ListEdit, type SetEdit } from './edit.js'
+import { FoldDraft } from './fold-draft.js'
+import { elementIdOf, tokenOf } from './identity.js'
+import { checkCount, kindOfData } from './increment.js'
+import { contentOfElement, type Element, elementContent, elementsOf, fitsList, POSITION } from './list.js'
+import { arrange, elementsRead, type Slot, valueOfElement } from './list-order.js'
+import { idOf, isList, type LiveMap, MARK, nameOf, type Register, type Registers } from './live.js'
+import { type ActorId, type Change, isInteger, type Op, type OpId, type Scalar } from './op.js'
+import {
+  holderOf,
+  type Objects,
+  type Place,
+  patternOf,
+  placeOf,
+  type ReadRegisters,
+  ROOT,
+  type Scope,
+  scopeOf,
+  showsArrayOf,
+} from './place.js'
+import { childOf, type Pointer } from './pointer.js'
+import { fillPositions } from './position.js'
+import { MAX_AS_ONE, type Shown, shownAt, sumAt } from './shown.js'
+import {
+  type Content,
+  contentToValue,
+  type Data,
+  fromScalar,
+  isArrayScalar,
+  isContentMap,
+  listMark,
+  sameValue,
+  toScalar,
+  type Value,
+  wholeData,
+} from './value.js'
+
+export interface AuthorOptions extends Pick<Change, 'actor' | 'startOp' | 'time'> {
+  /** True if new arrays are written as lists. */
+  readonly prefersLists: boolean
+  readonly maxKeyBytes: number | undefined
+  readonly conflicts: Conflicts | undefined
+}
+
+type Field = Omit<Place, 'rest'>
+
+/** The pointer of a value, and the rule for the arrays in it. */
+type Target = Pick<SetEdit, 'path' | 'joins'>
+
+const NO_PREDS: readonly OpId[] = []
+
+/** Each edit sees the results of earlier ones. */
+export class Author {
+  readonly ops: Op[] = []
+  readonly #options: AuthorOptions
+  readonly #actor: ActorId
+  readonly #draft: FoldDraft
+  readonly #read: ReadRegisters
+  /** Edited objects that are one register, by position, because a change may write each key only once. */
+  readonly #atomics = new Map<string, Field & { readonly data: Data }>()
+
+  constructor(registers: Registers, options: AuthorOptions) {
+    this.#options = options
+    this.#actor = options.actor
+    this.#draft = new FoldDraft(registers, options)
+    this.#read = (map) => (map ? this.#draft.registersIn(map) : this.#draft.registersOf(undefined)!)
+  }
+
+  /** Returns the registers after all edits. */
+  finish(): Registers {
+    for (const atomic of this.#atomics.values()) this.#set(atomic, asScalar(atomic.data))
+    return this.#draft.finish()
+  }
+
+  write(edit: Edit, scope: Scope = ROOT): void {
+    const place = placeOf(edit, this.#read, scope)
+    if (place === undefined) {
+      if (edit.kind !== 'delete') this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
+    } else if (place.rest.length > 0) this.#editAtomic(place, edit)
+    else if (edit.kind === 'set') this.#assign(place, edit)
+    else if (edit.kind === 'delete') this.#delete(place.objects, place.key)
+    else if (edit.kind === 'increment') this.#increment(place, edit)
+    else if (edit.kind === 'list') this.#editList(place, edit, scope)
+  }
+
+  /** Replaces all data. @param isOneValue false to write each top-level field, which every format can hold */
+  writeAll(data: Data, isOneValue: boolean): void {
+    const fields = isOneValue
+      ? new Map([[MARK, wholeData(asScalar(data))]])
+      : new Map(Object.entries(data).map(([key, value]) => [key, asScalar(value)]))
+    for (const key of [...this.#read(undefined).keys()]) if (!fields.has(key)) this.#deleteIn(undefined, key)
+    for (const [key, value] of fields)
+      this.#emit({ action: 'set', obj: undefined, key, value, pred: this.#at(undefined, key).map(idOf) })
+  }
+
+  #editAtomic(place: Place, edit: Edit): void {
+    const [map] = place.objects
+    const name = `${map ? nameOf(map) : ''} ${place.key}`
+    const data = this.#atomics.get(name)?.data ?? (fromScalar(place.shown!.top.value as Scalar) as Data)
+    this.#atomics.set(name, { ...place, data: edited(data, place.rest, edit) })
+  }
+
+  #emit(op: Op): OpId {
+    this.ops.push(op)
+    return this.#draft.apply(op)
+  }
+
+  #at(map: LiveMap | undefined, key: string): Register {
+    return this.#read(map).get(key) ?? []
+  }
+
+  #assign(field: Field, edit: SetEdit): void {
+    const { objects, key, shown } = field
+    if (edit.isNew && showsFresh(shown) && isContentMap(edit.value))
+      this.#put(objects[0] && idOf(objects[0]), key, edit.value, NO_PREDS, edit)
+    else this.#set(field, edit.value, edit)
+  }
+
+  /** Sets a value in the map that holds the field, or in the first one, and deletes it in the others. */
+  #set(field: Field, content: Content, target?: Target): void {
+    const { objects, key } = field
+    const holder = holderOf(field, this.#read)
+    const preds = this.#at(holder, key).map(idOf)
+    for (const map of objects) if (map !== holder) this.#deleteIn(map, key)
+    this.#put(holder && idOf(holder), key, content, preds, target)
+  }
+
+  /** @param target undefined if the arrays in the content stay one value each */
+  #put(obj: OpId | undefined, key: string, content: Content, pred: readonly OpId[], target?: Target): void {
+    if (isContentMap(content)) {
+      const made = this.#emit({ action: 'make', obj, key, pred })
+      for (const [name, value] of content)
+        this.#put(made, name, value, NO_PREDS, target && { path: childOf(target.path, name), joins: target.joins })
+      return
+    }
+    const isArray = target !== undefined && isArrayScalar(content)
+    const isJoined = isArray && target.joins?.(target.path) === true
+    const values = isArray && (isJoined || this.#options.prefersLists) && (fromScalar(content) as readonly Value[])
+    if (!values || !fitsList(values, target.path, this.#options.maxKeyBytes)) {
+      this.#emit({ action: 'set', obj, key, value: content, pred })
+      return
+    }
+    const list = this.#emit({ action: 'make', obj, key, pred })
+    // Lists with different marks are never shown as one.
+    this.#put(list, MARK, listMark(isJoined ? '' : tokenOf(list)), NO_PREDS)
+    const slots = values.map((value) => ({ element: undefined, value: contentOfElement(value) }))
+    this.#place(list, slots, target.path)
+  }
+
+  #delete(objects: Objects, key: string): void {
+    for (const map of objects) this.#deleteIn(map, key)
+  }
+
+  #deleteIn(map: LiveMap | undefined, key: string): void {
+    const register = this.#at(map, key)
+    if (register.length > 0) this.#emit({ action: 'del', obj: map && idOf(map), key, pred: register.map(idOf) })
+  }
+
+  #editList(field: Field, edit: ListEdit, scope: Scope): void {
+    const { conflicts } = this.#options
+    const { shown } = field
+    const isRead = showsArrayOf(edit, shown)
+    if (isRead && shown.maps) this.#editElements(shown.maps, edit, scope)
+    else if (!isRead && Array.isArray(edit.was)) conflicts?.add(patternOf(edit, scope), 'dropped')
+    else {
+      if (isRead && !sameValue(fromScalar(shown.top.value as Scalar), edit.was))
+        conflicts?.add(patternOf(edit, scope), 'overwritten')
+      this.#assign(field, { ...asOneValue(edit), joins: () => edit.isDeclared })
+    }
+  }
+
+  #editElements(lists: readonly LiveMap[], edit: ListEdit, scope: Scope): void {
+    const { conflicts } = this.#options
+    const elements = `${patternOf(edit, scope)}/*`
+    const current = elementsOf(lists)
+    const read = elementsRead(edit, current)
+    const kept = new Set(edit.elements.map(({ from }) => from))
+    for (const [from, element] of read.entries()) {
+      if (element === undefined || kept.has(from)) continue
+      if (!sameValue(valueOfElement(element), (edit.was as unknown[])[from])) conflicts?.add(elements, 'dropped')
+      this.#delete(lists, element.id)
+    }
+    for (const [index, one] of edit.elements.entries()) {
+      if (one.from === undefined || one.edits.length === 0) continue
+      const element = read[one.from]
+      if (element) this.#editElement(element, one.edits, scopeOf(edit, scope, index, element))
+      else conflicts?.add(elements, 'dropped')
+    }
+    this.#place(idOf(lists[0]!), arrange(edit.elements, read, current), edit.path)
+  }
+
+  #editElement(element: Element, edits: readonly Edit[], scope: Scope): void {
+    this.#options.conflicts?.ofEdits(edits, valueOfElement(element), scope)
+    for (const edit of edits) this.write(edit, scope)
+  }
+
+  /** Inserts the new elements of a list, and sets the positions that change. */
+  #place(list: OpId, slots: readonly Slot[], path: Pointer): void {
+    const nextId = () => ({ counter: this.#draft.next, actor: this.#actor })
+    const positions = fillPositions(
+      slots.map((slot) => (slot.element && !slot.isMoved ? slot.element.position : undefined)),
+      Number.parseInt(tokenOf(nextId()), 16),
+    )
+    for (const [index, slot] of slots.entries()) {
+      const position = positions[index]!
+      if (slot.element === undefined)
+        this.#put(list, elementIdOf(tokenOf(nextId())), elementContent(position, slot.value), NO_PREDS, { path })
+      else if (slot.element.position !== position) {
+        const objects = slot.element.maps
+        this.#set({ objects, key: POSITION, shown: shownAt(objects.map(this.#read), POSITION) }, position)
+      }
+    }
+  }
+
+  #increment(field: Field, { path, by }: Increment): void {
+    const { objects, key, shown } = field
+    const registers = objects.map(this.#read)
+    checkCount(registers, key, shown, path, by)
+    if (shown === undefined) {
+      const obj = objects[0] && idOf(objects[0])
+      // A map made by this change exists only here, so its counter can start at 0. Elsewhere, a field that could not be
+      // created as a counter becomes a plain value.
+      const isOurs = obj !== undefined && this.#draft.isNew(obj)
+      const made = this.#emit({ action: 'set', obj, key, value: isOurs ? 0 : by, pred: NO_PREDS })
+      if (isOurs && by !== 0) this.#emit({ action: 'inc', obj, key, value: by, pred: [made] })
+      return
+    }
+    if (by === 0) return
+    const { top } = shown
+    const holder = holderOf(field, this.#read)
+    // The additions of one actor to one operation are stored as one number. If that would exceed 2^53, the counter
+    // starts anew.
+    if (Number.isSafeInteger((top.increments?.get(this.#actor) ?? 0) + by))
+      this.#emit({ action: 'inc', obj: holder && idOf(holder), key, value: by, pred: [idOf(top)] })
+    else this.#set(field, shownCount(sumAt(registers, key, top) + BigInt(by)))
+  }
+}
+
+const asScalar = (value: Value): Scalar => toScalar(value, '', Number.POSITIVE_INFINITY)
+
+/**
+ * True if the visible maps were all made where their authors saw nothing. Another such map is then shown as one with
+ * them. Limited, because a caller that saves repeatedly without reading would add a map each time.
+ */
+const showsFresh = (shown: Shown | undefined): boolean =>
+  shown?.maps?.every((map) => map.value.isFresh && !isList(map)) === true && shown.live.length < MAX_AS_ONE
+
+/** The new value of an object that is one register, after an edit inside it. */
+export const edited = (data: Data, [segment, ...rest]: readonly string[], edit: Edit): Data => {
+  const copy: Record<string, Value> = { ...data }
+  const old = Object.hasOwn(copy, segment!) ? copy[segment!] : undefined
+  if (rest.length > 0) {
+    if (typeof old === 'object' && old !== null && !Array.isArray(old)) copy[segment!] = edited(old as Data, rest, edit)
+  } else if (edit.kind === 'delete') delete copy[segment!]
+  else if (edit.kind !== 'increment') copy[segment!] = contentToValue(edit.value)
+  else if (old === undefined || (isInteger(old) && isInteger(old + edit.by))) copy[segment!] = (old ?? 0) + edit.by
+  else
+    throw new SojournError(
+      'INVALID_DATA',
+      `${JSON.stringify(edit.path)} holds ${kindOfData(old)}, so it cannot be incremented`,
+      { path: edit.path },
+    )
+  return copy
+}

@@ -1,0 +1,58 @@
+/**
+ * An array is one value until its first edit. Then a change that is the same in every region puts a list beside it:
+ * its conversion. The array's operation stays, without its content, and decides if the list is visible. So whatever
+ * overwrites or deletes the array takes the list along, even if it has not seen it.
+ */
+import { sha256Of } from '../platform.js'
+import { isList, type LiveMap, type LiveOp, liveOp, nameOf, type Register, scalarHash } from './live.js'
+import type { ActorId, OpId } from './op.js'
+import { convertedScalar, isArrayScalar, isConverted } from './value.js'
+
+/** Other actors begin with 8 random bytes, or are hashes. */
+const PREFIX = '6c6973740000'
+
+/** The author of an array's conversion. */
+export const converterOf = (array: OpId): ActorId =>
+  PREFIX + sha256Of(`sojourn list\0${nameOf(array)}`).slice(PREFIX.length, 32)
+
+/** True for the operations of conversions. */
+export const isConversion = ({ actor }: { readonly actor: ActorId }): boolean => actor.startsWith(PREFIX)
+
+/** True for the list that a conversion made. It does not compete with the other operations of its key. */
+export const isConvertedList = (op: LiveOp): op is LiveMap => isConversion(op) && isList(op)
+
+const converts = (list: OpId, array: LiveOp): boolean =>
+  list.counter === array.counter + 1 && list.actor === converterOf(array)
+
+/** The list of a converted array. */
+export const listOf = (array: LiveOp, register: Register): LiveMap | undefined =>
+  register.find((op): op is LiveMap => isConvertedList(op) && converts(op, array))
+
+/** The register with the content of a list's array removed. Undefined if the array is gone. */
+export const withConverted = (register: Register, list: OpId): LiveOp[] | undefined => {
+  const at = register.findIndex((op) => converts(list, op))
+  const { counter, actor, value, time } = register[at] ?? {}
+  if (isConverted(value)) return [...register]
+  if (!isArrayScalar(value)) return undefined
+  return register.with(at, liveOp(counter!, actor!, convertedScalar(scalarHash(value)), undefined, time))
+}
+
+/** Removes the lists whose arrays are gone, and the content of the arrays that have a list. */
+export const settled = (register: Register): Register => {
+  let after = register
+  for (const op of register)
+    if (isConvertedList(op)) after = withConverted(after, op) ?? after.filter((other) => other !== op)
+  return after
+}
+
+/**
+ * A document names the author of each conversion for ever. After this many, it gets new arrays as lists, so that it
+ * stops growing.
+ */
+export const MAX_CONVERSIONS = 8
+
+export const hasConvertedEnough = (actors: Iterable<ActorId>): boolean => {
+  let count = 0
+  for (const actor of actors) if (actor.startsWith(PREFIX)) count++
+  return count >= MAX_CONVERSIONS
+}

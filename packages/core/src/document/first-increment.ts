@@ -1,0 +1,66 @@
+/** Creates a missing counter in a way that is the same in every region. */
+import { hash } from 'node:crypto'
+import { encodeChange } from './change.js'
+import type { Increment } from './edit.js'
+import type { Fold } from './fold.js'
+import { checkCount } from './increment.js'
+import { idOf, nameOf } from './live.js'
+import type { ActorId, Change, ChangeHash, OpId } from './op.js'
+import { placeOf, ROOT } from './place.js'
+
+/**
+ * The change that creates a counter of 0 in an existing object. It depends only on the object, the key, and the number
+ * of earlier creations, so regions that make it concurrently write the same change, and their increments add up. The
+ * actor belongs to the field, and each new creation after a deletion is its next change, building on the previous one.
+ */
+export const makeCounter = (fold: Fold, edit: Increment): Change | undefined => {
+  const place = placeOf(edit, (map) => map?.value.registers ?? fold.registers, ROOT)
+  if (place === undefined || place.shown !== undefined) return undefined
+  const { objects, key } = place
+  checkCount([], key, undefined, edit.path, edit.by)
+  const obj = objects[0] && idOf(objects[0])
+  const actor = hash('sha256', `sojourn counter\0${obj ? nameOf(obj) : ''}\0${key}`, 'hex').slice(0, 32)
+  const seq = (fold.seen.get(actor)?.seq ?? 0) + 1
+  return seq <= MAX_MAKINGS
+    ? counterChange({ actor, obj, key }, seq, counterHash({ actor, obj, key }, seq - 1))
+    : undefined
+}
+
+/**
+ * The limit for creations of one field in a session, so that a forged count from a peer costs milliseconds at most.
+ * Beyond it, an increment of a missing field writes a plain value.
+ */
+const MAX_MAKINGS = 10_000
+
+interface CounterField {
+  readonly actor: ActorId
+  readonly obj: OpId | undefined
+  readonly key: string
+}
+
+const counterChange = ({ actor, obj, key }: CounterField, seq: number, previous: ChangeHash): Change => ({
+  actor,
+  seq,
+  // Follows the operation that made the map, as in Automerge.
+  startOp: (obj?.counter ?? 0) + seq,
+  deps: seq === 1 ? [] : [previous],
+  ops: [{ action: 'set', obj, key, value: 0, pred: [] }],
+})
+
+/** The last computed change of each field, so that repeated creations do not compute the whole chain again. */
+const chains = new Map<ActorId, { readonly seq: number; readonly hash: ChangeHash }>()
+const MAX_CHAINS = 1_024
+
+const counterHash = (field: CounterField, through: number): ChangeHash => {
+  if (through === 0) return ''
+  const known = chains.get(field.actor)
+  let seq = known && known.seq <= through ? known.seq : 0
+  let last = seq > 0 ? known!.hash : ''
+  while (seq < through) {
+    seq++
+    last = encodeChange(counterChange(field, seq, last)).hash
+  }
+  if (chains.size >= MAX_CHAINS) chains.clear()
+  chains.set(field.actor, { seq, hash: last })
+  return last
+}

@@ -1,0 +1,143 @@
+/** Says which objects and elements of new data continue those that were read. */
+import { isDate } from '../platform.js'
+import { childOf, type Pointer } from './pointer.js'
+import { isPlainObject, sameValue } from './value.js'
+
+/** For each element of a new array, its index in the array that was read, or {@link NEW}. */
+export type Origins = readonly number[]
+export const NEW = -1
+
+/** Returns true if an object was assigned in place of another, instead of being changed. */
+export interface IsAssigned {
+  (next: object, base: object, path: Pointer): boolean
+  /**
+   * The origins of the elements that are known by reference. Undefined for an array that was assigned, and has no
+   * object of the one that was read. Default: all arrays were assigned.
+   */
+  readonly originsOf?: (next: readonly unknown[], base: readonly unknown[], path: Pointer) => Origins | undefined
+}
+
+/** Returns the caller's own object for a copy of it. */
+type SourceOf = (copy: object) => object | undefined
+
+const isContainer = (value: unknown): value is object => Array.isArray(value) || isPlainObject(value)
+
+/** Compares by reference. */
+export const assignedBy = (ofNext: SourceOf, ofBase: SourceOf): IsAssigned =>
+  Object.assign((next: object, base: object) => ofNext(next) !== ofBase(base), {
+    originsOf: (next: readonly unknown[], base: readonly unknown[]) => originsBy(next, ofNext, base, ofBase),
+  })
+
+const originsBy = (next: readonly unknown[], ofNext: SourceOf, base: readonly unknown[], ofBase: SourceOf) => {
+  const indexes = new Map<object | undefined, number>()
+  for (const [index, element] of base.entries()) if (isContainer(element)) indexes.set(ofBase(element), index)
+  indexes.delete(undefined)
+  const origins = Array.from(next, (element) => (isContainer(element) ? indexes.get(ofNext(element)) : NEW) ?? NEW)
+  const own = ofNext(next)
+  return (own !== undefined && own === ofBase(base)) || origins.some((from) => from !== NEW) ? origins : undefined
+}
+
+export const itself: SourceOf = (object) => object
+
+/** The option by which a server passes on the origins that its client has found. Not for applications. */
+export const ORIGINS: unique symbol = Symbol('sojourn.origins')
+
+/** The rule for a call of `replace`: its option `assigned`, and the elements that its arrays share with the base. */
+export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | undefined } = {}): IsAssigned => {
+  const paths = new Set(options.assigned)
+  const told = (options as { readonly [ORIGINS]?: ReadonlyMap<Pointer, Origins> })[ORIGINS]
+  return Object.assign((_next: object, _base: object, path: Pointer) => paths.has(path), {
+    originsOf: (next: readonly unknown[], base: readonly unknown[], path: Pointer) =>
+      told ? told.get(path) : paths.has(path) ? undefined : originsBy(next, itself, base, itself),
+  })
+}
+
+/** The answers of an {@link IsAssigned}, for another process. */
+export interface Lineage {
+  readonly assigned: Pointer[]
+  readonly origins: (readonly [Pointer, Origins])[]
+}
+
+/** Adds the answers for everything that differs inside a value. The new value must have been checked. */
+export const traceLineage = (
+  base: unknown,
+  next: unknown,
+  path: Pointer,
+  isAssigned: IsAssigned,
+  into: Lineage,
+): Lineage => {
+  if (isPlainObject(base) && isPlainObject(next)) {
+    for (const key of Object.keys(next)) {
+      const [was, is] = [Object.hasOwn(base, key) ? base[key] : undefined, next[key]]
+      if (!isContainer(was) || sameValue(was, is)) continue
+      const at = childOf(path, key)
+      if (isPlainObject(was) && isPlainObject(is) && isAssigned(is, was, at)) into.assigned.push(at)
+      traceLineage(was, is, at, isAssigned, into)
+    }
+  } else if (Array.isArray(base) && Array.isArray(next)) {
+    const known = isAssigned.originsOf?.(next, base, path)
+    if (known === undefined) return into
+    into.origins.push([path, known])
+    for (const [index, from] of matchElements(base, next, known).entries())
+      if (from !== NEW && !sameValue(base[from], next[index]))
+        traceLineage(base[from], next[index], `${path}/${index}`, isAssigned, into)
+  }
+  return into
+}
+
+/**
+ * Completes the origins of an array's elements: by equal values, and then by equal ids. Each origin is used once.
+ * @param known may come from a socket
+ */
+export const matchElements = (base: readonly unknown[], next: readonly unknown[], known: Origins = []): number[] => {
+  const origins = new Array<number>(next.length).fill(NEW)
+  const isTaken = new Array<boolean>(base.length).fill(false)
+  const take = (index: number, from: number | undefined): boolean => {
+    if (from === undefined || origins[index] !== NEW || isTaken[from] !== false) return false
+    origins[index] = from
+    isTaken[from] = true
+    return true
+  }
+  const takeEqual = (index: number, from: number) =>
+    origins[index] === from || (isTaken[from] === false && sameValue(base[from], next[index]) && take(index, from))
+  const takeBy = (nameOf: (element: unknown) => string | undefined, match: typeof takeEqual) => {
+    if (!origins.includes(NEW)) return
+    const free = new Map<string | undefined, number[]>()
+    for (let from = base.length - 1; from >= 0; from--) {
+      const name = isTaken[from] ? undefined : nameOf(base[from])
+      if (name !== undefined) free.get(name)?.push(from) ?? free.set(name, [from])
+    }
+    for (let index = 0; index < next.length && free.size > 0; index++) {
+      const named = origins[index] === NEW ? free.get(nameOf(next[index])) : undefined
+      if (named?.length && match(index, named.at(-1)!)) named.pop()
+    }
+  }
+  for (let index = 0; index < next.length; index++) take(index, known[index])
+  // Among equal values, those that kept their place come first.
+  const shift = base.length - next.length
+  for (let index = 0; index < next.length; index++) if (!takeEqual(index, index) && shift !== 0) break
+  for (let index = next.length - 1; index >= 0 && takeEqual(index, index + shift); index--);
+  takeBy(digestOf, takeEqual)
+  takeBy(itemIdOf, take)
+  return origins
+}
+
+const DIGEST_DEPTH = 4
+
+/** The same for equal values. */
+const digestOf = (value: unknown, depth = 0): string => {
+  if (isDate(value)) return `@${value.getTime()}`
+  if (!isContainer(value)) return typeof value === 'object' && value !== null ? '' : `${typeof value}${String(value)}`
+  if (depth === DIGEST_DEPTH) return ''
+  const fields = Object.entries(value).map(([key, item]) => `${key}:${digestOf(item, depth + 1)}`)
+  return `{${fields.sort()}}`
+}
+
+const ID_FIELD = /^(?:id|sku|key|uuid)$|_id$|[a-z]I[dD]$/
+
+/** The fields by which apps tell elements apart, such as `id`, `sku` and `productId`. Undefined if it has none. */
+export const itemIdOf = (element: unknown): string | undefined => {
+  if (!isPlainObject(element)) return undefined
+  const ids = Object.entries(element).filter(([key]) => ID_FIELD.test(key))
+  return ids.length === 0 ? undefined : digestOf(Object.fromEntries(ids))
+}

@@ -1,0 +1,73 @@
+/** Fits the edit of an array into its list, which others may have changed since the array was read. */
+import type { ElementEdit, ListEdit } from './edit.js'
+import { matchElements } from './lineage.js'
+import { type Element, firstId, registersOf, VALUE } from './list.js'
+import type { Content } from './value.js'
+import { valueIn } from './view.js'
+
+export const valueOfElement = ({ maps }: Element): unknown => valueIn(registersOf(maps), VALUE)
+
+/** For each element that was read, the one in the list; undefined if it has been removed. */
+export const elementsRead = ({ was, list, ids }: ListEdit, current: readonly Element[]): (Element | undefined)[] => {
+  if (!Array.isArray(was)) return []
+  if (list === undefined) return matchElements(current.map(valueOfElement), was).map((from) => current[from])
+  const byId = new Map(current.map((element) => [element.id, element]))
+  return was.map((_, index) => byId.get(ids?.[index] ?? firstId(index)))
+}
+
+/** An element of the list after the edit. */
+export type Slot =
+  | { readonly element: Element; readonly isMoved: boolean }
+  | { readonly element: undefined; readonly value: Content }
+
+/**
+ * The list after an edit. New and moved elements follow the nearest element before them that kept its place. Those at
+ * the end of the array go to the end of the list.
+ * @param read the result of {@link elementsRead}
+ */
+export const arrange = (
+  edits: readonly ElementEdit[],
+  read: readonly (Element | undefined)[],
+  current: readonly Element[],
+): Slot[] => {
+  const staying = longestRise(edits)
+  const lastStaying = edits.findLastIndex((_, index) => staying.has(index))
+  const [first, last]: [Slot[], Slot[]] = [[], []]
+  const followers = new Map<Element, Slot[]>()
+  let run = first
+  for (const [index, edit] of edits.entries()) {
+    if (index > lastStaying) run = last
+    const element = edit.from === undefined ? undefined : read[edit.from]
+    if (edit.from === undefined) run.push({ element: undefined, value: edit.value })
+    else if (element && !staying.has(index)) run.push({ element, isMoved: true })
+    else if (element) {
+      run = [{ element, isMoved: false }]
+      followers.set(element, run)
+    }
+  }
+  const known = new Set(read)
+  const middle = current.flatMap((element) =>
+    known.has(element) ? (followers.get(element) ?? []) : { element, isMoved: false },
+  )
+  return [...first, ...middle, ...last]
+}
+
+/** The indexes of the most elements that are still in their order (patience sorting). The others have moved. */
+const longestRise = (edits: readonly ElementEdit[]): Set<number> => {
+  const ends: number[] = []
+  const previous = new Array<number | undefined>(edits.length)
+  for (const [index, { from }] of edits.entries()) {
+    if (from === undefined) continue
+    let [low, high] = [0, ends.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (edits[ends[middle]!]!.from! < from) low = middle + 1
+      else high = middle
+    }
+    previous[index] = ends[low - 1]
+    ends[low] = index
+  }
+  const rise = new Set<number>()
+  for (let index = ends.at(-1); index !== undefined; index = previous[index]) rise.add(index)
+  return rise
+}

@@ -1,0 +1,78 @@
+/**
+ * Positions, by which the elements of a list are sorted: texts that leave room between them. Elements that one write
+ * places side by side share a prefix with a tag of that write, so no concurrent element sorts between them.
+ */
+
+/** In the order of their code points. */
+const DIGITS = '-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz'
+const BASE = DIGITS.length
+
+/** The first digits count up for appends and down for prepends, so that a queue keeps short positions. */
+const HEAD_DIGITS = 4
+const HEADS = BASE ** HEAD_DIGITS
+const TAG_DIGITS = 4
+
+/** A gap that needs a longer prefix is full. Neighbours then get new positions, until a short prefix fits. */
+const MAX_PREFIX = 32
+const SHORT_PREFIX = 12
+
+const digitsOf = (number: number, count: number): string => {
+  let text = ''
+  for (let left = number; text.length < count; left = Math.floor(left / BASE)) text = DIGITS[left % BASE] + text
+  return text
+}
+
+const digitAt = (position: string, at: number): number => (at < position.length ? DIGITS.indexOf(position[at]!) : -1)
+
+const headOf = (position: string): number => {
+  let head = 0
+  for (let at = 0; at < HEAD_DIGITS; at++) head = head * BASE + Math.max(0, digitAt(position, at))
+  return head
+}
+
+/** The position of an element of an array that becomes a list. */
+export const firstPosition = (index: number): string => digitsOf(HEADS / 2 + index, HEAD_DIGITS)
+
+/** A text that sorts between two positions, whatever follows it. Undefined if the gap is full. */
+const prefixBetween = (left: string | undefined, right: string | undefined): string | undefined => {
+  if (left === undefined || right === undefined) {
+    const head = left !== undefined ? headOf(left) + 1 : right !== undefined ? headOf(right) - 1 : HEADS / 2
+    if (head >= 0 && head < HEADS) return digitsOf(head, HEAD_DIGITS)
+  }
+  let prefix = ''
+  for (let bound = right; prefix.length < MAX_PREFIX; ) {
+    const low = digitAt(left ?? '', prefix.length)
+    const high = bound === undefined ? BASE : digitAt(bound, prefix.length)
+    if (high < low || high < 0) return undefined
+    if (high - low > 1) return prefix + DIGITS[(low + high) >> 1]
+    prefix += DIGITS[Math.max(low, 0)]
+    if (low >= 0 && low < high) bound = undefined
+  }
+  return undefined
+}
+
+/**
+ * Gives a position to each element that has none, and new ones to their neighbours where there is no room.
+ * @param given the positions of all elements, in their new order
+ * @param seed a random number that is not negative, different for each write
+ */
+export const fillPositions = (given: readonly (string | undefined)[], seed: number): string[] => {
+  const positions = [...given]
+  const tag = digitsOf(seed, TAG_DIGITS)
+  for (let to = 0; to < positions.length; to++) {
+    if (positions[to] !== undefined) continue
+    let from = to
+    let prefix: string | undefined
+    for (let reach = 0; prefix === undefined; reach = 2 * reach || 1) {
+      from = Math.max(0, from - reach)
+      to = Math.min(positions.length, to + reach)
+      while (to < positions.length && positions[to] === undefined) to++
+      prefix = prefixBetween(positions[from - 1], positions[to])
+      if (reach > 0 && prefix !== undefined && prefix.length > SHORT_PREFIX) prefix = undefined
+    }
+    let width = 0
+    while (BASE ** width < to - from) width++
+    for (let at = from; at < to; at++) positions[at] = prefix + tag + digitsOf(at - from, width)
+  }
+  return positions as string[]
+}
