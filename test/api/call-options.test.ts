@@ -55,7 +55,7 @@ describe('options of calls', () => {
     const eu = await open()
     const { id } = await eu.create({})
     expect(await messageOf(() => eu.update(id, {}, { wirte: 'all' } as WriteOptions))).toBe(
-      'INVALID_OPTION: wirte is not an option of update. It is "all". Did you mean write? There are write, timeout, touch, idleTimeout, atomic',
+      'INVALID_OPTION: wirte is not an option of update. It is "all". Did you mean write? There are write, timeout, touch, idleTimeout, atomic, merge',
     )
     expect(await messageOf(() => eu.update(id, {}, { write: 'majorty' as never }))).toBe(
       `INVALID_OPTION: write is "majorty" (did you mean "majority"?); give 'local', 'majority', 'all', or a number of regions, 1 or more`,
@@ -152,7 +152,7 @@ describe('events', () => {
     const eu = await open()
     for (const method of ['on', 'off'] as const) {
       expect(await messageOf(() => eu[method]('endedd' as never, () => {}))).toBe(
-        `INVALID_OPTION: event is "endedd" (did you mean "ended"?); give one of 'created', 'elevated', 'rotated', 'reused', 'updated', 'ended', 'expired', 'committed', 'refused', 'fenced', 'link', 'fault'`,
+        `INVALID_OPTION: event is "endedd" (did you mean "ended"?); give one of 'created', 'elevated', 'rotated', 'reused', 'updated', 'conflict', 'ended', 'expired', 'committed', 'refused', 'fenced', 'link', 'fault'`,
       )
       expect(await messageOf(() => eu[method]('ended', undefined as never))).toMatch(/listener is undefined/)
       expect(await messageOf(() => eu[method]('toString' as never, () => {}))).toMatch(/event is "toString"/)

@@ -11,11 +11,12 @@ describe('exportDocument', () => {
     const { id } = await eu.create({ user: 'ada', n: 1, cart: { items: ['x', { y: 1 }] }, at: new Date(5) })
     await regions.settled()
     await Promise.all([eu.update(id, { eu: true }), us.increment(id, '/n', 4)])
+    await us.update(id, (draft) => void draft.cart.items.push('z'))
     await regions.settled()
     const [here, there] = await Promise.all([exportDocument(eu, id), exportDocument(us, id)])
     const bytes = save(here!)
     expect(Buffer.compare(bytes, save(there!))).toBe(0)
-    const expected = { user: 'ada', n: 5, cart: { items: ['x', { y: 1 }] }, at: new Date(5), eu: true }
+    const expected = { user: 'ada', n: 5, cart: { items: ['x', { y: 1 }, 'z'] }, at: new Date(5), eu: true }
     expect(load(bytes)).toEqual(expected)
     expect(await exportDocument(eu, 'unknown')).toBeUndefined()
   })

@@ -33,6 +33,13 @@ const replacements = choices({
   atomic: maybe(pointers),
   assigned: maybe(pointers),
   within: maybe(fc.array(fc.record({ path: text, object }), { maxLength: 3 })),
+  merge: maybe(fc.array(text, { maxLength: 3 })),
+  lists: maybe(
+    fc.record({
+      tokens: fc.array(object, { maxLength: 3 }),
+      origins: fc.array(fc.record({ path: text, from: fc.array(fc.nat(), { maxLength: 3 }) }), { maxLength: 2 }),
+    }),
+  ),
 })
 const message = <T extends string>(type: T, fields: { [name: string]: fc.Arbitrary<unknown> }) =>
   fc.record({ type: fc.constant(type), ...fields }) as fc.Arbitrary<never>

@@ -26,11 +26,13 @@ const scalar = (counter: number, value: string | number): LiveOp => ({
   actor: A,
   value,
   increments: undefined,
+  time: 0,
 })
 const map = (counter: number, fields: Readonly<Record<string, readonly LiveOp[]>>, end = counter + 100): LiveOp => ({
   counter,
   actor: A,
   increments: undefined,
+  time: 0,
   value: new MapNode(new Map(Object.entries(fields)), true, end),
 })
 /** A document as a peer sends it. */

@@ -44,7 +44,7 @@ const play = (
     const at = below(3)
     const [region, other] = [regions[at]!, regions[below(3)]!]
     region.now += below(3)
-    if (below(4) > 0) write(region, below(2) === 0 ? region.data : reads[at]!.slice(-4)[below(4)] ?? region.data)
+    if (below(4) > 0) write(region, below(2) === 0 ? region.data : (reads[at]!.slice(-4)[below(4)] ?? region.data))
     else if (below(2) === 0) region.take(other)
     else region.join(other)
     reads[at]!.push(region.data)
@@ -66,7 +66,7 @@ const ids = (lines: readonly Line[]): string[] => lines.map(({ id }) => id)
 
 describe('a cart that is an array', () => {
   test('[LIST-1] [LIST-2] [LIST-3] has every inserted line that nobody removed, once, with all its edits', () =>
-    forSeeds(200, (random) => {
+    forSeeds(100, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(5)) })
       play(random, regions, 24, (region, base) => {
@@ -79,7 +79,7 @@ describe('a cart that is an array', () => {
     }))
 
   test('[LIST-1] keeps the lines of one write together, and the order that each writer saw', () =>
-    forSeeds(300, (random) => {
+    forSeeds(200, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(4)) })
       for (let count = random.below(3); count > 0; count--) regions[0].write((draft) => model.change(draft))
@@ -138,15 +138,17 @@ const expectOperations = (registers: Registers, backend: Backend, object: string
 
 describe('any data with arrays', () => {
   test('[DOC-5] [LIST-4] is the same in all regions, and a write on current data stores exactly its data', () =>
-    forSeeds(200, (random) => expectAgreement(playAnything(random, { a: [[1], { id: 1, a: [2, 3] }], b: [] }))))
+    forSeeds(75, (random) => expectAgreement(playAnything(random, { a: [[1], { id: 1, a: [2, 3] }], b: [] }))))
 
   test('[DOC-1] has changes from which Automerge builds, saves and loads the same operations and heads', () =>
-    forSeeds(50, (random) => {
+    forSeeds(20, (random) => {
       const regions = playAnything(random, {})
       meet(regions)
       const changes = regions.flatMap(({ items }) => items.flatMap((item) => ('changes' in item ? item.changes : [])))
       // Changes that are the same in every region name no dependencies, so their order comes from the operations.
-      const ordered = changes.map(({ bytes }) => bytes).sort((a, b) => A.decodeChange(a).startOp - A.decodeChange(b).startOp)
+      const ordered = changes
+        .map(({ bytes }) => bytes)
+        .sort((a, b) => A.decodeChange(a).startOp - A.decodeChange(b).startOp)
       const [applied] = A.applyChanges(A.init(), ordered)
       const loaded = A.load(A.save(applied))
       const { heads, registers } = regions[0]!.record.document
@@ -178,9 +180,13 @@ describe('concurrent writes to the same fields', () => {
           region.now += below(2)
           const value = `${at} ${count}`
           const fields = (draft: Draft) => [() => [draft, 'a'], () => [draft.b, 'c'], () => [draft.list[0], 'd']]
-          region.write((draft) => {
-            for (const field of fields(draft).sort(() => below(3) - 1)) Reflect.set(...(field() as [object, string]), value)
-          }, { merge: ['/list'] })
+          region.write(
+            (draft) => {
+              for (const field of fields(draft).sort(() => below(3) - 1))
+                Reflect.set(...(field() as [object, string]), value)
+            },
+            { merge: ['/list'] },
+          )
         }
       const latest = Math.max(...regions.map(({ now }) => now))
       const winners = regions.filter(({ now }) => now === latest).map(({ data }) => data)

@@ -14,6 +14,7 @@ const op = (actor: string, counter: number, more: Partial<LiveOp> = {}): LiveOp 
   counter,
   value: 'x',
   increments: undefined,
+  time: 0,
   ...more,
 })
 interface Parts {

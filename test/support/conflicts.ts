@@ -149,8 +149,9 @@ export const MATRIX: { readonly [K in Pair]: Outcome } = {
   'set a field × absolute expiry': { cell: 'gone', after: 'expired' },
 
   'set the same field × set the same field': {
-    cell: 'one wins',
-    after: profile({ name: oneOf('eu', 'us'), city: 'London' }),
+    cell: 'the later wins',
+    after: profile({ name: 'us', city: 'London' }),
+    isOrdered: true,
   },
   'set the same field × delete a field': { cell: 'the value wins', after: profile({ name: 'eu', city: 'London' }) },
   'set the same field × replace an object': {
@@ -186,8 +187,9 @@ export const MATRIX: { readonly [K in Pair]: Outcome } = {
   'delete a field × absolute expiry': { cell: 'gone', after: 'expired' },
 
   'replace an object × replace an object': {
-    cell: 'one wins, whole',
-    after: profile(oneOf({ name: 'new in eu', euRole: 'admin' }, { name: 'new in us', usRole: 'admin' }) as object),
+    cell: 'the later wins, whole',
+    after: profile({ name: 'new in us', usRole: 'admin' }),
+    isOrdered: true,
   },
   'replace an object × delete the object': {
     cell: 'the new object',

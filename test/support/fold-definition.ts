@@ -66,7 +66,7 @@ class Defined {
 
   #liveOf(op: Numbered & { action: 'set' | 'make' }): LiveOp {
     const value = op.action === 'set' ? op.value : this.#nodeOf(op)
-    return { ...op.id, value, increments: this.#incrementsOf(op) }
+    return { ...op.id, value, increments: this.#incrementsOf(op), time: 0 }
   }
 
   #nodeOf(op: Numbered): MapNode {

@@ -21,6 +21,7 @@ const op = (counter: number, actor: string, value: Scalar, increments?: LiveOp['
   actor,
   value,
   increments,
+  time: 0,
 })
 const counterOf = (path: string) => hash('sha256', `sojourn counter\0${path}`, 'hex').slice(0, 32)
 

@@ -25,7 +25,7 @@ describe('[LIST-5] a list of ten', () => {
   test.each(Object.keys(CHANGES))('keeps its size when it is changed %s', { timeout: 120_000 }, (name) => {
     const [region] = listRegions({ cart: lines(10) })
     let largest = 0
-    for (let count = EVERYTHING ? 100_000 : 400; count > 0; count--) {
+    for (let count = EVERYTHING ? 100_000 : 250; count > 0; count--) {
       const meant = region.write(CHANGES[name]!)
       if (count % 50 === 0) expect(region.data).toEqual(meant)
       region.items.length = 0

@@ -7,7 +7,7 @@ import { indexIn, isList, isMap, type LiveOp, type Register, type Registers } fr
 import type { Change } from './op.js'
 import { patternOf, type Scope } from './place.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
-import { shownAt } from './shown.js'
+import { MAX_AS_ONE, shownAt } from './shown.js'
 import { contentToValue, isPlainObject, isWholeData, sameValue } from './value.js'
 import { valueIn } from './view.js'
 
@@ -127,7 +127,9 @@ const hasNewRival = (was: Register, now: Register, key: string): boolean => {
   const lists = now.filter(isConvertedList)
   const shownFor = (op: LiveOp) => valueIn([new Map([[key, [op, ...lists]]])], key)
   const visible = shownFor(top!)
-  return live.some((op) => op !== top && !maps?.some((map) => map === op) && !sameValue(shownFor(op), visible))
+  return live
+    .slice(-MAX_AS_ONE)
+    .some((op) => op !== top && !maps?.some((map) => map === op) && !sameValue(shownFor(op), visible))
 }
 
 /** The move of an element is no edit that could be lost. */

@@ -28,21 +28,25 @@ const converts = (list: OpId, array: LiveOp): boolean =>
 export const listOf = (array: LiveOp, register: Register): LiveMap | undefined =>
   register.find((op): op is LiveMap => isConvertedList(op) && converts(op, array))
 
+const emptied = (array: LiveOp): LiveOp =>
+  isArrayScalar(array.value)
+    ? liveOp(array.counter, array.actor, convertedScalar(scalarHash(array.value)), undefined, array.time)
+    : array
+
+const isArray = ({ value }: LiveOp): boolean => isArrayScalar(value) || isConverted(value)
+
 /** The register with the content of a list's array removed. Undefined if the array is gone. */
-export const withConverted = (register: Register, list: OpId): LiveOp[] | undefined => {
-  const at = register.findIndex((op) => converts(list, op))
-  const { counter, actor, value, time } = register[at] ?? {}
-  if (isConverted(value)) return [...register]
-  if (!isArrayScalar(value)) return undefined
-  return register.with(at, liveOp(counter!, actor!, convertedScalar(scalarHash(value)), undefined, time))
+export const withConverted = (register: Register, list: OpId): Register | undefined => {
+  const at = register.findIndex((op) => isArray(op) && converts(list, op))
+  return at < 0 ? undefined : register.with(at, emptied(register[at]!))
 }
 
 /** Removes the lists whose arrays are gone, and the content of the arrays that have a list. */
 export const settled = (register: Register): Register => {
-  let after = register
-  for (const op of register)
-    if (isConvertedList(op)) after = withConverted(after, op) ?? after.filter((other) => other !== op)
-  return after
+  if (!register.some(isConvertedList)) return register
+  const orphans = new Set(register.filter(isConvertedList).map(nameOf))
+  const hasList = (op: LiveOp) => orphans.delete(nameOf({ counter: op.counter + 1, actor: converterOf(op) }))
+  return register.map((op) => (isArray(op) && hasList(op) ? emptied(op) : op)).filter((op) => !orphans.has(nameOf(op)))
 }
 
 /**

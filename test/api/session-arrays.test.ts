@@ -1,0 +1,156 @@
+/** Carts that are arrays, through every way to a session. */
+import { connect as connectByFetch } from '@sojourn/client/edge'
+import type { SessionApi } from '@sojourn/core'
+import { SojournError } from '@sojourn/core/internal'
+import { SojournStore } from '@sojourn/express'
+import { SessionMiddleware } from '@sojourn/middleware'
+import { afterEach, describe, expect, it } from 'vitest'
+import type { Declared, Draft } from '../support/list-world.js'
+import { Opened } from '../support/serve.js'
+import { VirtualProcesses } from '../support/virtual-processes.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+const otherProcess = async () => {
+  const world = opened.add(new VirtualProcesses('arrays'))
+  opened.add((await world.open('owner')).region)
+  return opened.add((await world.open('other')).region)
+}
+const client = async (around?: () => SessionApi) =>
+  opened.connect({ url: (await opened.serve(around && { around })).url })
+
+const WAYS: Record<string, () => Promise<SessionApi>> = {
+  'a replica': async () => (await opened.serve()).replica,
+  'another process': otherProcess,
+  'a client': () => client(),
+  'a client without sockets': async () =>
+    opened.add(await connectByFetch({ url: (await opened.serve()).url.replace('ws', 'http') })),
+  'a client of a process that passes calls on': () => otherProcess().then((region) => client(() => region)),
+}
+
+/** A request that has read its session. */
+interface Request {
+  readonly session: Draft
+  save(): Promise<unknown>
+}
+type Browser = () => Promise<Request>
+
+const APPS = {
+  async middleware(sessions: SessionApi, data: object, declared: Declared): Promise<Browser> {
+    const keys = ['signs the cookies of the tests, at length']
+    const middleware = new SessionMiddleware({ sessions, cookie: { keys }, ...declared })
+    const open = (headers: Record<string, string>) => middleware.open({ method: 'GET', headers: new Headers(headers) })
+    const first = await open({})
+    const [set] = await first.close(Object.assign(first.session, data))
+    return async () => {
+      const visit = await open({ cookie: set!.split(';')[0]! })
+      return { session: visit.session, save: () => visit.save() }
+    }
+  },
+  async SojournStore(sessions: SessionApi, data: object, declared: Declared): Promise<Browser> {
+    const store = new SojournStore({ sessions, ...declared })
+    const id = 'an id that express-session chose'
+    await store.set(id, { cookie: { originalMaxAge: null }, ...data })
+    return async () => {
+      const session = (await store.get(id))!
+      return { session, save: () => store.set(id, session) }
+    }
+  },
+}
+
+/** All requests read before the first one saves. Returns the session afterwards. */
+const overlap = async (browser: Browser, ...handlers: ((session: Draft) => unknown)[]): Promise<Draft> => {
+  const requests = await Promise.all(handlers.map(browser))
+  for (const [at, { session, save }] of requests.entries()) {
+    handlers[at]!(session)
+    await save()
+  }
+  return (await browser()).session
+}
+
+const line = (name: string, quantity = 1, tags: string[] = []) => ({ name, quantity, tags })
+
+describe.each(Object.keys(WAYS))('through %s', (way) => {
+  it.each(['middleware', 'SojournStore'] as const)('[LIST-1] [LIST-3] [LIST-6] arrays merge with %s', async (app) => {
+    const declared = { counters: ['/cart/*/quantity'], merge: ['/seen'] }
+    const browser = await APPS[app](await WAYS[way]!(), { cart: [line('tea'), line('cup')] }, declared)
+    // The first round edits an array that is one value, the second one a list.
+    const first = await overlap(
+      browser,
+      (session) => session.cart.unshift(line('pot')),
+      (session) => session.cart[0].quantity++ && session.cart[0].tags.push('green'),
+      (session) => session.cart[0].quantity++ && session.cart[0].tags.push('loose'),
+      (session) => Object.assign(session, { cart: [...session.cart, line('tray')], seen: [1] }),
+      (session) => Object.assign(session, { seen: [2] }),
+    )
+    expect(first.cart).toEqual([line('pot'), line('tea', 3, ['green', 'loose']), line('cup'), line('tray')])
+    expect(first.seen).toEqual([1, 2])
+    const second = await overlap(
+      browser,
+      (session) => session.cart.reverse()[2].quantity++,
+      (session) => Object.assign(session, { cart: session.cart.filter(({ name }: Draft) => name !== 'cup') }),
+      (session) => session.cart[1].tags.shift() && session.cart[2].quantity++,
+    )
+    expect(second.cart).toEqual([line('tray'), line('tea', 4, ['loose']), line('pot')])
+    const paid = await overlap(
+      browser,
+      (session) => Object.assign(session, { cart: [] }),
+      (session) => session.cart.push(line('late')),
+    )
+    expect(paid.cart).toEqual([])
+  })
+
+  it('[LIST-1] [LIST-4] [DOC-9] drafts and replacements merge or replace, as they say', async () => {
+    const sessions = await WAYS[way]!()
+    const { id, data: base } = await sessions.create({ cart: [line('tea')], total: 4 })
+    await Promise.all(['pot', 'cup'].map((name) => sessions.update(id, (draft) => void draft.cart.push(line(name)))))
+    const { data } = await sessions.replace(id, { ...base, cart: [line('tray'), ...base.cart] }, { base })
+    expect(data.cart.map(({ name }) => name)).toEqual(['tray', 'tea', 'pot', 'cup'])
+    await sessions.update(id, { other: 1 })
+    const whole = await sessions.replace(id, { ...base, total: 5 }, { base, atomic: [''] })
+    expect(whole.data).toEqual({ ...base, total: 5 })
+    expect((await sessions.increment(id, '/total')).data).toEqual({ ...base, total: 6 })
+  })
+})
+
+describe('one request', () => {
+  it('[LIST-3] saves twice, and keeps what others did before and between', async () => {
+    const browser = await APPS.middleware(await WAYS['a replica']!(), { cart: [line('tea')] }, {})
+    const { session, save } = await browser()
+    await overlap(browser, ({ cart }) => cart.push(line('cup')))
+    session.cart.push(line('pot'))
+    await save()
+    await overlap(browser, ({ cart }) => cart.unshift(line('tray')))
+    session.cart[1].quantity = 2
+    await save()
+    expect((await browser()).session.cart).toEqual([line('tray'), line('tea'), line('cup'), line('pot', 2)])
+  })
+
+  it('[LIST-3] inserts an element once if the answer to its save is lost', async () => {
+    const { replica } = await opened.serve()
+    let isLost = true
+    const replace: SessionApi['replace'] = async (...args) => {
+      const made = await replica.replace(...args)
+      if (!isLost) return made
+      isLost = false
+      throw new SojournError('CONNECTION_LOST', 'the server is gone', { mayHaveApplied: true })
+    }
+    const sessions = new Proxy(replica, {
+      get: (target, name: keyof SessionApi | 'replaceNow') => {
+        if (name === 'replace' || name === 'replaceNow') return name === 'replace' ? replace : undefined
+        return typeof target[name] === 'function' ? (target[name] as () => unknown).bind(target) : target[name]
+      },
+    })
+    const browser = await APPS.middleware(sessions, { cart: [1] }, { merge: ['/cart'] })
+    expect((await overlap(browser, ({ cart }) => cart.push(2))).cart).toEqual([1, 2])
+  })
+})
+
+it('[LIST-5] an array does not become too large by being edited', async () => {
+  const { replica } = await opened.serve()
+  const { id } = await replica.create({ cart: Array.from({ length: 1_000 }, (_, at) => line(`line ${at}`)) })
+  const { data } = await replica.update(id, (draft) => void draft.cart.push(line('tea')))
+  expect(data.cart).toHaveLength(1_001)
+  await expect(replica.update(id, { text: 'x'.repeat(30_000) })).rejects.toMatchObject({ code: 'SESSION_TOO_LARGE' })
+})
