@@ -5,7 +5,8 @@ import { type Place, RunningHost } from '../host.js'
 import type { Prng } from '../prng.js'
 import { linkOptions } from '../region.js'
 import { REGIONS, type RegionName } from './clicks.js'
-import type { Cart, Ledger, ShopWrite } from './ledger.js'
+import type { Ledger, ShopWrite } from './ledger.js'
+import { shop } from './shop-app.js'
 
 /** The session ids, which the shops share as a browser's cookie would. */
 export class Cookies {
@@ -78,18 +79,18 @@ export class ShopRegion {
 
   async write(write: ShopWrite): Promise<void> {
     const { replica } = this.#running!
-    const id = this.#cookies.idOf(write.session)
+    const app = shop(replica, this.#cookies.idOf(write.session))
     this.#writing = write.session
-    if (write.action === 'login') await replica.create({}, { id })
-    else if (write.action === 'logout') await replica.end(id, { reason: 'logout' })
-    else await replica.update(id, { [write.number]: write.action })
+    if (write.action === 'login') await app.logIn()
+    else if (write.action === 'logout') await app.logOut()
+    else await app.add(write.number, write.action)
     this.#writing = undefined
     this.#ledger.acknowledged(write)
     await this.#read(replica, write.session)
   }
 
   async #read(replica: Replica, session: number): Promise<void> {
-    const found = await replica.get<Cart>(this.#cookies.idOf(session))
+    const found = await shop(replica, this.#cookies.idOf(session)).show()
     this.#sessions.add(session)
     this.#ledger.read(this.#place.name, session, found?.data, this.#place.time.now)
   }
