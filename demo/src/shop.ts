@@ -4,10 +4,15 @@ import express, { type ErrorRequestHandler, type Express, type RequestHandler } 
 import session from 'express-session'
 import { say } from './say.js'
 
+interface Line {
+  item: string
+  quantity: number
+}
+
 declare module 'express-session' {
   interface SessionData {
     user?: string
-    cart?: Record<string, number>
+    cart?: Line[]
     views?: number
   }
 }
@@ -34,8 +39,8 @@ export const shop = ({ region, sessions, besides, cookieSecret, log }: ShopOptio
     session({
       name: 'sid',
       secret: cookieSecret,
-      // Views are counted in all regions at the same time, and counters add up.
-      store: new SojournStore({ sessions, counters: ['/views'] }),
+      // Regions keep each other's items, even the first ones, and their quantities and views add up.
+      store: new SojournStore({ sessions, merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }),
       resave: false,
       saveUninitialized: false,
       // Every request renews the cookie, even one that only reads.
@@ -56,11 +61,11 @@ export const shop = ({ region, sessions, besides, cookieSecret, log }: ShopOptio
   })
 
   app.get('/', (req, res) => {
-    const { user, cart = {} } = req.session
+    const { user, cart = [] } = req.session
     if (user === undefined) return say(res, { region, user: null })
     const views = (req.session.views ?? 0) + 1
     req.session.views = views
-    say(res, { region, user, cart, views })
+    say(res, { region, user, cart: quantitiesIn(cart), views })
   })
 
   app.post('/cart/:item', needLogin, async (req, res) => {
@@ -68,18 +73,19 @@ export const shop = ({ region, sessions, besides, cookieSecret, log }: ShopOptio
     const qty = Number(req.query.qty ?? 1)
     if (!/^[\w-]{1,32}$/.test(item) || !Number.isSafeInteger(qty) || qty < 1)
       return say(res.status(400), { error: 'add an item: POST /cart/tea?qty=2' })
-    // Each item is a separate field, so items that are added elsewhere at the same time are kept. The cart is changed
-    // in place, because assigning a new one would lose them.
-    req.session.cart ??= {}
-    req.session.cart[item] = qty
+    req.session.cart ??= []
+    const line = req.session.cart.find((line) => line.item === item)
+    if (line) line.quantity += qty
+    else req.session.cart.push({ item, quantity: qty })
     await done((callback) => req.session.save(callback))
     say(res, { region, added: { [item]: qty } })
   })
 
   app.delete('/cart/:item', needLogin, (req, res) => {
     const item = String(req.params.item)
-    const had = Object.hasOwn(req.session.cart ?? {}, item)
-    if (had) delete req.session.cart?.[item]
+    const { cart = [] } = req.session
+    const had = cart.some((line) => line.item === item)
+    if (had) req.session.cart = cart.filter((line) => line.item !== item)
     say(res, { region, removed: had ? item : null })
   })
 
@@ -94,6 +100,13 @@ export const shop = ({ region, sessions, besides, cookieSecret, log }: ShopOptio
   app.use((_req, res) => say(res.status(404), { error: 'there is GET /, POST /login, /cart/:item, /logout' }))
   app.use(onError)
   return app
+}
+
+/** Sorted by item. Two regions that add the same new item at the same time each make a line for it. */
+const quantitiesIn = (cart: readonly Line[]): Record<string, number> => {
+  const sums = new Map<string, number>()
+  for (const { item, quantity } of cart) sums.set(item, (sums.get(item) ?? 0) + quantity)
+  return Object.fromEntries([...sums].sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
 const needLogin: RequestHandler = (req, res, next) => {

@@ -18,13 +18,16 @@ const sessions = await connect({
   token: process.env.SOJOURN_TOKEN,
 })
 
+// Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
+const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
+
 const app = express()
 // A proxy in front terminates TLS. Without this line, express-session does not send secure cookies.
 if (isProduction) app.set('trust proxy', 1)
 app.use(
   session({
     secret: secretOf('COOKIE_SECRET'),
-    store: new SojournStore({ sessions, counters: ['/views'] }),
+    store: new SojournStore({ sessions, ...merging }),
     resave: false,
     saveUninitialized: false,
     rolling: true, // every request renews the cookie, even one that only reads
@@ -34,12 +37,15 @@ app.use(
 
 app.get('/', (req, res) => {
   req.session.views = (req.session.views ?? 0) + 1
-  res.json({ cart: req.session.cart ?? {}, views: req.session.views })
+  res.json({ cart: req.session.cart ?? [], views: req.session.views })
 })
 
 app.post('/cart/:item', (req, res) => {
-  req.session.cart ??= {}
-  req.session.cart[req.params.item] = 1
+  const { item } = req.params
+  req.session.cart ??= []
+  const line = req.session.cart.find((line) => line.item === item)
+  if (line) line.quantity += 1
+  else req.session.cart.push({ item, quantity: 1 })
   res.json({ cart: req.session.cart })
 })
 

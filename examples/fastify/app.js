@@ -7,19 +7,24 @@ import { session } from 'sojourn/fastify'
 // The address in the browser. For any but localhost, the cookie needs HTTPS.
 const { APP_URL = 'http://localhost:3000', PORT = 3000 } = process.env
 
+// Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
+const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
+
 const sessions = await openRegion({ region: 'eu', location: './data/eu' })
 const app = fastify({ return503OnClosing: false }) // a worker that stops still answers
-await app.register(session, { sessions, counters: ['/views'], cookie: { url: APP_URL } })
+await app.register(session, { sessions, ...merging, cookie: { url: APP_URL } })
 
 app.get('/', async ({ session }) => {
   session.views = (session.views ?? 0) + 1
-  return { cart: session.cart ?? {}, views: session.views }
+  return { cart: session.cart ?? [], views: session.views }
 })
 
 app.post('/cart/:item', async ({ session, params }) => {
-  // Change the cart in place: a new one would lose the items that other requests add at the same time.
-  session.cart ??= {}
-  session.cart[params.item] = 1
+  const { item } = params
+  session.cart ??= []
+  const line = session.cart.find((line) => line.item === item)
+  if (line) line.quantity += 1
+  else session.cart.push({ item, quantity: 1 })
   return { cart: session.cart }
 })
 

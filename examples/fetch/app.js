@@ -7,19 +7,23 @@ import { sessionHandler } from 'sojourn/fetch'
 // The address in the browser. For any but localhost, the cookie needs HTTPS.
 const { APP_URL = 'http://localhost:3000', PORT = 3000 } = process.env
 
+// Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
+const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
+
 const sessions = await openRegion({ region: 'eu', location: './data/eu' })
-const options = { sessions, counters: ['/views'], cookie: { url: APP_URL } }
+const options = { sessions, ...merging, cookie: { url: APP_URL } }
 
 const fetch = sessionHandler(options, async (request, session) => {
   const [, action, item] = new URL(request.url).pathname.split('/')
   if (request.method === 'GET' && action === '') session.views = (session.views ?? 0) + 1
   else if (request.method === 'POST' && action === 'logout') await session.destroy()
   else if (request.method === 'POST' && action === 'cart' && item) {
-    // Change the cart in place: a new one would lose the items that other requests add at the same time.
-    session.cart ??= {}
-    session.cart[item] = 1
+    session.cart ??= []
+    const line = session.cart.find((line) => line.item === item)
+    if (line) line.quantity += 1
+    else session.cart.push({ item, quantity: 1 })
   } else return new Response(null, { status: 404 })
-  return Response.json({ cart: session.cart ?? {}, views: session.views })
+  return Response.json({ cart: session.cart ?? [], views: session.views })
 })
 
 const server = serve({ fetch, port: Number(PORT) }, ({ port }) => console.log(`eu http://localhost:${port}`))

@@ -8,20 +8,25 @@ import { session } from 'sojourn/hono'
 // The address in the browser. For any but localhost, the cookie needs HTTPS.
 const { APP_URL = 'http://localhost:3000', PORT = 3000 } = process.env
 
+// Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
+const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
+
 const sessions = await openRegion({ region: 'eu', location: './data/eu' })
 const app = new Hono()
-app.use(session({ sessions, counters: ['/views'], cookie: { url: APP_URL } }))
+app.use(session({ sessions, ...merging, cookie: { url: APP_URL } }))
 
 app.get('/', (c) => {
   const { session } = c.var
   session.views = (session.views ?? 0) + 1
-  return c.json({ cart: session.cart ?? {}, views: session.views })
+  return c.json({ cart: session.cart ?? [], views: session.views })
 })
 app.post('/cart/:item', (c) => {
   const { session } = c.var
-  // Change the cart in place: a new one would lose the items that other requests add at the same time.
-  session.cart ??= {}
-  session.cart[c.req.param('item')] = 1
+  const item = c.req.param('item')
+  session.cart ??= []
+  const line = session.cart.find((line) => line.item === item)
+  if (line) line.quantity += 1
+  else session.cart.push({ item, quantity: 1 })
   return c.json(session)
 })
 app.post('/logout', async (c) => {

@@ -7,20 +7,24 @@ import { session } from 'sojourn/koa'
 // The address in the browser. For any but localhost, the cookie needs HTTPS.
 const { APP_URL = 'http://localhost:3000', PORT = 3000 } = process.env
 
+// Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
+const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
+
 const sessions = await openRegion({ region: 'eu', location: './data/eu' })
 const app = new Koa()
-app.use(session({ sessions, counters: ['/views'], cookie: { url: APP_URL } }))
+app.use(session({ sessions, ...merging, cookie: { url: APP_URL } }))
 
 app.use(async (ctx) => {
   const { session, method, path } = ctx
   const [, item] = path.match(/^\/cart\/(\w+)$/) ?? []
   if (method === 'POST' && path === '/logout') await session.destroy()
   else if (method === 'POST' && item) {
-    // Change the cart in place: a new one would lose the items that other requests add at the same time.
-    session.cart ??= {}
-    session.cart[item] = 1
+    session.cart ??= []
+    const line = session.cart.find((line) => line.item === item)
+    if (line) line.quantity += 1
+    else session.cart.push({ item, quantity: 1 })
   } else session.views = (session.views ?? 0) + 1
-  const { cart = {}, views } = ctx.session
+  const { cart = [], views } = ctx.session
   ctx.body = { cart, views }
 })
 

@@ -59,18 +59,21 @@ const shop = (sessions) => {
   })
 
   app.get('/', async (req, res) => {
-    const session = keep(res, req.session ? await sessions.touch(req.session.id) : await sessions.create({ cart: {} }))
+    const session = keep(res, req.session ? await sessions.touch(req.session.id) : await sessions.create({ cart: [] }))
     res.json({ region: sessions.region, user: session.subject ?? null, cart: session.data.cart })
   })
   app.post('/cart/:item', async (req, res) => {
-    const session = req.session ?? (await sessions.create({ cart: {} }))
-    const { data } = keep(res, await sessions.update(session.id, { cart: { [req.params.item]: 1 } }))
+    const session = req.session ?? (await sessions.create({ cart: [] }))
+    const add = ({ cart }) => {
+      cart.push(req.params.item)
+    }
+    const { data } = keep(res, await sessions.update(session.id, add))
     res.json({ region: sessions.region, cart: data.cart })
   })
 
   // Check the password first: this example trusts everybody.
   app.post('/login', async (req, res) => {
-    const guest = req.session ?? (await sessions.create({ cart: {} }))
+    const guest = req.session ?? (await sessions.create({ cart: [] }))
     const { user, device } = req.body
     const session = await sessions.elevate(guest.id, { subject: user, device, auth: { amr: ['pwd'] } })
     keep(res, session)

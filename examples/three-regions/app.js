@@ -18,17 +18,23 @@ for (const sessions of regions)
   for (const { region, address } of regions)
     if (region !== sessions.region) sessions.addPeer(region, `ws://127.0.0.1:${address.port}`)
 
+// Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
+const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
+
 const shop = (sessions) => {
   const app = express()
-  const store = new SojournStore({ sessions, counters: ['/views'] })
+  const store = new SojournStore({ sessions, ...merging })
   app.use(session({ store, secret: cookieSecret, resave: false, saveUninitialized: false }))
   app.get('/', (req, res) => {
     req.session.views = (req.session.views ?? 0) + 1
-    res.json({ region: sessions.region, cart: req.session.cart ?? {}, views: req.session.views })
+    res.json({ region: sessions.region, cart: req.session.cart ?? [], views: req.session.views })
   })
   app.post('/cart/:item', (req, res) => {
-    req.session.cart ??= {}
-    req.session.cart[req.params.item] = 1
+    const { item } = req.params
+    req.session.cart ??= []
+    const line = req.session.cart.find((line) => line.item === item)
+    if (line) line.quantity += 1
+    else req.session.cart.push({ item, quantity: 1 })
     res.json({ region: sessions.region, cart: req.session.cart })
   })
   app.post('/logout', (req, res, next) => {

@@ -37,6 +37,8 @@ class Visitor {
   readonly wrong: unknown[] = []
   readonly #url: string
   #bought = 0
+  /** Failed orders, which may have been made. */
+  #uncertain = 0
   #isLeaving = false
   #visit: Promise<void> | undefined
 
@@ -53,10 +55,14 @@ class Visitor {
   async #buy(): Promise<void> {
     while (!this.#isLeaving)
       try {
-        const { added } = await this.browser.json('POST', `${this.#url}/cart/tea?qty=${this.#bought + 1}`)
-        this.#bought = added.tea
+        const { added } = await this.browser.json('POST', `${this.#url}/cart/tea`).catch((error: unknown) => {
+          this.#uncertain++
+          throw error
+        })
+        this.#bought += added.tea
         const { user, cart } = await this.browser.json('GET', this.#url)
-        if (user !== this.user || cart.tea !== this.#bought) this.wrong.push({ user, cart, bought: this.#bought })
+        const isRight = cart.tea >= this.#bought && cart.tea <= this.#bought + this.#uncertain
+        if (user !== this.user || !isRight) this.wrong.push({ user, cart, bought: this.#bought })
       } catch (error) {
         this.failed.push(error)
       }

@@ -73,11 +73,12 @@ describe('the demo', () => {
     expect(await ada.json('POST', `${ap}/admin/cut`)).toEqual({ region: 'ap', links: 'cut' })
     await ada.json('POST', `${eu}/cart/milk?qty=1`)
     await ada.json('POST', `${ap}/cart/bread?qty=3`)
+    await Promise.all([eu, ap].map((url) => ada.json('POST', `${url}/cart/tea`)))
     await ada.json('DELETE', `${ap}/cart/honey`)
-    expect((await lookAt(ada, eu)).cart).toEqual({ honey: 1, milk: 1, tea: 2 })
-    expect((await lookAt(ada, ap)).cart).toEqual({ bread: 3, tea: 2 })
+    expect((await lookAt(ada, eu)).cart).toEqual({ honey: 1, milk: 1, tea: 3 })
+    expect((await lookAt(ada, ap)).cart).toEqual({ bread: 3, tea: 3 })
     expect(await ada.json('POST', `${ap}/admin/heal`)).toEqual({ region: 'ap', links: 'healed' })
-    const merged = { bread: 3, milk: 1, tea: 2 }
+    const merged = { bread: 3, milk: 1, tea: 4 }
     for (const url of [eu, us, ap])
       await until(
         async () => JSON.stringify((await lookAt(ada, url)).cart) === JSON.stringify(merged),

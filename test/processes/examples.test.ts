@@ -92,13 +92,16 @@ const start = async (directory: string, regions: readonly string[], env: NodeJS.
 /** Every example counts views, keeps both of two items added at the same time, and forgets the user after a logout. */
 const shop = async ([first, second = first, third = first]: readonly string[]): Promise<void> => {
   const ada = new Browser()
-  expect(await ada.json('GET', first!)).toMatchObject({ cart: {}, views: 1 })
+  expect(await ada.json('GET', first!)).toMatchObject({ cart: [], views: 1 })
   const cartAt = async (url: string) => (await ada.json('GET', url)).cart
   for (const url of [second, third]) await until(async () => (await ada.json('GET', url!)).views > 1, 'the session')
   await Promise.all([ada.json('POST', `${second}/cart/tea`), ada.json('POST', `${third}/cart/honey`)])
   for (const url of [first, second, third])
-    await until(async () => Object.keys(await cartAt(url!)).length === 2, `both items at ${url}`)
-  expect(await cartAt(first!)).toEqual({ honey: 1, tea: 1 })
+    await until(async () => (await cartAt(url!)).length === 2, `both items at ${url}`)
+  await Promise.all([ada.json('POST', `${second}/cart/tea`), ada.json('POST', `${third}/cart/tea`)])
+  const teaAt = async (url: string) => (await cartAt(url)).find(({ item }: { item: string }) => item === 'tea').quantity
+  await until(async () => (await teaAt(first!)) === 3, 'the quantities to add up')
+  expect(await cartAt(first!)).toContainEqual({ item: 'honey', quantity: 1 })
   const views = (await ada.json('GET', first!)).views as number
   const old = ada.copy()
   await ada.json('POST', `${second}/logout`)
@@ -114,10 +117,10 @@ const logins = async ([eu, us, ap]: readonly string[]): Promise<void> => {
   await phone.json('POST', `${eu}/cart/tea`)
   const stolen = phone.copy()
   await phone.json('POST', `${us}/login`, { user: 'ada', device: 'phone' })
-  expect(await phone.json('GET', ap!)).toMatchObject({ region: 'ap', user: 'ada', cart: { tea: 1 } })
+  expect(await phone.json('GET', ap!)).toMatchObject({ region: 'ap', user: 'ada', cart: ['tea'] })
   // The id from before the login no longer opens a session.
   for (const url of [eu, us, ap])
-    await until(async () => !(await stolen.copy().json('GET', url!)).cart.tea, `the old id to be dead at ${url}`)
+    await until(async () => (await stolen.copy().json('GET', url!)).cart.length === 0, `the old id to be dead at ${url}`)
 
   await laptop.json('POST', `${ap}/login`, { user: 'ada', device: 'laptop' })
   await until(async () => (await laptop.json('GET', `${ap}/devices`)).length === 2, 'both devices in ap')

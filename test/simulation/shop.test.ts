@@ -54,7 +54,7 @@ describe('the world of the demo page', () => {
       'eu.honey',
       500,
     ])
-    expect([blob.lost, blob.agrees, blob.shownIn('ap').cart]).toEqual([0, true, { 2: 'tea', 3: 'honey' }])
+    expect([blob.lost, blob.agrees, blob.shownIn('ap').cart]).toEqual([0, true, [{ order: 2, product: 'tea' }, { order: 3, product: 'honey' }]])
   })
 
   it('[DEMO-8] merges a full cart over the slowest links before time stands still', async () => {
@@ -70,19 +70,20 @@ describe('the world of the demo page', () => {
       ...REPAIRS,
       QUIET_MS,
     ])
-    expect(Object.keys(sojourn.shownIn('us').cart!).length).toBe(MAX_CART_LINES + 1)
+    expect(sojourn.shownIn('us').cart!.length).toBe(MAX_CART_LINES + 1)
     expect(sojourn.agrees).toBe(true)
   })
 })
 
 describe('the ledger', () => {
+  const TEA = [{ order: 1, product: 'tea' }] as const
   it.each([
-    ['an order that stays', ['tea'], [{ 1: 'tea' }], 0],
-    ['an order that disappears', ['tea'], [{ 1: 'tea' }, {}], 1],
-    ['an order that comes back', ['tea'], [{}, { 1: 'tea' }], 0],
+    ['an order that stays', ['tea'], [TEA], 0],
+    ['an order that disappears', ['tea'], [TEA, []], 1],
+    ['an order that comes back', ['tea'], [[], TEA], 0],
     ['a session that disappears without a logout', ['login', 'tea'], [undefined], 2],
     ['a cart that a logout ends', ['tea', 'logout'], [undefined], 0],
-    ['a logout that is undone for a while', ['logout'], [undefined, {}, undefined], 1],
+    ['a logout that is undone for a while', ['logout'], [undefined, [], undefined], 1],
   ] as const)('[DEMO-8] judges %s', (_name, actions: readonly ShopAction[], reads, lost) => {
     const ledger = new Ledger()
     for (const [at, action] of actions.entries())

@@ -3,16 +3,16 @@ import { getSession } from '../sessions.js'
 const add = async (form) => {
   'use server'
   const session = await getSession()
-  session.cart ??= {}
-  session.cart[form.get('item')] = 1
+  session.cart ??= []
+  session.cart.push(form.get('item'))
   await session.save()
 }
 
 export default async () => {
-  const { cart = {} } = await getSession()
+  const { cart = [] } = await getSession()
   return (
     <form action={add}>
-      <p>Cart: {Object.keys(cart).join(', ')}</p>
+      <p>Cart: {cart.join(', ')}</p>
       <input name="item" /> <button type="submit">Add</button>
     </form>
   )

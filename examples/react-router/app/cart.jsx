@@ -1,12 +1,12 @@
 import { Form } from 'react-router'
 import { sessionContext } from './session.server.js'
 
-export const loader = ({ context }) => Object.keys(context.get(sessionContext).cart ?? {})
+export const loader = ({ context }) => context.get(sessionContext).cart ?? []
 
 export const action = async ({ request, context }) => {
   const session = context.get(sessionContext)
-  session.cart ??= {}
-  session.cart[(await request.formData()).get('item')] = 1
+  session.cart ??= []
+  session.cart.push((await request.formData()).get('item'))
 }
 
 export default ({ loaderData }) => (

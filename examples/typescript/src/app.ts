@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { isSojournError, openRegion, type Session, type SessionApi } from 'sojourn'
 
-type Shop = { cart: Record<string, number>; views: number }
+type Shop = { cart: { item: string; quantity: number }[]; views: number }
 
 const COOKIE = 'sid'
 /** In production, the app is reached over HTTPS. */
@@ -16,7 +16,7 @@ const idOf = (request: IncomingMessage): string | undefined =>
 const sessionOf = async (sessions: SessionApi, request: IncomingMessage): Promise<Session<Shop>> => {
   const id = idOf(request)
   const session = id === undefined ? undefined : await sessions.get<Shop>(id)
-  return session ?? sessions.create<Shop>({ cart: {}, views: 0 })
+  return session ?? sessions.create<Shop>({ cart: [], views: 0 })
 }
 
 const answer = async (
@@ -32,7 +32,9 @@ const answer = async (
   }
   if (request.method === 'POST' && item !== undefined) {
     const session = await sessions.update<Shop>(id, (draft) => {
-      draft.cart[item] = 1
+      const line = draft.cart.find((line) => line.item === item)
+      if (line) line.quantity += 1
+      else draft.cart.push({ item, quantity: 1 })
     })
     return [session, { cart: session.data.cart }]
   }

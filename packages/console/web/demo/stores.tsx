@@ -54,13 +54,13 @@ const Score = ({
 )
 
 const CartView = ({ cart, isRunning }: { readonly cart: Copy; readonly isRunning: boolean }) => {
-  const lines = Object.values(cart ?? {})
+  const lines = cart ?? []
   if (!isRunning) return <p class="cart bad">Stopped</p>
   if (lines.length === 0) return <p class="cart muted">{cart ? 'Empty cart' : 'Logged out'}</p>
   return (
     <p class="cart">
       {PRODUCTS.map((product) => {
-        const count = lines.filter((line) => line === product).length
+        const count = lines.filter((line) => line.product === product).length
         return (
           count > 0 && (
             <span key={`${count} ${product}`} class={`pop ${product}`}>

@@ -2,7 +2,7 @@
 import { byName, type Product, REGIONS, type RegionName, type ShopAction } from './clicks.js'
 
 export interface ShopWrite {
-  /** Counts from 1. It is also the field of the cart line that the write adds. */
+  /** Counts from 1. It is also the `order` of the cart line that the write adds. */
   readonly number: number
   /** Counts the user's sessions from 1. */
   readonly session: number
@@ -11,12 +11,13 @@ export interface ShopWrite {
   readonly at: number
 }
 
-export interface Cart {
-  readonly [line: number]: Product
+export interface Line {
+  readonly order: number
+  readonly product: Product
 }
 
 /** The result of reading a session. Undefined if it is not live. */
-export type Copy = Cart | undefined
+export type Copy = readonly Line[] | undefined
 
 export interface Fate {
   /** The time at which each region first showed the write, or a logout that supersedes it. */
@@ -91,9 +92,10 @@ export class Ledger {
     this.#latest[region] = Math.max(this.#latest[region], session)
     const writes = this.#bySession.get(session) ?? []
     const isLoggedOut = copy === undefined && writes.some(({ action }) => action === 'logout')
+    const orders = new Set(copy?.map(({ order }) => order))
     for (const write of writes) {
       const fate = this.fates.get(write)!
-      const isShown = isLoggedOut || (copy !== undefined && (write.action === 'login' || write.number in copy))
+      const isShown = isLoggedOut || (copy !== undefined && (write.action === 'login' || orders.has(write.number)))
       if (isShown) fate.arrivals[region] ??= at
       // A later logout does not make up for a loss.
       if (region !== write.region || (fate.isLost && isLoggedOut)) continue

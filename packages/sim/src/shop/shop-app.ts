@@ -1,10 +1,10 @@
 /** All calls that a shop makes. The demo page shows this file from its export on, so keep it short. */
 import type { SessionApi } from '@sojourn/core'
-import type { Cart } from './ledger.js'
+import type { Line } from './ledger.js'
 
 export const shop = (sessions: SessionApi, id: string) => ({
-  logIn: () => sessions.create({}, { id }),
-  add: (line: number, product: string) => sessions.update(id, { [line]: product }),
-  show: () => sessions.get<Cart>(id),
+  logIn: () => sessions.create({ cart: [] }, { id }),
+  add: (line: Line) => sessions.update(id, ({ cart }) => void cart.push(line), { merge: ['/cart'] }),
+  show: () => sessions.get<{ cart: Line[] }>(id),
   logOut: () => sessions.end(id, { reason: 'logout' }),
 })

@@ -83,7 +83,7 @@ export class ShopRegion {
     this.#writing = write.session
     if (write.action === 'login') await app.logIn()
     else if (write.action === 'logout') await app.logOut()
-    else await app.add(write.number, write.action)
+    else await app.add({ order: write.number, product: write.action })
     this.#writing = undefined
     this.#ledger.acknowledged(write)
     await this.#read(replica, write.session)
@@ -92,6 +92,6 @@ export class ShopRegion {
   async #read(replica: Replica, session: number): Promise<void> {
     const found = await shop(replica, this.#cookies.idOf(session)).show()
     this.#sessions.add(session)
-    this.#ledger.read(this.#place.name, session, found?.data, this.#place.time.now)
+    this.#ledger.read(this.#place.name, session, found?.data.cart, this.#place.time.now)
   }
 }

@@ -122,7 +122,7 @@ export class ShopWorld {
     const { cart } = this.sojourn.shownIn(target)
     if (action === 'start' || action === 'stop') return action === 'stop'
     if (cart === undefined) return action === 'login'
-    return action === 'logout' || (action !== 'login' && Object.keys(cart).length < MAX_CART_LINES)
+    return action === 'logout' || (action !== 'login' && cart.length < MAX_CART_LINES)
   }
 
   /** Skips clicks on disabled buttons. */
