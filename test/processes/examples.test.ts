@@ -120,7 +120,10 @@ const logins = async ([eu, us, ap]: readonly string[]): Promise<void> => {
   expect(await phone.json('GET', ap!)).toMatchObject({ region: 'ap', user: 'ada', cart: ['tea'] })
   // The id from before the login no longer opens a session.
   for (const url of [eu, us, ap])
-    await until(async () => (await stolen.copy().json('GET', url!)).cart.length === 0, `the old id to be dead at ${url}`)
+    await until(
+      async () => (await stolen.copy().json('GET', url!)).cart.length === 0,
+      `the old id to be dead at ${url}`,
+    )
 
   await laptop.json('POST', `${ap}/login`, { user: 'ada', device: 'laptop' })
   await until(async () => (await laptop.json('GET', `${ap}/devices`)).length === 2, 'both devices in ap')

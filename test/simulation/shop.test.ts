@@ -54,7 +54,14 @@ describe('the world of the demo page', () => {
       'eu.honey',
       500,
     ])
-    expect([blob.lost, blob.agrees, blob.shownIn('ap').cart]).toEqual([0, true, [{ order: 2, product: 'tea' }, { order: 3, product: 'honey' }]])
+    expect([blob.lost, blob.agrees, blob.shownIn('ap').cart]).toEqual([
+      0,
+      true,
+      [
+        { order: 2, product: 'tea' },
+        { order: 3, product: 'honey' },
+      ],
+    ])
   })
 
   it('[DEMO-8] merges a full cart over the slowest links before time stands still', async () => {

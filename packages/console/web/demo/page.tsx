@@ -109,8 +109,8 @@ export const Page = ({ player, notice }: { readonly player: Player; readonly not
         <h2>What counts as lost?</h2>
         <p class="muted">
           An acknowledged order that disappears from a live session, or a logout that is undone. A logout ends the cart
-          on purpose. The cart is an array; of two concurrent writes to the same field, Sojourn also keeps one.
-          Network, disks and clocks are simulated, and time runs {SLOW_MOTION} times slower while a change travels.
+          on purpose. The cart is an array; of two concurrent writes to the same field, Sojourn also keeps one. Network,
+          disks and clocks are simulated, and time runs {SLOW_MOTION} times slower while a change travels.
         </p>
       </section>
     </footer>

@@ -30,7 +30,8 @@ export class BlobStore {
     const { region, session, action, number } = writer
     const held = this.#versions[region].get(session)
     if (action === 'login' ? held : !held?.copy) return
-    const copy = action === 'logout' ? undefined : action === 'login' ? [] : [...held!.copy!, { order: number, product: action }]
+    const copy =
+      action === 'logout' ? undefined : action === 'login' ? [] : [...held!.copy!, { order: number, product: action }]
     this.ledger.acknowledged(writer)
     this.#receive(region, { copy, writer })
   }
