@@ -92,6 +92,6 @@ export class ShopRegion {
   async #read(replica: Replica, session: number): Promise<void> {
     const found = await shop(replica, this.#cookies.idOf(session)).show()
     this.#sessions.add(session)
-    this.#ledger.read(this.#place.name, session, found?.data.cart, this.#place.time.now)
+    this.#ledger.read(this.#place.name, session, found && (found.data.cart ?? []), this.#place.time.now)
   }
 }
