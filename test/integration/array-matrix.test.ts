@@ -65,6 +65,27 @@ it('[MATRIX-1] concurrent changes of an array have the results in the table', as
   expect(regions.faults).toEqual([])
 })
 
+it('[LATER-1] [LIST-6] of two creations under one id, the later wins each field, and declared arrays join', async () => {
+  const clock = steppedClock()
+  await using regions = await openRegions(['eu', 'us'], { maxClockSkew: '1d', ports: { clock } })
+  const { eu, us } = regions
+  const [plain, declared, adopted] = [{ id: 'plain' }, { id: 'declared', merge: ['/cart'] }, { id: 'adopted' }]
+  await regions.cutAll()
+  for (const options of [plain, declared, adopted]) {
+    await eu.create({ cart: ['eu'] }, options)
+    await eu.update(options.id, { at: 'eu' })
+  }
+  clock.advance(1_000)
+  for (const options of [plain, declared, { ...adopted, loggedInAt: 0 }]) await us.create({ cart: ['us'], at: 'us' }, options)
+  regions.healAll()
+  await regions.settled()
+  for (const region of [eu, us]) {
+    expect((await region.get(plain.id))!.data).toEqual({ cart: ['us'], at: 'us' })
+    expect((await region.get(declared.id))!.data.cart.toSorted()).toEqual(['eu', 'us'])
+    expect((await region.get(adopted.id))!.data).toEqual({ cart: ['eu'], at: 'eu' })
+  }
+})
+
 it('[MATRIX-2] docs/conflicts.md has that table', async () => {
   const page = await readFile(new URL('../../docs/conflicts.md', import.meta.url), 'utf8')
   const cellOf = (x: number, y: number) => CELLS[Math.min(x, y)]![Math.abs(x - y)]![0]

@@ -13,8 +13,8 @@ import { awkwardKey, dataTrees, MAX_DEPTH, pathsOf, pointerTo } from '../support
 const ACTOR = '0a'.repeat(16)
 
 /** With the code that changes documents. */
-const plainly = (data: unknown, options: DiffOptions): Uint8Array => {
-  const fold = mutate(EMPTY_FOLD, ACTOR, editsFor(data, options))?.fold ?? EMPTY_FOLD
+const plainly = (data: unknown, options: DiffOptions, time?: number): Uint8Array => {
+  const fold = mutate(EMPTY_FOLD, ACTOR, editsFor(data, options), { timeAfter: time ? () => time : undefined })?.fold ?? EMPTY_FOLD
   return restIn(encodeRecord(newRecordOf(fold, ACTOR))).document
 }
 
@@ -27,8 +27,10 @@ const outcome = (make: () => Uint8Array): unknown => {
   }
 }
 
-const expectSame = (data: unknown, options: DiffOptions): void =>
-  expect(outcome(() => createDocument(data, ACTOR, options))).toEqual(outcome(() => plainly(data, options)))
+const expectSame = (data: unknown, options: DiffOptions): void => {
+  for (const time of [undefined, 1_800_000_000_000])
+    expect(outcome(() => createDocument(data, ACTOR, options, time))).toEqual(outcome(() => plainly(data, options, time)))
+}
 
 const tree = dataTrees(awkwardKey, 6)
 

@@ -192,7 +192,7 @@ describe('forged records are refused', () => {
     [
       'a value of an unknown type',
       'unknown type',
-      () => swapped(withRegister('fc', [map(A, 10, { end: 14 })]), '000a080104', '000a090104'),
+      () => swapped(withRegister('fc', [map(A, 10, { end: 14 })]), '000a080104', '000a0a0104'),
     ],
     [
       'an overwritten field of no kind',

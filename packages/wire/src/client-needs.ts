@@ -79,7 +79,7 @@ export const withinBounds = (said: FromClient, can: (capability: ClientCapabilit
 export const dataBytes = (request: ClientRequest): number => {
   switch (request.type) {
     case 'create':
-      return request.data.length + textBytes(request.choices.atomic)
+      return request.data.length + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
     case 'patch':
       return request.patch.length + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
     case 'replace': {

@@ -138,6 +138,7 @@ export const creates = sparse({
   ...login,
   loggedInAt: uint,
   writeId,
+  merge,
 })
 export const elevations = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId })
 export const rotations = sparse({ ...write, graceMs: uint, writeId })

@@ -51,8 +51,8 @@ export const encodeChange = (change: Change): EncodedChange => {
 }
 
 /** The hash of the first change of a document and its actor, which creates these fields. There must be at least one. */
-export const hashOfCreation = (actor: ActorId, fields: FieldList): ChangeHash => {
-  writeHead({ actor, seq: 1, startOp: 1, deps: NOBODY }, NOBODY)
+export const hashOfCreation = (actor: ActorId, fields: FieldList, time?: number): ChangeHash => {
+  writeHead({ actor, seq: 1, startOp: 1, deps: NOBODY, time }, NOBODY)
   writeFields(content, columns, fields)
   return sealed().hash
 }

@@ -4,6 +4,7 @@ import type {
   Data,
   DataOptions,
   DiffOptions,
+  DocumentFormat,
   Edit,
   MaybePromise,
   Refusal,
@@ -45,6 +46,11 @@ export class Changes {
     this.#commits = commits
   }
 
+  /** The latest format of documents that the store may write. */
+  get format(): DocumentFormat {
+    return this.#runtime.store.format.current === FORMATS.newest ? 2 : 1
+  }
+
   /** The limits of an edit, and the declarations of the store and the call. */
   dataOptions({ atomic, merge }: DataOptions): DiffOptions {
     const { settings } = this.#runtime
@@ -72,12 +78,8 @@ export class Changes {
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const { maxKeyBytes } = this.#runtime.settings.limits
     const readAt = readAtOf(options)
-    const format = store.format.current === FORMATS.newest ? 2 : 1
-    const writer = {
-      format,
-      stamps: store.actor,
-      actorFor: (seen: Iterable<ActorId>) => actors.for(key, seen),
-    } as const
+    const { format } = this
+    const writer = { format, stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.for(key, seen) }
     return this.#commits.order.next(key, () =>
       this.#commits.write(
         resolved,

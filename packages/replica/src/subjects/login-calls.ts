@@ -70,7 +70,10 @@ export class LoginCalls {
     const { key, secret } = resolved
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout') ?? settings.idleTimeoutMs
     const lifetimeMs = lifetimeOf(settings, options.maxLifetime)
-    const document = createDocument(data, actors.mint(), this.#changes.dataOptions(options))
+    // Only a chosen id can be created in two regions. Data from another store is older than any write here.
+    const isTimed = options.id !== undefined && options.loggedInAt === undefined && this.#changes.format === 2
+    const time = isTimed ? Math.floor(clock.now()) : undefined
+    const document = createDocument(data, actors.mint(), this.#changes.dataOptions(options), time)
     const names = logins.namesOf(options)
     // A login may start a new limit before this call ends.
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
