@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { expect, it } from 'vitest'
 import type { Draft } from '../support/list-world.js'
+import { until } from '../support/until.js'
 import { openRegions, steppedClock } from '../support/virtual-regions.js'
 
 // Every pair of changes to an array, in two regions that are cut off. eu makes the first, and us the second, later.
@@ -70,13 +71,15 @@ it('[LATER-1] [LIST-6] of two creations under one id, the later wins each field,
   await using regions = await openRegions(['eu', 'us'], { maxClockSkew: '1d', ports: { clock } })
   const { eu, us } = regions
   const [plain, declared, adopted] = [{ id: 'plain' }, { id: 'declared', merge: ['/cart'] }, { id: 'adopted' }]
+  await until(() => [eu, us].every((region) => region.status().format.current === 5), 'format 5')
   await regions.cutAll()
   for (const options of [plain, declared, adopted]) {
     await eu.create({ cart: ['eu'] }, options)
     await eu.update(options.id, { at: 'eu' })
   }
   clock.advance(1_000)
-  for (const options of [plain, declared, { ...adopted, loggedInAt: 0 }]) await us.create({ cart: ['us'], at: 'us' }, options)
+  for (const options of [plain, declared, { ...adopted, loggedInAt: 0 }])
+    await us.create({ cart: ['us'], at: 'us' }, options)
   regions.healAll()
   await regions.settled()
   for (const region of [eu, us]) {

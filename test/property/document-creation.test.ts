@@ -14,7 +14,8 @@ const ACTOR = '0a'.repeat(16)
 
 /** With the code that changes documents. */
 const plainly = (data: unknown, options: DiffOptions, time?: number): Uint8Array => {
-  const fold = mutate(EMPTY_FOLD, ACTOR, editsFor(data, options), { timeAfter: time ? () => time : undefined })?.fold ?? EMPTY_FOLD
+  const fold =
+    mutate(EMPTY_FOLD, ACTOR, editsFor(data, options), { timeAfter: time ? () => time : undefined })?.fold ?? EMPTY_FOLD
   return restIn(encodeRecord(newRecordOf(fold, ACTOR))).document
 }
 
@@ -29,7 +30,9 @@ const outcome = (make: () => Uint8Array): unknown => {
 
 const expectSame = (data: unknown, options: DiffOptions): void => {
   for (const time of [undefined, 1_800_000_000_000])
-    expect(outcome(() => createDocument(data, ACTOR, options, time))).toEqual(outcome(() => plainly(data, options, time)))
+    expect(outcome(() => createDocument(data, ACTOR, options, time))).toEqual(
+      outcome(() => plainly(data, options, time)),
+    )
 }
 
 const tree = dataTrees(awkwardKey, 6)

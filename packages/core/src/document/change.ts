@@ -3,6 +3,7 @@ import { hash as digest } from 'node:crypto'
 import { ByteReader, ByteWriter } from '../bytes.js'
 import type { FieldList } from './field-list.js'
 import type { ActorId, Change, ChangeHash, ChangeLimits } from './op.js'
+import { NO_TIME } from './op.js'
 import { otherActors, writeFields, writeOps } from './operations.js'
 import { readOps } from './read-operations.js'
 
@@ -59,7 +60,10 @@ export const hashOfCreation = (actor: ActorId, fields: FieldList, time?: number)
 
 const NOBODY: readonly string[] = []
 
-const writeHead = ({ actor, seq, startOp, deps, time = 0 }: Omit<Change, 'ops'>, others: readonly ActorId[]): void => {
+const writeHead = (
+  { actor, seq, startOp, deps, time = NO_TIME }: Omit<Change, 'ops'>,
+  others: readonly ActorId[],
+): void => {
   // A failed encoding may have left a part of its output.
   content.clear()
   columns.clear()

@@ -5,6 +5,7 @@ import type { Fold } from './fold.js'
 import { POSITION } from './list.js'
 import { indexIn, isList, isMap, type LiveOp, type Register, type Registers } from './live.js'
 import type { Change } from './op.js'
+import { NO_TIME } from './op.js'
 import { patternOf, type Scope } from './place.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import { MAX_AS_ONE, shownAt } from './shown.js'
@@ -51,7 +52,7 @@ export class Conflicts {
   }
 
   /** Notes the edits of this region that compete with a peer's change, or that it has removed without seeing them. */
-  ofChange(before: Fold, after: Fold, { deps, startOp, time = 0 }: Change): void {
+  ofChange(before: Fold, after: Fold, { deps, startOp, time = NO_TIME }: Change): void {
     const missed = before.heads.filter(({ hash }) => !deps.includes(hash))
     // First increments and conversions build on nothing, and overwrite nothing.
     if (missed.length === 0 || deps.length === 0) return

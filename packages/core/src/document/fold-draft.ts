@@ -5,7 +5,7 @@ import { isConversion, settled, withConverted } from './conversion.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './live.js'
 import { indexIn, isCounter, isMap, isOfMaking, liveOp, lostOf, MapNode, nameOf } from './live.js'
 import type { ActorId, Change, Op, OpId } from './op.js'
-import { compareOpIds } from './op.js'
+import { compareOpIds, NO_TIME } from './op.js'
 
 /** A map that is being changed. */
 interface OpenMap {
@@ -41,7 +41,7 @@ export class FoldDraft {
   /** Created when an operation names a map that this change did not make. */
   #places: Map<string, MapPosition> | undefined
 
-  constructor(registers: Registers, { actor, startOp, time = 0 }: Pick<Change, 'actor' | 'startOp' | 'time'>) {
+  constructor(registers: Registers, { actor, startOp, time = NO_TIME }: Pick<Change, 'actor' | 'startOp' | 'time'>) {
     this.#before = registers
     this.#actor = actor
     this.#time = time

@@ -2,7 +2,7 @@
 import { sha256Of } from '../platform.js'
 import { shownCount } from './count.js'
 import type { ActorId, OpId, Scalar } from './op.js'
-import { compareOpIds, isInteger } from './op.js'
+import { compareOpIds, isInteger, NO_TIME } from './op.js'
 import { isConverted, isListMark, isWholeData } from './value.js'
 
 /** An operation that has not been overwritten. The latest one of a key is visible. */
@@ -20,7 +20,7 @@ export const liveOp = (
   actor: ActorId,
   value: Scalar | MapNode,
   increments?: ReadonlyMap<ActorId, number>,
-  time = 0,
+  time = NO_TIME,
 ): LiveOp => ({
   counter,
   actor,

@@ -49,6 +49,9 @@ export interface Change {
   readonly ops: readonly Op[]
 }
 
+/** The time of a change that has none. */
+export const NO_TIME = 0
+
 /** True for numbers that are stored as counters (see {@link Scalar}). */
 export const isInteger = (value: unknown): value is number => Number.isSafeInteger(value) && !Object.is(value, -0)
 
