@@ -189,6 +189,11 @@ export class Calls {
   resume(): void {
     const { channelFor } = this.#options
     const calls = this.#calls.all().sort((a, b) => a.place - b.place)
+    // The router of a region repeats all calls in their order. One that was repeated here would overtake the others.
+    if (calls.some((call) => this.#hasLostItsProcess(call))) {
+      this.#failAll(this.#options.unavailable(' that knows its earlier calls'), 'and its process has ended')
+      return
+    }
     // A write that another server has not answered yet may not have arrived at the one that is asked next.
     for (const call of calls)
       if (call.channel && call.channel !== channelFor(call) && !isRead(call.request) && !callOf(call.request).lasts)
@@ -203,6 +208,12 @@ export class Calls {
       if (call.sentOn === undefined) this.#start(call)
       else if (!this.#knownTo(call)) this.#repeatElsewhere(call, call.sentOn)
     }
+  }
+
+  /** True if the call went to a process of the region, whose address another one has now. */
+  #hasLostItsProcess(call: Call): boolean {
+    if (call.channel || !call.sentOn || this.#knownTo(call)) return false
+    return this.#options.channelFor(call)?.can(ROUTING) === true
   }
 
   /** The connection to a server that may know the call. */
@@ -259,13 +270,15 @@ export class Calls {
   }
 
   close(error: Failure): void {
+    this.#failAll(error, 'the client was closed')
+    this.#timer?.cancel()
+  }
+
+  /** @param error for calls that have changed nothing @param why for the others */
+  #failAll(error: Failure, why: string): void {
     this.#lines.clear()
     for (const call of this.#calls.all())
-      this.#fail(
-        call,
-        call.sentOn === undefined || isRead(call.request) ? error : lostOf(call, 'the client was closed'),
-      )
-    this.#timer?.cancel()
+      this.#fail(call, call.sentOn === undefined || isRead(call.request) ? error : lostOf(call, why))
   }
 
   #fail(call: Call, error: Failure): void {

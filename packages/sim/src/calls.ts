@@ -167,7 +167,7 @@ const save = (api: SessionApi, id: string, op: Operation, options: ReplaceOption
 /** The outcome of a failed call; undefined for an unexpected error. */
 export const outcomeOf = (error: unknown): Outcome | undefined => {
   if (!isSojournError(error)) return undefined
-  if (error.code === 'SESSION_NOT_FOUND') return 'absent'
+  if (error.code === 'SESSION_NOT_FOUND' && !error.mayHaveApplied) return 'absent'
   if (error.code === 'QUORUM_UNMET' && error.mayHaveApplied) return 'unmet'
   // A call that was pending when the replica closed may have been applied.
   return error.mayHaveApplied || error.code === 'REPLICA_CLOSED' ? 'crashed' : 'refused'

@@ -45,7 +45,8 @@ const applied = (model: Model, call: ErrandCall, at: number): [Model, Reply] => 
 const shownIn = (model: Model, session: number): Reply => (model[session] ? { data: model[session].data } : ABSENT)
 
 /** Describes the first answer that no sequential caller would get. */
-const disorderIn = ({ step, replies, afterwards }: Errand, options: OptionsHistory): string | undefined => {
+const disorderIn = (errand: Errand, options: OptionsHistory, mayRepeat: boolean): string | undefined => {
+  const { step, replies, afterwards } = errand
   const limit = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
   // Calls about different sessions do not wait for each other, so any login of too many may be the one that is refused.
   const hasTooMany = step.calls.filter((call) => call.do === 'login' || call.do === 'elevate').length > limit
@@ -61,6 +62,8 @@ const disorderIn = ({ step, replies, afterwards }: Errand, options: OptionsHisto
   const ofCalls = step.calls.flatMap((call, at) => {
     const [, expected] = steps[at]!
     if (call.do === 'endSubject') return []
+    // [PROC-6] An end that is repeated at the next owner finds the session ended.
+    if (call.do === 'end' && mayRepeat) return differs(`call ${at} (end)`, replies[at]!, [expected, ABSENT])
     // The session in an answer may show later writes, and a read a later end.
     const later = steps
       .slice(at + 1)
@@ -84,8 +87,10 @@ const isCertain = ({ losses }: History, { step, from, until, replies, afterwards
 
 export const callOrder: Checker = function* (history) {
   for (const errand of history.options?.errands ?? []) {
-    const { step, from } = errand
-    const what = step.isCrowd || !isCertain(history, errand) ? undefined : disorderIn(errand, history.options!)
+    const { step, from, until } = errand
+    if (step.isCrowd || !isCertain(history, errand)) continue
+    const hasNewOwner = history.openings!.some(({ region, at }) => region === step.region && at > from && at <= until)
+    const what = disorderIn(errand, history.options!, hasNewOwner)
     if (what)
       yield violation(
         'NET-16',

@@ -75,7 +75,8 @@ export class Errands {
     return call.then(
       (made) => (typeof made === 'object' ? { data: made.data as SessionData } : { was: made === true }),
       (error: unknown) => {
-        if (isSojournError(error)) return error.code === 'SESSION_NOT_FOUND' ? { was: false } : { code: error.code }
+        if (isSojournError(error, 'SESSION_NOT_FOUND') && !error.mayHaveApplied) return { was: false }
+        if (isSojournError(error)) return { code: error.code }
         this.#world.complaints.push(`a call of an errand failed with ${error instanceof Error ? error.stack : error}`)
         return { code: 'crash' }
       },
