@@ -15,9 +15,10 @@ describe('simulated worlds with clients', () => {
     const [one, two] = [await runPlan(clientPlanOf(5)), await runPlan(clientPlanOf(5))]
     expect(two.hash).toBe(one.hash)
     expect(two.transcript).toEqual(one.transcript)
+    // Edits of arrays, whose numbers begin at 50,001, are drawn for apps, too.
+    const own = ({ steps }: Plan) => steps.filter((step) => !('app' in step) && !('n' in step && step.n > 50_000))
     const { clients: _, ...without } = one.plan
-    const steps = one.plan.steps.filter((step) => !('app' in step))
-    expect({ ...without, steps }).toEqual(planOf(5))
+    expect({ ...without, steps: own(one.plan) }).toEqual({ ...planOf(5), steps: own(planOf(5)) })
   })
 })
 

@@ -15,7 +15,7 @@ const late = (plan: Plan): Plan => ({
 
 describe('simulated worlds', () => {
   it.each(worldSeeds(25))(
-    '[SIM-1] [CONV-5] [KEEP-1] [GUAR-1] [UNIQ-1] [BOUND-2] no rule is broken in the worlds from $first on',
+    '[SIM-1] [LIST-1] [LIST-2] [LIST-3] [LATER-1] [CONV-5] [KEEP-1] [GUAR-1] [UNIQ-1] [BOUND-2] no rule is broken in the worlds from $first on',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(planOf(seed)))
     },

@@ -1,6 +1,7 @@
 /** The steps of users as calls of the session API, and what the answers mean. */
 import type { Level, ReplaceOptions, Session, SessionApi } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
+import { editArray, elementsOf } from './arrays/edits.js'
 import type { Operation, Outcome, SessionData } from './history.js'
 import type { OperationStep } from './plan.js'
 
@@ -72,6 +73,7 @@ export const create = (api: SessionApi, op: Operation, step: OperationStep): Pro
     {
       f0: op.value,
       cart: { [`i${op.n}`]: 1 },
+      ...(step.elements !== undefined && { list: elementsOf(op.n, step.elements) }),
       ...(step.padBytes !== undefined && { pad: 'x'.repeat(step.padBytes) }),
     },
     {
@@ -141,6 +143,8 @@ export const use = (
       )
     case 'save':
       return save(api, id, op, { ...options, base: base! })
+    case 'array':
+      return editArray(api, op, step, id, op.array!.base && base, options, found)
     default:
       return api.get<SessionData>(id, { read: step.read ?? 'local', timeout: timeoutOf(step) })
   }

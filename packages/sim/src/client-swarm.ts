@@ -3,6 +3,7 @@
  * same.
  */
 import type { Level } from '@sojourn/core/internal'
+import { withArrays } from './arrays/swarm.js'
 import { drawLevels, drawWeights, type OperationWeights } from './habits.js'
 import type { Wire } from './network.js'
 import {
@@ -19,18 +20,18 @@ import {
   type Step,
 } from './plan.js'
 import { Prng } from './prng.js'
-import { planOf } from './swarm.js'
+import { regionPlanOf } from './swarm.js'
 
 /** Steps of apps have numbers from here on. */
 const FIRST_STEP = 10_001
 
-/** Faults that a version without digests cannot repair. */
-const NEEDS_DIGESTS: ReadonlySet<string> = new Set(['rot', 'old-row'])
+/** A version without digests cannot repair rows, nor return to regions that have switched their format without it. */
+const NEEDS_NEW_LINKS: ReadonlySet<string> = new Set(['rot', 'old-row', 'membership'])
 
 /** Returns the world of a seed, with apps. */
 export const clientPlanOf = (seed: number): Plan => {
   const random = new Prng(`clients ${seed}`)
-  const base = withOldLinks(random, planOf(seed))
+  const base = withOldLinks(random, regionPlanOf(seed))
   const names = ['app-1', 'app-2', 'app-3', 'app-4'].slice(0, random.int(1, 4))
   const oldClients = random.chance(0.15)
   const oldDoors = random.chance(0.15)
@@ -47,7 +48,7 @@ export const clientPlanOf = (seed: number): Plan => {
   const silences = drawSilences(new Prng(`silences ${seed}`), base, apps)
   const returns = drawReturns(new Prng(`returns ${seed}`), base, apps)
   const steps = [...base.steps, ...operations, ...faults, ...silences, ...returns]
-  return { ...base, clients, steps: steps.sort((a, b) => a.at - b.at) }
+  return withArrays({ ...base, clients, steps: steps.sort((a, b) => a.at - b.at) })
 }
 
 /** Some worlds use the older link protocol, as during an upgrade. */
@@ -63,8 +64,8 @@ const withOldLinks = (random: Prng, plan: Plan): Plan => {
         return [name, old.includes(name) ? { ...options, links: { ...options.links, maxVersion: 1 } } : options]
       }),
     ),
-    faults: plan.faults.filter((fault) => !NEEDS_DIGESTS.has(fault)),
-    steps: plan.steps.filter((step) => step.do !== 'fault' || !NEEDS_DIGESTS.has(step.fault)),
+    faults: plan.faults.filter((fault) => !NEEDS_NEW_LINKS.has(fault)),
+    steps: plan.steps.filter((step) => step.do !== 'fault' || !NEEDS_NEW_LINKS.has(step.fault)),
   }
 }
 

@@ -10,7 +10,7 @@ import { keyOf, showData } from './users.js'
 /** True if a call changed something that its region keeps. */
 export const isKept = ({ outcome }: Operation): boolean => outcome === 'ok' || outcome === 'unmet'
 
-const WRITES: ReadonlySet<string> = new Set(['create', 'set', 'save', 'add', 'drop', 'increment'])
+const WRITES: ReadonlySet<string> = new Set(['create', 'set', 'save', 'add', 'drop', 'increment', 'array'])
 const isWrite = ({ kind }: Operation): boolean => WRITES.has(kind)
 
 /** Regions that may have lost a call's write by then. */

@@ -1,10 +1,10 @@
 /** Draws how often users make each call, and at which levels. */
 import type { Level } from '@sojourn/core/internal'
-import { OPERATIONS, type OperationKind } from './plan.js'
+import { OPERATIONS } from './plan.js'
 import type { Prng } from './prng.js'
 
 /** Relative frequencies of calls. */
-export type OperationWeights = { readonly [kind in OperationKind]: number }
+export type OperationWeights = { readonly [kind in (typeof OPERATIONS)[number]]: number }
 
 /** Mostly reads and edits. */
 export const USUAL: OperationWeights = {

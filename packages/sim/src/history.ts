@@ -1,6 +1,6 @@
 /** The history of a world, which checkers judge. */
 import type { Level } from '@sojourn/core/internal'
-import type { OperationKind } from './plan.js'
+import type { ArrayEdit, OperationKind } from './plan.js'
 import type { ErrandStep, Role } from './processes/plan.js'
 
 /**
@@ -17,13 +17,30 @@ export interface SessionName {
   base: SessionData | undefined
 }
 
+/** An element of the array `list`. Its id is unique. */
+export interface Element {
+  readonly id: string
+  readonly note?: string
+  readonly count: number
+}
+
+/** What a user did to the array, by the ids of its elements. */
+export interface ArrayDeed {
+  readonly read: readonly string[]
+  readonly inserted: readonly string[]
+  readonly removed: readonly string[]
+  /** The element of which a field was changed, as it was before. */
+  readonly changed?: Element | undefined
+}
+
 /**
- * Session data of simulated worlds: registers, a cart, a counter, and a user that is always assigned whole. Each
+ * Session data of simulated worlds: registers, a cart, an array, a counter, and a user that is always assigned whole. Each
  * field of the user names its user, which reveals mixtures.
  */
 export interface SessionData {
   readonly user?: { readonly [field: string]: string }
   readonly cart?: { readonly [item: string]: number }
+  readonly list?: readonly Element[]
   readonly n?: number
   readonly [register: string]: unknown
 }
@@ -70,6 +87,8 @@ export interface Operation {
   readonly by?: number | undefined
   /** The written value or item. */
   readonly value?: string | undefined
+  /** For `array`, and the creation of an array. `base` is the call whose answer a slow request has edited. */
+  readonly array?: { readonly edit: ArrayEdit; readonly base?: Operation; readonly attempts: ArrayDeed[] } | undefined
   readonly idleMs?: number | undefined
   readonly timeoutMs: number
   readonly invokedAt: number
@@ -242,6 +261,7 @@ export interface Sample {
   readonly feed: string
   readonly head: number
   readonly vector: { readonly [feed: string]: number }
+  readonly format?: number | undefined
   readonly pendingCommits: number
   readonly pendingQuorums: number
   readonly recentBytes: number
@@ -288,6 +308,12 @@ export interface History {
   /** For worlds in which regions have several processes, in the order of their times. */
   readonly openings?: readonly Opening[] | undefined
   readonly options?: OptionsHistory | undefined
+  readonly formats?: {
+    /** Until then, all processes of some region held the new format back. */
+    readonly heldUntil: number
+    /** The times at which all stores of all regions were seen with it. */
+    readonly allNewAt: readonly number[]
+  }
   /** Unexpected faults that replicas reported. */
   readonly complaints: readonly string[]
   /** The state after all repairs and time to settle; undefined if the run ended earlier. */

@@ -62,6 +62,9 @@ const OPTIONS = {
   help: { type: 'boolean' },
 } as const
 
+// Simulated users lose edits on purpose.
+process.removeAllListeners('warning')
+
 class UsageError extends Error {}
 
 const count = (value: string | undefined, name: string, otherwise: number): number => {

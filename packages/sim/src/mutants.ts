@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { ARRAY_MUTATIONS } from './arrays/mutations.js'
 import { CLIENT_MUTATIONS } from './client-mutations.js'
 import { EVENT_MUTATIONS } from './events/mutations.js'
 import { LOGIN_MUTATIONS } from './login-mutations.js'
@@ -11,6 +12,7 @@ import { PROCESS_MUTATIONS } from './processes/mutations.js'
 /** All bugs that are put in on purpose. */
 export const ALL_MUTATIONS: readonly Mutation[] = [
   ...MUTATIONS,
+  ...ARRAY_MUTATIONS,
   ...CLIENT_MUTATIONS,
   ...LOGIN_MUTATIONS,
   ...PROCESS_MUTATIONS,

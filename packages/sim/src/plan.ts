@@ -20,7 +20,25 @@ export const OPERATIONS = [
   'rotate',
   'end',
 ] as const
-export type OperationKind = (typeof OPERATIONS)[number]
+/** Edits of arrays are drawn separately. */
+export type OperationKind = (typeof OPERATIONS)[number] | 'array'
+
+/** `note` and `count` change a field of an element. `pair` sets two registers beside the array. */
+export const ARRAY_EDITS = [
+  'push',
+  'unshift',
+  'splice',
+  'spread',
+  'pop',
+  'filter',
+  'clear',
+  'sort',
+  'reverse',
+  'note',
+  'count',
+  'pair',
+] as const
+export type ArrayEdit = (typeof ARRAY_EDITS)[number]
 
 export interface OperationStep {
   readonly do: OperationKind
@@ -50,6 +68,23 @@ export interface OperationStep {
   readonly lifeMs?: number
   /** For `create`: the size of a register that nobody changes. */
   readonly padBytes?: number
+  /** For `create`: the length of the array `list`. Default: the session has none. */
+  readonly elements?: number
+  /** For `array`. */
+  readonly edit?: ArrayEdit
+  /** For `array`: the user edits the data that it has last read, if any. */
+  readonly isSlow?: boolean
+  /** For `array`: the call lists the array in `merge`. */
+  readonly isDeclared?: boolean
+}
+
+/** A process restarts, and no longer holds the format back. */
+export interface UpgradeStep {
+  readonly do: 'upgrade'
+  readonly at: number
+  readonly region: string
+  /** Its number in the region. */
+  readonly process: number
 }
 
 /** Faults of a region's clock and disk. */
@@ -174,7 +209,7 @@ export interface ClientsPlan {
   readonly speaksOld: boolean
 }
 
-export type Step = OperationStep | FaultStep | ClientFaultStep | ProcessFaultStep | ErrandStep
+export type Step = OperationStep | FaultStep | ClientFaultStep | ProcessFaultStep | ErrandStep | UpgradeStep
 
 /** Options that may differ between regions, and between starts of a region. */
 export type RegionOptions = Partial<
@@ -201,6 +236,8 @@ export interface Plan {
   readonly clients?: ClientsPlan
   /** Undefined if each region has one process. */
   readonly processes?: ProcessesPlan
+  /** Regions whose processes start with `maxFormat: 4`, until their upgrade. */
+  readonly held?: readonly string[]
   readonly steps: readonly Step[]
   /** The time when faults and calls end, milliseconds. */
   readonly endsAt: number

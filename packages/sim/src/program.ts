@@ -6,6 +6,7 @@ import type { World } from './world.js'
 
 /** The delay before a program that failed to open tries again, as under a supervisor. */
 export const REOPEN_MS = 1_000
+const UPGRADE_MS = 200
 
 /** The API that a program opens. */
 interface Opened extends SessionApi {
@@ -21,6 +22,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   #opened: T | undefined
   #isClosing = false
   #incarnation = 0
+  #isUpgraded = false
 
   constructor(region: string, place: Place, world: World) {
     this.region = region
@@ -49,6 +51,24 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   /** True if the program may fail to open. */
   protected get mayFail(): boolean {
     return true
+  }
+
+  /** The option that holds the format back, until {@link upgrade}. */
+  protected get hold(): { readonly maxFormat?: number } {
+    return !this.#isUpgraded && this.world.plan.held?.includes(this.region) ? { maxFormat: 4 } : {}
+  }
+
+  /** Restarts the program without its {@link hold}, unless it is down. */
+  upgrade(): void {
+    this.#isUpgraded = true
+    this.report('*** upgrade')
+    if (this.state === 'down' || this.state === 'closing') return
+    this.stop()
+    this.startOnceDown(UPGRADE_MS)
+  }
+
+  protected startOnceDown(pauseMs: number): void {
+    this.place.time.schedule(pauseMs, () => (this.state === 'closing' ? this.startOnceDown(pauseMs) : this.start()))
   }
 
   protected close(opened: T): Promise<void> {

@@ -71,7 +71,14 @@ export class Region extends Program<Process, Replica> {
   protected override open({ ports }: Process): Promise<Replica> {
     const { name, options } = this
     this.members = [...this.#host.members].sort()
-    return openReplica({ ...options, region: name, location: name, ...linkOptions(name, this.members), ports })
+    return openReplica({
+      ...options,
+      ...this.hold,
+      region: name,
+      location: name,
+      ...linkOptions(name, this.members),
+      ports,
+    })
   }
 
   protected override get mayFail(): boolean {
@@ -97,15 +104,10 @@ export class Region extends Program<Process, Replica> {
 
   /** Stops and starts the region, as a supervisor would. */
   #restart(incarnation: number): void {
-    const { time } = this.place
-    const startOnceDown = () => {
-      if (this.state === 'closing') time.schedule(REOPEN_MS, startOnceDown)
-      else this.start()
-    }
-    time.schedule(REOPEN_MS, () => {
+    this.place.time.schedule(REOPEN_MS, () => {
       if (this.incarnation !== incarnation || this.state !== 'open') return
       this.stop()
-      time.schedule(REOPEN_MS, startOnceDown)
+      this.startOnceDown(REOPEN_MS)
     })
   }
 

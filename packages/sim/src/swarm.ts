@@ -1,4 +1,5 @@
 /** Draws the plan of a seed. */
+import { withArrays } from './arrays/swarm.js'
 import type { DiskSpeed } from './disk.js'
 import { drawLevels, drawWeights, USUAL } from './habits.js'
 import type { Wire } from './network.js'
@@ -23,7 +24,10 @@ const NAMES = ['ap', 'eu', 'us', 'sa', 'af'] as const
 const LOSING: ReadonlySet<FaultKind> = new Set(['power', 'wipe', 'restore', 'rot', 'old-row', 'membership'])
 
 /** Equal seeds give equal plans. */
-export const planOf = (seed: number): Plan => {
+export const planOf = (seed: number): Plan => withArrays(regionPlanOf(seed))
+
+/** The part that all kinds of worlds share. */
+export const regionPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan ${seed}`)
   const count = random.weighted({ 2: 1, 3: 8, 5: 1 })
   const regions = NAMES.slice(0, Number(count))

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { Level, Session } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
+import { elementsOf } from './arrays/edits.js'
 import {
   type Answerer,
   type ClientDoor,
@@ -14,7 +15,7 @@ import {
   timeoutOf,
   use,
 } from './calls.js'
-import type { Operation, Seen, SessionData, SessionName } from './history.js'
+import type { Element, Operation, Seen, SessionData, SessionName } from './history.js'
 import type { OperationStep } from './plan.js'
 
 export interface UsersOptions {
@@ -50,8 +51,9 @@ export class Users {
   readonly #options: UsersOptions
   readonly #slots = new Map<number, { session: SessionName; madeAt: number }>()
   readonly #pending = new Map<Operation, Pending>()
-  /** The data that a client last read. */
-  readonly #read = new Map<string, SessionData>()
+  /** The last call that gave a client the data of a session. */
+  readonly #read = new Map<string, Operation>()
+  readonly #withArrays = new Set<SessionName>()
   readonly operations: Operation[] = []
   readonly sessions: SessionName[] = []
 
@@ -66,6 +68,7 @@ export class Users {
     if (step.do === 'create') {
       const meets = step.ownId && slot?.session.ownId && now - slot.madeAt < SAME_ID_MS
       const session = meets ? slot.session : this.#name(step.ownId ? `own-${step.n}` : undefined)
+      if (step.elements !== undefined) this.#withArrays.add(session)
       const op = this.#begin(step, door, session)
       const made = this.#follow(op, door, create(door.api, op, step), ({ id }) => {
         op.madeId = id
@@ -79,6 +82,7 @@ export class Users {
     const session = slot?.session
     const id = session?.id
     if (session === undefined || id === undefined) return undefined
+    if (step.do === 'array' && !this.#withArrays.has(session)) return undefined
     const op = this.#begin(step, door, session)
     if (step.do === 'end')
       return this.#follow(op, door, end(door.api, id, step), (wasAlive) => {
@@ -97,7 +101,7 @@ export class Users {
         if (this.#slots.get(step.slot)?.session === session)
           this.#slots.set(step.slot, { session: successor, madeAt: this.#options.now() })
       })
-    const base = this.#read.get(`${op.client} ${session.name}`)
+    const base = this.#read.get(`${op.client} ${session.name}`)?.seen?.data
     return this.#follow(op, door, use(door.api, op, step, id, base, this.#finding(op, door)), () => {})
   }
 
@@ -128,8 +132,8 @@ export class Users {
   }
 
   #begin(step: OperationStep, door: Door, session: SessionName): Operation {
-    const isSave = step.do === 'save' && this.#read.has(`${step.client} ${session.name}`)
-    const kind = step.do === 'save' && !isSave ? 'get' : step.do
+    const base = this.#read.get(`${step.client} ${session.name}`)
+    const kind = step.do === 'save' && !base ? 'get' : step.do
     const level: Level = (kind === 'get' ? step.read : step.write) ?? 'local'
     const [wallLow, wallHigh] = door.wall
     const op: Operation = {
@@ -150,6 +154,7 @@ export class Users {
       field: kind === 'set' || kind === 'save' ? step.field : undefined,
       by: kind === 'increment' ? step.by : undefined,
       value: writtenValue(kind, step.n),
+      array: arrayOf(step, base),
       idleMs: step.idleMs,
       invokedAt: this.#options.now(),
       returnedAt: undefined,
@@ -175,7 +180,7 @@ export class Users {
     const take = (value: unknown) => {
       if (!isSession(value)) return
       op.seen = { data: value.data as SessionData, createdAt: value.createdAt, expiresAt: value.expiresAt }
-      if (op.kind !== 'rotate') this.#read.set(`${op.client} ${op.session.name}`, op.seen.data)
+      if (op.kind !== 'rotate') this.#read.set(`${op.client} ${op.session.name}`, op)
     }
     const answered = (value: T | undefined, outcome: Operation['outcome']) => {
       take(value)
@@ -281,6 +286,12 @@ const answeredBy = (op: Operation, { region, incarnation, connection, members }:
   op.need = Math.min(op.need, needOf(op.level, members))
 }
 
+const arrayOf = ({ do: kind, n, elements, edit, isSlow }: OperationStep, base?: Operation): Operation['array'] => {
+  if (kind === 'array') return { edit: edit!, attempts: [], ...(isSlow && base && { base }) }
+  if (kind !== 'create' || elements === undefined) return undefined
+  return { edit: 'push', attempts: [{ read: [], removed: [], inserted: elementsOf(n, elements).map(({ id }) => id) }] }
+}
+
 const writtenValue = (kind: Operation['kind'], n: number): string | undefined => {
   if (kind === 'set' || kind === 'save' || kind === 'create') return `v${n}`
   return kind === 'add' ? `i${n}` : undefined
@@ -290,7 +301,8 @@ const isSession = (value: unknown): value is Session =>
   typeof value === 'object' && value !== null && 'expiresAt' in value
 
 const describe = (op: Operation): string => {
-  const what = op.field ?? (op.by === undefined ? '' : `n +${op.by}`)
+  const edit = op.kind === 'array' ? `${op.array!.base ? 'slow ' : ''}${op.array!.edit} #${op.n}` : ''
+  const what = op.field ?? (op.by === undefined ? edit : `n +${op.by}`)
   const value = op.value === undefined || op.kind === 'create' ? '' : ` = ${op.value}`
   const level = op.level === 'local' ? '' : ` @${op.level}`
   const where = op.app && op.region ? ` at ${op.region}` : ''
@@ -300,12 +312,14 @@ const describe = (op: Operation): string => {
 /** Longest value in a transcript, characters. */
 const MAX_SHOWN = 24
 
+const showElement = ({ id, note, count }: Element): string => [id, note, count].filter(Boolean).join(':')
+
 export const showData = (data: SessionData): string => {
-  const parts = Object.entries(data).map(([name, value]) =>
-    name === 'cart'
-      ? `cart ${Object.keys(value as object).join('+') || 'empty'}`
-      : `${name} ${String(value).slice(0, MAX_SHOWN)}`,
-  )
+  const parts = Object.entries(data).map(([name, value]) => {
+    if (name === 'list') return `list [${data.list!.map(showElement).join(' ')}]`
+    if (name === 'cart') return `cart ${Object.keys(value as object).join('+') || 'empty'}`
+    return `${name} ${String(value).slice(0, MAX_SHOWN)}`
+  })
   return `{ ${parts.sort().join(', ')} }`
 }
 

@@ -3,7 +3,14 @@ import type { ReplicaStatus } from '@sojourn/replica'
 import type { Door } from './calls.js'
 import type { FinalState, History, IncarnationSeen, Loss, Sample, Trouble } from './history.js'
 import { endsOf, Network, type Wire } from './network.js'
-import { MAX_CLOCK_ERROR_MS, type OperationStep, type Plan, type RegionOptions, type Step } from './plan.js'
+import {
+  MAX_CLOCK_ERROR_MS,
+  type OperationStep,
+  type Plan,
+  type RegionOptions,
+  type Step,
+  type UpgradeStep,
+} from './plan.js'
 import { Prng } from './prng.js'
 import type { RunResult } from './result.js'
 import { WorldTime } from './time.js'
@@ -30,6 +37,9 @@ export abstract class World {
   readonly complaints: string[] = []
   readonly #losses: Loss[] = []
   readonly #samples: Sample[] = []
+  readonly #allNewAt: number[] = []
+  /** The stores that have the new format in the current sample. */
+  readonly #newStores = new Set<string>()
   readonly #changes = new Map<string, Uint8Array>()
 
   /**
@@ -55,10 +65,16 @@ export abstract class World {
   /** Describes the world in a few words. */
   abstract readonly title: string
   /** The processes of all regions. */
-  abstract readonly programs: readonly { start(): void; stop(): void; kill(): void }[]
+  abstract readonly programs: readonly {
+    readonly region: string
+    start(): void
+    stop(): void
+    kill(): void
+    upgrade(): void
+  }[]
   abstract readonly faults: { readonly troubles: Trouble[] }
   abstract readonly totals: Pick<RunResult['totals'], 'faults' | 'clients'>
-  protected abstract inject(fault: Exclude<Step, OperationStep>): void
+  protected abstract inject(fault: Exclude<Step, OperationStep | UpgradeStep>): void
   /** Finds a process for a user's call. */
   protected abstract call(step: OperationStep, make: (door: Door) => void): void
   /** Called regularly, to note the status of all replicas. */
@@ -78,9 +94,15 @@ export abstract class World {
 
   schedule(step: Step): void {
     this.time.schedule(step.at - this.time.now, () => {
-      if ('fault' in step || step.do === 'errand') this.inject(step)
+      if (step.do === 'upgrade') this.#upgrade(step)
+      else if ('fault' in step || step.do === 'errand') this.inject(step)
       else this.call(step, (door) => void this.users.perform(step, door))
     })
+  }
+
+  #upgrade({ region, process, at }: UpgradeStep): void {
+    this.faults.troubles.push({ region, ways: [], from: at, until: at })
+    this.programs.filter((each) => each.region === region)[process]!.upgrade()
   }
 
   /** Called after the repairs, before the sessions are read. */
@@ -139,19 +161,25 @@ export abstract class World {
 
   #sampleLater(): void {
     this.time.schedule(SAMPLE_MS, () => {
+      this.#newStores.clear()
       this.observe()
+      const { regions, processes } = this.plan
+      if (this.#newStores.size === regions.length * (processes?.shards ?? 1)) this.#allNewAt.push(this.time.now)
       this.#sampleLater()
     })
   }
 
-  protected note({ region, status }: Linked, more: Pick<Sample, 'incarnation' | 'kept' | 'diskRows'>): void {
+  protected note({ region, status }: Linked, more: Pick<Sample, 'incarnation' | 'kept' | 'diskRows'>, shard = 0): void {
     const { replica: feed, head, vector, pending, recentBytes, cache, links, store } = status
+    const format = status.format?.current
+    if (format === 5) this.#newStores.add(`${region} ${shard}`)
     this.#samples.push({
       at: this.time.now,
       region,
       feed,
       head,
       vector,
+      format,
       pendingCommits: pending.commits,
       pendingQuorums: pending.writes + pending.reads,
       recentBytes,
@@ -176,7 +204,9 @@ export abstract class World {
   }
 
   history(end: Pick<History, 'settled' | 'unsettled' | 'afterwards'>): History {
-    const { regions, options, wires, disks } = this.plan
+    const { regions, options, wires, disks, held = [], steps } = this.plan
+    const upgradedAt = (region: string) =>
+      steps.find((step) => step.do === 'upgrade' && step.region === region)?.at ?? Number.POSITIVE_INFINITY
     const all = Object.values(options)
     return {
       ...end,
@@ -187,6 +217,7 @@ export abstract class World {
       incarnations: this.incarnations,
       samples: this.#samples,
       changes: [...this.#changes.values()],
+      formats: { heldUntil: Math.max(0, ...held.map(upgradedAt)), allNewAt: this.#allNewAt },
       complaints: this.complaints,
       bounds: boundsOf(regions.length - 1),
       usualDelayMs: Math.max(

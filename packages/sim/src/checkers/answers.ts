@@ -11,6 +11,7 @@ const BECOMES: { readonly [kind: string]: readonly string[] } = {
   save: ['replace'],
   add: ['replace'],
   drop: ['replace'],
+  array: ['replace'],
   increment: ['increment'],
   touch: ['touch'],
   rotate: ['rotate'],

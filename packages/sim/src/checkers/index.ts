@@ -2,12 +2,15 @@
 import type { Checker } from '../history.js'
 import { acknowledgedWrites } from './acknowledged-writes.js'
 import { answers } from './answers.js'
+import { arrays } from './arrays.js'
 import { availability } from './availability.js'
 import { boundedness } from './boundedness.js'
 import { callOrder } from './call-order.js'
 import { clientsServed } from './clients.js'
 import { convergence } from './convergence.js'
 import { expiry } from './expiry.js'
+import { formats } from './formats.js'
+import { laterWrites } from './later-writes.js'
 import { majorityReads } from './majority-reads.js'
 import { merges } from './merges.js'
 import { nearCache } from './near-cache.js'
@@ -30,6 +33,9 @@ export const CHECKERS: readonly Checker[] = [
   availability,
   merges,
   objects,
+  arrays,
+  laterWrites,
+  formats,
   sessionGuarantees,
   uniqueness,
   processes,

@@ -101,6 +101,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
     const transport = this.#transport(running)
     return {
       ...plan.options[region],
+      ...this.hold,
       region,
       location: region,
       shards,

@@ -1,7 +1,8 @@
 /** Draws worlds in which each region has several processes. */
+import { withArrays } from '../arrays/swarm.js'
 import type { OperationStep, Plan, Step } from '../plan.js'
 import { Prng } from '../prng.js'
-import { planOf } from '../swarm.js'
+import { regionPlanOf } from '../swarm.js'
 import { withOptions } from './option-swarm.js'
 import {
   PROCESS_FAULTS,
@@ -19,7 +20,7 @@ const MAX_WORLD_MS = 60_000
 /** Users and options are those of the regions' own worlds. */
 export const processPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan of processes ${seed}`)
-  const base = shortened(planOf(seed))
+  const base = shortened(regionPlanOf(seed))
   const shards = random.pick([1, 1, 4])
   const regions = base.regions.slice(0, 2)
   const sites = Object.fromEntries(regions.map((name) => [name, drawSite(random, base.clocks[name]!)]))
@@ -31,7 +32,7 @@ export const processPlanOf = (seed: number): Plan => {
     expires: random.chance(0.2),
   }
   const operations = base.steps.flatMap((step): OperationStep[] => {
-    if ('fault' in step || step.do === 'errand') return []
+    if (!('slot' in step)) return []
     const region = regions.includes(step.region) ? step.region : random.pick(regions)
     return [{ ...step, region, process: random.int(0, sites[region]!.processes.length - 1) }]
   })
@@ -43,7 +44,8 @@ export const processPlanOf = (seed: number): Plan => {
   const takeovers = regions.flatMap((region) => drawTakeover(random, region, base, processes))
   const interrupted = faults.flatMap((fault, index) => drawInterrupted(random, fault, index, sites))
   const steps = [...operations, ...echoes, ...rivals, ...interrupted, ...takeovers, ...faults]
-  return withOptions({ ...base, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }, processes)
+  const plan = { ...base, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }
+  return withArrays(withOptions(plan, processes))
 }
 
 /** Handovers take seconds, so long worlds find no more than short ones. */

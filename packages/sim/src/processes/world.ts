@@ -106,7 +106,7 @@ export class ProcessWorld extends World {
         const opening = `${region} ${shard} ${incarnation} ${feed}`
         if (!this.#seen.has(opening)) this.incarnations.push({ at: this.time.now, region, incarnation, feed, head })
         this.#seen.add(opening)
-        this.note({ region, status }, { incarnation, diskRows: undefined })
+        this.note({ region, status }, { incarnation, diskRows: undefined }, shard)
       }
   }
 

@@ -1,0 +1,82 @@
+/** The edits that users make to the array `list`, written the way apps write them. */
+import type { ReplaceOptions, Session, SessionApi, UpdateOptions } from '@sojourn/core/internal'
+import type { ArrayDeed, Element, Operation, SessionData } from '../history.js'
+import type { ArrayEdit, OperationStep } from '../plan.js'
+
+type Draft = { list: { id: string; note?: string; count: number }[]; [register: string]: unknown }
+
+const DECLARED = { merge: ['/list'] }
+
+export const elementsOf = (n: number, length: number): Element[] =>
+  Array.from({ length }, (_, index) => ({ id: `e${n}.${index}`, count: 0 }))
+
+/** One write of several fields. The one between them shifts the ids of its operations. */
+const setPair = (draft: Draft, n: number): void => {
+  draft.left = `p${n}`
+  for (let index = 0; index < n % 4; index++) draft[`middle${index}`] = `p${n}`
+  draft.right = `p${n}`
+}
+
+/** Only `clear` replaces the array. Other assignments are declared, or keep one of its objects. */
+const apply = (draft: Draft, edit: ArrayEdit, n: number, isDeclared: boolean): void => {
+  const { list } = draft
+  const added = elementsOf(n, 1 + (n % 3))
+  const at = (n >> 2) % Math.max(1, list.length)
+  const chosen = list[at]
+  if (edit === 'pair') setPair(draft, n)
+  else if (edit === 'unshift') list.unshift(...added)
+  else if (edit === 'splice') list.splice(at, n % 2, ...added)
+  else if (edit === 'spread' && (isDeclared || list.length > 0)) draft.list = [...list, ...added]
+  else if (edit === 'filter' && (isDeclared || list.length > 1)) draft.list = list.filter((each) => each !== chosen)
+  else if (edit === 'pop' || edit === 'filter') list.pop()
+  else if (edit === 'clear') draft.list = []
+  else if (edit === 'sort') list.sort((a, b) => (a.id < b.id ? -1 : 1))
+  else if (edit === 'reverse') list.reverse()
+  else if (edit === 'note' && chosen) chosen.note = `m${n}`
+  else if (edit === 'count' && chosen) chosen.count += 1
+  else list.push(...added)
+}
+
+/** Makes the edit, and notes its effect by comparing the array before and after. */
+const record = (draft: Draft, op: Operation, edit: ArrayEdit, isDeclared: boolean): void => {
+  const before = new Map(draft.list.map((element) => [element.id, { ...element }]))
+  apply(draft, edit, op.n, isDeclared)
+  const after = new Set(draft.list.map(({ id }) => id))
+  const changed = draft.list.find(({ id, note, count }) => {
+    const old = before.get(id)
+    return old !== undefined && (old.note !== note || old.count !== count)
+  })
+  const deed: ArrayDeed = {
+    read: [...before.keys()],
+    inserted: [...after].filter((id) => !before.has(id)),
+    removed: [...before.keys()].filter((id) => !after.has(id)),
+    changed: changed && before.get(changed.id),
+  }
+  op.array!.attempts.push(deed)
+}
+
+/** @param base set for a slow request, which edits data that it has read earlier */
+export const editArray = (
+  api: SessionApi,
+  op: Operation,
+  { isDeclared = false }: OperationStep,
+  id: string,
+  base: SessionData | undefined,
+  options: UpdateOptions,
+  found: () => void,
+): Promise<Session<SessionData>> => {
+  const { edit } = op.array!
+  if (base === undefined)
+    return api.update<Draft>(
+      id,
+      (draft) => {
+        found()
+        record(draft, op, edit, isDeclared)
+      },
+      { ...options, ...(isDeclared && DECLARED) },
+    )
+  const next = structuredClone(base) as Draft
+  record(next, op, edit, true)
+  const saving: ReplaceOptions = { ...options, base, ...DECLARED, counters: ['/list/*/count'] }
+  return api.replace<SessionData>(id, next, saving)
+}

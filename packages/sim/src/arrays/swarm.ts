@@ -1,0 +1,119 @@
+/** Adds edits of arrays, and an upgrade to the format in which they merge, to a plan. They have their own random stream. */
+import { ARRAY_EDITS, type ArrayEdit, type OperationStep, type Plan, type Step, type UpgradeStep } from '../plan.js'
+import { Prng } from '../prng.js'
+
+/** Edits of arrays have numbers from here on. */
+const FIRST_STEP = 50_001
+/** The slot of the first session that lives through an upgrade. */
+const FIRST_SLOT = 300
+const FIRST_OF_FAILOVER = 60_001
+const FAILOVER_SLOT = 310
+const FAILOVER_MS = 6_000
+
+export const withArrays = (plan: Plan): Plan => {
+  const random = new Prng(`arrays ${plan.seed}`)
+  const calls = plan.steps.filter((step): step is OperationStep => 'slot' in step)
+  if (random.chance(0.4) || calls.length === 0) return plan
+  // A region that is held back could not return to those that have switched without it.
+  const held = random.chance(0.3) && !plan.faults.includes('membership') ? drawHeld(random, plan) : []
+  const upgrades = held.flatMap((region) => drawUpgrades(random, plan, region))
+  const failover = random.chance(0.3) ? drawFailover(random, plan) : []
+  const edits = new Edits(random, calls)
+  const added = [
+    ...Array.from({ length: random.int(4, 12) }, () => edits.burst(random.pick(calls))).flat(),
+    ...(upgrades.length > 0 ? edits.around(upgrades) : []),
+    ...upgrades,
+    ...failover,
+  ]
+  const steps: Step[] = [
+    // Two creations under one id would have different arrays.
+    ...plan.steps.map((step) => (step.do === 'create' && !step.ownId ? { ...step, elements: step.n % 4 } : step)),
+    ...added.filter(({ at }) => at < plan.endsAt),
+  ]
+  return { ...plan, held, steps: steps.sort((a, b) => a.at - b.at) }
+}
+
+const drawHeld = (random: Prng, { regions }: Plan): string[] => random.shuffled(regions).slice(0, random.int(1, 3))
+
+const drawUpgrades = (random: Prng, { endsAt, processes }: Plan, region: string): UpgradeStep[] => {
+  const at = random.between(0.15, 0.4) * endsAt
+  return Array.from({ length: processes?.sites[region]?.processes.length ?? 1 }, (_, process) => ({
+    ...{ do: 'upgrade', region, process },
+    at: at + random.between(0, 2_000),
+  }))
+}
+
+/** A user changes a field several times in a region that is cut off, and later once in another region. */
+const drawFailover = (random: Prng, { regions, wires, processes, endsAt }: Plan): Step[] => {
+  let n = FIRST_OF_FAILOVER
+  const [from, to] = random.shuffled(regions) as [string, string]
+  const at = random.between(3_000, endsAt - 2 * FAILOVER_MS)
+  const call = (kind: OperationStep['do'], region: string, afterMs: number): OperationStep => ({
+    ...{ do: kind, at: at + afterMs, n: n++, client: 'f0', region, slot: FAILOVER_SLOT },
+    ...(kind === 'create' ? { write: 'all', elements: 1 } : kind === 'set' && { field: 'f2' }),
+  })
+  const cut = { at, region: from, ms: FAILOVER_MS, reset: true }
+  const ways = Object.keys(wires).filter((way) => way.split('>').includes(from))
+  return [
+    call('create', from, -500),
+    processes
+      ? { ...cut, do: 'process-fault', fault: 'regions-apart', process: 0 }
+      : { ...cut, do: 'fault', fault: 'partition', ways },
+    ...[100, 200, 300].map((ms) => call('set', from, ms)),
+    call('set', to, FAILOVER_MS - 500),
+    ...[2_000, 4_000].map((ms) => call('get', to, FAILOVER_MS + ms)),
+  ]
+}
+
+class Edits {
+  readonly #random: Prng
+  /** The other calls of the plan, whose users, places and sessions the edits share. */
+  readonly #calls: readonly OperationStep[]
+  readonly #kinds: readonly ArrayEdit[]
+  #n = FIRST_STEP
+
+  constructor(random: Prng, calls: readonly OperationStep[]) {
+    this.#random = random
+    this.#calls = calls
+    // After a move, the order cannot be checked, and after a replacement, not that insertions are kept.
+    const left = [...(random.chance(0.5) ? ['sort', 'reverse'] : []), ...(random.chance(0.7) ? ['clear'] : [])]
+    this.#kinds = ARRAY_EDITS.filter((edit) => !left.includes(edit) && random.chance(0.8))
+  }
+
+  #step(slot: number, at: number, more: Partial<OperationStep> = {}): OperationStep {
+    const random = this.#random
+    const { client, region, app, process, write } = random.pick(this.#calls)
+    return {
+      ...{ do: 'array', at, n: this.#n++, slot, client, region, process, ...(app && { app }), ...(write && { write }) },
+      edit: random.pick(this.#kinds.length > 0 ? this.#kinds : ARRAY_EDITS),
+      isSlow: random.chance(0.3),
+      isDeclared: random.chance(0.3),
+      ...more,
+    }
+  }
+
+  /** Edits of one session from several places, close together. Slow requests read it first. */
+  burst({ slot, at }: Pick<OperationStep, 'slot' | 'at'>): OperationStep[] {
+    const random = this.#random
+    const spreadMs = random.pick([2, 50, 2_000])
+    return Array.from({ length: random.int(2, 7) }, () =>
+      this.#step(slot, at + 300 + random.between(0, spreadMs)),
+    ).flatMap((step) =>
+      step.isSlow ? [{ ...step, do: 'get', n: this.#n++, at: at + random.between(0, 200) }, step] : [step],
+    )
+  }
+
+  /** A session whose array is written whole before the upgrade, during it, and then edited in the new format. */
+  around(upgrades: readonly UpgradeStep[]): OperationStep[] {
+    const random = this.#random
+    const last = Math.max(...upgrades.map(({ at }) => at))
+    const early = { write: 'all', timeoutMs: 2_000, isSlow: false } as const
+    return [FIRST_SLOT, FIRST_SLOT + 1].flatMap((slot) => [
+      this.#step(slot, last - 2_800, { ...early, do: 'create', elements: 2 }),
+      this.#step(slot, last - 2_400, early),
+      ...(slot === FIRST_SLOT ? this.burst({ slot, at: last + random.between(-500, 1_500) }) : []),
+      this.#step(slot, last + 3_000, { do: 'touch' }),
+      ...[7_000, 9_000].flatMap((ms) => this.burst({ slot, at: last + ms })),
+    ])
+  }
+}

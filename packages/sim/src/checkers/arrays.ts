@@ -1,0 +1,109 @@
+/** Checks the promises about arrays, by the ids of their elements. */
+import { deedsOf, hasRefusals, isKept, isLostBetween, violation } from '../expectations.js'
+import type { ArrayDeed, Checker, Element, History, Operation, SessionName, Violation } from '../history.js'
+import { isInNewFormat } from './formats.js'
+import { type View, viewsOf } from './views.js'
+
+/** The age of the data of a near cache, at most. Milliseconds. */
+const STALE_MS = 4_000
+
+interface ArrayView extends Pick<View, 'kept' | 'possible'> {
+  readonly list: readonly Element[]
+}
+
+export const arrays: Checker = function* (history) {
+  const merging = new Set(history.sessions.filter((session) => merges(history, session)))
+  for (const { where, session, data, kept, possible } of viewsOf(history)) {
+    const { list } = data
+    if (list === undefined) continue
+    const view = { list, possible, kept: kept.filter((op) => isEdit(op) && isInNewFormat(history, op)) }
+    for (const { rule, what } of [...strays(view), ...(merging.has(session) ? mergeFaults(history, view) : [])])
+      yield violation(rule, `${where} has [${list.map(({ id }) => id).join(' ')}]: ${what}`)
+  }
+}
+
+const isEdit = ({ kind, array }: Operation): boolean => kind === 'array' && array!.edit !== 'pair'
+
+/** True if no edit of the array can be concurrent with a write of the whole array, as earlier formats and clients make. */
+const merges = (history: History, session: SessionName): boolean => {
+  if (history.clients?.speaksOld) return false
+  const edits = deedsOf(history, session).writes.filter((op) => isEdit(op) && op.outcome !== 'absent')
+  const isEverywhere = (whole: Operation, edit: Operation) =>
+    whole.outcome === 'ok' &&
+    whole.need === whole.members &&
+    whole.returnedAt! + STALE_MS < (edit.array!.base ?? edit).invokedAt &&
+    history.losses.length === 0
+  const [merged, whole] = [true, false].map((is) => edits.filter((op) => isInNewFormat(history, op) === is))
+  return whole!.length === 0 || (merged!.length > 0 && whole!.every((w) => merged!.every((op) => isEverywhere(w, op))))
+}
+
+/** A draft function may run several times. If the call was answered, the last run counts. */
+const attemptsOf = (op: Operation): readonly ArrayDeed[] => {
+  const attempts = op.array?.attempts ?? []
+  return isKept(op) ? attempts.slice(-1) : attempts
+}
+
+const madeBy = (op: Operation, edit: string, id: string): boolean =>
+  op.array?.edit === edit && attemptsOf(op).some(({ changed }) => changed?.id === id)
+
+/** These hold in every format. */
+const strays = function* ({ list, possible }: ArrayView): Iterable<Violation> {
+  const inserted = new Set(possible.flatMap(attemptsOf).flatMap((deed) => deed.inserted))
+  for (const [at, { id, note, count }] of list.entries()) {
+    if (list.findIndex((each) => each.id === id) < at) yield violation('LIST-3', `${id} appears twice`)
+    if (!inserted.has(id)) yield violation('LIST-1', `nobody inserted ${id}`)
+    if (note !== undefined && !possible.some((op) => note === `m${op.n}` && madeBy(op, 'note', id)))
+      yield violation('LIST-3', `nobody gave ${id} the note ${note}`)
+    const most = possible.filter((op) => madeBy(op, 'count', id)).length
+    if (!(count <= most)) yield violation('LIST-3', `${id} has the count ${count} after ${most} increments`)
+  }
+}
+
+/** True if the region that made a write held all that its caller had read. */
+const isGrounded = (history: History, op: Operation): boolean => {
+  const base = op.array!.base ?? op
+  if (op.foundElsewhere || base.region !== op.region) return false
+  if (base === op && op.app === undefined && op.process === undefined) return true
+  return !isLostBetween(history, base, op) && !hasRefusals(history, op.region)
+}
+
+const mergeFaults = function* (history: History, view: ArrayView): Iterable<Violation> {
+  const { list, kept, possible } = view
+  const shown = new Map(list.map((element) => [element.id, element]))
+  const removed = new Set(possible.flatMap(attemptsOf).flatMap((deed) => deed.removed))
+  const grounded = kept.filter((op) => isGrounded(history, op))
+  // A replacement drops concurrent insertions.
+  const isReplaced = possible.some(({ array }) => array?.edit === 'clear')
+  for (const op of isReplaced ? [] : [...possible.filter(({ kind }) => kind === 'create'), ...kept])
+    for (const id of attemptsOf(op)[0]!.inserted)
+      if (!shown.has(id) && !removed.has(id)) yield violation('LIST-1', `${id} is missing, which nobody removed`)
+  for (const op of grounded) {
+    const { removed: gone, changed } = attemptsOf(op)[0]!
+    for (const id of gone) if (shown.has(id)) yield violation('LIST-2', `${id} is back, which step ${op.n} removed`)
+    const now = changed && shown.get(changed.id)
+    if (now && op.array!.edit === 'note' && now.note === changed.note)
+      yield violation('LIST-3', `${now.id} lacks the note of step ${op.n}`)
+  }
+  for (const { id, count } of list) {
+    // A draft assigns the number, which may replace concurrent increments.
+    if (possible.some((op) => madeBy(op, 'count', id) && !op.array!.base)) continue
+    const least = grounded.filter((op) => madeBy(op, 'count', id)).length
+    if (count < least) yield violation('LIST-3', `${id} has the count ${count} after ${least} increments`)
+  }
+  if (!possible.some(({ array }) => array?.edit === 'sort' || array?.edit === 'reverse')) yield* disorders(view)
+}
+
+/** The elements of one write keep their order. Only a writer that has read them can insert between them. */
+const disorders = function* ({ list, possible }: ArrayView): Iterable<Violation> {
+  const deeds = possible.flatMap(attemptsOf)
+  const ids = list.map(({ id }) => id)
+  for (const { inserted } of deeds) {
+    const places = inserted.map((id) => ids.indexOf(id)).filter((at) => at >= 0)
+    if (places.some((at, index) => at < (places[index - 1] ?? 0)))
+      yield violation('LIST-1', `${inserted.join(' ')} have changed their order`)
+    const hasRead = (id: string) =>
+      deeds.some((deed) => deed.inserted.includes(id) && deed.read.some((each) => inserted.includes(each)))
+    const stranger = ids.slice(places[0], places.at(-1) ?? 0).find((id) => !inserted.includes(id) && !hasRead(id))
+    if (stranger) yield violation('LIST-1', `${stranger} has come between ${inserted.join(' ')}`)
+  }
+}

@@ -1,0 +1,29 @@
+/** Checks that the later of two writes wins, and that it wins all the fields that they share. */
+import { deedsOf, isKept, violation } from '../expectations.js'
+import type { Checker, History, Operation } from '../history.js'
+import { isInNewFormat } from './formats.js'
+import { viewsOf } from './views.js'
+
+/** The hybrid clock may count on within a millisecond. */
+const COUNTED_MS = 100
+
+export const laterWrites: Checker = function* (history) {
+  const isNew = (op: Operation) => isInNewFormat(history, op)
+  for (const { where, session, data, kept, possible } of viewsOf(history)) {
+    if (data.left !== data.right && possible.every((op) => op.array?.edit !== 'pair' || isNew(op)))
+      yield violation('LATER-1', `${where} has left ${data.left} and right ${data.right}, which every write sets alike`)
+    if (deedsOf(history, session).all.some(({ hadWrongClock }) => hadWrongClock)) continue
+    for (const shown of possible.filter((op) => op.field && data[op.field] === op.value && isKept(op))) {
+      const later = kept.find((op) => op.field === shown.field && isLater(history, op, shown) && isNew(op))
+      if (later)
+        yield violation(
+          'LATER-1',
+          `${where} has ${shown.field} ${shown.value} of ${shown.returnedAt!.toFixed(0)} ms, not ${later.value} of ${later.invokedAt.toFixed(0)} ms`,
+        )
+    }
+  }
+}
+
+/** True if a write is later by every clock. */
+const isLater = ({ maxClockErrorMs }: History, op: Operation, other: Operation): boolean =>
+  op.invokedAt > other.returnedAt! + 2 * maxClockErrorMs + COUNTED_MS

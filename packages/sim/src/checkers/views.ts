@@ -1,0 +1,45 @@
+/** All data that users were shown or that regions held at the end, with the writes that it must and may show. */
+import {
+  deedsOf,
+  isSeenByQuorum,
+  isSeenLocally,
+  looks,
+  mayBePurged,
+  mustRemain,
+  observerOf,
+  possibleBy,
+  possibleFor,
+} from '../expectations.js'
+import type { History, Operation, SessionData, SessionName } from '../history.js'
+
+export interface View {
+  /** Names the session, the place and the time. */
+  readonly where: string
+  readonly session: SessionName
+  readonly data: SessionData
+  /** Writes that it must show, unless others have replaced them. */
+  readonly kept: readonly Operation[]
+  /** Writes that it may show. */
+  readonly possible: readonly Operation[]
+}
+
+export const viewsOf = function* (history: History): Iterable<View> {
+  for (const { op, seen } of looks(history)) {
+    const { session } = op
+    const [deeds, observer] = [deedsOf(history, session), observerOf(op)]
+    const isSeen = (write: Operation) =>
+      isSeenLocally(history, observer, write) || (op.kind === 'get' && isSeenByQuorum(history, observer, write))
+    const kept = deeds.writes.filter((write) => isSeen(write) && !mayBePurged(history, write, observer.wall))
+    const where = `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms: ${session.name}`
+    yield { where, session, data: seen.data, kept, possible: possibleFor(deeds, op) }
+  }
+  for (const { region, sessions, wall } of history.settled ?? [])
+    for (const session of history.sessions) {
+      const data = sessions.get(session.name)?.data
+      if (data === undefined) continue
+      const deeds = deedsOf(history, session)
+      const kept = deeds.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
+      const possible = possibleBy(deeds, Number.POSITIVE_INFINITY, region)
+      yield { where: `in ${region}, at the end, ${session.name}`, session, data, kept, possible }
+    }
+}
