@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { systemClock, systemRandom } from '@sojourn/core/internal'
 import { openRegion, visitRegion } from '@sojourn/region'
 import { decodeBackup } from '@sojourn/server/parts'
-import { fillStore, levelEngine, SealedEngine } from '@sojourn/store'
+import { copyOfRecords, fillStore, levelEngine, recordsIn, SealedEngine } from '@sojourn/store'
 import { afterEach, describe, expect, test } from 'vitest'
 import { closeOpened, open, refuses, temporary } from '../support/replica.js'
 import { until } from '../support/until.js'
@@ -113,6 +113,16 @@ describe('format 5', () => {
     await replica.rekey({ keys, active: 'second' })
     await replica.close()
     expect(await formatAt(location, { encryption })).toBe(5)
+  })
+
+  test.each([4, 5])('[FORMAT-3] a store of bare records of format %i, as from a topic, has it', async (maxFormat) => {
+    const replica = await open({ maxFormat })
+    await replica.update((await replica.create({})).id, { step: 'a' })
+    const records = []
+    for await (const rows of replica.rows()) records.push(...recordsIn(rows))
+    const location = await temporary()
+    await fillStore(levelEngine, location, copyOfRecords(records), { isForeign: true })
+    expect(await formatAt(location)).toBe(maxFormat)
   })
 
   test('[FORMAT-1] [FORMAT-2] waits for every process of the region, and no command brings it', async () => {

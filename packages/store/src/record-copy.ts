@@ -1,5 +1,13 @@
 /** Converts between the copy of a store and plain records, for copies that are kept outside of Sojourn. */
-import { decodeRecord, OWN_LIMITS, type Row, type SessionKey, SojournError } from '@sojourn/core/internal'
+import {
+  decodeRecord,
+  documentFormatOf,
+  FORMATS,
+  OWN_LIMITS,
+  type Row,
+  type SessionKey,
+  SojournError,
+} from '@sojourn/core/internal'
 import {
   decodeRecordRow,
   encodeRecordRow,
@@ -9,6 +17,7 @@ import {
   rowOf,
   STATE_KEY,
 } from './record-row.js'
+import { formatRows } from './store-format.js'
 
 export type EncodedRecord = readonly [key: SessionKey, encoded: Uint8Array]
 
@@ -33,6 +42,8 @@ export const recordsIn = (rows: readonly Row[]): EncodedRecord[] =>
  * @example await fillStore(levelEngine, './data/eu', copyOfRecords(records), { isForeign: true })
  */
 export const copyOfRecords = async function* (records: readonly EncodedRecord[]): AsyncGenerator<readonly Row[]> {
+  const isNew = ([, encoded]: EncodedRecord) => documentFormatOf(decodeRecord(encoded, OWN_LIMITS)) === 2
+  if (records.some(isNew)) yield formatRows(FORMATS.newest)
   for (let start = 0; start < records.length; start += CHUNK_ROWS)
     yield records.slice(start, start + CHUNK_ROWS).map(([key, encoded], at) => {
       const rowKey = recordRowKey(key)
