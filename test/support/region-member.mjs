@@ -1,17 +1,25 @@
 // A process or thread that joins a region, and makes the calls that a test sends (see region-member.ts).
 import { parentPort } from 'node:worker_threads'
-import { openRegion } from '@sojourn/region'
+
+const { openRegion } = await import(process.env.REGION_MODULE ?? '@sojourn/region')
 
 const send = (message) => (parentPort ? parentPort.postMessage(message) : process.send(message))
 
 let region
 const plain = (result) => (result?.data ? { id: result.id, data: result.data } : result)
 
+/** Calls that are no methods, or whose arguments cannot be sent. */
+const OTHERS = {
+  open: async (options) => {
+    region = await openRegion(options)
+  },
+  address: () => region.address,
+  push: (id, item, options) => region.update(id, ({ cart }) => void cart.push(item), options),
+}
+
 const answer = async ({ request, name, args }) => {
   try {
-    if (name === 'open') region = await openRegion(...args)
-    const result = name === 'open' ? undefined : plain(await region[name](...args))
-    send({ request, result })
+    send({ request, result: plain(await (OTHERS[name] ? OTHERS[name](...args) : region[name](...args))) })
   } catch ({ code, message, mayHaveApplied }) {
     send({ request, error: { code, message, mayHaveApplied } })
   }

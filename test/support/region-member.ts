@@ -71,13 +71,21 @@ const memberOn = async (
   return { pid: channel.pid, call, signal: (signal) => void channel.kill(signal), close }
 }
 
-/** @param command a program that runs Node.js, such as `unshare` with its options */
+/**
+ * @param command a program that runs Node.js, such as `unshare` with its options
+ * @param module the URL of another build of `@sojourn/region`
+ */
 export const startMember = (
   options: Omit<RegionOptions, 'ports'>,
   command: readonly string[] = [],
+  module?: string,
 ): Promise<MemberProcess> => {
   const [program, ...args] = [...command, process.execPath, CHILD]
-  const child = spawn(program!, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'], serialization: 'advanced' })
+  const child = spawn(program!, args, {
+    stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+    serialization: 'advanced',
+    env: { ...process.env, REGION_MODULE: module },
+  })
   const channel = {
     pid: child.pid!,
     send: (message: object) => void child.send(message),
