@@ -228,6 +228,7 @@ describe('[CFG-2] a wrong setting names itself, its value, and what is allowed',
       idleTimeout: 600_000,
       maxLifetime: 600_000,
       atomic: [],
+      merge: [],
       atLimit: 'endOldest',
     })
     // Other settings are kept.
@@ -238,6 +239,7 @@ describe('[CFG-2] a wrong setting names itself, its value, and what is allowed',
       maxLifetime: 600_000,
       touchGranularity: 1_000,
       atomic: ['/user'],
+      merge: [],
       maxPerSubject: 5,
       atLimit: 'refuse',
     })

@@ -144,8 +144,8 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'say-what-a-server-does-not-know',
     'a client sends the list of new objects to a server that speaks the older version',
     'wire/dist/client-needs.js',
-    "['objects', 'providerSessions',",
-    "['providerSessions',",
+    "['objects', 'lists',",
+    "['lists',",
     50,
   ),
   mutation(

@@ -263,7 +263,7 @@ export const MUTATIONS: readonly Mutation[] = [
     what: 'an edit is made in the object that is in its place now, not in the one that was read',
     edits: [
       {
-        file: 'core/dist/document/mutate.js',
+        file: 'core/dist/document/place.js',
         find: 'if (within && !objects.some(',
         replace: 'if (false && !objects.some(',
       },
