@@ -71,7 +71,7 @@ it('[LATER-1] [LIST-6] of two creations under one id, the later wins each field,
   await using regions = await openRegions(['eu', 'us'], { maxClockSkew: '1d', ports: { clock } })
   const { eu, us } = regions
   const [plain, declared, adopted] = [{ id: 'plain' }, { id: 'declared', merge: ['/cart'] }, { id: 'adopted' }]
-  await until(() => [eu, us].every((region) => region.status().format.current === 5), 'format 5')
+  await until(() => [eu, us].every((region) => region.status().format?.current === 5), 'format 5')
   await regions.cutAll()
   for (const options of [plain, declared, adopted]) {
     await eu.create({ cart: ['eu'] }, options)
