@@ -74,7 +74,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'client/dist/calls.js',
     'call.wasElsewhere = true;',
     ';',
-    1_000,
+    30,
   ),
   mutation(
     'wait-for-ever',
@@ -121,7 +121,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'changes are sent one frame late if answers are waiting',
     'gateway/dist/connection.js',
     'if (this.#changed.length === 0)',
-    'if (this.#changed.length === 0 || this.#out.length > 0)',
+    'if (this.#changed.length === 0 || this.#batch.out.length > 0)',
     400,
   ),
   mutation(

@@ -140,10 +140,10 @@ class Deeds {
 
   /** Calls that are known to have ended the session by then. */
   endsKept(by: number, id?: string): Operation[] {
-    return this.all.filter(
-      (op) =>
-        ((op.kind === 'end' && op.wasAlive === true) || this.#isRotated(op, id)) && isKept(op) && op.returnedAt! < by,
-    )
+    // An end that finds no live session counts, too, unless its id may have been superseded or taken again.
+    const hasOneId = !this.session.ownId && !this.all.some(({ kind }) => kind === 'rotate')
+    const ends = (op: Operation) => op.kind === 'end' && (op.wasAlive === true || hasOneId)
+    return this.all.filter((op) => (ends(op) || this.#isRotated(op, id)) && isKept(op) && op.returnedAt! < by)
   }
 
   /** Rotation ends the session of an id that a client chose, and otherwise only the id that was used. */

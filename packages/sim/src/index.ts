@@ -1,4 +1,5 @@
 /** The entry point of `@sojourn/sim`. */
+export { AIMED_BUGS, aimedAt } from './aims.js'
 export type { Door } from './calls.js'
 export { CHECKERS } from './checkers/index.js'
 export { clientPlanOf } from './client-swarm.js'
@@ -31,3 +32,4 @@ export { runScenario, ScenarioError } from './scenario.js'
 export { planOf } from './swarm.js'
 export { Users } from './users.js'
 export { boundsOf, LIMITS } from './world.js'
+export { PLANS, type WorldKind } from './worlds.js'

@@ -1,4 +1,5 @@
 /** A process that plays worlds with a bug until a checker notices. */
+import { aimedAt } from './aims.js'
 import type { Violation } from './history.js'
 import { runPlan } from './run.js'
 import { PLANS, STORIES, type StoryKind, type WorldKind } from './worlds.js'
@@ -6,7 +7,8 @@ import { PLANS, STORIES, type StoryKind, type WorldKind } from './worlds.js'
 /** Runs worlds until one breaks a rule, and reports their number and the rule. Started as a child process. */
 const [within = '100', kind] = process.argv.slice(2)
 const play = (seed: number): Promise<{ readonly violations: readonly Violation[] }> =>
-  STORIES[kind as StoryKind]?.(seed) ?? runPlan(PLANS[kind as WorldKind](seed))
+  STORIES[kind as StoryKind]?.(seed) ??
+  runPlan(aimedAt(process.env.SOJOURN_SIM_MUTATION!, PLANS[kind as WorldKind](seed)))
 const report = (found: { seeds: number; rule: string; what: string } | undefined) =>
   process.stdout.write(`${JSON.stringify(found ?? null)}\n`)
 

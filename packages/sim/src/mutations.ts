@@ -65,7 +65,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'replica/dist/peering/inbound.js',
     'Math.max(progress.through(feed), assumed.get(feed) ?? 0) < through',
     'false',
-    600,
+    30,
   ),
   mutation(
     'one-link-after-the-other',
@@ -176,7 +176,7 @@ export const MUTATIONS: readonly Mutation[] = [
         replace: 'raise(known.vector, feed, through);',
       },
     ],
-    within: 600,
+    within: 30,
   },
   mutation(
     'a-majority-of-half',
@@ -336,7 +336,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'store/dist/checkpoint.js',
     'const keys = [...this.#unchecked.keys()];',
     'const keys = [...this.#unchecked.keys()]; await into.write([{ type: "put", key: STATE_KEY, value: encodeState(state(through)) }], true); await journal.drop(through);',
-    400,
+    30,
   ),
   mutation(
     'forget-what-changed-during-a-checkpoint',

@@ -1,0 +1,76 @@
+/** Situations that some seeded bugs need, and that only one random world in hundreds has. */
+import { waysBetween } from './network.js'
+import type { FaultStep, OperationKind, OperationStep, Plan, Step } from './plan.js'
+
+const call = (at: number, region: string, kind: OperationKind, more?: Partial<OperationStep>): OperationStep => ({
+  do: kind,
+  at,
+  n: Math.round(at),
+  client: more?.app ? `${more.app}.u1` : `user of ${region}`,
+  region,
+  slot: 0,
+  read: 'local',
+  write: 'local',
+  ...more,
+})
+
+const fault = (at: number, region: string, kind: FaultStep['fault'], ms: number, more?: Partial<FaultStep>): Step => ({
+  do: 'fault',
+  at,
+  fault: kind,
+  region,
+  ms,
+  ...more,
+})
+
+const alone = ({ regions }: Plan, region: string): Step =>
+  fault(2_000, region, 'partition', 15_000, { ways: waysBetween([region], regions), reset: true })
+
+const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at))
+
+const EVERYWHERE = { write: 'all', timeoutMs: 5_000 } as const
+
+/** The steps after the creation of a session, by the name of the bug. */
+const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
+  'count-an-ack-twice': (plan, last) => [
+    alone(plan, last),
+    ...times(8, (at) => call(3_000 + 200 * at, 'ap', 'add', EVERYWHERE)),
+    call(6_000, last, 'get'),
+  ],
+  // eu has the end from ap, and leaves it out on its link, because ap seems to be linked with the last region.
+  'claim-without-needs': (_, last) => [
+    fault(2_000, 'ap', 'one-way', 2_500, { ways: [`ap>${last}`] }),
+    call(2_100, 'ap', 'end'),
+    call(2_500, 'eu', 'end', EVERYWHERE),
+    call(3_500, last, 'get'),
+  ],
+  'drop-the-journal-before-its-rows': (plan) => [
+    alone(plan, 'ap'),
+    ...times(300, (at) => call(2_100 + 50 * at, 'ap', 'add')),
+    ...times(20, (at) => fault(2_500 + 700 * at, 'ap', 'crash-in-call', 100, { amount: 1 + ((plan.seed + at) % 20) })),
+  ],
+  'believe-the-second-server': ({ clients }) => {
+    const app = 'app-1'
+    const [first, ...others] = clients!.apps[app]!.regions
+    return [
+      ...others.map((region) => fault(2_000, region, 'disk-full', 5_000)),
+      { do: 'client-fault', at: 2_500, fault: 'answer-crash', app, region: first!, ms: 8_000, amount: 1, before: true },
+      call(2_501, '', 'end', { app }),
+    ]
+  },
+}
+
+export const AIMED_BUGS: readonly string[] = Object.keys(AIMS)
+
+/** The world of a plan, with the steps that a bug needs in place of its own. The same plan for other bugs. */
+export const aimedAt = (bug: string, plan: Plan): Plan => {
+  const aimed = AIMS[bug]?.(plan, plan.regions.at(-1)!)
+  if (aimed === undefined) return plan
+  const steps = [call(1_000, 'ap', 'create', EVERYWHERE), ...aimed].sort((a, b) => a.at - b.at)
+  return {
+    ...plan,
+    steps,
+    faults: [...new Set(steps.flatMap((step) => (step.do === 'fault' ? step.fault : [])))],
+    endsAt: 20_000,
+  }
+}
