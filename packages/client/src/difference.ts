@@ -3,8 +3,8 @@ import { isSojournError } from '@sojourn/core'
 import {
   checkTop,
   childOf,
+  contentOf,
   dataKeys,
-  editsFor,
   isPlainObject,
   pointerSet,
   sameValue,
@@ -19,7 +19,7 @@ type Plain = Record<string, unknown>
 
 /** @throws INVALID_DATA if no session can hold the data */
 export const checkData = (data: unknown): Plain => {
-  editsFor(data, { maxDepth: MAX_DEPTH })
+  contentOf(checkTop(data), '', { maxDepth: MAX_DEPTH })
   return data as Plain
 }
 

@@ -54,7 +54,7 @@ export {
 export { cutOff, cutSession, elevateSession, rotateSecret, succeedSession } from './decide-identity.js'
 export { decodeChange, type EncodedChange, encodeChange } from './document/change.js'
 export type { Conflict } from './document/conflict.js'
-export { type DiffOptions, diff } from './document/diff.js'
+export { type DiffOptions, diff, editsFor } from './document/diff.js'
 export type { Edit } from './document/edit.js'
 export {
   applyChange,

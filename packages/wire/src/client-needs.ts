@@ -57,7 +57,7 @@ export const without = (said: FromClient, capability: ClientCapability): FromCli
   return { ...said, choices: { ...Object.fromEntries(choices), ...(auth && { auth: known }) } } as FromClient
 }
 
-const DISPENSABLE: readonly ClientCapability[] = ['objects', 'providerSessions', 'formerLogins', 'routing', 'lists']
+const DISPENSABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerSessions', 'formerLogins', 'routing']
 
 /**
  * Adapts a message to the server's limits and capabilities. Overlong ids are shortened, because the server would refuse
