@@ -31,7 +31,9 @@ beforeAll(async () => {
   await output('git', ['archive', '--output', `${checkout}.tar`, EARLIER_COMMIT], { cwd: ROOT })
   await output('tar', ['-xf', `${checkout}.tar`], { cwd: checkout })
   await output('npm', ['ci', '--ignore-scripts', '--no-audit'], { cwd: checkout })
-  await output('npm', ['run', 'build', '--', 'packages/region'], { cwd: checkout })
+  // The build reads the options of all these.
+  const packages = ['region', 'express', 'identity', 'engines'].map((name) => `packages/${name}`)
+  await output('npm', ['run', 'build', '--', ...packages], { cwd: checkout })
 }, BUILDING_MS)
 
 const opened = new Opened()

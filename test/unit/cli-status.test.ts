@@ -32,6 +32,13 @@ it('[CLI-1] status shows what a region has lost for good', async () => {
   expect(aside).toBe('')
 })
 
+it('[FORMAT-1] status says why a region keeps its format', async () => {
+  const status = statusOf(['eu'])
+  const format = { current: 4, reasons: ['"us" is not linked'] }
+  const { text } = await show({ ...status, replica: { ...status.replica, format } })
+  expect(text).toContain('eu keeps format 4, in which arrays do not merge: "us" is not linked')
+})
+
 it('[CLI-3] status names the regions that nobody could ask', async () => {
   const { aside } = await show(statusOf(['eu', 'us', 'ap']))
   expect(aside).toMatch(/^sojourn: not asked: ap, us\. Set admin\.peers/)

@@ -45,6 +45,11 @@ describe('[CON-7] the verdict', () => {
     expect(titles(region('eu', fault), region('us'))).toEqual([title])
   })
 
+  it('[FORMAT-1] notes a format that is held back, which is no fault', () => {
+    const eu = region('eu', { replica: { format: { current: 4, reasons: ['maxFormat is 4'] } } })
+    expect(titles(eu, region('us'))).toEqual(['good: Both regions are healthy', 'muted: eu keeps format 4'])
+  })
+
   it('tells a region that is gone from one whose admin address is missing', () => {
     const us = { name: 'us', samples: [], servers: [], why: 'no answer' }
     const missing = 'us is linked, but its figures are missing'
