@@ -2,7 +2,8 @@
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import {
-  assignedAt,
+  arrayTokensOf,
+  assignedFor,
   CALLS,
   checkCall,
   checkHandle,
@@ -18,6 +19,7 @@ import {
   SUBJECT_RULE,
   subjectText,
   tokensIn,
+  writeIdOf,
 } from '@sojourn/core/edge'
 import type {
   AnyData,
@@ -57,6 +59,12 @@ const ARGUMENTS: { readonly [name in Parameter]: (given: never, options: CallOpt
 }
 
 type Draft<T extends object> = Extract<Update<T>, (draft: T) => unknown>
+
+/** One run of a draft function. */
+interface DraftRun {
+  readonly read: ReadSession
+  readonly result: ReturnType<typeof runDraft>
+}
 
 /**
  * The session API of a server, over the network.
@@ -128,18 +136,20 @@ export class Client extends SessionCalls implements AsyncDisposable {
     checkId(id)
     checkCall('update', options)
     const deadline = this.#transport.deadline(optionalDuration(options?.timeout, 'timeout'))
+    const draft = (writeIdOf(options)?.draft ?? {}) as { run?: DraftRun }
+    const send = ({ read: { data, written }, result }: DraftRun, step?: 'last'): Promise<Session<T>> => {
+      const condition = this.#transport.isGranted ? { ...options, unlessAfter: written } : options
+      return this.#replace<T>(id, data, result.next, result.isAssigned, condition, { deadline, step })
+    }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
       if (read === undefined) throw new SojournError('SESSION_NOT_FOUND', 'no live session has this id here')
-      const { data, written } = read
-      const { next, isAssigned } = runDraft(data, edit)
-      const condition = this.#transport.isGranted ? { ...options, unlessAfter: written } : options
-      return this.#replace<T>(id, data, next, isAssigned, condition, { deadline, step })
+      draft.run = { read, result: runDraft(read.data, edit) }
+      return send(draft.run, step)
     }
-    let made: Promise<Session<T>> | Promise<Promise<Session<T>>> = this.#transport.read(
-      id,
-      { deadline, step: 'first' },
-      (read) => write(read, 'last'),
-    )
+    // A previous owner may have made the write. The function must not run on its own change then.
+    let made: Promise<Session<T>> | Promise<Promise<Session<T>>> = draft.run
+      ? send(draft.run)
+      : this.#transport.read(id, { deadline, step: 'first' }, (read) => write(read, 'last'))
     for (;;)
       try {
         return await made
@@ -166,16 +176,16 @@ export class Client extends SessionCalls implements AsyncDisposable {
   ): Promise<Session<T>> {
     checkId(id)
     checkCall('replace', options)
-    const rule = isAssigned ?? (options?.assigned && assignedAt(options.assigned))
+    const rule = isAssigned ?? assignedFor(options)
     return this.#replace<T>(id, options?.base, checkTop(next), rule, options)
   }
 
-  /** Sends only the difference from `base`, and the identities of the objects that contain it. */
+  /** Sends only the difference from `base`, and the identities of the objects and arrays that contain it. */
   #replace<T extends object>(
     id: string,
     base: object | null | undefined,
     next: object,
-    isAssigned: IsAssigned | undefined,
+    isAssigned: IsAssigned,
     options: ReplaceOptions | undefined,
     timed?: Timed,
   ): Promise<Session<T>> {
@@ -186,7 +196,10 @@ export class Client extends SessionCalls implements AsyncDisposable {
     const written = difference(base, next, { atomic, isAssigned })
     const read = tokensIn(base, written.base)
     const within = read.length === 0 ? undefined : read.map(([path, object]) => ({ path, object }))
-    return send(written.next, { ...options, base: written.base, assigned: written.assigned, within })
+    const tokens = arrayTokensOf(written.base)
+    const origins = written.origins.map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
+    const lists = tokens.length > 0 && this.#transport.hasLists !== false ? { tokens, origins } : undefined
+    return send(written.next, { ...options, base: written.base, assigned: written.assigned, within, lists })
   }
 
   override async isLive(handle: SessionKey): Promise<boolean> {

@@ -1,10 +1,11 @@
 /** One call of the session API as a value. It is built once, and is the only place that finds its key and options. */
 import type { AtOnce } from './at-once.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
-import type { IsAssigned } from './document/diff.js'
+import type { IsAssigned } from './document/lineage.js'
 import { hasHandleForm, type SessionKey, sessionKey } from './key.js'
 import type { CreateOptions, EndSubjectOptions, ReadOptions, ReplaceOptions } from './options.generated.js'
 import type { SessionApi } from './session.js'
+import type { TurnCalls } from './turn.js'
 
 /** The options of all calls. Unchecked until a replica or a client makes the call. */
 export type CallOptions = CreateOptions & EndSubjectOptions & ReadOptions & ReplaceOptions
@@ -133,4 +134,4 @@ class Calls {
 }
 
 /** Passes every call of the session API to one function. Subclasses add `lifetimes`. */
-export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi
+export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi & TurnCalls

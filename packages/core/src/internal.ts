@@ -4,7 +4,7 @@ export { type AtOnce, andThen, attempt, type MaybePromise } from './at-once.js'
 export { VERSION } from './build.js'
 export { ByteReader, ByteWriter } from './bytes.js'
 export { Call, type CallOptions } from './call.js'
-export { CALL_OPTIONS, DEFAULT_END_REASON } from './call-options.js'
+export { CALL_OPTIONS, DEFAULT_END_REASON, TURN_STEPS } from './call-options.js'
 export {
   CALL_NAMES,
   CALLER,
@@ -54,7 +54,9 @@ export {
 export { cutOff, cutSession, elevateSession, rotateSecret, succeedSession } from './decide-identity.js'
 export { deviceName } from './device-name.js'
 export { decodeChange, type EncodedChange, encodeChange } from './document/change.js'
-export { assignedIn, type DiffOptions, diff, type Edit, type IsAssigned } from './document/diff.js'
+export type { Conflict } from './document/conflict.js'
+export { type DiffOptions, diff, editsFor } from './document/diff.js'
+export type { Edit } from './document/edit.js'
 export {
   applyChange,
   type Context,
@@ -68,9 +70,11 @@ export {
   readiness,
   type Seen,
 } from './document/fold.js'
-export { READ_OBJECTS, type ReadObjects, readObjectsOf, TOKEN_BYTES, tokensOf } from './document/identity.js'
+export { identifyArrays, identifyAt, TOKEN_BYTES, tokensOf } from './document/identity.js'
 export { incrementEdits } from './document/increment.js'
+export { assignedBy, type IsAssigned, type Lineage, ORIGINS } from './document/lineage.js'
 export {
+  isList,
   isMap,
   type LiveMap,
   type LiveOp,
@@ -101,6 +105,7 @@ export { durationMs, parseDuration, shortPeriod, shortTimeout, warnOfShort } fro
 export * from './edge.js'
 export { asUncertain, httpStatusOf, parseError } from './errors.js'
 export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind, PARTIAL_SUFFIX } from './event-sink.js'
+export { FORMATS } from './formats.js'
 export {
   type Authentication,
   compareAuthentications,
@@ -175,6 +180,7 @@ export {
   type SettingsOf,
   shared,
 } from './option-table.js'
+export type { TurnOptions } from './options.generated.js'
 export {
   checkOptions,
   type OptionFault,
@@ -196,6 +202,8 @@ export {
 } from './provider-session.js'
 export { answer, fail, quorumUnmet, regionsNeeded, startTally, type Tally, type Verdict, verdict } from './quorum.js'
 export {
+  type DocumentFormat,
+  documentFormatOf,
   dueAt,
   type EndedRecord,
   expiresAt,
@@ -226,6 +234,7 @@ export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule 
 export { compareStamps, nextStamp, type Stamp, stampText } from './stamp.js'
 export { systemPause } from './system.js'
 export { type Deferred, deferred, nextTurn, OpenWork, type Pause, pause, sleep, Task } from './task.js'
+export { GRANTED, TURN_CLAIM_MS, TURN_LEASE_MS, type TurnCalls } from './turn.js'
 export { type Ancestor, type FeedId, type Held, heldThrough, raise, resumeFrom, type Vector } from './vector.js'
 export { versionHash } from './version-hash.js'
 export { warnDeprecated, warnOnce } from './warning.js'

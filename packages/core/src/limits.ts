@@ -37,6 +37,8 @@ export const LIMITS = {
     8 * MB,
     'Encoded bytes of sessions whose writes wait for other regions. Beyond it: `OVERLOADED`',
   ),
+  maxTurns: limit(20_000, 'Requests that have or await a turn (`lock`). Beyond it: `OVERLOADED`'),
+  maxTurnsPerSession: limit(256, 'Requests of one session that await their turn. Beyond it: `OVERLOADED`', 4_096),
   maxTimeoutMs: limit(60_000, 'Milliseconds: the longest `timeout` that a call may give'),
   maxPendingFrames: limit(1_024, 'Received frames of one link that are not yet committed'),
   maxRecentCommits: limit(
@@ -46,6 +48,7 @@ export const LIMITS = {
   maxRecentBytes: limit(8 * MB, 'Bytes of those commits'),
   maxCacheEntries: limit(50_000, 'Sessions cached in memory'),
   maxCacheBytes: limit(24 * MB, 'Encoded bytes of those sessions'),
+  maxConflictPointers: limit(64, 'Fields whose lost edits are counted in the status. A new one replaces the rarest'),
   maxVectorFeeds: limit(64, 'Feeds whose progress is remembered. Forgetting one costs a longer catch-up'),
   maxHandshakes: limit(256, 'Unauthenticated connections of peers. A new one closes the one that was silent longest'),
   maxHandshakesPerAddress: limit(64, 'Unauthenticated connections from one address (IPv6: one /64 network)'),

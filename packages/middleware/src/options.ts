@@ -1,6 +1,7 @@
 /** The options of sessions in web frameworks, and their checks. */
 import { types } from 'node:util'
 import {
+  type AnyData,
   type Clock,
   DURATION_OR_ZERO_RULE,
   DURATION_RULE,
@@ -38,9 +39,14 @@ export type { KeyValueOptions, MiddlewareOptions } from './options.generated.js'
 export const DATA_OPTIONS = {
   counters: option(pointersRule('/views'), [], 'JSON pointers of integers whose concurrent increments add up'),
   atomic: option(
-    pointersRule('/user'),
+    pointersRule('/user', true),
     [],
-    'JSON pointers of objects that merge as a whole, as arrays do. Added to those of `sessions`',
+    "JSON pointers of objects and arrays that are one value; `''` for the whole session. Added to those of `sessions`",
+  ),
+  merge: option(
+    pointersRule('/cart', true),
+    [],
+    'JSON pointers of arrays and objects that always merge, also when they are assigned. Added to those of `sessions`',
   ),
   subject: optional(
     typedOption<SubjectOf>('SubjectOf', FUNCTION_RULE),
@@ -53,6 +59,12 @@ export const DATA_OPTIONS = {
     'none',
   ),
 }
+
+export const LOCK_TIMEOUT = option(
+  DURATION_RULE,
+  '10s',
+  'How long a request waits for its turn before it fails with status 503',
+)
 
 const METHODS = ['serializeAll', 'clearAll', 'readAll'] as const
 
@@ -70,6 +82,15 @@ export const MIDDLEWARE_OPTIONS = {
     'The options of `sessionCookie`, or its result',
   ),
   ...DATA_OPTIONS,
+  lock: option(
+    typedOption<boolean | ((request: AnyData) => boolean)>('boolean | ((request: AnyData) => boolean)', {
+      allowed: 'true, false, or a function of the request',
+      takes: (value) => typeof value === 'boolean' || typeof value === 'function',
+    }),
+    false,
+    'Requests of one session take turns within the region: all, or those for which a function returns true',
+  ),
+  lockTimeout: LOCK_TIMEOUT,
   fields: option(
     listRule(textRule('the name of a field'), { allowed: "an array of names, such as ['flash']" }),
     [],

@@ -5,6 +5,7 @@ import {
   choiceRule,
   DURATION_OR_ZERO_RULE,
   DURATION_RULE,
+  FORMATS,
   group,
   isAddress,
   LEVEL_RULE,
@@ -99,7 +100,20 @@ export const SESSION_OPTIONS = {
     'A use that extends the session by less is not written, so a session may live this much longer. With 0, every use is written',
     '5 % of the idle timeout',
   ),
-  atomic: shared(option(pointersRule('/user'), [], 'JSON pointers of objects that merge as a whole, as arrays do')),
+  atomic: shared(
+    option(
+      pointersRule('/user', true),
+      [],
+      "JSON pointers of objects and arrays that are one value; `''` for the whole session",
+    ),
+  ),
+  merge: shared(
+    option(
+      pointersRule('/cart', true),
+      [],
+      'JSON pointers of arrays and objects that always merge, also when they are assigned',
+    ),
+  ),
   maxPerSubject: shared(optional(wholeRule(1), 'How many sessions a subject may have', 'no limit')),
   atLimit: shared(
     option(
@@ -219,6 +233,11 @@ export const REPLICA_OPTIONS = {
     typedOption<Fsync>('Fsync', choiceRule<Fsync>(['always', 'everysec', 'never'])),
     'everysec',
     'When writes are synced to the disk. A power cut can take nothing (`always`), the last second (`everysec`), or more (`never`)',
+  ),
+  maxFormat: option(
+    wholeRule(FORMATS.first, FORMATS.newest),
+    FORMATS.newest,
+    'The latest format to switch to. With 4, arrays do not merge, and you can return to a version without this option',
   ),
   erasureInterval: option(
     DURATION_RULE,

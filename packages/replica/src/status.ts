@@ -14,7 +14,7 @@ const DOWN = {
   capabilities: [],
 } as const
 
-export const statusOf = (runtime: Runtime): ReplicaStatus => {
+export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
   const { settings, store, progress, links, writes, reads, subjects, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)
@@ -41,6 +41,8 @@ export const statusOf = (runtime: Runtime): ReplicaStatus => {
     recentBytes: store.tail.bytes,
     store: store.figures,
     losses: runtime.losses.length > 0 ? [...runtime.losses] : undefined,
+    format: links.format.status,
+    conflicts: runtime.conflicts.byPointer,
     events: runtime.outbox.status,
     encryption: runtime.rekey?.status,
     unauthenticated: { ...links.unauthenticated },
@@ -50,6 +52,7 @@ export const statusOf = (runtime: Runtime): ReplicaStatus => {
       ...totals,
       refused: { ...totals.refused },
       repaired: { ...totals.repaired },
+      conflicts: runtime.conflicts.total,
       rotten: totals.corrupt,
       reused: runtime.automaticEnds.reused,
       expiredYoung: runtime.reaper.expiredYoung,

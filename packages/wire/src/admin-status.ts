@@ -121,6 +121,17 @@ const replica = struct({
   }),
   /** Data that was lost before the store was opened and that no other region has, described for people. */
   losses: maybe(list(text())),
+  /** Undefined for earlier versions, and for a process that runs no shard. */
+  format: maybe(
+    struct({
+      /** The format of the store. From 5 on, arrays merge and the later write wins. */
+      current: count,
+      /** The reasons why it is not the newest, for people. */
+      reasons: list(text()),
+    }),
+  ),
+  /** Lost edits since the replica was opened, for the pointers with the most. */
+  conflicts: maybe(record(count)),
   /** Undefined without the options `events` and `archive`. */
   events: maybe(events),
   /** Undefined for a store without encryption. */
@@ -147,6 +158,8 @@ const replica = struct({
   certificateExpiresAt: maybe(figure),
   /** Commits that wait for the disk, and writes and reads that wait for other regions. */
   pending: struct({ commits: count, writes: count, reads: count }),
+  /** Requests that have a turn (`lock`) or wait for one; since opening, those refused by a limit, and those that fell silent. */
+  turns: maybe(struct({ held: count, waiting: count, refused: count, expired: count })),
   /** Since the replica was opened. */
   totals: struct({
     commits: count,
@@ -164,6 +177,8 @@ const replica = struct({
     corrupt: count,
     /** @deprecated The former name of `corrupt`. */
     rotten: maybe(count),
+    /** Edits that concurrent writes have overwritten or dropped. */
+    conflicts: maybe(count),
     /** Uses of a superseded id after its grace. */
     reused: maybe(count),
     /** Sessions that expired younger than twice their idle timeout. */

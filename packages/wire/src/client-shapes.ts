@@ -16,6 +16,7 @@ import {
   MAX_SID_CHARS,
   MAX_SUBJECT_CHARS,
   TOKEN_BYTES,
+  TURN_STEPS,
 } from '@sojourn/core/internal'
 import { MAX_REGION_BYTES } from './region-name.js'
 import {
@@ -46,7 +47,7 @@ const MAX_PATH_BYTES = MAX_POINTER_BYTES
 /** Regions in one answer. */
 const MAX_REGIONS = 1_024
 
-/** Pointers in one `replace` (counters, assigned) and in one write (atomic). */
+/** Pointers in one `replace` (counters, assigned) and in one write (atomic, merge). */
 export const MAX_COUNTERS = 1_024
 export const MAX_ASSIGNED = 1_024
 export const MAX_ATOMIC = 64
@@ -81,6 +82,8 @@ const write = { write: level, timeoutMs: uint }
 const update = { ...write, touch: flag, idleTimeoutMs: uint }
 /** Subtrees that are one register each. */
 const atomic = list(path, MAX_ATOMIC)
+/** Subtrees in which everything merges. */
+const merge = list(path, MAX_ATOMIC)
 const written = text(MAX_WRITTEN_BYTES)
 export const subject = text(MAX_SUBJECT_BYTES)
 const device = text(MAX_DEVICE_BYTES)
@@ -102,7 +105,7 @@ const writeId = struct({
 export const reads = sparse({ read: level, timeoutMs: uint, after: written })
 const writes = sparse(write)
 export const updates = sparse({ ...update, writeId })
-export const patches = sparse({ ...update, atomic, writeId })
+export const patches = sparse({ ...update, atomic, writeId, merge })
 /** An object's identity: see `tokensOf` of @sojourn/core. */
 export const object = hex(TOKEN_BYTES)
 /**
@@ -116,6 +119,12 @@ export const replacements = sparse({
   /** The position of the session as it was read. If it has changed since, the write fails with SESSION_CHANGED. */
   unlessAfter: written,
   writeId,
+  merge,
+  /**
+   * `tokens`: the arrays of the base, as the client read them. `origins`: the arrays that were changed by element, with
+   * the place in the base of each element, counted from 1; 0 if the client does not know it.
+   */
+  lists: struct({ tokens: list(object), origins: list(struct({ path, from: list(uint) })) }),
 })
 /** `shard`: between the processes of a region, the shard whose sessions `endAll` ends. */
 export const ends = sparse({ ...write, reason: word(END_REASONS), shard: uint })
@@ -129,6 +138,7 @@ export const creates = sparse({
   ...login,
   loggedInAt: uint,
   writeId,
+  merge,
 })
 export const elevations = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId })
 export const rotations = sparse({ ...write, graceMs: uint, writeId })
@@ -144,6 +154,8 @@ export const subjectEnds = sparse({
   ifKnown: flag,
   shard: uint,
 })
+export const turns = sparse({ step: word(TURN_STEPS), ticket: instance, pollMs: uint, place: uint })
+export type TurnChoices = Of<typeof turns>
 export type ReadChoices = Of<typeof reads>
 export type WriteChoices = Of<typeof writes>
 export type UpdateChoices = Of<typeof updates>
@@ -156,7 +168,7 @@ export type EndChoices = Of<typeof ends>
 export type SubjectEndChoices = Of<typeof subjectEnds>
 
 export const answered = { createdAt: uint, expiresAt: uint, data }
-/** `objects`: the identities of the objects in the data, in the order of `objectsIn` of @sojourn/core. */
+/** `objects`: the identities of the objects and arrays in the data: see `tokensOf` of @sojourn/core. */
 export const shown = { ...answered, objects: list(object) }
 
 const auth = struct({ time: uint, acr: optional(acr), amr })

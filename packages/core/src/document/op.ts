@@ -44,8 +44,13 @@ export interface Change {
   readonly startOp: number
   /** The heads on which the change builds, sorted. */
   readonly deps: readonly ChangeHash[]
+  /** By the writer's hybrid clock, in milliseconds since the epoch. Changes of format 1 have none. */
+  readonly time?: number | undefined
   readonly ops: readonly Op[]
 }
+
+/** The time of a change that has none. */
+export const NO_TIME = 0
 
 /** True for numbers that are stored as counters (see {@link Scalar}). */
 export const isInteger = (value: unknown): value is number => Number.isSafeInteger(value) && !Object.is(value, -0)

@@ -4,6 +4,7 @@ import type {
   Data,
   DataOptions,
   DiffOptions,
+  DocumentFormat,
   Edit,
   MaybePromise,
   Refusal,
@@ -15,10 +16,12 @@ import type {
 } from '@sojourn/core/internal'
 import {
   changeSession,
+  FORMATS,
   GONE,
   isPlainObject,
   notFound,
   optionalDuration,
+  pointerSet,
   readAtOf,
   SojournError,
   touchSession,
@@ -30,6 +33,9 @@ import type { Commits } from './commits.js'
 /** Computes the edits to a session's data. */
 export type Edits = (data: Data) => readonly Edit[]
 
+const declared = (always: readonly string[], given: readonly string[] | undefined) =>
+  pointerSet(given?.length ? [...always, ...given] : always)
+
 /** The common part of all calls that change data. */
 export class Changes {
   readonly #runtime: Runtime
@@ -40,11 +46,22 @@ export class Changes {
     this.#commits = commits
   }
 
-  /** The limits of an edit, and the objects that are written as a whole. */
-  dataOptions({ atomic }: DataOptions): DiffOptions {
-    const { limits, atomic: always } = this.#runtime.settings
-    const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = limits
-    return { maxDepth, maxKeyBytes, maxBytes, atomic: atomic ? new Set([...always, ...atomic]) : always }
+  /** The latest format of documents that the store may write. */
+  get format(): DocumentFormat {
+    return this.#runtime.store.format.current === FORMATS.newest ? 2 : 1
+  }
+
+  /** The limits of an edit, and the declarations of the store and the call. */
+  dataOptions({ atomic, merge }: DataOptions): DiffOptions {
+    const { settings } = this.#runtime
+    const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = settings.limits
+    return {
+      maxDepth,
+      maxKeyBytes,
+      maxBytes,
+      atomic: declared(settings.atomic, atomic),
+      merge: declared(settings.merge, merge),
+    }
   }
 
   /** The renewal of a session's lease by a use. @param granularityMs default: from the settings */
@@ -54,21 +71,34 @@ export class Changes {
 
   /** The common path of all changes to data: read, edit, commit. */
   change<T extends object>(id: string, options: UpdateOptions, edit: Edits): MaybePromise<Session<T>> {
-    const { store, actors } = this.#runtime
+    const { store, actors, conflicts } = this.#runtime
     const resolved = this.#commits.ids.resolve(id)
     const { key } = resolved
     const touch = options.touch !== false
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
+    const { maxKeyBytes } = this.#runtime.settings.limits
     const readAt = readAtOf(options)
-    const writer = { stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.for(key, seen) }
+    const { format } = this
+    const writer = { format, stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.for(key, seen) }
     return this.#commits.order.next(key, () =>
       this.#commits.write(
         resolved,
         options,
         (record, now, entry) =>
           (readAt && entry && this.#changedSince(readAt, id, key, entry)) ||
-          changeSession(record, now, { key, edit, view: () => store.viewOf(entry!)!.data, touch, renewal, writer }),
-        (made) => this.#commits.session<T>(id, key, made.entry!),
+          changeSession(record, now, {
+            key,
+            edit,
+            view: () => store.viewOf(entry!)!.data,
+            touch,
+            renewal,
+            writer,
+            maxKeyBytes,
+          }),
+        (made) => {
+          conflicts.note(key, made, 'local')
+          return this.#commits.session<T>(id, key, made.entry!)
+        },
         notFound,
       ),
     )

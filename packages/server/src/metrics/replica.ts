@@ -48,6 +48,11 @@ export const readHoldings = (instruments: Instruments, replica: OwnShards): void
       gauge.set({ state: 'ended' }, tombstones)
     },
   )
+  instruments.gauge('sojourn_format', 'The earliest format of the shards that this server runs', [], (gauge) => {
+    const { format } = status()
+    if (format) gauge.set(format.current)
+    else gauge.remove()
+  })
   instruments.gauge('sojourn_tombstones', 'Tombstones of ended sessions', [], (gauge) => gauge.set(status().tombstones))
   instruments.gauge('sojourn_cutoffs', 'Subjects of whom an end of all sessions is remembered', [], (gauge) =>
     gauge.set(status().cutoffs ?? 0),
@@ -113,6 +118,9 @@ export const readTraffic = (instruments: Instruments, replica: OwnShards): void 
   })
   instruments.total('sojourn_sessions_reused_total', 'Superseded ids that were shown after their grace', [], (set) =>
     set({}, status().totals.reused ?? 0),
+  )
+  instruments.total('sojourn_conflicts_total', 'Edits that concurrent writes overwrote or dropped', [], (set) =>
+    set({}, status().totals.conflicts ?? 0),
   )
   instruments.total('sojourn_corrupt_records_total', 'Records that failed their checksum', [], (set) =>
     set({}, status().totals.corrupt),
