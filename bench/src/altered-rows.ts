@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { sessionKey } from '@sojourn/replica'
 import { Level } from 'level'
 
-/** The first byte of the keys of records, and of the index's copy from a clean close (docs/formats.md). */
+/** The first byte of the keys of records, and of the index's copy from a clean close (SPEC.md). */
 const RECORD = 0x72
 const INDEX = 0x69
 

@@ -1,4 +1,4 @@
-/** The tables of docs/errors.md agree with the code. */
+/** The tables of errors and events agree with the code. */
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ERROR_CODES, type ErrorCode, httpStatusOf } from '@sojourn/core/internal'
@@ -32,7 +32,7 @@ const between = (text: string, mark: string, content: string): string =>
   )
 
 it('[README-4] every event has a row', async () => {
-  const named = (await readFile(PAGE, 'utf8')).split(/^## /m).find((each) => each.startsWith('Events'))!
+  const named = (await readFile(join(ROOT, 'docs/events.md'), 'utf8')).split('## In your process')[1]!
   const rows = named.split('\n').filter((line) => line.startsWith('| `'))
   const events = rows.flatMap((row) => [...row.split('|')[1]!.matchAll(/`(\w+)`/g)].map(([, name]) => name!))
   expect(events.sort()).toEqual([...EVENT_NAMES].sort())

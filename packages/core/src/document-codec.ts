@@ -1,4 +1,4 @@
-/** Encodes a document in a record (docs/formats.md). Actors are stored once, in a table, and referred to by index. */
+/** Encodes a document in a record (SPEC.md). Actors are stored once, in a table, and referred to by index. */
 import { afterUint, ByteReader, type ByteWriter, uintAt } from './bytes.js'
 import { type Fold, type Head, MAX_MAP_DEPTH, type Seen } from './document/fold.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './document/live.js'

@@ -1,4 +1,4 @@
-/** Encodes records, in the same format for disk and wire (docs/formats.md). */
+/** Encodes records, in the same format for disk and wire (SPEC.md). */
 import { afterUint, ByteReader, ByteWriter, uintAt } from './bytes.js'
 import { type Credentials, credentialsFault, partsOfCredentials, wholeCredentials } from './credentials.js'
 import { type Cutoff, readCutoff, writeCutoff } from './cutoff.js'

@@ -1,4 +1,4 @@
-/** Encodes journal entries: the commits of one turn of the event loop, or the store's progress (docs/formats.md). */
+/** Encodes journal entries: the commits of one turn of the event loop, or the store's progress (SPEC.md). */
 import type { SessionKey, WriteId } from '@sojourn/core/internal'
 import {
   ByteReader,

@@ -1,4 +1,4 @@
-/** The rows of a store: records with their index data, and the store's own state (docs/formats.md). */
+/** The rows of a store: records with their index data, and the store's own state (SPEC.md). */
 import { crc32 } from 'node:zlib'
 import type { SessionKey, SessionRecord, SubjectHash } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, dueAt, expiresAt, isEndedRecord, KEY_BYTES, versionHash } from '@sojourn/core/internal'

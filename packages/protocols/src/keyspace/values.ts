@@ -12,7 +12,7 @@ export interface Item {
   readonly flags?: number | undefined
 }
 
-/** The data of a key's session: see docs/formats.md. */
+/** The data of a key's session: see SPEC.md. */
 export type Stored = {
   /** Also tells the sessions of keys from those of native clients. */
   readonly $db?: number

@@ -1,4 +1,4 @@
-/** Encodes facts as the notes of journal entries (docs/formats.md). */
+/** Encodes facts as the notes of journal entries (SPEC.md). */
 import { ByteReader, type ByteWriter, END_REASONS, EVENT_KINDS, KEY_BYTES } from '@sojourn/core/internal'
 import { type Fact, ID_BYTES, newFact } from './facts.js'
 

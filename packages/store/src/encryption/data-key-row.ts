@@ -1,4 +1,4 @@
-/** The row with a store's data keys, each wrapped by a key of the ring, whose id is not encrypted (docs/formats.md). */
+/** The row with a store's data keys, each wrapped by a key of the ring, whose id is not encrypted (SPEC.md). */
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { ByteReader, ByteWriter, type Random, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import { DATA_KEY_ROWS, seal, unseal } from '../record-row.js'

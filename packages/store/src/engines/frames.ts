@@ -1,4 +1,4 @@
-/** The format of journal entries in segment files: length, number, two checksums, bytes (docs/formats.md). */
+/** The format of journal entries in segment files: length, number, two checksums, bytes (SPEC.md). */
 import { crc32 } from 'node:zlib'
 import type { JournalEntry } from '@sojourn/core/internal'
 
