@@ -93,7 +93,8 @@ describe('[README-4] docs/api.md', () => {
 })
 
 describe('[README-6] the glossary', () => {
-  const rows = [...read('docs/glossary.md').matchAll(/^\| ([^|]+) \| ([^|]+) \|$/gm)]
+  const terms = read('docs/glossary.md') + read('ARCHITECTURE.md').split('## Terms of the code')[1]
+  const rows = [...terms.matchAll(/^\| ([^|]+) \| ([^|]+) \|$/gm)]
     .map(([, word, meaning]) => [word!, meaning!] as const)
     .filter(([word]) => word !== 'word')
 
