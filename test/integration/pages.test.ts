@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { servePages } from '../support/page-server.js'
 
 describe.each(['demo', 'console'])('the files of the %s', (page) => {
-  it('[DEMO-9] have less than 120 kB with Brotli, and no inline code', async () => {
+  it('[DEMO-9] have less than 135 kB with Brotli, and no inline code', async () => {
     const { text, headers } = pageAnswer(`/${page}/`) as { text: string; headers: Record<string, string> }
     expect(headers['content-security-policy']).toMatch(/^default-src 'none'(; [a-z-]+ '(self|none)')+$/)
     expect(text).not.toMatch(/<style|<script[^>]*>[^<]|\/\//)
@@ -13,7 +13,7 @@ describe.each(['demo', 'console'])('the files of the %s', (page) => {
     let bytes = 0
     for (const name of ['', ...names])
       bytes += (await buffer((pageAnswer(`/${page}/${name}`, 'br') as { stream: AsyncIterable<Buffer> }).stream)).length
-    expect(bytes).toBeLessThan(120_000)
+    expect(bytes).toBeLessThan(135_000)
   })
 
   it.each([

@@ -104,7 +104,12 @@ export class ListRegion {
 export const listRegions = (data: object): readonly [ListRegion, ListRegion, ListRegion] => {
   const stamps = '0d'.repeat(16)
   const document = createDocument(data, stamps, { maxDepth: 32 })
-  const { next } = createSession(undefined, START, { document, idleTimeoutMs: DAY, lifetimeMs: DAY, stamps }) as Decision
+  const { next } = createSession(undefined, START, {
+    document,
+    idleTimeoutMs: DAY,
+    lifetimeMs: DAY,
+    stamps,
+  }) as Decision
   const region = (byte: string) => new ListRegion(byte.repeat(16), next as LiveRecord)
   return [region('0a'), region('0b'), region('0c')]
 }

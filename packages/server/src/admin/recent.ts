@@ -1,5 +1,5 @@
 /** Lists the live sessions of all shards in pages, those that were written last first (ADR 51). */
-import { refuseOption } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
 import { type AdminAnswer, type AdminRequest, RECENT_SESSIONS } from '@sojourn/wire'
 import type { ServerCalls } from '../shards/server-calls.js'
 import type { LatestSessions } from '../shards/shard-calls.js'
@@ -13,7 +13,7 @@ const sequencesIn = (position: string | undefined, shards: number): number[] => 
   if (position === undefined) return Array.from({ length: shards }, () => Number.MAX_SAFE_INTEGER)
   const sequences = position.split(SEPARATOR).map(Number)
   if (POSITION.test(position) && sequences.length === shards) return sequences
-  return refuseOption('before', 'give the `next` of an earlier page of this region')
+  throw new SojournError('INVALID_OPTION', 'before: give the `next` of an earlier page of this region')
 }
 
 /**
