@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { ADAPTERS, expressSessionApp } from '../support/browsing/apps.js'
 import { faultsOf } from '../support/browsing/checks.js'
-import { histories } from '../support/browsing/history.js'
+import { type History, histories, IDLE_MS, REMEMBERED_MS } from '../support/browsing/history.js'
 import { type Exchange, World } from '../support/browsing/world.js'
 import { runs } from '../support/runs.js'
 
@@ -19,6 +19,11 @@ afterAll(() => vi.restoreAllMocks())
 
 const shown = (exchanges: readonly Exchange[]) => exchanges.map(({ name, status, seen }) => ({ name, status, seen }))
 
+/** True if a cookie with the app's own `maxAge` may run out, unless reads renew it. */
+const outlivesMaxAge = ({ rounds }: History): boolean =>
+  rounds.some(({ requests }) => requests.some(({ steps }) => steps.includes('remember'))) &&
+  rounds.reduce((ms, { wait }) => ms + wait * IDLE_MS, 0) >= REMEMBERED_MS
+
 it.each(Object.entries(ADAPTERS))('[WEB-6] no browser is surprised by %s', { timeout: 0 }, async (_, adapter) => {
   const world = new World()
   await world.reset()
@@ -32,7 +37,8 @@ it.each(Object.entries(ADAPTERS))('[WEB-6] no browser is surprised by %s', { tim
     const exchanges = await world.play(history, history.guestsWhenAway ? lenient : strict)
     const faults = [...faultsOf(exchanges, adapter), ...(await world.unheldLogins(exchanges))]
     if (faults.length > 0) throw new Error([...faults, ...exchanges.map((each) => JSON.stringify(each))].join('\n'))
-    if (history.isPlain) expect(shown(exchanges)).toEqual(shown(await world.play(history, reference)))
+    if (history.isPlain && !(adapter.seesOnlyCookie && outlivesMaxAge(history)))
+      expect(shown(exchanges)).toEqual(shown(await world.play(history, reference)))
   })
   await fc.assert(property, { numRuns: runs(100) }).finally(() => world.close())
 })

@@ -55,6 +55,7 @@ describe('[ADM-6] a call of the admin API', () => {
       history: [{}],
       inspect: [{ handle }],
       receipt: [{}],
+      recent: [{}, { limit: 1 }],
       verify: [{}],
       replay: [{ from: 'start' }],
       sessions: [{ subject: 'ada' }],

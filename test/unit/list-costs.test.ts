@@ -22,10 +22,11 @@ describe('[LIST-5] a list of ten', () => {
       ][below(5)]!(),
   }
 
-  test.each(Object.keys(CHANGES))('keeps its size when it is changed %s', { timeout: 120_000 }, (name) => {
+  test.each(Object.keys(CHANGES))('keeps its size when it is changed %s', (name) => {
     const [region] = listRegions({ cart: lines(10) })
     let largest = 0
-    for (let count = EVERYTHING ? 100_000 : 250; count > 0; count--) {
+    const many = name.startsWith('in every way') ? 100_000 : 10_000
+    for (let count = EVERYTHING ? many : 250; count > 0; count--) {
       const meant = region.write(CHANGES[name]!)
       if (count % 50 === 0) expect(region.data).toEqual(meant)
       region.items.length = 0

@@ -130,6 +130,9 @@ class Browsing {
       // Requests that overlap may each begin a session. The browser keeps one.
       if (creates(other) && this.#all.some((each) => overlap(each, other) && creates(each))) return true
       if (other === write) return false
+      // express-session sends the cookie of an earlier session again.
+      const hasOtherId = other.setIds.some((id) => ![...write.sentIds, ...write.setIds].includes(id))
+      if (this.#limits.foreignCookies && hasOtherId && this.#replacesBlindly(other, write)) return true
       if (this.#identities.some((each) => overlap(other, each) && this.#replacesBlindly(other, each))) return true
       // A login keeps the data, if the browser sent its cookie.
       if (step)
