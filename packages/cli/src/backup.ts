@@ -20,6 +20,18 @@ export interface BackupOptions {
   readonly isQuiet: boolean
 }
 
+const BROKEN_OFF =
+  'the backup broke off, because the connection was lost or the server could not read a shard. ' +
+  'If an app has opened the same storage, stop it first'
+
+/** Tells a failure of the server from one of the file. @throws CONNECTION_LOST, STORE_FAILED */
+const copyFailed =
+  (draft: string) =>
+  (cause: NodeJS.ErrnoException): never => {
+    if (cause.code === 'ECONNRESET') throw new SojournError('CONNECTION_LOST', BROKEN_OFF, { cause })
+    return failed(`${draft} cannot be written`)(cause)
+  }
+
 /** Backs up a running region. The file gets its name after it was written and read back. */
 export const backUp = async (
   client: AdminClient,
@@ -37,9 +49,7 @@ export const backUp = async (
   const to = createWriteStream(draft, { flags: 'wx', mode: 0o600, flush: true })
   try {
     const copied = (bytes: number) => progress.report(() => `${file}: ${megabytes(bytes)} copied`)
-    await pipeline(from, (stream) => copy.written(counted(stream, copied)), to).catch(
-      failed(`${draft} cannot be written`),
-    )
+    await pipeline(from, (stream) => copy.written(counted(stream, copied)), to).catch(copyFailed(draft))
     const readBack = (bytes: number) => progress.report(() => `${file}: ${percent(bytes, to.bytesWritten)} read back`)
     const { header, rows } = await copy
       .check(readCounted(draft, readBack))
