@@ -12,7 +12,7 @@ const replay = (line: string, input = '') =>
 describe('[DEMO-6] npm run replay', () => {
   it('reads steps from standard input, and reports every write and every skipped click', () => {
     const { status, stdout } = replay('-', 'eu.tea, eu.login 200\r\nus.tea  ap.honey\n')
-    expect(stdout).toMatch(/^skipped eu\.tea.*#2 us\.tea +Sojourn: kept +blob: lost\n/s)
+    expect(stdout).toMatch(/^skipped eu\.tea.*#2 us\.tea +Sojourn: kept +plain store: lost\n/s)
     expect(status).toBe(0)
   })
 

@@ -151,7 +151,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     const replayed = await output(process.execPath, [join(ROOT, 'packages/sim/dist/shop/replay.js'), ...words])
     expect(replayed.split('\n').slice(-3)).toEqual([
       `Sojourn: ${acknowledged} acknowledged, ${lost} lost, regions agree`,
-      `blob: ${inBlob} acknowledged, ${lostInBlob} lost, regions agree`,
+      `plain store: ${inBlob} acknowledged, ${lostInBlob} lost, regions agree`,
       `seed 7, ${fingerprint}`,
     ])
     expect(acknowledged).toBeGreaterThan(50)

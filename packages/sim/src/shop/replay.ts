@@ -8,7 +8,7 @@ const STEPS = `  ${REGIONS.join(', ')} with .login, .tea, .honey, .logout, .stop
   ${LINKS.join(', ')} with .cut, .heal, or a latency from .${LATENCY_MS.min} to .${LATENCY_MS.max}
   a pause in milliseconds, up to ${QUIET_MS}`
 
-const USAGE = `Replays clicks of the demo page, on Sojourn and on a last-writer-wins store.
+const USAGE = `Replays clicks of the demo page, on Sojourn and on a plain store, in which the last writer wins.
 
   npm run replay -- --seed 4711 eu.login 200 us.tea ap.honey
 
@@ -67,9 +67,9 @@ const replay = async ({ seed, script, random }: Awaited<ReturnType<typeof readAr
   await world.play([...(random > 0 ? REPAIRS : []), QUIET_MS])
   for (const write of scripted) {
     const name = `#${write.number} ${write.region}.${write.action}`.padEnd(16)
-    console.log(`${name} Sojourn: ${sojourn.verdictOn(write).padEnd(11)} blob: ${blob.verdictOn(write)}`)
+    console.log(`${name} Sojourn: ${sojourn.verdictOn(write).padEnd(11)} plain store: ${blob.verdictOn(write)}`)
   }
-  for (const [name, { fates, lost, agrees }] of Object.entries({ Sojourn: sojourn, blob }))
+  for (const [name, { fates, lost, agrees }] of Object.entries({ Sojourn: sojourn, 'plain store': blob }))
     console.log(`${name}: ${fates.size} acknowledged, ${lost} lost, regions ${agrees ? 'agree' : 'differ'}`)
   console.log(`seed ${seed}, fingerprint ${world.fingerprint}`)
   if (sojourn.lost > 0) process.exitCode = 1
