@@ -55,8 +55,10 @@ describe('a region as a server', () => {
     )
     const env = { ...process.env, ...node, TEST_PORTS: JSON.stringify(ports()) }
     // Each line separately, so that the failing one is named.
-    for (const line of operators!.trim().split('\n'))
-      expect(await shell(line, directory, env), line).toMatchObject({ code: 0 })
+    for (const line of operators!.trim().split('\n')) {
+      const output = expect.stringContaining(line.endsWith('verify') ? 'no other region to compare with' : 'eu')
+      expect(await shell(line, directory, env), line).toEqual({ code: 0, output })
+    }
   })
 })
 

@@ -32,6 +32,10 @@ it('[CLI-1] status shows what a region has lost for good', async () => {
   expect(aside).toBe('')
 })
 
+it('[CLI-1] status has no table of links for a region without peers', async () => {
+  expect((await show(statusOf(['eu']))).text).not.toContain('LINK')
+})
+
 it('[FORMAT-1] status says why a region keeps its format', async () => {
   const status = statusOf(['eu'])
   const format = { current: 4, reasons: ['"us" is not linked'] }

@@ -40,6 +40,8 @@ const stateOf = ({ state, lastError, nextTryAt }: Link): string => {
   return `down: ${lastError.reason} (${lastError.why.replace(/\p{C}/gu, '?')})${next}`
 }
 
+const hasLinks = ({ status }: RegionReport): boolean => Object.keys(status?.replica.links ?? {}).length > 0
+
 const linkTable = (asked: readonly RegionReport[], paint: Paint): string =>
   table(
     ['LINK', 'STATE', 'UNACKED', 'LAG', 'TO RECEIVE', 'ROUND TRIP', 'SKEW', 'VERSION'],
@@ -150,7 +152,7 @@ const statusText = (asked: readonly RegionReport[], { paint }: Output): string =
     regionTable(asked, paint),
     serverTable(asked, paint),
     freeShardText(asked, paint),
-    linkTable(asked, paint),
+    asked.some(hasLinks) ? linkTable(asked, paint) : undefined,
     sinkText(asked, paint),
     encryptionTable(asked, paint),
     differenceText(asked, paint),

@@ -35,9 +35,8 @@ const show = (
   if (differ.length > 0) out.text(out.paint('red', differingText(differ.length)))
   else {
     const others = asked.length > names.length ? '. The other regions did not answer' : ''
-    out.text(
-      out.paint('green', `${names.map((name) => JSON.stringify(name)).join(', ')} hold the same records${others}`),
-    )
+    const same = `${names.map((name) => JSON.stringify(name)).join(', ')} hold the same records`
+    out.text(out.paint('green', `${names.length > 1 ? same : 'There was no other region to compare with'}${others}`))
   }
 }
 
