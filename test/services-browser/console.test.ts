@@ -128,7 +128,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await pause(TRAFFIC_MS)
     const page = await signedIn()
     await page.getByRole('row', { name: /^get [\d.]+ 0 [≤>]/ }).waitFor()
-    await see(page, /last week \d/)
+    await see(page, /Last 24 hours\s*live [\d,]+\s*last week \d/)
     await expectAccessible(page, 'console')
 
     for (const link of links) link.stall()
@@ -245,6 +245,19 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
       for (const hidden of [made.id.slice(23), chosen, unknown, 'End all']) expect(visible).not.toContain(hidden)
     }
     for (const secret of [made.id.slice(23), chosen]) expect(sent.join()).not.toContain(secret)
+  })
+
+  it('lists a field with lost edits once, with the count of each region', async () => {
+    const page = await signedIn()
+    const { id } = await cluster.client('eu').create({ theme: 'light' }, { write: 'all', timeout: '30s' })
+    const links = REGIONS.map((name) => cluster.proxy(name, 'links'))
+    for (const link of links) link.stall()
+    for (const name of ['eu', 'us'] as const) await cluster.client(name).update(id, { theme: name })
+    for (const link of links) link.flow()
+    const rows = card(page, 'Lost edits').getByRole('row', { name: /^\/theme/ })
+    await rows.and(page.getByRole('row', { name: /^\/theme 1 [01] 1$/ })).waitFor()
+    expect(await rows.count()).toBe(1)
+    await expectAccessible(page)
   })
 
   it('shows every tab on a narrow phone, and a chart in a region without a history', async () => {

@@ -14,7 +14,7 @@ type Name = (typeof REGIONS)[number] | 'sa'
 
 const ENV = { SOJOURN_SECRET: SECRET, SOJOURN_TOKENS: `ops:admin:${TOKENS.admin} support:read:${TOKENS.read}` }
 
-/** Eight days of invented figures with a daily rhythm, which end near `live` sessions. */
+/** Eight days of invented figures, which end near `live` sessions. The last step is missing, as after a restart. */
 const historyOf = (live: number, stepMs = 300_000) =>
   Array.from({ length: 8 * 288 + 6 }, (_, back) => {
     const level =
@@ -23,7 +23,7 @@ const historyOf = (live: number, stepMs = 300_000) =>
       (back > 288 ? 0.09 : 0.02) * Math.sin(back / 1.9) * Math.cos(back / 7.3)
     const share = (part: number) => Math.round(live * level * part)
     const figures = { live: share(1), created: share(0.3), ended: share(0.2), expired: share(0.1) }
-    return [(Math.floor(Date.now() / stepMs) - back) * stepMs, figures]
+    return [(Math.floor(Date.now() / stepMs) - back - 1) * stepMs, figures]
   })
 
 export const openConsoleCluster = async (sessions: number) => {

@@ -5,25 +5,26 @@ import { Card, Table } from '../parts/blocks.js'
 
 const MAX_ROWS = 10
 
-/** Shows nothing without lost edits. */
+/** Shows nothing without lost edits. Several regions count the same conflict, so their figures do not add up. */
 export const Conflicts = ({ regions }: { regions: readonly Region[] }) => {
-  const rows = regions
-    .flatMap(({ name: region, status }) =>
-      Object.entries(status?.replica.conflicts ?? {}).map(([pointer, edits]) => ({ region, pointer, edits })),
-    )
-    .sort((a, b) => b.edits - a.edits)
-    .slice(0, MAX_ROWS)
+  const most = regions
+    .flatMap(({ status }) => Object.entries(status?.replica.conflicts ?? {}))
+    .sort(([, a], [, b]) => b - a)
+  const rows = [...new Set(most.map(([pointer]) => pointer))].slice(0, MAX_ROWS)
   if (rows.length === 0) return null
+  const counts = regions.map(({ name, status }) => [
+    `#In ${name}`,
+    (pointer: string) => status && number(status.replica.conflicts?.[pointer] ?? 0),
+  ])
   return (
-    <Card title="Lost edits" aside="Counted since each store was opened">
+    <Card title="Lost edits" aside="Since each store was opened. Several regions can count the same edit">
       <Table
         label="Fields with the most lost edits"
         rows={rows}
-        keyOf={({ region, pointer }) => `${region} ${pointer}`}
+        keyOf={(pointer) => pointer}
         columns={{
-          Field: ({ pointer }) => (pointer === '' ? 'the whole session' : <code>{pointer}</code>),
-          Region: ({ region }) => region,
-          '#Lost edits': ({ edits }) => number(edits),
+          Field: (pointer) => (pointer === '' ? 'the whole session' : <code>{pointer}</code>),
+          ...Object.fromEntries(counts),
         }}
       />
       <p class="muted">

@@ -34,7 +34,9 @@ const RecentChart = ({ region: { status, samples }, figure }: { region: Region; 
   return <Chart title="Last minutes" times={samples.map(({ at }) => at)} lines={lines} format={number} height={170} />
 }
 
-const HistoryChart = ({ steps, stepMs, figure }: AdminAnswer<'history'> & { figure: Figure }) => {
+const HistoryChart = ({ steps: day, stepMs, figure }: AdminAnswer<'history'> & { figure: Figure }) => {
+  // The legend shows the last step, which has no figures for some minutes after a restart.
+  const steps = day.slice(0, day.findLastIndex(({ figures }) => figures) + 1 || undefined)
   const hasBand = steps.some(({ lastWeek }) => lastWeek)
   const values = (pick: (step: (typeof steps)[number]) => Record<Figure, number> | undefined) =>
     steps.map(pick).map((figures) => figures && figures[figure] / (figure === 'live' ? 1 : stepMs / MINUTE_MS))
