@@ -62,7 +62,7 @@ class Browsing {
     const isUse = (each: Exchange) =>
       isOk(each) && !metOutage(each) && !isRefused(each) && (each.kind === 'page' || each.kind === 'beacon')
     // A request that changes nothing and fails to renew, or that lacks the cookie, is no use.
-    const start = isUse(from) || identityStep(from) ? from.time : Number.NEGATIVE_INFINITY
+    const start = isUse(from) || (identityStep(from) && from.setIds.length > 0) ? from.time : Number.NEGATIVE_INFINITY
     const uses = this.#all.filter((each) => isUse(each) && each.time <= to.time && each !== to)
     const first = Math.max(start, ...uses.filter(({ time }) => time <= from.time).map(({ time }) => time))
     const times = [Math.max(first, 0), ...uses.map(({ time }) => time).filter((time) => time > from.time), to.time]
