@@ -77,8 +77,8 @@ const AppCode = () => (
   <section class="app-code" aria-label="App code">
     <h2>The app’s code</h2>
     <p class="muted">
-      Each shop runs these calls on its own region, and has no code for conflicts. <a href="manual.html">The manual</a>{' '}
-      shows the same with Express and other frameworks.
+      Each shop runs these calls on its own region, and never resolves a conflict itself.{' '}
+      <a href="manual.html">The manual</a> shows the same with Express and other frameworks.
     </p>
     <pre>{appSource.slice(appSource.search(/^export /m)).trim()}</pre>
   </section>
