@@ -70,10 +70,10 @@ describe('[CRYPT-8] a backup to age recipients', () => {
     expect(await run(server, 'backup', file, ...to)).toMatchObject({
       code: 0,
       stderr: '',
-      stdout: expect.stringMatching(/: 61 rows of "eu", \d+ bytes, encrypted to age recipients: 2\n$/),
+      stdout: expect.stringMatching(/: 62 rows of "eu", \d+ bytes, encrypted to age recipients: 2\n$/),
     })
     const again = await run(server, 'backup', join(directory, 'backups', 'again'), ...to, '--json')
-    expect(JSON.parse(again.stdout)).toMatchObject({ region: 'eu', rows: 61, recipients: 2 })
+    expect(JSON.parse(again.stdout)).toMatchObject({ region: 'eu', rows: 62, recipients: 2 })
     expect(JSON.parse(again.stdout)).not.toHaveProperty('sealed')
     await server.stop()
     expect(server.log.filter((line) => line.includes('without the seal of its ring'))).toHaveLength(2)

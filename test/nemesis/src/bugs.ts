@@ -34,8 +34,8 @@ const COUNTED: Edit = {
 /** Ignores an option of requests. */
 const unsaid = (option: string): Edit => ({
   file: 'wire/dist/client-calls.js',
-  find: "if (choice !== 'within')",
-  replace: `if (choice !== 'within' && choice !== '${option}')`,
+  find: "if (choice !== 'within'",
+  replace: `if (choice !== 'within' && choice !== '${option}'`,
 })
 
 export const OWN_BUGS: readonly Bug[] = [
