@@ -48,7 +48,7 @@ const isCloned = (path: string): boolean => !/[/\\](node_modules|dist|data)$/.te
 
 /** A copy like a fresh clone after `npm ci`, with some leftovers of an earlier build. */
 const copyTree = async (into: string, folders: readonly string[]): Promise<void> => {
-  for (const name of ['packages', 'demo', 'tools/release', 'package.json', 'tsconfig.base.json'])
+  for (const name of ['packages', 'demo', 'docs', 'README.md', 'tools/release', 'package.json', 'tsconfig.base.json'])
     await cp(join(ROOT, name), join(into, name), { recursive: true, filter: isCloned })
   for (const folder of folders) {
     await mkdir(dirname(join(into, folder, STALE)), { recursive: true })
