@@ -95,7 +95,8 @@ describe.each(names)('the tarball of %s', (name) => {
     const { dependencies, peerDependencies } = packed(name).manifest
     const declared = { ...dependencies, ...peerDependencies }
     const strays: string[] = []
-    for (const [path, code] of ending(packed(name), /\.(c?js|d\.c?ts)$/))
+    // Pages are bundles for browsers, and the demo quotes a source file.
+    for (const [path, code] of ending(packed(name), /^(?!dist\/pages\/).*\.(c?js|d\.c?ts)$/))
       for (const target of importsIn(code)) {
         if (target.startsWith('.')) continue
         const wanted = target.startsWith('node:') ? [] : [packageOf(target)]
