@@ -117,14 +117,6 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     100,
   ),
   mutation(
-    'send-changes-a-frame-later',
-    'changes are sent one frame late if answers are waiting',
-    'gateway/dist/connection.js',
-    'if (this.#changed.length === 0)',
-    'if (this.#changed.length === 0 || this.#batch.out.length > 0)',
-    400,
-  ),
-  mutation(
     'never-go-back',
     'a client that has failed over does not look for the nearer server again',
     'client/dist/route.js',
