@@ -10,15 +10,19 @@ const call = async (url: string, method: string, cookie?: string): Promise<Respo
   return response
 }
 
+const cookieOf = async (response: Response): Promise<string | undefined> => {
+  await response.arrayBuffer()
+  return response.headers.getSetCookie()[0]?.split(';')[0]
+}
+
 /** Creates the sessions 0 to `count` - 1, and returns their cookies. */
 export const logIn = async (url: string, count: number): Promise<string[]> => {
   const cookies: string[] = []
   await forEachOf(count, CONCURRENCY, async (index) => {
-    const response = await call(`${url}/login/${index}`, 'POST')
-    await response.arrayBuffer()
-    const [cookie] = response.headers.getSetCookie()
+    const cookie = await cookieOf(await call(`${url}/login/${index}`, 'POST'))
     if (cookie === undefined) throw new Error(`${url}/login/${index}: no cookie was set`)
-    cookies[index] = cookie.split(';')[0]!
+    // The first use may renew the cookie. A browser keeps the new one, and the load generator cannot.
+    cookies[index] = (await cookieOf(await call(`${url}/read`, 'GET', cookie))) ?? cookie
   })
   if (new Set(cookies).size !== count) throw new Error(`${url}: ${count} logins did not give ${count} sessions`)
   return cookies

@@ -20,7 +20,9 @@ const CLUSTER = './cluster-process.js'
 
 /** The workers of one app, whose region is in this directory: with Sojourn's middleware, or a SojournStore. */
 export const regionWorkers = (directory: string, kind: 'own' | 'region' = 'own'): AppPeer => {
-  const options = { region: 'eu', location: join(directory, kind), session: { idleTimeout: IDLE_TIMEOUT_MS } }
+  // The middleware renews a cookie after 5 % of this time, which must outlast the run: the load generator keeps its cookies.
+  const idleTimeout = kind === 'own' ? 8 * IDLE_TIMEOUT_MS : IDLE_TIMEOUT_MS
+  const options = { region: 'eu', location: join(directory, kind), session: { idleTimeout } }
   return new AppPeer(kind === 'own' ? 'session()' : 'SojournStore', { kind, options }, CLUSTER)
 }
 
