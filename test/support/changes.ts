@@ -148,7 +148,15 @@ export const toAutomerge = (change: Change): A.DecodedChange => {
     const value = op.value instanceof Date ? op.value.getTime() : op.value
     return { ...base, value, ...(datatype === undefined ? {} : { datatype }) }
   })
-  return { actor, seq, startOp, deps: [...deps], time: 0, message: null, ops } as unknown as A.DecodedChange
+  return {
+    actor,
+    seq,
+    startOp,
+    deps: [...deps],
+    time: change.time ?? 0,
+    message: null,
+    ops,
+  } as unknown as A.DecodedChange
 }
 
 /** The same change as the decoder returns it, with sorted predecessors. */
