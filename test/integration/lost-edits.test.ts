@@ -99,3 +99,15 @@ it('[CONFLICT-2] the status keeps the most frequent pointers, and a process warn
   expect(texts[0]).toMatch(/field \/often was lost.*`merge`.*`counters`.*`atomic`.*`lock`/)
   expect(texts.join()).not.toContain(' value')
 })
+
+it('[CONFLICT-2] the warning does not recommend `merge` for a field that the region or the call declares', async () => {
+  vi.resetModules()
+  const { openReplica } = await import('@sojourn/replica')
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  await using replica = await openReplica({ region: 'eu', location: ':memory:', session: { merge: ['/cart'] } })
+  const { id } = await replica.create({})
+  await replica.update(id, { step: 1 }, { merge: ['/wishes'] })
+  for (const key of ['cart', 'wishes', 'others']) await overlap(replica, key, 'note')
+  await until(() => replica.status().totals.conflicts === 3, 'the counts')
+  expect(warning.mock.calls.map(([text]) => String(text).includes('`merge`'))).toEqual([false, false, true])
+})

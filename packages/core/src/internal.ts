@@ -96,7 +96,7 @@ export {
   type OpId,
   type Scalar,
 } from './document/op.js'
-export { keysOf, MAX_POINTER_BYTES, type Pointer, pointerFault } from './document/pointer.js'
+export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, pointerFault } from './document/pointer.js'
 export { type Copied, scalarFault, thaw } from './document/value.js'
 export { deriveView, type FieldSet, materialize, setInView, type View } from './document/view.js'
 export { createDocument } from './document-creation.js'

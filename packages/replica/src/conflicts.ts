@@ -1,5 +1,13 @@
 /** Makes lost edits visible: counts them by field, emits `conflict`, and warns once about each field (ADR 49). */
-import { type Clock, type Conflict, FORMATS, type SessionKey, warnOnce } from '@sojourn/core/internal'
+import {
+  type Clock,
+  type Conflict,
+  FORMATS,
+  isAtOrBelow,
+  pointerSet,
+  type SessionKey,
+  warnOnce,
+} from '@sojourn/core/internal'
 import type { Committed, RecordStore } from '@sojourn/store'
 import type { Events } from './events.js'
 
@@ -23,12 +31,14 @@ const CAUSES = {
 const warned = new Set<string>()
 const MAX_WARNINGS = 20
 
-const warn = ({ pointer, kind }: Conflict, format: number): void => {
+const warn = ({ pointer, kind }: Conflict, format: number, isMerged: () => boolean): void => {
   if (warned.has(pointer) || warned.size >= MAX_WARNINGS) return
   warned.add(pointer)
   const text = [
     `An edit of ${pointer === '' ? 'a session' : `the session field ${pointer}`} was lost: ${CAUSES[kind]}.`,
-    'To keep both edits, declare an array in `merge`, or a number in `counters`.',
+    isMerged()
+      ? 'It already merges, which cannot keep two values of one field. To add up changes of a number, declare it in `counters`.'
+      : 'To keep both edits, declare an array in `merge`, or a number in `counters`.',
     'If fields depend on each other, declare their object in `atomic`, or let requests take turns with `lock`.',
     format < FORMATS.newest && `No array merges while the store has format ${format}; its status says why.`,
     warned.size === MAX_WARNINGS && 'Further fields are reported only by the event `conflict` and the status.',
@@ -41,6 +51,8 @@ export interface ConflictsOptions {
   readonly events: Events
   readonly clock: Pick<Clock, 'soon'>
   readonly maxPointers: number
+  /** The region's declaration. */
+  readonly merge: readonly string[]
 }
 
 export class Conflicts {
@@ -48,6 +60,8 @@ export class Conflicts {
   /** Lost edits by pointer. A new pointer replaces the rarest one, so counts are lower bounds. */
   readonly #counts = new Map<string, number>()
   #total = 0
+  /** The last declaration of a call. Middleware repeats it with each write, and a peer's changes carry none. */
+  #merge: readonly string[] = []
 
   constructor(options: ConflictsOptions) {
     this.#options = options
@@ -64,26 +78,34 @@ export class Conflicts {
   /**
    * Reports the lost edits of a commit when the journal has it.
    * @param origin `'local'`, or the region that sent it
+   * @param merge the option of a local call
    */
-  note(key: SessionKey, { decision: { conflicts }, done }: Committed, origin: string): void {
+  note(key: SessionKey, { decision: { conflicts }, done }: Committed, origin: string, merge?: readonly string[]): void {
+    if (merge?.length) this.#merge = merge
     if (!conflicts?.length) return
     const report = () => {
-      for (const { pointer, kind } of conflicts) this.#report(key, { pointer: shownPointer(pointer), kind }, origin)
+      for (const conflict of conflicts) this.#report(key, conflict, origin)
     }
     // The caller hears of a refused commit.
     if (done) done.then(report, () => {})
     else this.#options.clock.soon(report)
   }
 
-  #report(key: SessionKey, conflict: Conflict, origin: string): void {
+  #isMerged(pointer: string): boolean {
+    const merged = pointerSet([...this.#options.merge, ...this.#merge])
+    return merged !== undefined && isAtOrBelow(merged, pointer)
+  }
+
+  #report(key: SessionKey, { pointer, kind }: Conflict, origin: string): void {
     const { store, events, maxPointers } = this.#options
+    const conflict = { pointer: shownPointer(pointer), kind }
     const counts = this.#counts
     const count = counts.get(conflict.pointer) ?? 0
     if (count === 0 && counts.size >= maxPointers)
       counts.delete([...counts].reduce((rarest, each) => (each[1] < rarest[1] ? each : rarest))[0])
     counts.set(conflict.pointer, count + 1)
     this.#total++
-    warn(conflict, store.format.current)
+    warn(conflict, store.format.current, () => this.#isMerged(pointer))
     events.emit('conflict', { key, origin, ...conflict })
   }
 }

@@ -68,8 +68,14 @@ export class Runtime {
     this.#succession = new Succession(store, clock, settings.peers)
     this.actors = new Actors(store, this.#succession)
     this.events = new Events(clock)
-    const { limits } = settings
-    this.conflicts = new Conflicts({ store, events: this.events, clock, maxPointers: limits.maxConflictPointers })
+    const { limits, merge } = settings
+    this.conflicts = new Conflicts({
+      store,
+      events: this.events,
+      clock,
+      maxPointers: limits.maxConflictPointers,
+      merge,
+    })
     this.writes = this.#makeWrites()
     this.progress = this.#makeProgress()
     const { actors, conflicts, totals } = this

@@ -96,7 +96,7 @@ export class Changes {
             maxKeyBytes,
           }),
         (made) => {
-          conflicts.note(key, made, 'local')
+          conflicts.note(key, made, 'local', options.merge)
           return this.#commits.session<T>(id, key, made.entry!)
         },
         notFound,
