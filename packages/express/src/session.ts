@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { attempt, refuseOption } from '@sojourn/core/internal'
 import { holdResponse, type MiddlewareOptions, SessionMiddleware, type Visit } from '@sojourn/middleware'
+import { useDictionaryMode } from './dictionary-mode.js'
 import { isHandshake, isSocket } from './handshake.js'
 import { ExpressSession, giveSessionId } from './members.js'
 import { SojournStore } from './store.js'
@@ -27,6 +28,7 @@ export const session = (options: MiddlewareOptions) => {
   const sessionStore = new SojournStore({ sessions: middleware.sessions, counters, atomic, merge, subject, clock })
   return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
     const held: SessionRequest = request
+    useDictionaryMode(request)
     if (!middleware.claim(request)) {
       next()
       return

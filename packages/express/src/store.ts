@@ -23,6 +23,7 @@ import {
 import session, { type Session, type SessionData } from 'express-session'
 import { type AnswerOptions, Answers, type Callback } from './answers.js'
 import { capKoaCookie, isCookieOver, storedCookie } from './cookie.js'
+import { useDictionaryMode } from './dictionary-mode.js'
 import { contextOf, type KoaCall } from './koa-call.js'
 import { CookieLifetimes } from './lifetimes.js'
 import { Locks } from './locks.js'
@@ -102,6 +103,7 @@ export class SojournStore extends session.Store {
       get: () => this.#generate,
       set: (generate: Generate) => {
         this.#generate = (request) => {
+          useDictionaryMode(request)
           generate(request)
           this.#lifetimes.cap(request.session, undefined)
           this.#watchUser(request)
@@ -148,6 +150,7 @@ export class SojournStore extends session.Store {
 
   /** Called by express-session to make a session object from the result of `get`; both share one base. */
   override createSession(request: Request, data: SessionData): Session & SessionData {
+    useDictionaryMode(request)
     // The read is passed on by `taken` below, so the `toJSON` of the prototype is not needed.
     Object.setPrototypeOf(data, Object.prototype)
     data.cookie ??= newCookie(request as SessionRequest, this.#generate)
@@ -268,7 +271,7 @@ export class SojournStore extends session.Store {
 
   /** Writes the difference from what the request has read. A session that has gone meanwhile must not come back. */
   #change(read: Read, next: Snapshot, lifetime: Lifetime): MaybePromise<void> {
-    const options = { ...lifetime, ...this.#dataOptions }
+    const options = Object.assign({}, lifetime, this.#dataOptions)
     return andThen(changeTracked(this.#sessions, read, read.sid, next, options, '/cookie'), (isWritten) => {
       if (isWritten) return this.#agree(read.found, next.data.cookie)
       if (!sameValue(next.data, read.data)) reportDrop('ended', this.#onDropped)
