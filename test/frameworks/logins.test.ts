@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import { type SessionApi, SojournError } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
 import { SessionMiddleware } from '@sojourn/middleware'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { Browser } from '../support/browser.js'
 import { CONTRACT_OPTIONS } from '../support/framework-contract.js'
 import { type Handler, regionOfTest, sessionApp } from '../support/session-app.js'
@@ -207,6 +207,20 @@ describe('the cookie', () => {
     await sessions.touch(id)
     const sent = async () => pairsOf(await browser.request('GET', url)).length
     expect([await sent(), await sent()]).toEqual([1, 0])
+  })
+
+  it('[WEB-3] [WEB-9] is repeated without a touch for a client that ignores it, while its id opens the session', async () => {
+    const { sessions, clock } = await regionOfTest()
+    const { id } = await sessions.create({ cart: 1 })
+    const middleware = new SessionMiddleware({ sessions, clock })
+    const open = () => middleware.open({ method: 'GET', headers: { cookie: `__Host-sid=${id}` } })
+    clock.advance(20 * MINUTE_MS)
+    const touch = vi.spyOn(sessions, 'touchNow')
+    const renewed = await (await open()).close()
+    expect([renewed.length, await (await open()).close(), touch.mock.calls.length]).toEqual([1, renewed, 1])
+    const slow = await open()
+    await sessions.elevate(id, { subject: 'ada' })
+    expect(await slow.close()).toEqual([])
   })
 
   const cached =

@@ -29,6 +29,24 @@ describe('[COOKIE-6] a cookie holds', () => {
     )
   })
 
+  it('the same among any other cookies, whether the header is remembered or not', () => {
+    const names = fc.constantFrom('sid', 'sid', 'sid-guest', 'xsid', 'sid2', 'other')
+    const values = fc.constantFrom('a', 'b', 'c!!1', 'sid', 'sid=d', '')
+    const pairs = fc.tuple(names, fc.constantFrom('=', ' = ', ''), values).map((pair) => pair.join(''))
+    const cookie = sessionCookie({ url: 'http://localhost' })
+    const read = (source: Parameters<typeof cookie.readAll>[0]) =>
+      cookie.readAll(source).map(({ id, isSpare }) => ({ id, isSpare }))
+    fc.assert(
+      fc.property(fc.array(pairs, { maxLength: 6 }), fc.constantFrom(';', '; '), (list, separator) => {
+        const header = list.join(separator)
+        // A text is read whole, and never remembered.
+        const whole = read(`${header};`)
+        expect([read({ cookie: header }), read({ cookie: `_ga=1; ${header}` })]).toEqual([whole, whole])
+      }),
+      { numRuns: runs(1_000) },
+    )
+  })
+
   it('and any other header is read without a throw', () => {
     const piece = fc.oneof(
       fc.constantFrom('__Host-sid', '=', ';', ':', '%', ' ', '"', '\0', '%41', '.', ','),

@@ -1,6 +1,6 @@
 /** The lifetime of a session's cookie: as asked, as stored, and as sent to the browser. */
 import { types } from 'node:util'
-import { type Data, isPlainObject } from '@sojourn/core/internal'
+import { type Data, isPlainObject, thaw } from '@sojourn/core/internal'
 import { toPlain } from '@sojourn/middleware'
 
 type Fields = { readonly [name: string]: unknown }
@@ -20,21 +20,25 @@ const JITTER_MS = 10
 export const storedCookie = (cookie: unknown, before: unknown): unknown => {
   const plain = toPlain(cookie)
   if (!isPlainObject(plain)) return plain
+  const stored: Record<string, unknown> = {}
   // @fastify/session keeps the `expires` that it read in `originalExpires`.
-  const { expires, originalExpires: _, ...rest } = plain as Fields
-  const { originalMaxAge } = rest
-  if (typeof originalMaxAge !== 'number') return { ...rest, ...((expires ?? null) !== null && { expires }) }
-  return { ...rest, originalMaxAge: withoutJitter(originalMaxAge, before) }
+  for (const key of Object.keys(plain)) if (key !== 'expires' && key !== 'originalExpires') stored[key] = plain[key]
+  const { originalMaxAge, expires = null } = plain
+  if (typeof originalMaxAge === 'number') stored.originalMaxAge = withoutJitter(originalMaxAge, before)
+  else if (expires !== null) stored.expires = expires
+  return stored
 }
 
 /**
- * The cookie in the form that middleware expects. It expires with the session, unless it is a browser-session cookie or
+ * A copy of the cookie as middleware expects it. It expires with the session, unless it is a browser-session cookie or
  * has a fixed expiry time.
  */
 export const revivedCookie = (stored: unknown, expiresAt: number): unknown => {
-  if (!isPlainObject(stored)) return stored
-  const { originalMaxAge = null, expires = null } = stored
-  return { ...stored, originalMaxAge, expires: typeof originalMaxAge === 'number' ? new Date(expiresAt) : expires }
+  const cookie = thaw(stored)
+  if (!isPlainObject(cookie)) return cookie
+  cookie.originalMaxAge ??= null
+  cookie.expires = typeof cookie.originalMaxAge === 'number' ? new Date(expiresAt) : (cookie.expires ?? null)
+  return cookie
 }
 
 /** True if the cookie has a fixed expiry time that has passed. */

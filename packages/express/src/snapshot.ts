@@ -23,7 +23,7 @@ export const revive = (
 ): SessionData => {
   for (const key of Object.keys(data)) {
     const value = data[key]
-    if (key === 'cookie') session[key] = revivedCookie(thaw(value), expiresAt)
+    if (key === 'cookie') session[key] = revivedCookie(value, expiresAt)
     else session[key] = typeof value === 'object' ? thaw(value, copied) : value
   }
   return session as unknown as SessionData

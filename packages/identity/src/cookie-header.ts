@@ -16,6 +16,18 @@ export const valuesIn = (header: string, name: string, maxSameName: number): str
   return values
 }
 
+/** The cookies of a header from the first to the last that contains a text. Empty if none does. */
+export const partWith = (header: string, text: string): string => {
+  const first = header.indexOf(text)
+  if (first < 0) return ''
+  let end = header.indexOf(';', first)
+  for (let next = first; end >= 0 && next >= 0; ) {
+    next = header.indexOf(text, end)
+    if (next >= 0) end = header.indexOf(';', next)
+  }
+  return header.slice(header.lastIndexOf(';', first) + 1, end < 0 ? header.length : end)
+}
+
 /** Browsers keep cookies of one name apart by these attributes. */
 export interface CookiePlace {
   /** Default: only the host that set the cookie. */
@@ -48,15 +60,8 @@ export const setCookie = (
 ): string => {
   // Rounded up: a cookie must not expire before its session.
   const seconds = Math.ceil(livesForMs / 1_000)
-  return [
-    `${name}=${value}`,
-    ...(domain === undefined ? [] : [`Domain=${domain}`]),
-    `Path=${path}`,
-    `Max-Age=${seconds}`,
-    `Expires=${new Date(seconds === 0 ? 0 : Math.ceil(now / 1_000) * 1_000 + seconds * 1_000).toUTCString()}`,
-    'HttpOnly',
-    ...(isSecure ? ['Secure'] : []),
-    `SameSite=${SAME_SITE[sameSite]}`,
-    ...(partitioned ? ['Partitioned'] : []),
-  ].join('; ')
+  const expires = new Date(seconds === 0 ? 0 : Math.ceil(now / 1_000) * 1_000 + seconds * 1_000).toUTCString()
+  const place = domain === undefined ? `Path=${path}` : `Domain=${domain}; Path=${path}`
+  const flags = `${isSecure ? '; Secure' : ''}; SameSite=${SAME_SITE[sameSite]}${partitioned ? '; Partitioned' : ''}`
+  return `${name}=${value}; ${place}; Max-Age=${seconds}; Expires=${expires}; HttpOnly${flags}`
 }

@@ -1,5 +1,5 @@
 /** CSRF protection without tokens, by the headers that browsers send. */
-import { headerOf, type RequestHeaders, SojournError, settingsReader } from '@sojourn/core/internal'
+import { checkOptions, headerOf, optionTable, type RequestHeaders, SojournError } from '@sojourn/core/internal'
 import type { CheckOriginOptions } from './options.generated.js'
 import { ORIGIN_OPTIONS } from './options.js'
 
@@ -24,7 +24,7 @@ export type OriginReason = 'cross-site' | 'same-site' | 'unlisted-origin' | 'no-
 /** Safe methods of RFC 9110, which are case-sensitive. */
 const SAFE_METHODS = ['GET', 'HEAD', 'OPTIONS', 'TRACE']
 
-const read = settingsReader(ORIGIN_OPTIONS, 'checkOrigin')
+const TABLE = optionTable(ORIGIN_OPTIONS)
 
 /**
  * Refuses writes from pages of other sites. It checks `Sec-Fetch-Site`, which browsers send over HTTPS and scripts
@@ -35,7 +35,8 @@ const read = settingsReader(ORIGIN_OPTIONS, 'checkOrigin')
  * @throws CSRF_REFUSED, with `reason`: cross-site, same-site, unlisted-origin or no-origin; INVALID_OPTION
  */
 export const checkOrigin = (request: WrittenRequest, options: CheckOriginOptions = {}): OriginVerdict => {
-  const { origins, withoutOrigin } = read(options)
+  checkOptions(options, TABLE, 'checkOrigin')
+  const { origins, withoutOrigin } = options
   if (SAFE_METHODS.includes(request.method ?? '')) return 'safe-method'
   const site = headerOf(request.headers, 'sec-fetch-site')
   if (site === 'same-origin') return 'same-origin'

@@ -1,9 +1,11 @@
 /** The cookie that holds a session's id in the browser. */
 import {
   checkId,
+  checkOptions,
   headerOf,
   isWritten,
   MAX_ID_CHARS,
+  optionTable,
   type RequestHeaders,
   refuseOption,
   resolveId,
@@ -12,7 +14,7 @@ import {
   systemClock,
 } from '@sojourn/core/internal'
 import { bare, checkTogether, isHttpLocalhost, warnInsecure } from './cookie-checks.js'
-import { type CookieAttributes, setCookie, valuesIn } from './cookie-header.js'
+import { type CookieAttributes, partWith, setCookie, valuesIn } from './cookie-header.js'
 import { type CookieValue, type IssuedValue, readValue, writeValue } from './cookie-value.js'
 import type { SecretKeys } from './hmac.js'
 import type { SerializeOptions, SessionCookieOptions } from './options.generated.js'
@@ -29,7 +31,7 @@ const MAX_AGE_SECONDS = 34_560_000
 /** Completes the name of the spare cookie. */
 const SPARE = '-guest'
 
-/** Longer Cookie headers are read anew each time. */
+/** Longer cookies are read anew each time. */
 const MAX_REMEMBERED_CHARS = 1_024
 
 /** The fields of a session that its cookie needs. */
@@ -133,7 +135,7 @@ const readOptions = settingsReader(COOKIE_OPTIONS, 'sessionCookie', {
   expires: 'The cookie lives as long as the session: set session.idleTimeout',
   secret: 'Give a list of secrets as `keys`',
 })
-const readSerialize = settingsReader(SERIALIZE_OPTIONS, 'serialize')
+const SERIALIZE_TABLE = optionTable(SERIALIZE_OPTIONS)
 
 /**
  * Creates a cookie for this host only, sent over HTTPS, hidden from scripts, and valid as long as its session.
@@ -162,13 +164,15 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
   if (isLocal && settings.url === undefined) warnInsecure(name)
 
   const issue = (session: CookieSession, given: SerializeOptions) => {
-    const { after, now = clock?.now() ?? storeTime(session), issuedAt = keys && now, spare } = readSerialize(given)
+    checkOptions(given, SERIALIZE_TABLE, 'serialize')
+    const { after, now = clock?.now() ?? storeTime(session), issuedAt = keys && now, spare } = given
     const [named, livesForMs] = [spare ? name + SPARE : name, session.expiresAt - now]
     const value = writeValue(named, { id: session.id, after, issuedAt }, keys)
     return livesForMs > 0 ? { named, value, livesForMs, now } : { named, value: '', livesForMs: 0, now }
   }
   const forget = (which: CookieAttributes) => setCookie(name, '', which, 0, 0)
   const readValues = valueReader(name, keys, limits)
+  const watchHost = isLocal ? hostWatcher(name) : undefined
   const cookie: SessionCookie = {
     name,
     sameSite: settings.sameSite,
@@ -195,7 +199,7 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
     clearAll: () => [...former, attributes].map(forget),
     read: (source) => cookie.readAll(source)[0],
     readAll(source) {
-      if (isLocal && isUsedElsewhere(source)) warnInsecure(name)
+      watchHost?.(source)
       return [...readValues(source)]
     },
     async find(source, sessions) {
@@ -214,11 +218,15 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
 const valueReader = (name: string, keys: SecretKeys | undefined, limits: CookieLimits) => {
   const remembered = new Remembered<readonly CookieValue[]>(limits.maxRemembered)
   return (source: CookieSource): readonly CookieValue[] => {
-    const text = textOf(source)
-    if (text === undefined || text.length > limits.maxHeaderBytes) return []
-    const isHeader = text !== source
-    const known = isHeader ? remembered.get(text) : undefined
+    const whole = textOf(source)
+    if (whole === undefined || whole.length > limits.maxHeaderBytes) return []
+    const isHeader = whole !== source
+    // Other cookies, such as those of analytics, are long and change often.
+    const part = isHeader ? partWith(whole, name) : whole
+    const known = part === '' ? [] : isHeader ? remembered.get(part) : undefined
     if (known !== undefined) return known
+    // A slice would keep the whole header in memory.
+    const text = part === whole ? part : structuredClone(part)
     const isValue = !isHeader && !/[=;]/.test(text)
     const valuesOf = (named: string) =>
       (isValue ? [text] : (valuesIn(text, named, limits.maxSameName) ?? []))
@@ -252,11 +260,16 @@ const textOf = (source: CookieSource): string | undefined => {
   return typeof text === 'string' ? text : undefined
 }
 
-/** True if a browser reached the app by another host than localhost. */
-const isUsedElsewhere = (source: CookieSource): boolean => {
-  const headers = headersOf(source)
-  const host = headers && (headerOf(headers, 'x-forwarded-host') ?? headerOf(headers, 'host'))
-  return typeof host === 'string' && URL.canParse(`http://${host}`) && !isHttpLocalhost(`http://${host}`)
+/** Returns a function that warns if a browser reached the app by another host than localhost. */
+const hostWatcher = (name: string) => {
+  let last: string | undefined
+  return (source: CookieSource): void => {
+    const headers = headersOf(source)
+    const host = headers && (headerOf(headers, 'x-forwarded-host') ?? headerOf(headers, 'host'))
+    if (typeof host !== 'string' || host === last) return
+    last = host
+    if (URL.canParse(`http://${host}`) && !isHttpLocalhost(`http://${host}`)) warnInsecure(name)
+  }
 }
 
 /** Removes duplicate ids, and hides the fields that only middleware needs. */

@@ -3,7 +3,7 @@ import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { attempt, type MaybePromise, systemClock } from '@sojourn/core/internal'
 import { withStatus } from './middleware.js'
-import { makePrivate, type ResponseHeaders, skipsCookies } from './shared-caches.js'
+import { cachingOf, makePrivate, type ResponseHeaders, skipsCookies } from './shared-caches.js'
 
 /** The methods that send headers, or need them to be sent. */
 const SENDING = ['writeHead', 'flushHeaders', 'write', 'end'] as const
@@ -206,10 +206,12 @@ const headersOf = (response: ServerResponse): ResponseHeaders => ({
 /** Adds session cookies to a response, which no shared cache may keep then. */
 export const addCookies = (response: ServerResponse, cookies: readonly string[]): void => {
   const headers = headersOf(response)
-  if (skipsCookies(headers, cookies)) return
-  makePrivate(headers)
+  const caching = cachingOf(headers)
+  if (skipsCookies(caching, cookies)) return
+  makePrivate(headers, caching)
+  const others = response.getHeader('set-cookie')
   // `appendHeader` would change the array that the application may have given.
-  response.setHeader('set-cookie', [response.getHeader('set-cookie') ?? [], cookies].flat(2) as string[])
+  response.setHeader('set-cookie', others === undefined ? [...cookies] : ([others, cookies].flat(2) as string[]))
 }
 
 /** Answers with the status of a failed save, where no framework does. */

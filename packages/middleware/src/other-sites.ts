@@ -14,6 +14,8 @@ export interface VisitedRequest {
  * @throws CSRF_REFUSED if a page of another site writes
  */
 export const checkWrite = (request: VisitedRequest, own: string | undefined, origins?: readonly string[]): void => {
+  // Most writes. `checkOrigin` would parse all `origins` first.
+  if (headerOf(request.headers, 'sec-fetch-site') === 'same-origin') return
   if (own === undefined || headerOf(request.headers, 'origin') !== own)
     checkOrigin(request, { origins, withoutOrigin: 'allow' })
 }

@@ -19,9 +19,15 @@ const LEFT_OUT = '__proto__'
  * @param above the objects that contain this one
  * @returns undefined for a value that is left out
  */
-export const toPlain = (value: unknown, copied?: Copied, key = '', above: readonly object[] = []): unknown => {
+export const toPlain = (
+  value: unknown,
+  copied?: Copied,
+  key: string | number = '',
+  above: readonly object[] = [],
+): unknown => {
   // Fast path for most values of most sessions, which have no `toJSON`.
   if (value === null || (!isObject(value) && typeof value !== 'bigint')) return withoutToJson(value, above, copied)
+  if (isBare(value)) return above.includes(value) ? value : plainContainer(value, [...above, value], copied)
   if (types.isDate(value)) return Number.isNaN(Date.prototype.getTime.call(value)) ? null : new Date(value)
   if (types.isUint8Array(value)) {
     if (Buffer.isBuffer(value)) warnOfType('Buffer', 'a Uint8Array. Read it with Buffer.from(bytes), or store a text')
@@ -32,7 +38,7 @@ export const toPlain = (value: unknown, copied?: Copied, key = '', above: readon
   const own = (value as { toJSON?: unknown } | null | undefined)?.toJSON
   if (typeof own === 'function' && (isObject(value) || typeof value === 'bigint'))
     // As in JSON, the result's own `toJSON` is not called.
-    return withoutToJson(own.call(value, key), path, copied)
+    return withoutToJson(own.call(value, String(key)), path, copied)
   return withoutToJson(value, path, copied)
 }
 
@@ -41,6 +47,10 @@ const warnOfType = (type: string, result: string): void =>
 
 const isObject = (value: unknown): value is object =>
   typeof value === 'function' || (typeof value === 'object' && value !== null)
+
+/** True for ordinary objects and arrays. Each check of `types` is a call into C++, which these do not need. */
+const isBare = (value: object | bigint): value is object =>
+  (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) && !('toJSON' in (value as object))
 
 const withoutToJson = (value: unknown, path: readonly object[], copied: Copied | undefined): unknown => {
   switch (typeof value) {
@@ -68,17 +78,22 @@ const plainObject = (value: object, path: readonly object[], copied: Copied | un
     if (types.isBooleanObject(value)) return Boolean.prototype.valueOf.call(value)
     if (types.isBigIntObject(value)) return withoutToJson(BigInt.prototype.valueOf.call(value), path, copied)
   }
-  if (Array.isArray(value)) {
-    // `map` would keep holes.
-    const items = Array.from(value, (item, index) => toPlain(item, copied, String(index), path) ?? null)
-    copied?.(items, value)
-    return items
-  }
   if (types.isMap(value)) warnOfType('Map', 'an empty object, as in JSON. Store Object.fromEntries(map)')
   if (types.isSet(value)) warnOfType('Set', 'an empty object, as in JSON. Store [...set]')
-  const out = plainFields(value, copied, path)
+  return plainContainer(value, path, copied)
+}
+
+const plainContainer = (value: object, path: readonly object[], copied: Copied | undefined): object => {
+  const out = Array.isArray(value) ? plainItems(value, copied, path) : plainFields(value, copied, path)
   copied?.(out, value)
   return out
+}
+
+const plainItems = (array: readonly unknown[], copied: Copied | undefined, path: readonly object[]): unknown[] => {
+  const items: unknown[] = []
+  // `map` would keep holes.
+  for (let index = 0; index < array.length; index++) items.push(toPlain(array[index], copied, index, path) ?? null)
+  return items
 }
 
 /**

@@ -2,17 +2,18 @@
 import { httpStatusOf, isSojournError, type MaybePromise } from '@sojourn/core/internal'
 import { type AppSession, BaseSession } from './app-session.js'
 import type { SessionMiddleware } from './middleware.js'
-import { makePrivate, skipsCookies } from './shared-caches.js'
+import { cachingOf, makePrivate, skipsCookies } from './shared-caches.js'
 import type { Visit } from './visit.js'
 
 /** Returns a copy, because the app may give the same object to all users. */
 const withCookies = (response: Response | undefined, cookies: readonly string[]): Response => {
   // After an upgrade to a WebSocket, Deno has a response that cannot be copied, and Bun has none.
-  if (response === undefined || response.status < 200 || skipsCookies(response.headers, cookies))
-    return response as Response
+  if (response === undefined || response.status < 200 || cookies.length === 0) return response as Response
+  const caching = cachingOf(response.headers)
+  if (skipsCookies(caching, cookies)) return response
   const { status, statusText } = response
   const headers = new Headers(response.headers)
-  makePrivate(headers)
+  makePrivate(headers, caching)
   for (const cookie of cookies) headers.append('set-cookie', cookie)
   return new Response(response.body, { status, statusText, headers })
 }

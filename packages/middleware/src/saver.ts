@@ -28,6 +28,8 @@ const SMALL_BYTES = 8_192
 const SMALL_DEPTH = 8
 const FIELD_BYTES = 16
 
+const LOCAL = { read: 'local' } as const
+
 /** The end of the session that a request had in some state. */
 export interface End {
   readonly state: VisitState
@@ -108,14 +110,16 @@ export class Saver implements Tracked {
     const { state, idleTimeout } = this
     if (state.name !== 'live') return
     const { stored } = state
-    if (!isChecked && idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout))
-      return
-    return andThen(
-      andThen(this.#context.sessions(), (sessions) => touchSession(sessions, stored.id, this.#lifetime(sessions))),
-      (renewed) => {
-        this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
-      },
-    )
+    const isRenewed = idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout)
+    if (isRenewed && !isChecked) return
+    // A region's copy is current, and saves the way to the owner of the shard. A client's near cache may be behind.
+    const ask = (sessions: Sessions) =>
+      isRenewed && sessions.getNow
+        ? sessions.getNow<Data>(stored.id, LOCAL)
+        : touchSession(sessions, stored.id, this.#lifetime(sessions))
+    return andThen(andThen(this.#context.sessions(), ask), (renewed) => {
+      this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
+    })
   }
 
   /** @param id the result of {@link takeId} */

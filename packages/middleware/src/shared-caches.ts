@@ -16,19 +16,28 @@ const DIRECTIVE = /[^\s,=]+(?:\s*=\s*(?:"[^"]*"|[^,]*))?/g
 const SHARING = /^(?:public$|s-maxage\b)/i
 const NOT_SHARING = /^(?:private|no-store)$/i
 
-const directivesOf = (headers: ResponseHeaders): string[] => headers.get('cache-control')?.match(DIRECTIVE) ?? []
+/** The instructions of a response for caches. */
+interface Caching {
+  /** Those of `Cache-Control`. */
+  readonly directives: readonly string[]
+  /** The names of headers for proxies. */
+  readonly ofProxies: readonly string[]
+}
 
-const ofProxies = (headers: ResponseHeaders): string[] => [...headers.keys()].filter((name) => OF_PROXIES.test(name))
+export const cachingOf = (headers: ResponseHeaders): Caching => ({
+  directives: headers.get('cache-control')?.match(DIRECTIVE) ?? [],
+  ofProxies: [...headers.keys()].filter((name) => OF_PROXIES.test(name)),
+})
 
 /** True if a response should stay public instead of carrying these cookies. */
-export const skipsCookies = (headers: ResponseHeaders, cookies: readonly string[]): boolean =>
+export const skipsCookies = ({ directives, ofProxies }: Caching, cookies: readonly string[]): boolean =>
   cookies.length === 0 ||
-  (isRenewal(cookies) && (directivesOf(headers).some((each) => SHARING.test(each)) || ofProxies(headers).length > 0))
+  ((directives.some((each) => SHARING.test(each)) || ofProxies.length > 0) && isRenewal(cookies))
 
 /** Lets only the user's own browser keep a response. */
-export const makePrivate = (headers: ResponseHeaders): void => {
-  for (const name of ofProxies(headers)) headers.delete(name)
+export const makePrivate = (headers: ResponseHeaders, { directives, ofProxies } = cachingOf(headers)): void => {
+  for (const name of ofProxies) headers.delete(name)
   // `private="name"` would leave the rest to shared caches.
-  const kept = directivesOf(headers).filter((each) => !SHARING.test(each) && !/^private\s*=/i.test(each))
+  const kept = directives.filter((each) => !SHARING.test(each) && !/^private\s*=/i.test(each))
   headers.set('cache-control', (kept.some((each) => NOT_SHARING.test(each)) ? kept : ['private', ...kept]).join(', '))
 }

@@ -126,12 +126,10 @@ export const changeTracked = (
     (is) => next.sources.get(is),
     (was) => sources.get(was),
   )
-  const isAssigned: IsAssigned = Object.assign(
-    (is: object, was: object, path: string) =>
-      byReference(is, was, path) && !(unowned && `${path}/`.startsWith(`${unowned}/`)),
-    byReference,
-  )
-  const how = { options: { ...options, base, merge: options.merge?.length ? options.merge : undefined }, isAssigned }
+  const isAssigned = unowned === undefined ? byReference : except(byReference, unowned)
+  // A spread that gains fields would get a new hidden class at each write.
+  const based = Object.assign({}, options, { base, merge: options.merge?.length ? options.merge : undefined })
+  const how = { options: based, isAssigned }
   const write = () => replaceSession(sessions, id, next.data, isInDoubt ? writingArraysWhole(how, next.data) : how)
   const made = andThen(writeTracked(tracked, next, write), () => true)
   if (!types.isPromise(made)) return made
@@ -143,6 +141,13 @@ export const changeTracked = (
     throw error
   })
 }
+
+/** The same rule, but nothing at or below the pointer counts as assigned. */
+const except = (isAssigned: IsAssigned, pointer: string): IsAssigned =>
+  Object.assign(
+    (is: object, was: object, path: string) => isAssigned(is, was, path) && !`${path}/`.startsWith(`${pointer}/`),
+    isAssigned,
+  )
 
 /** A copy of a snapshot whose counters have the values of other data. */
 const withCounters = (snapshot: Snapshot, counted: Data, counters: readonly string[]): Snapshot => {
