@@ -1,93 +1,99 @@
-/** The process of the app server: an Express app with the given store. */
-import { createServer } from 'node:http'
+/** One process of the README's app, with a login and a page that only reads, on one of several stores. */
+import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
-import { connect } from '@sojourn/client'
-import { session as ownSession, SojournStore } from '@sojourn/express'
-import { openRegion, type RegionOptions } from '@sojourn/region'
-import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
-import { RedisStore } from 'connect-redis'
-import type { RequestHandler } from 'express'
-import session, { type Store } from 'express-session'
-import { createClient } from 'redis'
-import { makeApp, sessionsOf } from './app.js'
-import { answerCalls } from './calls.js'
-import type { WorkerName } from './cluster.js'
-import { CpuProfile, type SelfTime } from './cpu-profile.js'
-import { cpuMs, LoopWatch, type Round } from './load.js'
-import { settled } from './standing.js'
+import type { Region, RegionOptions } from '@sojourn/region'
+import express, { type Request, type RequestHandler } from 'express'
+import expressSession, { type Store } from 'express-session'
+import { answerCalls } from './child.js'
+import { type SessionData, sessionData } from './session-data.js'
+import { until } from './until.js'
 
-/** The store of the app's sessions. `own` is Sojourn's middleware, without express-session; `client` has the region in a server. */
 export type AppStore =
-  | { readonly kind: 'memory' }
-  | { readonly kind: 'redis'; readonly port: number }
-  | { readonly kind: 'sojourn'; readonly options: ReplicaOptions }
-  | { readonly kind: 'region'; readonly options: RegionOptions }
-  | { readonly kind: 'own'; readonly options: RegionOptions }
-  | { readonly kind: 'client'; readonly url: string }
-
-let replica: Replica | undefined
-let watch: LoopWatch
-let cpuBefore = 0
-let profile: CpuProfile
-
-const sojournStore = async (options: ReplicaOptions): Promise<Store> => {
-  replica = await openReplica(options)
-  replica.on('fault', ({ code, message }) => process.stderr.write(`${options.region}: ${code}: ${message}\n`))
-  return new SojournStore({ sessions: replica })
-}
-
-const redisStore = async (port: number): Promise<Store> => {
-  const client = createClient({ url: `redis://127.0.0.1:${port}` })
-  // Without a listener, an error would end the process with less information.
-  client.on('error', (error: unknown) => process.stderr.write(`connect-redis: ${String(error)}\n`))
-  await client.connect()
-  return new RedisStore({ client })
-}
-
-/** The middleware of the app's sessions. */
-const handlerOf = async (store: AppStore): Promise<RequestHandler> => {
-  switch (store.kind) {
-    case 'own': {
-      const cookie = { url: 'https://shop.example', keys: ['a secret of the bench, known to all'] }
-      return ownSession({ sessions: await openRegion(store.options), cookie })
+  | { readonly kind: 'session()' | 'SojournStore'; readonly options: RegionOptions }
+  | { readonly kind: 'server'; readonly url: string; readonly token: string }
+  /** With `replicaPort`, sessions are read there. With `isTuned`, Express is sped up as Sojourn does it (ADR 60). */
+  | {
+      readonly kind: 'redis'
+      readonly port: number
+      readonly replicaPort?: number | undefined
+      readonly isTuned?: true
     }
-    case 'memory':
-      return sessionsOf(new session.MemoryStore())
-    case 'redis':
-      return sessionsOf(await redisStore(store.port))
-    case 'sojourn':
-      return sessionsOf(await sojournStore(store.options))
-    case 'region':
-      return sessionsOf(new SojournStore({ sessions: await openRegion(store.options) }))
-    case 'client':
-      return sessionsOf(new SojournStore({ sessions: await connect({ urls: [store.url], token: 'any' }) }))
+
+let region: Region | undefined
+
+const behindExpressSession = (store: Store): RequestHandler =>
+  expressSession({ secret: 'a secret of the benchmark', store, resave: false, saveUninitialized: false })
+
+const redisStore = async (port: number) => {
+  const [{ RedisStore }, { createClient }] = await Promise.all([import('connect-redis'), import('redis')])
+  // Requests report the failures.
+  const client = createClient({ url: `redis://127.0.0.1:${port}` }).on('error', () => {})
+  return new RedisStore({ client: await client.connect() })
+}
+
+const tuned = async (middleware: RequestHandler): Promise<RequestHandler> => {
+  // The package does not export it.
+  const module = new URL('../../packages/express/dist/dictionary-mode.js', import.meta.url)
+  const { useDictionaryMode: tune } = await import(module.href)
+  return (req, res, next) => {
+    tune(req)
+    middleware(req, res, next)
   }
 }
 
+/** Loads only the libraries of this store, as an app would. */
+const middlewareOf = async (store: AppStore): Promise<RequestHandler> => {
+  if (store.kind === 'redis') {
+    const primary = await redisStore(store.port)
+    if (store.replicaPort !== undefined) {
+      const replica = await redisStore(store.replicaPort)
+      primary.get = replica.get.bind(replica)
+    }
+    return store.isTuned ? tuned(behindExpressSession(primary)) : behindExpressSession(primary)
+  }
+  const { session, SojournStore } = await import('@sojourn/express')
+  if (store.kind === 'server') {
+    const { connect } = await import('@sojourn/client')
+    return behindExpressSession(new SojournStore({ sessions: await connect({ url: store.url, token: store.token }) }))
+  }
+  const sessions = await (await import('@sojourn/region')).openRegion(store.options)
+  region = sessions
+  return store.kind === 'session()' ? session({ sessions }) : behindExpressSession(new SojournStore({ sessions }))
+}
+
+const dataOf = (req: Request) => req.session as Partial<SessionData>
+
 const methods = {
-  /** Returns the app's URL. */
-  async open(store: AppStore): Promise<string> {
-    const server = createServer(makeApp(await handlerOf(store)))
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  /** Returns the port. */
+  async open(store: AppStore): Promise<number> {
+    // Otherwise, Express logs each request that fails in a region that is cut off.
+    const app = express().set('env', 'test')
+    app.use(await middlewareOf(store))
+    app.get('/', (req, res) => {
+      dataOf(req).views = (dataOf(req).views ?? 0) + 1
+      res.json({ views: dataOf(req).views })
+    })
+    app.get('/read', (req, res) => {
+      const { views } = dataOf(req)
+      if (views === undefined) res.sendStatus(401)
+      else res.json({ views })
+    })
+    let logins = 0
+    app.get('/login', (req, res) => {
+      res.json({ views: Object.assign(req.session, sessionData(logins++)).views })
+    })
+    const server = app.listen(0, '127.0.0.1')
+    // Connections stay open while other contenders have their turn.
+    server.keepAliveTimeout = 0
+    await once(server, 'listening')
+    return (server.address() as AddressInfo).port
   },
-  async startRound(): Promise<void> {
-    watch = new LoopWatch()
-    await watch.start()
-    cpuBefore = cpuMs()
-  },
-  async endRound(): Promise<Pick<Round, 'cpuMs' | 'peakMs'>> {
-    const took = cpuMs() - cpuBefore
-    return { cpuMs: took, peakMs: await watch.stop() }
-  },
-  /** Waits until all peers hold the written data; returns at once without peers. */
-  settled: async (): Promise<number> => (replica ? settled(replica) : 0),
-  async startProfile(): Promise<void> {
-    profile = new CpuProfile()
-    await profile.start()
-  },
-  /** @param _worker is for the primary of several workers */
-  stopProfile: (path: string, _worker?: WorkerName): Promise<SelfTime[]> => profile.stop(path),
+  /** Waits until the region has links to all of its peers. */
+  linked: (): Promise<void> =>
+    until('the links between the regions', () => {
+      const links = region?.status().shards.flatMap(({ replica }) => Object.values(replica!.links)) ?? []
+      return links.every(({ state }) => state === 'live')
+    }),
 }
 
 export type AppMethods = typeof methods

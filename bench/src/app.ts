@@ -1,48 +1,95 @@
-/** A typical Express app with sessions: a login, a page that reads the session, and one that changes it. */
-import express, { type Express, type Request, type RequestHandler, type Response } from 'express'
-import session, { type Store } from 'express-session'
-import { IDLE_TIMEOUT_MS, lastPath, type SessionData, sessionData } from './session-data.js'
+/** An Express app in one or more processes, with its users. */
+import type { AppMethods, AppStore } from './app-process.js'
+import { Browser, browse, flawless, type Load } from './browser.js'
+import { Child } from './child.js'
+import { CALLERS, type Run } from './plan.js'
+import { type ByColumn, type Contender, eachColumn, type Measured, mapColumns, takeTurns } from './turns.js'
 
-type Held = { -readonly [K in keyof SessionData]?: SessionData[K] }
-
-const heldBy = (request: Request): Held => request.session as unknown as Held
-
-/** Requests without a login fail, so that a lost session is an error, not a fast answer. */
-const answer = (request: Request, response: Response): void => {
-  const { user } = heldBy(request)
-  if (user === undefined) response.sendStatus(401)
-  else response.send(user)
+export interface Worker {
+  readonly child: Child<AppMethods>
+  readonly port: number
 }
 
-/** express-session with its usual options. */
-export const sessionsOf = (store: Store): RequestHandler =>
-  session({
-    secret: 'a secret of the bench, known to all',
-    store,
-    resave: false,
-    saveUninitialized: false,
-    cookie: { maxAge: IDLE_TIMEOUT_MS },
+export const startWorker = async (run: Run, store: AppStore): Promise<Worker> => {
+  // Users who change regions cause conflicts on purpose.
+  const child = new Child<AppMethods>(run, './app-process.js', {
+    execArgv: ['--disable-warning=SojournConflictWarning'],
   })
+  return { child, port: await child.call('open', store) }
+}
 
-export const makeApp = (sessions: RequestHandler): Express => {
-  const app = express()
-  let number = 0
-  app.use(sessions)
-  app.post('/login/:number', (request, response) => {
-    Object.assign(request.session, sessionData(Number(request.params.number)))
-    answer(request, response)
-  })
-  app.get('/read', answer)
-  app.post('/write', (request, response) => {
-    const held = heldBy(request)
-    // Always a new value, because an unchanged session is not saved.
-    const next = lastPath(number++)
-    if (held.user !== undefined) held.lastPath = next === held.lastPath ? lastPath(number++) : next
-    answer(request, response)
-  })
-  app.get('/session', (request, response) => {
-    const { cookie: _, ...held } = request.session
-    response.json(held)
-  })
-  return app
+/** Logs in users, each at one of the ports. */
+export const logIn = (run: Run, count: number, ports: readonly number[], timeoutMs = 30_000): Promise<Browser[]> =>
+  Promise.all(
+    Array.from({ length: count }, async (_, number) => {
+      const browser = new Browser(number, timeoutMs)
+      run.defer(() => browser.close())
+      await browser.logIn(browser.nextOf(ports))
+      return browser
+    }),
+  )
+
+/** The loads of an app, by the name of their row. */
+const LOADS = {
+  reads: { users: CALLERS, writes: 0 },
+  'a fifth writes': { users: CALLERS, writes: 0.2 },
+  writes: { users: CALLERS, writes: 1 },
+  'writes of one user': { users: 1, writes: 1 },
+}
+
+export type LoadName = keyof typeof LOADS
+
+export class App {
+  /** In the order of their start. So the first one runs the store, if any does. */
+  readonly workers: Worker[] = []
+  readonly #run: Run
+  readonly #store: AppStore
+  readonly #servers: Contender['processes']
+  #browsers: Browser[] = []
+
+  /** @param servers the processes of the store, if it is not in the app */
+  constructor(run: Run, store: AppStore, ...servers: Contender['processes']) {
+    this.#run = run
+    this.#store = store
+    this.#servers = servers
+  }
+
+  /** Starts processes until there are this many, and warms them up. */
+  async growTo(workers: number): Promise<void> {
+    const warmUpMs = this.#run.plan.warmUpMs * (1 + workers - this.workers.length)
+    while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store))
+    if (this.#browsers.length === 0) this.#browsers = await logIn(this.#run, CALLERS, this.load('reads').ports)
+    flawless(await browse({ ...this.load('writes'), writes: 0.5 }, warmUpMs))
+  }
+
+  load(name: LoadName): Load {
+    const { users, writes } = LOADS[name]
+    return { browsers: this.#browsers.slice(0, users), ports: this.workers.map(({ port }) => port), writes }
+  }
+
+  contender(name: LoadName): Contender {
+    return {
+      processes: [...this.workers.map(({ child }) => child), ...this.#servers],
+      play: async (roundMs) => {
+        const { latencies, ms } = flawless(await browse(this.load(name), roundMs))
+        return { count: latencies.length, ms }
+      },
+    }
+  }
+}
+
+/** Brings all apps to a number of workers, and measures a row for each load. */
+export const compareApps = async (
+  run: Run,
+  apps: ByColumn<App>,
+  { title, workers, loads }: { title: string; workers: number; loads: readonly LoadName[] },
+): Promise<Measured[]> => {
+  run.say(`${title}: warming up`)
+  await eachColumn(apps, (app) => app.growTo(workers))
+  const measured: Measured[] = []
+  for (const load of loads) {
+    const contenders = mapColumns(apps, (app) => app.contender(load))
+    measured.push(await takeTurns(run, `${title}: ${load}`, contenders, run.plan.appRoundMs))
+  }
+  return measured
 }

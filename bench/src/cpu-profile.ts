@@ -1,62 +1,30 @@
+/** Profiles this process, and lists the functions with the most self time. */
 import { writeFileSync } from 'node:fs'
 import { type Profiler, Session } from 'node:inspector/promises'
-import { basename, dirname } from 'node:path'
-import { fileURLToPath } from 'node:url'
-
-export interface SelfTime {
-  readonly where: string
-  readonly ms: number
-  /** The share of the profiled time. */
-  readonly share: number
-}
 
 const SAMPLING_INTERVAL_US = 200
+const LISTED_FUNCTIONS = 15
 
-const nameOf = ({ functionName, url, lineNumber }: Profiler.ProfileNode['callFrame']): string => {
-  const name = functionName || '(anonymous)'
-  if (!url.startsWith('file:')) return `${name} ${url}`.trimEnd()
-  const path = fileURLToPath(url)
-  const foreign = /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1]
-  // One package of ours has the name of a foreign one: express.
-  const own = /packages\/([^/]+)/.exec(path)?.[1]
-  const owner = foreign ?? (own === undefined ? basename(dirname(path)) : `@sojourn/${own}`)
-  return `${name} ${owner}/${basename(path)}:${lineNumber + 1}`
+const nameOf = ({ callFrame: { functionName, url, lineNumber } }: Profiler.ProfileNode): string => {
+  const file = url.replace(/.*\/(node_modules|packages)\//, '').replace(/.*\/bench\//, 'bench/')
+  return `${functionName || '(anonymous)'}${url && ` ${file}:${lineNumber + 1}`}`
 }
 
-/** The profiler's own work at start and stop. */
-const PROFILER = 'dispatch'
-
-/** The name of each node. Native functions are often anonymous, so the name of their caller is added. */
-const namesOf = (nodes: readonly Profiler.ProfileNode[]): Map<number, string> => {
-  const parents = new Map(nodes.flatMap((node) => (node.children ?? []).map((child) => [child, node] as const)))
-  return new Map(
-    nodes.map((node) => {
-      const { url, functionName } = node.callFrame
-      const parent = parents.get(node.id)
-      const isNative = url === '' && parent !== undefined && parent.callFrame.functionName !== '(root)'
-      const name = functionName === PROFILER && url === '' ? PROFILER : nameOf(node.callFrame)
-      return [node.id, isNative && name !== PROFILER ? `${name} < ${nameOf(parent.callFrame)}` : name]
-    }),
-  )
+const summaryOf = ({ nodes, samples = [] }: Profiler.Profile): string => {
+  const names = new Map(nodes.map((node) => [node.id, nameOf(node)]))
+  // Native functions are often anonymous, so their caller is added.
+  const natives = new Set(nodes.filter(({ callFrame }) => callFrame.url === '').map(({ id }) => id))
+  for (const parent of nodes.filter(({ id }) => !natives.has(id)))
+    for (const id of parent.children ?? []) if (natives.has(id)) names.set(id, `${names.get(id)} < ${nameOf(parent)}`)
+  const counts = new Map<string, number>()
+  for (const id of samples) counts.set(names.get(id)!, (counts.get(names.get(id)!) ?? 0) + 1)
+  return [...counts]
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, LISTED_FUNCTIONS)
+    .map(([name, count]) => `${((100 * count) / samples.length).toFixed(1).padStart(7)} %  ${name}`)
+    .join('\n')
 }
 
-const selfTimes = ({ nodes, samples = [], timeDeltas = [] }: Profiler.Profile): SelfTime[] => {
-  const names = namesOf(nodes)
-  const times = new Map<string, number>()
-  let total = 0
-  for (const [index, id] of samples.entries()) {
-    const name = names.get(id) ?? '(unknown)'
-    if (name === PROFILER) continue
-    // A sample covers the time until the next one.
-    const ms = (timeDeltas[index + 1] ?? 0) / 1_000
-    total += ms
-    times.set(name, (times.get(name) ?? 0) + ms)
-  }
-  const sorted = [...times].sort(([, a], [, b]) => b - a)
-  return sorted.map(([where, ms]) => ({ where, ms, share: ms / total }))
-}
-
-/** Profiles this process between start and stop. */
 export class CpuProfile {
   readonly #session = new Session()
 
@@ -67,11 +35,11 @@ export class CpuProfile {
     await this.#session.post('Profiler.start')
   }
 
-  /** @param path the file for the complete profile, which the browser's developer tools can open */
-  async stop(path: string): Promise<SelfTime[]> {
+  /** @param path the file for the whole profile, which a browser's developer tools can open */
+  async stop(path: string): Promise<string> {
     const { profile } = await this.#session.post('Profiler.stop')
     this.#session.disconnect()
     writeFileSync(path, JSON.stringify(profile))
-    return selfTimes(profile)
+    return summaryOf(profile)
   }
 }

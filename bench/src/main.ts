@@ -1,148 +1,121 @@
-/** The command of the bench: runs the selected suites, prints tables, and writes the results to a file. */
-import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { cpus, loadavg, release, tmpdir } from 'node:os'
+/** The command `npm run bench`: runs suites, prints their tables and the targets, and stores the results. */
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { parseArgs } from 'node:util'
-import { bytes } from './bytes.js'
-import { catchUp } from './catch-up.js'
-import { cpu } from './cpu.js'
-import { encryption } from './encryption.js'
-import { engines } from './engines.js'
-import { express } from './express.js'
-import { type Figures, headline } from './figures.js'
-import { combined, type Findings, type Run } from './findings.js'
-import { lag } from './lag.js'
-import { memory } from './memory.js'
-import { million } from './million.js'
-import { outbox } from './outbox.js'
-import { FULL, QUICK } from './plan.js'
-import { protocols } from './protocols.js'
-import { Quiet } from './quiet.js'
-import { keydbVersion, redisVersion } from './redis-server.js'
-import { remote } from './remote.js'
-import { replicated } from './replicated.js'
-import { SESSION_BYTES } from './session-data.js'
-import { sessions } from './sessions.js'
-import { sinks } from './sinks.js'
-import { render } from './table.js'
-import { judge } from './targets.js'
-import { throughput } from './throughput.js'
-import { tokens } from './tokens.js'
-import { tombstones } from './tombstones.js'
-import { workers } from './workers.js'
+import { setTimeout as pause } from 'node:timers/promises'
+import { type Arguments, HELP, readArguments } from './arguments.js'
+import { awaitIdle, BUSY_SHARE, commitOf, ROOT, thisMachine } from './machine.js'
+import { showOrigin, showResult, writePages } from './pages.js'
+import type { Run } from './plan.js'
+import { type Result, type SuiteName, savedFile, type Table, writeResults } from './results.js'
+import { database } from './suites/database.js'
+import { million } from './suites/million.js'
+import { oneProcess } from './suites/process.js'
+import { regions } from './suites/regions.js'
+import { server } from './suites/server.js'
+import { workers } from './suites/workers.js'
+import { showTargets } from './targets.js'
 
-const SUITES = {
-  throughput,
-  replicated,
-  remote,
-  protocols,
-  express,
-  sessions,
+const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
+  process: oneProcess,
   workers,
-  engines,
-  cpu,
-  lag,
-  'catch-up': catchUp,
-  bytes,
-  memory,
-  tombstones,
-  tokens,
-  sinks,
-  encryption,
-  outbox,
+  server,
+  database,
+  regions,
   million,
-} as const
-type SuiteName = keyof typeof SUITES
-
-const HELP = `Measures Sojourn, and Redis beside it where redis-server is on the PATH.
-
-  npm run bench -- [options]
-
-  --quick        fewer and shorter rounds: to see that the bench works
-  --only NAMES   some suites, with commas: ${Object.keys(SUITES).join(', ')}
-  --patience S   seconds in all to wait for moments when nothing else is at work on the machine (30)
-  --json FILE    where the figures go (bench/results/latest.json)
-  --dir DIR      where the stores are made and removed (the system's directory for such)
-`
-
-const suitesOf = (only: string | undefined): SuiteName[] => {
-  const names = only?.split(',') ?? Object.keys(SUITES)
-  const unknown = names.find((name) => !(name in SUITES))
-  if (unknown !== undefined) throw new Error(`--only ${unknown}: the suites are ${Object.keys(SUITES).join(', ')}`)
-  return names as SuiteName[]
 }
 
-/** The measured commit; undefined outside of a repository. */
-const commit = (): string | undefined => {
-  try {
-    const git = (...args: string[]) =>
-      execFileSync('git', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim()
-    const hash = git('rev-parse', '--short', 'HEAD')
-    return git('status', '--porcelain', 'packages') === '' ? hash : `${hash} and changes`
-  } catch {
-    return undefined
-  }
-}
+/** Ends a suite that hangs, so that the next ones still run. */
+const SUITE_LIMIT_MS = 15 * 60_000
 
-const machine = () => ({
-  cpu: cpus()[0]?.model,
-  cores: cpus().length,
-  system: `${process.platform} ${release()}`,
-  node: process.version,
-  redis: redisVersion(),
-  keydb: keydbVersion(),
+const say = (text: string): void => void process.stderr.write(`${Math.round(process.uptime())} s: ${text}\n`)
+const print = (text: string): void => void process.stdout.write(`${text}\n\n`)
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+
+let isInterrupted = false
+const interrupted = new Promise<string>((resolve) => {
+  for (const signal of ['SIGINT', 'SIGTERM'])
+    process.on(signal, () => {
+      isInterrupted = true
+      resolve(`stopped by ${signal}`)
+    })
 })
 
-const main = async (): Promise<void> => {
-  const { values } = parseArgs({
-    options: {
-      quick: { type: 'boolean', default: false },
-      only: { type: 'string' },
-      json: { type: 'string', default: fileURLToPath(new URL('../results/latest.json', import.meta.url)) },
-      patience: { type: 'string' },
-      dir: { type: 'string', default: tmpdir() },
-      help: { type: 'boolean', default: false },
-    },
-  })
-  if (values.help) return void process.stdout.write(HELP)
-  const suites = suitesOf(values.only)
-  const plan = values.quick ? QUICK : FULL
-  const directory = mkdtempSync(join(values.dir, 'sojourn-bench-'))
+const runSuite = async (
+  suite: SuiteName,
+  { plan, beside, profiles, parent, patienceMs }: Arguments,
+): Promise<Result> => {
+  const machine = thisMachine()
+  const commits = { commit: commitOf(ROOT), besideCommit: beside && commitOf(beside) }
+  const otherLoad = await awaitIdle(patienceMs)
   const start = performance.now()
-  const say = (text: string) => process.stderr.write(`${((performance.now() - start) / 1_000).toFixed(0)} s: ${text}\n`)
-  const quiet = new Quiet(Number(values.patience ?? plan.patienceSeconds) * 1_000)
-  const run: Run = { plan, directory, hasRedis: redisVersion() !== undefined, quiet, say }
-  const loadBefore = loadavg()
-  let findings: Findings = { rows: [], measures: [] }
-  try {
-    for (const name of suites) findings = combined(findings, await SUITES[name](run))
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
-  }
-  const verdicts = judge(findings, plan)
-  const load = { before: loadBefore, after: loadavg() }
-  const seconds = Math.round((performance.now() - start) / 1_000)
-  const figures: Figures = {
-    date: new Date().toISOString(),
-    commit: commit(),
-    arguments: process.argv.slice(2),
-    machine: machine(),
-    load,
-    noise: quiet.report,
-    seconds,
+  const directory = mkdtempSync(join(parent, 'sojourn-bench-'))
+  const stops: (() => unknown)[] = [() => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })]
+  const notes = otherLoad > BUSY_SHARE ? ['Other programs were using the machine.'] : []
+  const hasRedis = machine.redis !== undefined
+  if (!hasRedis && suite !== 'database') notes.push('Redis was skipped: `redis-server` is not installed.')
+  const run: Run = {
     plan,
-    sessionBytes: SESSION_BYTES,
-    targets: verdicts,
-    ...findings,
+    directory,
+    hasRedis,
+    beside,
+    profiles,
+    say: (text) => say(`${suite}: ${text}`),
+    note: (text) => void notes.push(text),
+    defer: (stop) => void stops.push(stop),
   }
-  mkdirSync(dirname(values.json), { recursive: true })
-  writeFileSync(values.json, `${JSON.stringify(figures, undefined, 2)}\n`)
-  process.stdout.write(`${headline(figures)}\n\n${render(findings, verdicts)}\n\nFigures: ${values.json}\n`)
+  try {
+    const late = pause(SUITE_LIMIT_MS, `no result after ${SUITE_LIMIT_MS / 60_000} minutes`, { ref: false })
+    const table = await Promise.race([SUITES[suite](run), late, interrupted])
+    if (typeof table === 'string') throw new Error(table)
+    const seconds = Math.round((performance.now() - start) / 1_000)
+    return { suite, ...commits, date: new Date().toISOString(), seconds, machine, otherLoad, plan, notes, ...table }
+  } finally {
+    for (let stop = stops.pop(); stop; stop = stops.pop())
+      await Promise.resolve()
+        .then(stop)
+        .catch((error: unknown) => run.say(messageOf(error)))
+  }
 }
 
-main().catch((error: unknown) => {
-  process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`)
-  process.exit(1)
-})
+/** @returns true if no suite failed */
+const runSuites = async (given: Arguments): Promise<boolean> => {
+  const results: Result[] = []
+  const failures: string[] = []
+  for (const directory of [dirname(given.json), given.profiles])
+    if (directory) mkdirSync(directory, { recursive: true })
+  for (const suite of given.suites) {
+    try {
+      const result = await runSuite(suite, given)
+      results.push(result)
+      print(showResult(result))
+      writeResults(given.json, results)
+      if (given.isSaved) {
+        writeResults(savedFile(suite), result)
+        writePages()
+      }
+    } catch (error) {
+      failures.push(`The suite ${suite} failed: ${messageOf(error)}`)
+      say(failures.at(-1)!)
+    }
+    if (isInterrupted) break
+  }
+  const summary = results.length > 0 ? [showTargets(results), showOrigin(results), `Results: ${given.json}`] : []
+  for (const text of [...summary, ...failures]) if (text) print(text)
+  say('done')
+  return failures.length === 0
+}
+
+const argumentsOrExit = (): Arguments => {
+  try {
+    return readArguments(process.argv.slice(2), say)
+  } catch (error) {
+    process.stderr.write(`${messageOf(error)}\n`)
+    return process.exit(2)
+  }
+}
+
+const given = argumentsOrExit()
+if (given.wantsHelp) process.stdout.write(HELP)
+else process.exitCode = (await runSuites(given)) ? 0 : 1
+// A suite that failed may have left timers. Pipes must have taken the output first.
+process.stdout.write('', () => process.exit())

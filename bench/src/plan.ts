@@ -1,89 +1,75 @@
-/** The amount of work of a run: complete, or just enough to test the bench. */
+/** The amount of work of a run, and the context that a suite gets. */
 export interface Plan {
   readonly name: 'full' | 'quick'
-  readonly sessions: number
-  /** Rounds of each row, taken in turns by the compared stores. The median is the result. */
+  /** The rounds that each contender gets for a row. Their median is the result. */
   readonly rounds: number
-  readonly roundMs: number
-  readonly warmUpMs: number
-  /** The same for an app behind HTTP, whose rounds must be longer, because a single connection makes few requests. */
-  readonly appRounds: number
+  /** A round of calls to an API, and one of requests to an app. */
+  readonly apiRoundMs: number
   readonly appRoundMs: number
-  readonly appWarmUpMs: number
-  /** Logins in an app. */
-  readonly appSessions: number
-  /** The length of a round that measures the CPU time of updates. */
-  readonly cpuMs: number
-  readonly probes: number
-  readonly probeEveryMs: number
-  readonly catchUps: number
-  /** For measuring the bytes on the wire. */
-  readonly updatesForBytes: number
-  /** The journal size that triggers a checkpoint when disk writes are measured; undefined for the default. */
-  readonly checkpointBytes: number | undefined
-  /** The number of checkpoints for which these writes are measured. */
-  readonly checkpoints: number
-  /** The number of sessions in the large store. */
-  readonly many: number
-  /** The number of those that differ between two regions, and are reconciled. */
-  readonly differing: number
-  /**
-   * The number of sessions for measuring expiry, and their life in milliseconds, which must be longer than their
-   * creation takes.
-   */
-  readonly expiring: number
-  readonly expiringMs: number
-  /** The total time for waiting until the machine is idle. */
-  readonly patienceSeconds: number
+  /** The unit of warming up. The compiler needs thousands of requests in each process. */
+  readonly warmUpMs: number
+  /** The sessions of the usual store, and of the large one. */
+  readonly sessions: number
+  readonly manySessions: number
+  /** The updates of the large store over which its disk writes are measured, and the time after which fewer suffice. */
+  readonly steadyUpdates: number
+  readonly steadyLimitMs: number
+  /** The limits of the regions whose API is measured. */
+  readonly limits: { readonly checkpointBytes?: number }
+  /** How long latencies in distant regions are sampled, and a new region copies sessions. */
+  readonly sampleMs: number
+  /** How long a worker is stopped. */
+  readonly stopMs: number
 }
 
+/** About eight minutes on two cores. */
 export const FULL: Plan = {
   name: 'full',
+  rounds: 5,
+  apiRoundMs: 400,
+  appRoundMs: 600,
+  warmUpMs: 2_000,
   sessions: 20_000,
-  rounds: 3,
-  roundMs: 400,
-  warmUpMs: 400,
-  appRounds: 5,
-  appRoundMs: 1_000,
-  appWarmUpMs: 1_500,
-  appSessions: 4_096,
-  cpuMs: 1_500,
-  probes: 250,
-  probeEveryMs: 20,
-  catchUps: 3,
-  updatesForBytes: 40_000,
-  checkpointBytes: undefined,
-  checkpoints: 2,
-  many: 1_000_000,
-  differing: 1_000,
-  expiring: 20_000,
-  expiringMs: 8_000,
-  patienceSeconds: 30,
+  manySessions: 1_000_000,
+  steadyUpdates: 300_000,
+  steadyLimitMs: 27_000,
+  limits: {},
+  sampleMs: 4_000,
+  stopMs: 1_000,
 }
 
-/** Tests that the bench works. The results are not meaningful. */
+/** Shows that the benchmarks work. Its figures mean little. */
 export const QUICK: Plan = {
   name: 'quick',
-  sessions: 500,
   rounds: 1,
-  roundMs: 60,
-  warmUpMs: 20,
-  appRounds: 1,
-  appRoundMs: 150,
-  appWarmUpMs: 100,
-  appSessions: 128,
-  cpuMs: 200,
-  probes: 40,
-  probeEveryMs: 10,
-  catchUps: 1,
-  updatesForBytes: 1_000,
-  checkpointBytes: 128 * 1024,
-  checkpoints: 1,
-  many: 5_000,
-  differing: 50,
-  expiring: 500,
-  expiringMs: 1_000,
-  patienceSeconds: 0,
+  apiRoundMs: 50,
+  appRoundMs: 80,
+  warmUpMs: 100,
+  sessions: 500,
+  manySessions: 2_000,
+  steadyUpdates: 2_000,
+  steadyLimitMs: 200,
+  limits: { checkpointBytes: 128 * 1_024 },
+  sampleMs: 400,
+  stopMs: 100,
 }
 
-export const CONCURRENCIES = [1, 64] as const
+/** The concurrent users of an app, or callers of an API, unless a row says "one". */
+export const CALLERS = 64
+
+export interface Run {
+  readonly plan: Plan
+  /** An empty directory, which is removed after the suite. */
+  readonly directory: string
+  readonly hasRedis: boolean
+  /** Another built checkout to compare with. */
+  readonly beside: string | undefined
+  /** The directory for CPU profiles; undefined for none. */
+  readonly profiles: string | undefined
+  /** Reports progress. */
+  say(text: string): void
+  /** Adds a sentence below the suite's table, such as the reason for a missing figure. */
+  note(text: string): void
+  /** Stops something after the suite, however it ends. The last one is stopped first. */
+  defer(stop: () => unknown): void
+}

@@ -1,17 +1,7 @@
-/** The content of the sessions in this bench. */
-export interface SessionData {
-  readonly user: string
-  readonly name: string
-  readonly roles: readonly string[]
-  readonly theme: string
-  readonly views: number
-  readonly cart: { readonly count: number; readonly total: number }
-  readonly lastPath: string
-  readonly csrf: string
-}
+/** The content of the measured sessions. */
 
-/** About 165 bytes of JSON: a user, a small cart and a token. */
-export const sessionData = (number: number): SessionData => ({
+/** 165 bytes of JSON: a user, a small cart and a token. */
+export const sessionData = (number: number) => ({
   user: `u-${String(number).padStart(7, '0')}`,
   name: 'Ada Lovelace',
   roles: ['customer'],
@@ -22,10 +12,15 @@ export const sessionData = (number: number): SessionData => ({
   csrf: String(number).padStart(6, '0'),
 })
 
-/** The field that updates change. Values are different, but of the same length. */
-export const lastPath = (number: number): string => `/products/${1_000 + (number % 9_000)}`
+export type SessionData = ReturnType<typeof sessionData>
 
-export const SESSION_BYTES = Buffer.byteLength(JSON.stringify(sessionData(1)))
+export const SESSION_BYTES = JSON.stringify(sessionData(0)).length
 
-/** Half an hour, as in a typical shop. */
+/** As long as an id that a store chooses. */
+export const numberedId = (number: number): string => String(number).padStart(43, 'session-')
+
+/** A new value for the field that updates change, because Sojourn would not store an equal one. */
+export const lastPath = (number: number): string => `/products/${(number % 36 ** 4).toString(36).padStart(4, '0')}`
+
+/** Sojourn's default idle timeout. */
 export const IDLE_TIMEOUT_MS = 30 * 60_000

@@ -1,0 +1,84 @@
+/** Reads and checks the arguments of `npm run bench`. */
+import { existsSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { ROOT } from './machine.js'
+import { FULL, QUICK } from './plan.js'
+import { SUITE_NAMES, type SuiteName } from './results.js'
+
+export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they are installed.
+
+  npm run bench -- [options]
+
+  --only NAMES   some suites, with commas: ${SUITE_NAMES.join(', ')}
+  --quick        few sessions and short rounds, to see that everything works
+  --save         keep each suite's result in bench/results, and show it in the READMEs
+  --beside DIR   also measure the CPU time of another checkout, which must be built (suite process)
+  --profile DIR  show where the CPU time of each rate goes, and write the profiles there
+  --patience S   seconds to wait before a suite until the machine is idle (5; with --quick 0)
+  --json FILE    the file for the results of this run (bench/results/latest.json)
+  --dir DIR      where stores are created and removed (the temporary directory)
+`
+
+/** Former suites, by the suite that has their rows now. */
+const FORMER: { readonly [suite in SuiteName]?: readonly string[] } = {
+  process: ['throughput', 'express', 'sessions', 'cpu', 'bytes', 'tombstones', 'encryption', 'outbox'],
+  server: ['remote', 'protocols'],
+  database: ['engines'],
+  regions: ['replicated', 'lag'],
+  million: ['memory', 'catch-up'],
+}
+const REMOVED = ['tokens', 'sinks']
+
+const suiteOf = (name: string, warn: (text: string) => void): SuiteName => {
+  const suite = SUITE_NAMES.find((each) => each === name || FORMER[each]?.includes(name))
+  if (suite === undefined) {
+    const what = REMOVED.includes(name) ? 'was removed' : 'is not a suite'
+    throw new Error(`--only: "${name}" ${what}. The suites are ${SUITE_NAMES.join(', ')}`)
+  }
+  if (suite !== name) warn(`the suite "${suite}" has replaced "${name}"`)
+  return suite
+}
+
+/** The file of a checkout that exports `openRegion`. */
+export const regionModuleOf = (checkout: string): string => join(checkout, 'packages/region/dist/index.js')
+
+export const readArguments = (args: readonly string[], warn: (text: string) => void) => {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      only: { type: 'string', multiple: true, default: [...SUITE_NAMES] },
+      quick: { type: 'boolean', default: false },
+      save: { type: 'boolean', default: false },
+      beside: { type: 'string' },
+      profile: { type: 'string' },
+      patience: { type: 'string' },
+      json: { type: 'string', default: join(ROOT, 'bench/results/latest.json') },
+      dir: { type: 'string', default: tmpdir() },
+      help: { type: 'boolean', default: false },
+    },
+  })
+  const names = values.only.flatMap((list) => list.split(',')).map((name) => name.trim())
+  const patience = Number(values.patience ?? (values.quick ? 0 : 5))
+  if (!(patience >= 0)) throw new Error(`--patience is "${values.patience}". Give a number of seconds`)
+  const beside = values.beside === undefined ? undefined : resolve(values.beside)
+  if (beside !== undefined && !existsSync(regionModuleOf(beside)))
+    throw new Error(`--beside: ${regionModuleOf(beside)} is missing. Run "npm ci && npm run build" in that checkout`)
+  if (!existsSync(values.dir)) throw new Error(`--dir: ${values.dir} does not exist`)
+  if (values.save && values.profile !== undefined)
+    throw new Error('--save: profiling distorts figures. Leave out --profile')
+  return {
+    suites: [...new Set(names.map((name) => suiteOf(name, warn)))],
+    plan: values.quick ? QUICK : FULL,
+    isSaved: values.save,
+    beside,
+    profiles: values.profile === undefined ? undefined : resolve(values.profile),
+    patienceMs: patience * 1_000,
+    json: resolve(values.json),
+    parent: resolve(values.dir),
+    wantsHelp: values.help,
+  }
+}
+
+export type Arguments = ReturnType<typeof readArguments>

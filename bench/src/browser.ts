@@ -1,0 +1,174 @@
+/**
+ * The load generator: users who keep their cookies and check every answer. It speaks just enough HTTP, because it
+ * shares the cores with the app.
+ */
+import { connect, type Socket } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
+
+/** A connection that stays open, with one request at a time. */
+class Connection {
+  readonly #socket: Socket
+  #received = ''
+  #waiting: { resolve(response: string): void; reject(error: Error): void } | undefined
+
+  constructor(port: number, timeoutMs: number) {
+    const fail = (reason: string) => {
+      this.#waiting?.reject(new Error(reason))
+      this.close()
+    }
+    this.#socket = connect(port, '127.0.0.1')
+      .setNoDelay()
+      .setEncoding('latin1')
+      .setTimeout(timeoutMs)
+      .on('data', (text: string) => this.#receive(text))
+      .on('timeout', () => this.#waiting && fail(`no answer within ${timeoutMs} ms`))
+      .on('error', ({ message }) => fail(message))
+      .on('close', () => fail('the connection was closed'))
+  }
+
+  get isClosed(): boolean {
+    return this.#socket.destroyed
+  }
+
+  #receive(text: string): void {
+    const received = this.#received + text
+    const headEnd = received.indexOf('\r\n\r\n')
+    const length = Number(/\r\ncontent-length: (\d+)/i.exec(received)?.[1])
+    const isWhole = headEnd >= 0 && received.length >= headEnd + 4 + length
+    this.#received = isWhole ? '' : received
+    if (!isWhole) return
+    this.#waiting?.resolve(received)
+    this.#waiting = undefined
+  }
+
+  /** Resolves with the head and the body of the response. */
+  send(request: string): Promise<string> {
+    return new Promise((resolve, reject) => {
+      this.#waiting = { resolve, reject }
+      this.#socket.write(request, 'latin1')
+    })
+  }
+
+  close(): void {
+    this.#socket.destroy()
+  }
+}
+
+/** One user of the app. Each of its answers has the session's count of views. */
+export class Browser {
+  readonly #timeoutMs: number
+  readonly #connections = new Map<number, Connection>()
+  readonly #cookies = new Map<string, string>()
+  #cookieHeader = ''
+  #views = 0
+  #turn: number
+
+  constructor(number: number, timeoutMs: number) {
+    this.#turn = number
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** @throws unless the status is 200 */
+  async #viewsAt(port: number, path: string): Promise<number> {
+    let connection = this.#connections.get(port)
+    if (connection === undefined || connection.isClosed) {
+      connection = new Connection(port, this.#timeoutMs)
+      this.#connections.set(port, connection)
+    }
+    const response = await connection.send(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n${this.#cookieHeader}\r\n`)
+    if (!response.startsWith('HTTP/1.1 200 ')) throw new Error(`GET ${path}: ${response.split('\r\n', 1)[0]}`)
+    for (const [, name, value] of response.matchAll(/\r\nset-cookie: ([^=]+)=([^;\r]*)/gi)) this.#keep(name!, value!)
+    return JSON.parse(response.slice(response.indexOf('\r\n\r\n') + 4)).views
+  }
+
+  #keep(name: string, value: string): void {
+    if (value === '') this.#cookies.delete(name)
+    else this.#cookies.set(name, value)
+    this.#cookieHeader = `Cookie: ${[...this.#cookies].map((pair) => pair.join('=')).join('; ')}\r\n`
+  }
+
+  async logIn(port: number): Promise<void> {
+    this.#views = await this.#viewsAt(port, '/login')
+  }
+
+  /** Reads the session. False if the answer does not show the latest write. */
+  async read(port: number): Promise<boolean> {
+    return (await this.#viewsAt(port, '/read')) === this.#views
+  }
+
+  /** Reads the session and counts a view. False if that did not build on the latest write. */
+  async write(port: number): Promise<boolean> {
+    const expected = this.#views + 1
+    this.#views = await this.#viewsAt(port, '/')
+    return this.#views === expected
+  }
+
+  /** Each of the ports in turn, as a load balancer without sticky sessions picks them. */
+  nextOf(ports: readonly number[]): number {
+    return ports[this.#turn++ % ports.length]!
+  }
+
+  close(): void {
+    for (const connection of this.#connections.values()) connection.close()
+  }
+}
+
+export interface Load {
+  readonly browsers: readonly Browser[]
+  readonly ports: readonly number[]
+  /** The share of the requests that write. */
+  readonly writes: number
+  /** A user waits for a random time up to this before each request. Default: no pause. */
+  readonly maxPauseMs?: number
+}
+
+export interface Traffic {
+  readonly ms: number
+  /** Of the answered requests, in milliseconds. */
+  readonly latencies: readonly number[]
+  /** The number of answers that did not show the user's latest write. */
+  readonly stale: number
+  /** The reasons of the failed requests. */
+  readonly failures: readonly string[]
+}
+
+/** Keeps a user whose requests fail at once from using a whole core. */
+const RETRY_MS = 100
+
+/** Lets each user send one request after the other, and begin none after the time is up. */
+export const browse = async ({ browsers, ports, writes, maxPauseMs }: Load, ms: number): Promise<Traffic> => {
+  const start = performance.now()
+  const latencies: number[] = []
+  const failures: string[] = []
+  let stale = 0
+  const visit = async (browser: Browser) => {
+    do {
+      if (maxPauseMs) await pause(Math.random() * maxPauseMs)
+      const port = browser.nextOf(ports)
+      const sentAt = performance.now()
+      try {
+        if (!(await (Math.random() < writes ? browser.write(port) : browser.read(port)))) stale++
+        latencies.push(performance.now() - sentAt)
+      } catch (error) {
+        failures.push((error as Error).message)
+        await pause(RETRY_MS)
+      }
+    } while (performance.now() - start < ms)
+  }
+  await Promise.all(browsers.map(visit))
+  return { ms: performance.now() - start, latencies, stale, failures }
+}
+
+/** @throws if a request failed */
+export const answered = (traffic: Traffic): Traffic => {
+  const { failures } = traffic
+  if (failures.length > 0) throw new Error(`${failures.length} requests failed, the first with: ${failures[0]}`)
+  return traffic
+}
+
+/** @throws if a request failed, or a session was stale or lost */
+export const flawless = (traffic: Traffic): Traffic => {
+  const { stale, latencies } = answered(traffic)
+  if (stale > 0) throw new Error(`${stale} of ${latencies.length} answers showed a stale or lost session`)
+  return traffic
+}

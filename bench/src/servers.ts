@@ -1,0 +1,152 @@
+/** Starts private servers on this machine: Redis, PostgreSQL and `sojourn serve`. */
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdirSync } from 'node:fs'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { join } from 'node:path'
+import { pipeline } from 'node:stream/promises'
+import { promisify } from 'node:util'
+import { Child, own } from './child.js'
+import { ROOT } from './machine.js'
+import type { Run } from './plan.js'
+import { IDLE_TIMEOUT_MS, numberedId, sessionData } from './session-data.js'
+import { until } from './until.js'
+
+export const outputOf = async (program: string, args: readonly string[], env = process.env): Promise<string> =>
+  (await promisify(execFile)(program, args, { env })).stdout.trim()
+
+/** For servers whose port must be known before they start. */
+export const freePorts = async (count: number): Promise<number[]> => {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
+  await Promise.all(servers.map((server) => once(server, 'listening')))
+  const ports = servers.map((server) => (server.address() as AddressInfo).port)
+  await Promise.all(servers.map((server) => once(server.close(), 'close')))
+  return ports
+}
+
+const listening = (name: string, server: ChildProcess, port: number): Promise<void> =>
+  until(`${name} to listen`, async () => {
+    if (server.exitCode !== null) throw new Error(`${name} ended with ${server.exitCode}`)
+    const socket = connect(port, '127.0.0.1')
+    return once(socket, 'connect')
+      .then(
+        () => true,
+        () => false,
+      )
+      .finally(() => socket.destroy())
+  })
+
+/** As durable as Sojourn's default. A replica gets its first copy at once, not after five seconds. */
+const REDIS_SETTINGS = [
+  '--save',
+  '',
+  '--appendonly',
+  'yes',
+  '--appendfsync',
+  'everysec',
+  '--repl-diskless-sync-delay',
+  '0',
+]
+
+const PIPED_COMMANDS = 1_000
+
+export class RedisServer {
+  readonly process: ChildProcess
+  readonly port: number
+
+  private constructor(process: ChildProcess, port: number) {
+    this.process = process
+    this.port = port
+  }
+
+  /** Resolves when it has loaded the data of its directory, or of its primary. */
+  static async start(run: Run, name = 'redis', primaryPort?: number): Promise<RedisServer> {
+    const directory = join(run.directory, name)
+    mkdirSync(directory, { recursive: true })
+    const [port] = await freePorts(1)
+    const role = primaryPort === undefined ? [] : ['--replicaof', '127.0.0.1', String(primaryPort)]
+    const args = ['--bind', '127.0.0.1', '--port', String(port), '--dir', directory, ...REDIS_SETTINGS, ...role]
+    const redis = new RedisServer(own(run, spawn('redis-server', args, { stdio: 'ignore' })), port!)
+    await listening('redis-server', redis.process, redis.port)
+    await until(
+      'Redis to load its data',
+      async () => !/^(loading:1|master_link_status:down)/m.test(await redis.#info()),
+    )
+    return redis
+  }
+
+  get #address(): string[] {
+    return ['-h', '127.0.0.1', '-p', String(this.port)]
+  }
+
+  #command(...words: string[]): Promise<string> {
+    return outputOf('redis-cli', [...this.#address, ...words])
+  }
+
+  #info(): Promise<string> {
+    return this.#command('info')
+  }
+
+  /** The sum of these figures of `INFO`. */
+  async figure(...names: string[]): Promise<number> {
+    const info = await this.#info()
+    return names.reduce((sum, name) => sum + Number(new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1]), 0)
+  }
+
+  async cpuMs(): Promise<number> {
+    return 1_000 * (await this.figure('used_cpu_user', 'used_cpu_sys'))
+  }
+
+  /**
+   * Stores numbered sessions, much faster than a client would, and rewrites the append-only file. Further rewrites are
+   * off, because they would fall into a measurement by chance.
+   */
+  async seedNumbered(count: number): Promise<void> {
+    await this.#command('config', 'set', 'auto-aof-rewrite-percentage', '0')
+    const piping = promisify(execFile)('redis-cli', [...this.#address, '--pipe'])
+    const command = (number: number) =>
+      `SET sess:${numberedId(number)} '${JSON.stringify(sessionData(number))}' PX ${IDLE_TIMEOUT_MS}\r\n`
+    const batches = function* () {
+      for (let from = 0; from < count; from += PIPED_COMMANDS)
+        yield Array.from({ length: Math.min(PIPED_COMMANDS, count - from) }, (_, index) => command(from + index)).join(
+          '',
+        )
+    }
+    await Promise.all([pipeline(batches, piping.child.stdin!), piping])
+    await this.#command('bgrewriteaof')
+    await until('Redis to rewrite its file', async () => (await this.figure('aof_rewrite_in_progress')) === 0)
+  }
+}
+
+/** @returns the address; undefined if PostgreSQL is not installed */
+export const startPostgres = async (run: Run): Promise<string | undefined> => {
+  // With CI or INSTALL, the script would install it.
+  const env = { ...process.env, SERVICES_DIR: run.directory, CI: '', INSTALL: '' }
+  const script = (command: string) => outputOf(join(ROOT, 'test/services/postgres.sh'), [command], env)
+  if ((await script('check').catch(() => undefined)) === undefined) return undefined
+  const started = script('start')
+  run.defer(() => started.catch(() => {}).then(() => script('stop')))
+  return started
+}
+
+/** Runs the command `sojourn serve`, with a port for clients and one for Redis's protocol. */
+export const startSojourn = async (run: Run) => {
+  const [clientsPort, redisPort] = (await freePorts(2)) as [number, number]
+  const token = randomBytes(24).toString('hex')
+  const flags = {
+    region: 'eu',
+    data: join(run.directory, 'server'),
+    'clients-port': clientsPort,
+    'redis-port': redisPort,
+    'admin-port': 0,
+    'log-level': 'error',
+  }
+  const child = new Child(run, '../../packages/sojourn/bin/sojourn.js', {
+    args: ['serve', ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
+    env: { SOJOURN_TOKENS: `bench:write:${token}` },
+    execArgv: ['--import', new URL('./server-preload.js', import.meta.url).href],
+  })
+  for (const port of [clientsPort, redisPort]) await listening('sojourn serve', child.process, port)
+  return { child, url: `ws://127.0.0.1:${clientsPort}`, redisPort, token }
+}

@@ -1,0 +1,80 @@
+/** `sojourn serve` beside Redis: behind express-session, and through its port for Redis's protocol. */
+import { App, compareApps } from '../app.js'
+import type { Run } from '../plan.js'
+import type { Row, Table } from '../results.js'
+import { outputOf, RedisServer, startSojourn } from '../servers.js'
+import { SESSION_BYTES } from '../session-data.js'
+import { type Contender, eachColumn, mapColumns, perSecond, type Round, takeTurns } from '../turns.js'
+
+const CONNECTIONS = 50
+const MAX_KEYS = 8_000
+/** Random writes that reach nearly every key, so that reads find them. */
+const WRITES_PER_KEY = 5
+
+/** Each value differs from the previous one, because Sojourn would not store an equal one. */
+const SET = ['SET', 'sess:__rand_int__', '__rand_int__'.padEnd(SESSION_BYTES, '.'), 'EX', '1800']
+const GET = ['GET', 'sess:__rand_int__']
+
+const LOADS = {
+  '`SET`': SET,
+  '`GET`': GET,
+  '`SET`, pipelines of 16': ['-P', '16', ...SET],
+}
+
+/** The least requests of a round: two pipelines on each connection. */
+const MIN_REQUESTS = 2 * 16 * CONNECTIONS
+
+interface Port {
+  /** The arguments of redis-benchmark that reach it. */
+  readonly address: readonly string[]
+  readonly processes: Contender['processes']
+}
+
+/** redis-benchmark fails if a reply is an error. */
+const benchmark = async ({ address }: Port, keys: number, count: number, load: readonly string[]): Promise<Round> => {
+  const sizes = ['-c', CONNECTIONS, '-r', keys, '-n', count].map(String)
+  const csv = await outputOf('redis-benchmark', ['--csv', '-h', '127.0.0.1', ...address, ...sizes, ...load])
+  const rate = Number(csv.split('\n').at(-1)!.split('","')[1])
+  if (Number.isNaN(rate)) throw new Error(`redis-benchmark gave no rate: ${csv}`)
+  // Its clock has whole milliseconds.
+  return { count, ms: Math.max(1, (1_000 * count) / rate) }
+}
+
+/** redis-benchmark takes a number of requests, not a time. So each round is sized by the rate of the previous one. */
+const contenderOf = (port: Port, keys: number, load: readonly string[]): Contender => {
+  let rate: number | undefined
+  return {
+    processes: port.processes,
+    async play(ms) {
+      rate ??= perSecond(await benchmark(port, keys, MIN_REQUESTS, load))
+      const round = await benchmark(port, keys, Math.max(MIN_REQUESTS, Math.round((rate * ms) / 1_000)), load)
+      rate = perSecond(round)
+      return round
+    },
+  }
+}
+
+export const server = async (run: Run): Promise<Table> => {
+  const redis = run.hasRedis ? await RedisServer.start(run) : undefined
+  const { child, url, token, redisPort } = await startSojourn(run)
+  const apps = {
+    Redis: redis && new App(run, { kind: 'redis', port: redis.port }, redis),
+    Sojourn: new App(run, { kind: 'server', url, token }, child),
+  }
+  const loads = ['reads', 'writes'] as const
+  const rows: Row[] = (await compareApps(run, apps, { title: 'Express', workers: 1, loads })).map(({ row }) => row)
+  // redis-benchmark comes with Redis.
+  if (redis) {
+    const ports = {
+      Redis: { address: ['-p', String(redis.port)], processes: [redis] },
+      Sojourn: { address: ['-p', String(redisPort), '-a', token], processes: [child] },
+    }
+    const keys = Math.min(MAX_KEYS, run.plan.sessions)
+    await eachColumn<Port, Round>(ports, (port) => benchmark(port, keys, WRITES_PER_KEY * keys, SET))
+    for (const [name, load] of Object.entries(LOADS)) {
+      const contenders = mapColumns<Port, Contender>(ports, (port) => contenderOf(port, keys, load))
+      rows.push((await takeTurns(run, `Redis port: ${name}`, contenders, run.plan.apiRoundMs)).row)
+    }
+  }
+  return { columns: Object.keys(apps), rows }
+}

@@ -1,0 +1,83 @@
+/** The pages with figures, the targets, and the arguments of `npm run bench`. */
+import { describe, expect, it } from 'vitest'
+import { readArguments } from '../../bench/src/arguments.js'
+import { fill, PAGES, showOrigin } from '../../bench/src/pages.js'
+import { BESIDE, type Result, SUITE_NAMES, savedResults } from '../../bench/src/results.js'
+import { showFigure, showTable } from '../../bench/src/table.js'
+import { judge, TARGETS } from '../../bench/src/targets.js'
+import { readSource } from '../support/sources.js'
+
+const results = savedResults()
+const resultOf = (name: string): Result => results.find(({ suite }) => suite === name)!
+
+describe('[BENCH-1] the pages', () => {
+  it.each(PAGES)('%s shows bench/results; otherwise, run node bench/dist/readme.js', (page) => {
+    const { text } = readSource(page)
+    expect(text).toContain('<!-- figures: ')
+    expect(text).toBe(fill(text, results))
+  })
+
+  it('have the table of each suite, and a figure in each headline', () => {
+    for (const suite of SUITE_NAMES) expect(readSource('bench/README.md').text).toContain(`<!-- figures: ${suite} -->`)
+    expect(fill('<!-- figures: headlines -->\n<!-- /figures -->', results)).not.toContain('–')
+  })
+
+  it('say which suites are from another commit', () => {
+    const first = results[0]!
+    const origin = showOrigin([first, { ...first, suite: 'server', commit: 'abcdef1' }])
+    expect(origin).toMatch(/figures of process are from .* figures of server are from .*abcdef1/)
+  })
+
+  it('show a loss as a ratio below one, and a missing figure as a dash', () => {
+    const rows = [{ name: 'writes', unit: '/s', values: { theirs: 20_040, ours: 5_010 } }] as const
+    expect(showTable({ columns: ['theirs', 'ours', 'skipped'], rows })).toMatch(
+      /20,000\/s \| 5,010\/s \(0\.25×\) \| +– \|/,
+    )
+  })
+
+  it.each([
+    [0, 'ms', '0 ms'],
+    [0.0374, 'ms', '37.4 µs'],
+    [161.7, 'ms', '162 ms'],
+    [5_738, 'ms', '5.7 s'],
+    [16_009, 'B', '16 kB'],
+    [275e6, 'B', '275 MB'],
+    [Number.NaN, 'B', '–'],
+  ] as const)('show %s %s as %s', (value, unit, shown) => expect(showFigure(value, unit)).toBe(shown))
+})
+
+describe('[BENCH-1] the targets', () => {
+  it('name figures of the saved results', () => {
+    const own = TARGETS.filter((target) => !('to' in target && target.to === BESIDE))
+    expect(own.filter((target) => judge(target, resultOf(target.suite)).outcome === 'not measured')).toEqual([])
+  })
+
+  it.each([
+    [{ minRatio: 1.5, to: 'theirs' }, 'reached'],
+    [{ minRatio: 1.6, to: 'theirs' }, 'missed'],
+    [{ minRatio: 1, to: 'skipped' }, 'not measured'],
+    [{ maxRatio: 0.5, to: BESIDE }, 'reached'],
+    [{ maxRatio: 0.4, to: BESIDE }, 'missed'],
+    [{ max: 29, unit: 'ms' }, 'missed'],
+  ] as const)('%j is %s', (bound, outcome) => {
+    const rows = [{ name: 'row', unit: 'ms', values: { ours: 30, theirs: 20, [BESIDE]: 60 } }] as const
+    const target = { suite: 'process', row: 'row', column: 'ours', ...bound } as const
+    expect(judge(target, { ...resultOf('process'), rows }).outcome).toBe(outcome)
+  })
+})
+
+describe('the arguments of the benchmarks', () => {
+  it('take former suites, and name their replacements', () => {
+    const warnings: string[] = []
+    const { suites } = readArguments(['--only', 'throughput, workers,lag,cpu'], (text) => warnings.push(text))
+    expect(suites).toEqual(['process', 'workers', 'regions'])
+    expect(warnings).toContain('the suite "regions" has replaced "lag"')
+  })
+
+  it.each([
+    ['--only sinks', '"sinks" was removed'],
+    ['--only worker', 'The suites are process, workers'],
+    ['--patience long', 'Give a number of seconds'],
+    ['--beside docs', 'npm run build'],
+  ])('refuse %s', (line, reason) => expect(() => readArguments(line.split(' '), () => {})).toThrow(reason))
+})
