@@ -60,7 +60,7 @@ const ofSojourn = async (run: Run): Promise<Figures> => {
   run.say('Sojourn: updates')
   const steady = await steadyUpdates(first, wanted, steadyLimitMs)
   run.note(
-    `Sojourn's updates are a mean of ${steady.count.toLocaleString('en-US')}, with ${steady.checkpoints} checkpoints.`,
+    `Sojourn was measured over ${steady.count.toLocaleString('en-US')} updates and ${steady.checkpoints} checkpoints.`,
   )
   const busyBytes = residentBytes(first.process)
 
