@@ -58,7 +58,7 @@ const runSuite = async (
     directory,
     hasRedis,
     beside,
-    profiles,
+    profiles: profiles && join(profiles, suite),
     say: (text) => say(`${suite}: ${text}`),
     note: (text) => void notes.push(text),
     defer: (stop) => void stops.push(stop),
@@ -81,8 +81,7 @@ const runSuite = async (
 const runSuites = async (given: Arguments): Promise<boolean> => {
   const results: Result[] = []
   const failures: string[] = []
-  for (const directory of [dirname(given.json), given.profiles])
-    if (directory) mkdirSync(directory, { recursive: true })
+  mkdirSync(dirname(given.json), { recursive: true })
   for (const suite of given.suites) {
     try {
       const result = await runSuite(suite, given)

@@ -1,4 +1,5 @@
 /** Measures contenders in turns, so that a machine whose speed drifts treats them alike. */
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child } from './child.js'
 import type { Run } from './plan.js'
@@ -47,6 +48,7 @@ export const cpuMsOf = async ({ processes }: Pick<Contender, 'processes'>): Prom
 const PROFILED_ROUNDS = 4
 
 const profile = async (run: Run, name: string, { play, processes }: Contender, roundMs: number): Promise<void> => {
+  mkdirSync(run.profiles!, { recursive: true })
   const stops = await Promise.all(processes.filter((each) => each instanceof Child).map((child) => child.profile()))
   await play(PROFILED_ROUNDS * roundMs)
   const paths = stops.map((_, index) => join(run.profiles!, `${name}-${index + 1}`.replace(/\W+/g, '-')))

@@ -1,6 +1,6 @@
 /** `npm run bench -- --quick`, with real servers. */
 import { execFile } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -27,20 +27,21 @@ const bench = async (args: string[], env = process.env) => {
 
 const rowsOf = ({ suite, rows }: Result) => rows.map(({ name }) => `${suite}: ${name}`)
 
-describe.runIf(hasRedis)('[BENCH-2] npm run bench', () => {
+describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () => {
   it('goes on after a suite that fails, and leaves no store behind', async () => {
     const [programs, stores] = [newDirectory(), newDirectory()]
-    writeFileSync(join(programs, 'redis-benchmark'), '#!/bin/sh\necho broken >&2\nexit 1\n', { mode: 0o755 })
+    writeFileSync(join(programs, 'redis-cli'), '#!/bin/sh\necho broken >&2\nexit 1\n', { mode: 0o755 })
+    // PostgreSQL may run as another user.
+    chmodSync(stores, 0o755)
     const env = { ...process.env, PATH: `${programs}:${process.env.PATH}` }
-    const { code, stdout, results } = await bench(['--only', 'server,million', '--dir', stores], env)
+    const { code, stdout, results } = await bench(['--only', 'server,database', '--dir', stores], env)
     expect(stdout).toMatch(/The suite server failed: .*broken/s)
     expect(code).toBe(1)
-    expect(results.flatMap(rowsOf)).toEqual(rowsOf(savedResults().at(-1)!))
+    expect(results.flatMap(rowsOf)).toEqual(rowsOf(savedResults().find(({ suite }) => suite === 'database')!))
     expect(readdirSync(stores)).toEqual([])
   })
 
-  it.runIf(EVERYTHING)('measures every target, and every row of the pages', async ({ skip }) => {
-    if (!(await hasPostgres())) skip()
+  it.runIf(EVERYTHING)('measures every target, and every row of the pages', async () => {
     const { code, stdout, results } = await bench(['--beside', ROOT])
     expect(stdout).not.toMatch(/not measured|suite \w+ failed/)
     expect(code).toBe(0)
