@@ -157,6 +157,39 @@ it('[FORMAT-1] [FORMAT-3] a process of an earlier version delays the switch, and
   expect((await switched()).map(({ replica }) => replica)).toEqual(feeds)
 })
 
+it.each<[Build, Build]>([
+  ['earlier', 'current'],
+  ['current', 'earlier'],
+])(
+  '[GUAR-2] [UPGRADE-1] no process shows an outdated copy while an %s owner gives way to a %s one',
+  async (...builds) => {
+    for (const end of [(member: MemberProcess) => member.close(), stop]) {
+      const place = { region: 'eu', location: await temporary(), processes: { timeout: '60s' } } as const
+      const enter = (build: Build) => start(build, build === 'current' ? { ...place, maxFormat: 4 } : place)
+      const [owner, next] = [await enter(builds[0]), await enter(builds[1])]
+      const readers = [await enter('current'), await enter('earlier')]
+      const { id } = await owner.call('create', { n: 0 })
+      let n = 0
+      const count = async (writers: readonly MemberProcess[]) => {
+        for (const writer of [...writers, ...writers]) {
+          await writer.call('add', id)
+          n++
+          for (const reader of readers) expect((await reader.call('get', id)).data).toEqual({ n })
+        }
+      }
+      await count([owner, next, ...readers])
+      for (const reader of readers) reader.signal('SIGSTOP')
+      await end(owner)
+      await next.call('add', id)
+      n++
+      const reads = readers.map((reader) => reader.call('get', id))
+      for (const reader of readers) reader.signal('SIGCONT')
+      for (const read of reads) expect((await read).data).toEqual({ n })
+      await count([next, ...readers])
+    }
+  },
+)
+
 it('[FORMAT-3] an earlier version restores a copy of format 4, and refuses one of format 5', async () => {
   const { fillStore, levelEngine } = (await import(earlier('store'))) as typeof import('@sojourn/store')
   const restore = async (maxFormat: number, isForeign: boolean) => {

@@ -52,7 +52,32 @@ const amr = fc.array(fc.constantFrom('pwd', 'otp', 'žluť'), { maxLength: 16 })
 const subject = text.filter((name) => name.length <= 256)
 const ends = choices({ reason: maybe(fc.constantFrom('logout', 'revoked', 'rotated', 'displaced', 'reused')) })
 
+const field = maybe(
+  fc
+    .oneof(short, fc.integer(), fc.boolean(), fc.constantFrom(null, 0.5))
+    .filter((value) => !`${value}`.startsWith('\ufeff')),
+)
+const path = fc.array(fc.constantFrom('a', '', 'žluť', 'constructor'), { minLength: 1, maxLength: 8 })
+const position = hex.map((feed) => `${feed}.1z`)
+const revision = fc.record({
+  written: position,
+  expiresAt: number,
+  lastUsedAt: number,
+  idleTimeoutMs: number,
+  now: number,
+  mark: maybe(number),
+  values: fc.array(fc.record({ path, is: field })),
+})
+
 const fromClient = fc.oneof(
+  message('edit', {
+    number,
+    id: text,
+    at: maybe(position),
+    edits: fc.array(fc.record({ path, was: field, is: field })),
+    counters: pointers,
+    choices: replacements,
+  }),
   message('join', { magic: number, min: number, max: number, capabilities: names, client: hex, token: text }),
   message('ping', { number }),
   message('settled', { below: number }),
@@ -169,6 +194,8 @@ const fromServer = fc.oneof(
     regions: fc.array(fc.record({ region, isHeld: fc.boolean() })),
   }),
   message('drain', {}),
+  message('revised', { number, watched: fc.boolean(), opensUntil: maybe(number), revision }),
+  message('pushed', { key: hex, from: position, revision }),
 )
 
 const ways = [

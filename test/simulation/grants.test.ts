@@ -2,6 +2,7 @@ import { isSojournError } from '@sojourn/core/internal'
 import { GRANT_MS } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../packages/sim/src/prng.js'
+import { SECRET } from '../support/region.js'
 import { runs } from '../support/runs.js'
 import { type VirtualProcess, VirtualProcesses } from '../support/virtual-processes.js'
 
@@ -12,8 +13,10 @@ interface Counted {
 let world: VirtualProcesses
 afterEach(() => world.close())
 
-const openThree = async (seed: string) => {
-  world = new VirtualProcesses(seed)
+/** @param earlier the processes that have no marks */
+const openThree = async (seed: string, earlier: readonly string[] = ['owner', 'holder', 'other']) => {
+  world = new VirtualProcesses(seed, { subjectKey: SECRET })
+  for (const name of earlier) world.earlier.add(name)
   const owner = await world.open('owner')
   return { owner, holder: await world.open('holder'), other: await world.open('other') }
 }
@@ -31,7 +34,7 @@ const timed = async <T>(call: Promise<T>): Promise<number> => {
   return world.time.now - start
 }
 
-describe('[GUAR-2] copies of sessions in other processes of a region', () => {
+describe('[GUAR-2] granted copies of sessions in other processes of a region', () => {
   it('answer reads without a call until the session changes, and no longer', async () => {
     const { owner, holder, other } = await openThree('copies')
     const { id } = await owner.region.create<Counted>({ n: 0 })
@@ -127,9 +130,9 @@ describe('[GUAR-2] copies of sessions in other processes of a region', () => {
   })
 
   /** Callers in all processes write and read one session, while processes pause and connections fail. */
-  const shake = async (seed: string, mayDie: boolean) => {
+  const shake = async (seed: string, mayDie: boolean, earlier: readonly string[]) => {
     const random = new Prng(seed)
-    const { owner, holder, other } = await openThree(seed)
+    const { owner, holder, other } = await openThree(seed, earlier)
     const all = [owner, holder, other]
     const { id } = await owner.region.create<Counted>({ n: 0 })
     const endsAt = world.time.now + 8_000
@@ -183,10 +186,13 @@ describe('[GUAR-2] copies of sessions in other processes of a region', () => {
     return { stale, copies, answered, lateMs: world.time.now - endsAt }
   }
 
+  /** The processes without marks. */
+  const VERSIONS = [[], ['owner', 'holder', 'other'], ['holder'], ['other'], ['owner']]
+
   it.each([false, true])('never show less than was answered before; owners die: %s', async (mayDie) => {
-    for (let n = 0; n < runs(20); n++) {
+    for (let n = 0; n < runs(25); n++) {
       const seed = `shaken ${mayDie} ${n}`
-      const { stale, copies, answered, lateMs } = await shake(seed, mayDie)
+      const { stale, copies, answered, lateMs } = await shake(seed, mayDie, VERSIONS[n % VERSIONS.length]!)
       if (!mayDie) expect({ seed, isLate: lateMs > 7_000 }).toEqual({ seed, isLate: false })
       expect({ seed, stale }).toEqual({ seed, stale: [] })
       expect(Math.min(copies, answered)).toBeGreaterThan(10)
@@ -202,5 +208,91 @@ describe('[GUAR-2] copies of sessions in other processes of a region', () => {
     }
     await Promise.all([...all, ...all].map(count))
     for (const { region } of all) expect((await region.get<Counted>(id))?.data).toEqual({ n: 120 })
+  })
+})
+
+describe('[GUAR-2] [PROC-21] copies with marks', () => {
+  /** Three processes, of which the holder has a copy of a session. */
+  const withCopy = async (seed: string, earlier: readonly string[] = []) => {
+    const three = await openThree(seed, earlier)
+    const { id } = await three.owner.region.create({ n: 0, cart: { a: 1 } }, { subject: 'ada' })
+    await three.holder.region.get(id)
+    await world.after(GRANT_MS)
+    await three.holder.region.get(id)
+    expect(copyOf(three.holder, id)).toMatchObject({ n: 0 })
+    return { ...three, id }
+  }
+
+  type Change = (region: VirtualProcess['region'], id: string) => Promise<unknown>
+  it.each<[string, Change]>([
+    ['an update', (region, id) => region.update(id, { n: 1 })],
+    ['a logout', (region, id) => region.end(id)],
+    ['a new secret', (region, id) => region.rotate(id)],
+    ['a cutoff', (region) => region.endSubject('ada')],
+    ['an end of all', (region) => region.endAll()],
+  ])('end with %s, which does not wait for a paused process', async (name, change) => {
+    const { holder, other, id } = await withCopy(name)
+    holder.process.pause()
+    expect(await timed(change(other.region, id))).toBeLessThan(20)
+    expect(copyOf(holder, id)).toBeUndefined()
+    holder.process.resume()
+  })
+
+  it('follow a few changes of others without a call, and then no more', async () => {
+    const { owner, holder, id } = await withCopy('pushed')
+    const followed: boolean[] = []
+    for (let n = 1; n <= 4; n++) {
+      const { data } = await owner.region.update(id, { n, cart: { a: null, [`b${n}`]: n } })
+      await world.after(5)
+      const copy = copyOf(holder, id)
+      if (copy) expect(copy).toEqual(data)
+      followed.push(copy !== undefined)
+    }
+    expect(followed).toEqual([true, true, true, false])
+  })
+
+  it('follow no change after one that they have missed', async () => {
+    const { owner, holder, id } = await withCopy('missed')
+    await owner.region.update(id, { list: [1] })
+    await owner.region.update(id, { n: 1 })
+    await world.after(5)
+    expect((await holder.region.get(id))?.data).toMatchObject({ n: 1, list: [1] })
+  })
+
+  it('end before a read shows a change that the journal does not have yet', async () => {
+    const { owner, holder, id } = await withCopy('pending')
+    const write = owner.region.update(id, { n: 1 })
+    expect((await owner.region.get<Counted>(id))?.data.n).toBe(1)
+    expect(copyOf(holder, id)?.n).not.toBe(0)
+    await write
+  })
+
+  it.each([
+    ['at once', [], false, 0],
+    ['in their time if the file was deleted', [], true, GRANT_MS],
+    ['in their time if the next owner has no marks', ['other'], false, GRANT_MS],
+    ['in their time if their process has no marks', ['holder'], false, GRANT_MS],
+  ])('end %s when their owner dies', async (name, earlier, isDeleted, waitMs) => {
+    const { owner, holder, other, id } = await withCopy(name, earlier)
+    holder.process.pause()
+    if (isDeleted) world.marks.deleteAll()
+    owner.process.kill(true)
+    await other.region.count()
+    const took = await timed(other.region.update(id, { n: 1 }))
+    expect(Math.abs(took - waitMs)).toBeLessThan(50)
+    expect(copyOf(holder, id)).toBeUndefined()
+    holder.process.resume()
+  })
+
+  it.each(['full', 'broken'] as const)('give way to granted ones on a %s disk', async (state) => {
+    const { owner, holder, id } = await withCopy(state)
+    world.marks.state = state
+    const took = await timed(owner.region.update(id, { n: 1 }))
+    expect(took > GRANT_MS / 2).toBe(state === 'broken')
+    expect((await holder.region.get<Counted>(id))?.data.n).toBe(1)
+    await world.after(GRANT_MS)
+    await holder.region.get(id)
+    // A file that stays would tell the next owner that nothing was granted.
+    expect(copyOf(holder, id)?.n).toBe(state === 'full' ? 1 : undefined)
   })
 })

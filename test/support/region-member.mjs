@@ -14,6 +14,7 @@ const OTHERS = {
     region = await openRegion(options)
   },
   address: () => region.address,
+  add: (id) => region.update(id, (draft) => void draft.n++),
   push: (id, item, options) => region.update(id, ({ cart }) => void cart.push(item), options),
 }
 

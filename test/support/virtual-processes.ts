@@ -6,6 +6,7 @@ import { Disk } from '../../packages/sim/src/disk.js'
 import { Network } from '../../packages/sim/src/network.js'
 import { Prng } from '../../packages/sim/src/prng.js'
 import { Process } from '../../packages/sim/src/process.js'
+import { MarkDisk } from '../../packages/sim/src/processes/mark-disk.js'
 import { MachineClock, WorldTime } from '../../packages/sim/src/time.js'
 
 const WIRE = { latencyMs: 0.1, jitterMs: 0.2, bytesPerMs: 100_000, loss: 0, duplication: 0 }
@@ -31,6 +32,9 @@ export class VirtualProcesses {
   readonly #options: Partial<RegionOptions>
   /** Processes that fail to open shards. */
   readonly failing = new Set<string>()
+  readonly marks = new MarkDisk()
+  /** Processes of a version without marks, by their names. */
+  readonly earlier = new Set<string>()
   readonly #names: string[] = []
   #isOver = false
   readonly #passing: Promise<void>
@@ -93,13 +97,15 @@ export class VirtualProcesses {
         return {
           shards: this.#owners.length,
           leaseMs: undefined,
+          marks: this.earlier.has(process.machine) ? undefined : this.marks.of(process),
           renew: async () => ({
             members: [...this.#members.values()].flatMap(({ member }) => (isLive(member.id) ? member : [])),
             owners: this.#owners.map((id) => (isLive(id) ? this.#members.get(id!)!.member : undefined)),
           }),
           open: async (shard) => {
             if (isLive(this.#owners[shard])) return undefined
-            const dead = this.#members.get(this.#owners[shard] ?? '')
+            const formerOwner = this.#owners[shard]
+            const dead = this.#members.get(formerOwner ?? '')
             if (dead && shard > 0) this.#disks[shard]!.crashed(dead.process)
             this.#owners[shard] = member.id
             const storage = await (shard === 0 ? process.ports.storage : this.#disks[shard]!.engine(process)).open(
@@ -110,7 +116,7 @@ export class VirtualProcesses {
               this.#owners[shard] = undefined
             }
             const rows = this.failing.has(process.machine) ? { ...storage.rows, get: refuse } : storage.rows
-            return { journal: storage.journal, rows, place: storage.place, close }
+            return { journal: storage.journal, rows, place: storage.place, formerOwner, close }
           },
           close: async () => void this.#members.delete(member.id),
         }

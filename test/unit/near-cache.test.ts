@@ -39,7 +39,7 @@ describe('the near cache', () => {
         const cache = new NearCache({ maxEntries, maxBytes })
         /** In the order of use. */
         const model = new Map<string, SessionSnapshot>()
-        const bytes = () => [...model.values()].reduce((sum, each) => sum + each.bytes.length, 0)
+        const bytes = () => [...model.values()].reduce((sum, each) => sum + each.size, 0)
         for (const { kind, id: place, bytes: size } of steps) {
           const id = IDS[place]!
           const known = model.get(id)

@@ -5,33 +5,23 @@ import type { PageAnswer, ReceiptAnswer, SubjectPageAnswer } from '@sojourn/wire
 import type { SuccessAnswer } from './calls.js'
 import { SessionSnapshot } from './session-snapshot.js'
 
-const unexpected = ({ type }: SuccessAnswer): SojournError =>
+export const unexpected = ({ type }: SuccessAnswer): SojournError =>
   new SojournError('FRAME_UNEXPECTED', `the server gave an answer (${type}) that does not match the request`)
 
-/** @throws FRAME_UNEXPECTED */
-export const foundIn = (answer: SuccessAnswer): SessionSnapshot | undefined => {
+/** @param base the state whose position the request has named @throws FRAME_UNEXPECTED, FRAME_INVALID */
+export const foundIn = (answer: SuccessAnswer, base?: SessionSnapshot): SessionSnapshot | undefined => {
+  if (answer.type === 'revised' && base) return base.revised(answer.revision, answer.opensUntil)
   if (answer.type === 'found' || answer.type === 'foundWho') return new SessionSnapshot(answer)
   if (answer.type === 'none') return undefined
   throw unexpected(answer)
 }
 
 /**
- * Returns the result of a call.
- * @param id of the session that the call was about
+ * Returns the result of a call that does not give the session of its id.
  * @param now returns the time of the server's clock
  * @throws FRAME_UNEXPECTED
  */
-export const resultIn = (
-  { gives }: CallDeclaration,
-  answer: SuccessAnswer,
-  id: unknown,
-  now: () => number | undefined,
-): unknown => {
-  if (gives === 'session' || gives === 'session?') {
-    const snapshot = foundIn(answer)
-    if (snapshot === undefined && gives === 'session') throw unexpected(answer)
-    return snapshot?.session(id as string, now)
-  }
+export const resultIn = ({ gives }: CallDeclaration, answer: SuccessAnswer, now: () => number | undefined): unknown => {
   switch (answer.type) {
     case 'made':
     case 'madeWho':

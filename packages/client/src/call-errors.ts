@@ -9,6 +9,9 @@ interface Asked {
   readonly wasElsewhere: boolean
 }
 
+/** The name of a request in messages. Callers know an edit as a `replace`. */
+export const nameOf = ({ type }: ClientRequest): string => (type === 'edit' ? 'replace' : type)
+
 /** True if a request changes nothing. */
 export const isRead = (request: ClientRequest): boolean => !callOf(request).changes
 
@@ -17,14 +20,14 @@ export const indeterminate = (call: Asked) => (isRead(call.request) ? {} : { may
 export const lostOf = (call: Asked, why: string): SojournError =>
   new SojournError(
     'CONNECTION_LOST',
-    `${call.request.type}: the connection ended before the answer came, ${why}`,
+    `${nameOf(call.request)}: the connection ended before the answer came, ${why}`,
     indeterminate(call),
   )
 
 export const tooLarge = ({ request }: Asked, bytes: number, limit: number): SojournError =>
   new SojournError(
     'SESSION_TOO_LARGE',
-    `${request.type}: the data has ${bytes} bytes, and the server takes at most ${limit}`,
+    `${nameOf(request)}: the data has ${bytes} bytes, and the server takes at most ${limit}`,
     {
       limit,
     },

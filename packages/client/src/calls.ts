@@ -3,7 +3,7 @@ import type { Clock, SojournError as Failure, Timer } from '@sojourn/core/intern
 import { SojournError } from '@sojourn/core/internal'
 import { type Answer, type ClientRequest, callOf, dataBytes, type FailedAnswer, needs, ROUTING } from '@sojourn/wire'
 import { ByNumber } from './by-number.js'
-import { errorOf, indeterminate, isRead, lostOf, tooLarge, unknownTo } from './call-errors.js'
+import { errorOf, indeterminate, isRead, lostOf, nameOf, tooLarge, unknownTo } from './call-errors.js'
 import type { Channel } from './channel.js'
 import type { Route } from './route.js'
 import { type LinedCall, SessionLines } from './session-lines.js'
@@ -153,7 +153,7 @@ export class Calls {
       return
     }
     const capability = call.request.type === 'turn' ? 'turns' : 'identity'
-    if (needs(call.request, capability) && !channel.can(capability)) {
+    if (!channel.can(capability) && needs(call.request, capability)) {
       this.#fail(call, unknownTo(call, channel.welcome))
       return
     }
@@ -318,7 +318,7 @@ export class Calls {
   }
 
   #lateOf(call: Call): Failure {
-    const { type } = call.request
+    const type = nameOf(call.request)
     if (this.#lines.isWaiting(call))
       return new SojournError('TIMEOUT', `${type}: an earlier call about the session was not over in time`)
     if (call.sentOn === undefined || (call.channel === undefined && isRead(call.request)))

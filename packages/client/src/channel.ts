@@ -1,5 +1,5 @@
 /** Speaks the client protocol over one connection to a server. */
-import type { Clock, Connection, SessionKey } from '@sojourn/core/internal'
+import type { Clock, Connection, MarkFile, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import { FrameBatch } from '@sojourn/net'
 import {
@@ -10,6 +10,9 @@ import {
   type FromClient,
   type FromServer,
   GRANTS,
+  MARKS,
+  markIndexOf,
+  type Pushed,
   readFromServer,
   type ShardOwners,
   type Welcome,
@@ -26,6 +29,7 @@ export interface ChannelHandler {
   proven(channel: Channel): void
   answered(channel: Channel, answer: Answer): void
   changed(channel: Channel, keys: readonly SessionKey[]): void
+  pushed(channel: Channel, pushed: Pushed): void
   /** The server says which server runs each shard. */
   told(channel: Channel, owners: ShardOwners): void
   /** The server is stopping, and takes no more requests. */
@@ -54,6 +58,8 @@ export class Channel {
   readonly #task: Task
   #isProven = false
   #isGranted = false
+  /** The marks of the server, if it has agreed on them. */
+  #marks: MarkFile | undefined
   /** The number of received `changed` messages. */
   #changes = 0
   #settled = 0
@@ -106,9 +112,14 @@ export class Channel {
     return client === this.client && welcome.server === this.welcome.server && this.welcome.resumes !== undefined
   }
 
-  /** True if the server waits until this client has dropped its copies of a changed session. */
+  /** True if copies end before anybody sees a change: the server waits until they are dropped, or marks them. */
   get isGranted(): boolean {
     return this.#isGranted
+  }
+
+  /** The current mark of a session. Undefined if it cannot be read. */
+  markOf(key: SessionKey): number | undefined {
+    return this.#marks?.read(markIndexOf(key))
   }
 
   /** When the latest answered ping was sent, monotonic. All changes before it are known here. */
@@ -166,6 +177,7 @@ export class Channel {
       throw new SojournError('FRAME_UNEXPECTED', 'the first frame of a server must be a welcome')
     else if (message.type === 'pong') this.#ponged(message.number, message.clock)
     else if (message.type === 'changed') this.#changed(message.keys)
+    else if (message.type === 'pushed') this.#handler.pushed(this, message)
     else if (message.type === 'drain') this.#handler.drain(this)
     else if (message.type === 'shards') this.#handler.told(this, message)
     else this.#handler.answered(this, message)
@@ -182,6 +194,7 @@ export class Channel {
     checkAgreement(this.#settings.speech, welcome)
     this.#welcome = welcome
     this.#isGranted = this.can(GRANTS)
+    if (this.can(MARKS)) this.#marks = this.#settings.openMarks?.()
     this.#ping()
     this.#handler.welcomed(this)
   }
@@ -227,6 +240,8 @@ export class Channel {
   #ended(why: string): void {
     if (this.#task.isClosed) return
     this.#task.close()
+    this.#marks?.close()
+    this.#marks = undefined
     this.#handler.closed(this, why)
   }
 }

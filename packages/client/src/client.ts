@@ -13,7 +13,9 @@ import {
   checkPointer,
   checkTop,
   isHandle,
+  isPlainObject,
   optionalDuration,
+  pointerSet,
   runDraft,
   SessionCalls,
   SUBJECT_RULE,
@@ -138,7 +140,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
     const deadline = this.#transport.deadline(optionalDuration(options?.timeout, 'timeout'))
     const draft = (writeIdOf(options)?.draft ?? {}) as { run?: DraftRun }
     const send = ({ read: { data, written }, result }: DraftRun, step?: 'last'): Promise<Session<T>> => {
-      const condition = this.#transport.isGranted ? { ...options, unlessAfter: written } : options
+      const condition = this.#transport.isGranted ? Object.assign({}, options, { unlessAfter: written }) : options
       return this.#replace<T>(id, data, result.next, result.isAssigned, condition, { deadline, step })
     }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
@@ -193,13 +195,21 @@ export class Client extends SessionCalls implements AsyncDisposable {
       this.#transport.ask(CALLS.replace, [id, part], more, timed) as Promise<Session<T>>
     if (base === undefined || base === null) return send(checkData(next), options)
     const atomic = [...(options?.atomic ?? []), ...(this.#transport.lifetimes.atomic ?? [])]
+    const whole = pointerSet(atomic)
+    const continues = (is: object, was: object, path: string) => !whole?.has(path) && !isAssigned(is, was, path)
+    const isByField = isPlainObject(base) && !whole?.has('')
+    const edited = isByField ? this.#transport.edit?.(id, { base, next, continues }, options, timed) : undefined
+    if (edited) return edited as Promise<Session<T>>
     const written = difference(base, next, { atomic, isAssigned })
     const read = tokensIn(base, written.base)
     const within = read.length === 0 ? undefined : read.map(([path, object]) => ({ path, object }))
     const tokens = arrayTokensOf(written.base)
     const origins = written.origins.map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
     const lists = tokens.length > 0 && this.#transport.hasLists !== false ? { tokens, origins } : undefined
-    return send(written.next, { ...options, base: written.base, assigned: written.assigned, within, lists })
+    return send(
+      written.next,
+      Object.assign({}, options, { base: written.base, assigned: written.assigned, within, lists }),
+    )
   }
 
   override async isLive(handle: SessionKey): Promise<boolean> {

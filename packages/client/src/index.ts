@@ -42,11 +42,12 @@ const clientOf = (settings: Settings): Client => new Client(settings.timeoutMs, 
 /**
  * @internal Creates a client that connects to another process of its region. Its near cache never shows a state older
  * than one that any process has answered.
+ * @param openMarks opens the file in which that process marks changed sessions
  * @example const sessions = openProcessClient({ url, whenUnavailable: 'wait', nearCache: true })
  */
-export const openProcessClient = (options: ClientOptions): Client => {
+export const openProcessClient = (options: ClientOptions, openMarks?: Settings['openMarks']): Client => {
   const settings = resolveOptions(options)
-  return clientOf({ ...settings, speech: spokenInRegion(settings.speech) })
+  return clientOf({ ...settings, openMarks, speech: spokenInRegion(settings.speech, openMarks !== undefined) })
 }
 
 export * from './edge.js'

@@ -1,12 +1,13 @@
-/** Caches sessions until the server reports a change. */
+/** Caches sessions until the server reports or marks a change. */
 import { type SessionKey, sessionKey } from '@sojourn/core/internal'
+import type { Pushed } from '@sojourn/wire'
 import type { Channel } from './channel.js'
 import type { SessionSnapshot } from './session-snapshot.js'
 
 interface CachedSession {
   readonly id: string
   readonly key: SessionKey
-  readonly snapshot: SessionSnapshot
+  snapshot: SessionSnapshot
   /** The connection on which its changes are reported. */
   readonly from: Channel
   /** True if the read named no level, and the server's default is local. */
@@ -18,6 +19,10 @@ interface CachedSession {
 /** A power of 16, because the first digits of a key select the slot. */
 const WRITE_SLOTS = 16 ** 3
 const slotOf = (key: SessionKey): number => Number.parseInt(key.slice(0, 3), 16)
+
+/** True if the owner has marked a change since it gave the copy, or a next owner has ended its marks. */
+const isMarkedAnew = ({ key, snapshot, from }: CachedSession): boolean =>
+  snapshot.mark !== undefined && from.markOf(key) !== snapshot.mark
 
 export interface CacheStatus {
   readonly entries: number
@@ -61,7 +66,8 @@ export class NearCache {
    */
   get(id: string, byDefault: boolean, latestTime: (from: Channel) => number): SessionSnapshot | undefined {
     const entry = this.#entries.get(id)
-    if (entry === undefined || (byDefault && !entry.byDefault) || latestTime(entry.from) >= entry.snapshot.showsUntil) {
+    const isOver = entry === undefined || latestTime(entry.from) >= entry.snapshot.showsUntil || isMarkedAnew(entry)
+    if (isOver || (byDefault && !entry.byDefault)) {
       this.#misses++
       return undefined
     }
@@ -78,11 +84,29 @@ export class NearCache {
     const entry: CachedSession = { id, key, snapshot, from, byDefault, next: this.#byKey.get(key) }
     this.#entries.set(id, entry)
     this.#byKey.set(key, entry)
-    this.#bytes += snapshot.bytes.length
-    for (const oldest of this.#entries.values()) {
-      if (this.#entries.size <= this.#maxEntries && this.#bytes <= this.#maxBytes) return
-      this.#remove(oldest)
+    this.#bytes += snapshot.size
+    this.#evict()
+  }
+
+  /** Brings the copies of a session up to date that have the state before a change. */
+  revise(pushed: Pushed, from: Channel): void {
+    for (let entry = this.#byKey.get(pushed.key); entry; entry = entry.next) {
+      const { snapshot } = entry
+      if (entry.from !== from || snapshot.written !== pushed.from) continue
+      entry.snapshot = snapshot.revised(pushed.revision, snapshot.opensUntil)
+      this.#bytes += entry.snapshot.size - snapshot.size
     }
+    this.#evict()
+  }
+
+  #evict(): void {
+    while (this.#entries.size > this.#maxEntries || this.#bytes > this.#maxBytes)
+      this.#remove(this.#entries.values().next().value!)
+  }
+
+  /** The key of the session that an id opens, without a hash if there is a copy. */
+  keyOf(id: string): SessionKey {
+    return this.#entries.get(id)?.key ?? sessionKey(id)
   }
 
   /** Changes with each change of the session. A read that began before it may return the older state. */
@@ -103,7 +127,7 @@ export class NearCache {
 
   delete(key: SessionKey): void {
     for (let entry = this.#byKey.get(key); entry; entry = entry.next) {
-      this.#bytes -= entry.snapshot.bytes.length
+      this.#bytes -= entry.snapshot.size
       this.#entries.delete(entry.id)
     }
     this.#byKey.delete(key)
@@ -111,7 +135,7 @@ export class NearCache {
 
   #remove(entry: CachedSession): void {
     const { id, key, snapshot, next } = entry
-    this.#bytes -= snapshot.bytes.length
+    this.#bytes -= snapshot.size
     this.#entries.delete(id)
     let before = this.#byKey.get(key)
     if (before !== entry) {

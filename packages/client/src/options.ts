@@ -8,6 +8,7 @@ import {
   isAddress,
   limit,
   listRule,
+  type MarkFile,
   type OptionRule,
   type Options,
   option,
@@ -157,7 +158,10 @@ export const CLIENT_OPTIONS = {
 }
 
 /** Validated and complete, with durations in milliseconds. */
-export type Settings = Readonly<ReturnType<typeof resolveOptions>>
+export type Settings = Readonly<ReturnType<typeof resolveOptions>> & {
+  /** Between the processes of one machine: opens the marks of the server. */
+  readonly openMarks?: (() => MarkFile | undefined) | undefined
+}
 
 const read = settingsReader(CLIENT_OPTIONS.ClientOptions, 'connect')
 

@@ -12,7 +12,7 @@ const MAX_PAUSE_MS = 60_000
 /** All calls go to the client's own server. */
 export const NO_OWNERS: ShardOwners = { urls: [], owners: [] }
 
-export interface OwnersHandler extends Pick<RouteHandler, 'answered' | 'changed' | 'settled' | 'lost'> {
+export interface OwnersHandler extends Pick<RouteHandler, 'answered' | 'changed' | 'pushed' | 'settled' | 'lost'> {
   /** Calls about some sessions go to other servers from now on. */
   readonly moved: () => void
 }

@@ -2,7 +2,7 @@
 import type { ErrorCode, SessionKey } from '@sojourn/core/internal'
 import { parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jittered } from '@sojourn/net'
-import type { Answer, ShardOwners } from '@sojourn/wire'
+import type { Answer, Pushed, ShardOwners } from '@sojourn/wire'
 import { Channel, type ChannelHandler } from './channel.js'
 import type { LinkChange, Settings } from './options.js'
 
@@ -11,6 +11,7 @@ export interface RouteHandler {
   opened(channel: Channel): void
   answered(channel: Channel, answer: Answer): void
   changed(channel: Channel, keys: readonly SessionKey[]): void
+  pushed(channel: Channel, pushed: Pushed): void
   told(owners: ShardOwners): void
   settled(): number
   /** The channel ended. Its open calls will get no answer on it. */
@@ -134,6 +135,7 @@ export class Route {
       changed: (channel, keys) => {
         if (channel === this.#current) this.#handler.changed(channel, keys)
       },
+      pushed: (channel, pushed) => this.#handler.pushed(channel, pushed),
       told: (channel, owners) => {
         if (channel === this.#current) this.#handler.told(owners)
       },

@@ -1,7 +1,7 @@
 /** Holds a session as the server sent it, and decodes its data when an app reads it. */
 import type { Authenticated, Data, Session, SessionSource, ShownIdentity } from '@sojourn/core/internal'
 import { identifyAll, isPlainObject, LazySession } from '@sojourn/core/internal'
-import { decodeData, type Who } from '@sojourn/wire'
+import { decodeData, fieldBytes, type Revision, type Who, withValues } from '@sojourn/wire'
 
 interface AnsweredSession {
   readonly data: Uint8Array
@@ -20,26 +20,68 @@ export const authOf = ({ time, acr, amr }: NonNullable<Who['auth']>): Authentica
   ...(amr.length > 0 && { amr }),
 })
 
+const NO_BYTES = new Uint8Array()
+
+/** The snapshot of data that was given to callers. */
+const snapshots = new WeakMap<object, SessionSnapshot>()
+
 export class SessionSnapshot {
-  /** A copy, so that it does not keep the whole frame in memory. */
-  readonly bytes: Uint8Array
+  /** The size of the data. After a revision, an estimate. */
+  readonly size: number
   readonly createdAt: number
   readonly expiresAt: number
+  /** A copy, so that it does not keep the whole frame in memory. Empty after a revision. */
+  readonly #bytes: Uint8Array
   readonly #objects: readonly string[]
   readonly #who: Who | undefined
   #data: Data | undefined
 
-  constructor({ data, objects, createdAt, expiresAt, who }: AnsweredSession) {
-    this.bytes = new Uint8Array(data)
+  constructor({ data, objects, createdAt, expiresAt, who }: AnsweredSession, size = data.length) {
+    this.size = size
+    this.#bytes = data === NO_BYTES ? data : new Uint8Array(data)
     this.#objects = objects
     this.createdAt = createdAt
     this.expiresAt = expiresAt
     this.#who = who
   }
 
+  /** The snapshot whose `data` this is. Undefined for a copy, and for data with dates or bytes. */
+  static of(data: object): SessionSnapshot | undefined {
+    return snapshots.get(data)
+  }
+
+  /** A later state of the session. @throws FRAME_INVALID if the revision does not fit this one */
+  revised(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
+    const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark, values } = revision
+    const { subject, device, auth } = this.#who ?? {}
+    const who = { lastUsedAt, written, subject, device, auth, opensUntil, idleTimeoutMs, now, mark }
+    const { data, createdAt } = this
+    const next = withValues(data, values)
+    let { size } = this
+    for (const { path, is } of values) size += bytesAt(path, is) - bytesAt(path, valueAt(data, path))
+    const made = new SessionSnapshot({ data: NO_BYTES, objects: this.#objects, createdAt, expiresAt, who }, size)
+    made.#keep(next)
+    return made
+  }
+
+  #keep(data: Data): void {
+    this.#data = data
+    snapshots.set(data, this)
+  }
+
+  /** Set if the copy is valid while the session has this mark. */
+  get mark(): number | undefined {
+    return this.#who?.mark
+  }
+
+  /** Set if the id is superseded. */
+  get opensUntil(): number | undefined {
+    return this.#who?.opensUntil
+  }
+
   /** When the session expires, or the id stops opening it. Milliseconds since the epoch. */
   get showsUntil(): number {
-    return Math.min(this.expiresAt, this.#who?.opensUntil ?? Number.POSITIVE_INFINITY)
+    return Math.min(this.expiresAt, this.opensUntil ?? Number.POSITIVE_INFINITY)
   }
 
   /** The position of the last write. */
@@ -50,8 +92,8 @@ export class SessionSnapshot {
   /** Deep-frozen. Data with dates or bytes, which cannot be frozen, is decoded for each caller. */
   get data(): Data {
     if (this.#data) return this.#data
-    const data = decodeData(this.bytes)
-    if (freeze(data)) this.#data = data
+    const data = decodeData(this.#bytes)
+    if (freeze(data)) this.#keep(data)
     identifyAll(data, this.#objects)
     return data
   }
@@ -127,6 +169,15 @@ class SnapshotSession implements SessionSource {
     return this.#who?.idleTimeoutMs
   }
 }
+
+const valueAt = (data: Data, path: readonly string[]): unknown => {
+  let value: unknown = data
+  for (const key of path) value = isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined
+  return value
+}
+
+const bytesAt = (path: readonly string[], value: unknown): number =>
+  value === undefined ? 0 : path[path.length - 1]!.length + fieldBytes(value)
 
 /** Freezes a value deeply. Returns false if it contains dates or bytes. */
 const freeze = (value: unknown): boolean => {

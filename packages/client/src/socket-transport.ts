@@ -1,15 +1,30 @@
 /** Sends the calls of a client over a WebSocket, as requests of the client protocol. */
-import type { CallDeclaration, Lifetimes, ReadOptions, Session } from '@sojourn/core/internal'
-import { choicesIn, choicesOf, requestOf, UNNUMBERED } from '@sojourn/wire'
-import { pageIn, resultIn, subjectPageIn } from './answers.js'
+import type { CallDeclaration, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
+import { sameValue } from '@sojourn/core/internal'
+import {
+  type ClientRequest,
+  callOf,
+  choicesIn,
+  choicesOf,
+  editRequestOf,
+  editsBetween,
+  requestOf,
+  UNNUMBERED,
+} from '@sojourn/wire'
+import { pageIn, resultIn, subjectPageIn, unexpected } from './answers.js'
+import type { SuccessAnswer } from './calls.js'
 import type { Settings } from './options.js'
 import { scan } from './scan.js'
 import { authOf, SessionSnapshot } from './session-snapshot.js'
-import type { CallTransport, ReadSession, Timed } from './transport.js'
+import type { CallTransport, Change, ReadSession, Timed } from './transport.js'
 import { type ClientStatus, Uplink } from './uplink.js'
 
 const LOCAL = { read: 'local' } as const
 const NO_CHOICES = {}
+const UNTIMED: Timed = {}
+
+/** A write that gives the session of its id. */
+type Written = ClientRequest & { readonly id: string }
 
 export class SocketTransport implements CallTransport {
   readonly #uplink: Uplink
@@ -48,13 +63,33 @@ export class SocketTransport implements CallTransport {
     call: CallDeclaration,
     args: readonly unknown[],
     options: object | undefined,
-    timed: Timed = {},
+    timed: Timed = UNTIMED,
   ): Promise<unknown> {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
-    const { deadline, step } = timed
-    const until = deadline ?? this.deadline(choicesIn(request).timeoutMs)
-    return this.#uplink.call(request, until, (answer) => resultIn(call, answer, args[0], this.now), step)
+    if (call.gives === 'session' || call.gives === 'session?') return this.#write(request as Written, timed)
+    const until = timed.deadline ?? this.deadline(choicesIn(request).timeoutMs)
+    return this.#uplink.call(request, until, (answer) => resultIn(call, answer, this.now), timed.step)
+  }
+
+  edit(
+    id: string,
+    { base, next, continues }: Change,
+    options: ReplaceOptions | undefined,
+    timed: Timed = UNTIMED,
+  ): Promise<unknown> | undefined {
+    const edits = editsBetween(base, next, { continues, isSame: sameValue })
+    if (edits === undefined) return undefined
+    const read = SessionSnapshot.of(base)
+    return this.#write(editRequestOf(id, base, read?.written, edits, options), timed, read)
+  }
+
+  #write(request: Written, { deadline, step }: Timed, base?: SessionSnapshot): Promise<unknown> {
+    const finish = (snapshot: SessionSnapshot | undefined, answer: SuccessAnswer) => {
+      if (snapshot === undefined && callOf(request).gives === 'session') throw unexpected(answer)
+      return snapshot?.session(request.id, this.now)
+    }
+    return this.#uplink.write(request, deadline ?? this.deadline(choicesIn(request).timeoutMs), finish, step, base)
   }
 
   #get(id: string, options: ReadOptions | undefined): Promise<Session<object> | undefined> {

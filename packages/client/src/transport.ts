@@ -1,5 +1,5 @@
 /** The way of a client to its servers: a WebSocket that stays open, or requests over `fetch`. */
-import type { CallDeclaration, Lifetimes, ReadOptions, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
 import type { Step } from './calls.js'
 import type { ClientStatus } from './uplink.js'
 
@@ -11,6 +11,14 @@ export interface Timed {
   /** Monotonic. See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
   readonly step?: Step | undefined
+}
+
+/** The data that a caller has read, and its new data. */
+export interface Change {
+  readonly base: object
+  readonly next: object
+  /** True if an object was changed in place, and its fields merge one by one. */
+  readonly continues: (is: object, was: object, pointer: string) => boolean
 }
 
 export interface CallTransport {
@@ -30,6 +38,8 @@ export interface CallTransport {
   deadline(timeoutMs?: number): number
   /** Makes a call, and resolves to its result. @param options have passed `checkCall` */
   ask(call: CallDeclaration, args: readonly unknown[], options: object | undefined, timed?: Timed): Promise<unknown>
+  /** Makes a `replace` that changes only a few scalars. Undefined for any other one, which is not made. */
+  edit?(id: string, change: Change, options: ReplaceOptions | undefined, timed?: Timed): Promise<unknown> | undefined
   /** Reads a session for an update. @param finish is called before any later answer is handled */
   read<R>(id: string, timed: Timed, finish: (read: ReadSession | undefined) => R): Promise<R>
   /** Returns a session that is cached here. */

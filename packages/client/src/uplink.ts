@@ -1,7 +1,15 @@
 /** Connects a client's calls, its near cache and its route to the servers. */
 import type { Lifetimes, SessionKey } from '@sojourn/core/internal'
-import { hasWrite, SojournError, sessionKey } from '@sojourn/core/internal'
-import { type Answer, type ClientRequest, GRANT_MS, type ReadChoices, ROUTING, UNNUMBERED } from '@sojourn/wire'
+import { hasWrite, SojournError } from '@sojourn/core/internal'
+import {
+  type Answer,
+  type ClientRequest,
+  GRANT_MS,
+  type Pushed,
+  type ReadChoices,
+  ROUTING,
+  UNNUMBERED,
+} from '@sojourn/wire'
 import { foundIn } from './answers.js'
 import { isRead } from './call-errors.js'
 import { Calls, type Finish, type Step, type SuccessAnswer } from './calls.js'
@@ -74,6 +82,7 @@ export class Uplink {
       changed: (_channel: Channel, keys: readonly SessionKey[]) => {
         for (const key of keys) this.#cache?.changed(key)
       },
+      pushed: (channel: Channel, pushed: Pushed) => this.#cache?.revise(pushed, channel),
       settled: () => this.#calls.settled,
       lost: (channel: Channel, why: string) => {
         this.#calls.lost(channel, why)
@@ -160,7 +169,7 @@ export class Uplink {
     const kept = this.kept(id, choices)
     if (kept) return Promise.resolve(finish(kept))
     const cache = isLocal(choices) ? this.#cache : undefined
-    const key = cache ? sessionKey(id) : ''
+    const key = cache?.keyOf(id) ?? ''
     const writes = cache?.writesTo(key)
     // The server reports no changes of a session that it waited for.
     const keeps = after === undefined ? cache : undefined
@@ -209,31 +218,37 @@ export class Uplink {
     const session = cache && !isRead(request) ? sessionOf(request) : undefined
     if (!cache || session === undefined) return this.#calls.begin(request, deadline, finish, step)
     this.#writing(cache, session)
-    const keep = this.#keeper(cache, request, session)
     const heard: Finish<R> = (answer, from) => {
       // The servers of these sessions report the changes on other connections, which may be slower.
       if (session === ALL) cache.writingMany()
-      keep?.(answer, from)
       return finish(answer, from)
     }
     return this.#calls.begin(request, deadline, heard, step)
   }
 
-  /** Another process of the region also grants copies of what this one writes. Caches them if nothing was written since. */
-  #keeper(
-    cache: NearCache,
-    request: ClientRequest,
-    key: SessionKey,
-  ): ((answer: SuccessAnswer, from: Channel) => void) | undefined {
-    const { current } = this.#route
-    if (!current?.isGranted || !('id' in request)) return undefined
-    const { id } = request
-    const writes = cache.writesTo(key)
-    return (answer, from) => {
+  /**
+   * Makes a write that gives the session of its id. Another process of the region lets this one keep it as a copy.
+   * @param base the state whose position the request names
+   */
+  write<R>(
+    request: ClientRequest & { readonly id: string },
+    deadline: number,
+    finish: (snapshot: SessionSnapshot | undefined, answer: SuccessAnswer) => R,
+    step: Step | undefined,
+    base?: SessionSnapshot,
+  ): Promise<R> {
+    const [cache, current] = [this.#cache, this.#route.current]
+    const key = cache?.keyOf(request.id) ?? ''
+    cache?.changed(key)
+    const writes = cache?.writesTo(key)
+    const heard: Finish<R> = (answer, from) => {
+      const snapshot = foundIn(answer, base)
       // A repeated answer does not grant a copy to the new connection.
-      const isLatest = from === current && from === this.#route.current && writes === cache.writesTo(key)
-      if (isLatest && isWatched(answer)) cache.set(id, foundIn(answer)!, from, true, key)
+      const isLatest = from === current && from === this.#route.current && writes === cache?.writesTo(key)
+      if (snapshot && isLatest && isWatched(answer)) cache?.set(request.id, snapshot, from, true, key)
+      return finish(snapshot, answer)
     }
+    return this.#calls.begin(request, deadline, heard, step)
   }
 
   /** Drops the cached copy, and keeps answers of earlier reads out of the cache, so that later reads see the write. */
@@ -298,8 +313,7 @@ const afterTurn =
 
 const isLocal = ({ read }: Pick<ReadChoices, 'read'>): boolean => read === undefined || read === 'local' || read === 1
 
-const isWatched = (answer: SuccessAnswer): boolean =>
-  (answer.type === 'found' || answer.type === 'foundWho') && answer.watched
+const isWatched = (answer: SuccessAnswer): boolean => 'watched' in answer && answer.watched
 
 const lifetimesIn = ({ idleTimeoutMs, maxLifetimeMs, atomic }: Lifetimes): Lifetimes => ({
   idleTimeoutMs,

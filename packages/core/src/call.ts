@@ -62,7 +62,7 @@ export class Call {
     const { options, declaration } = this
     if (options !== undefined && (typeof options !== 'object' || options === null)) return this
     const args = [...this.args]
-    args[declaration.takes.length] = { ...options, ...more }
+    args[declaration.takes.length] = Object.assign({}, options, more)
     const call = new Call(this.name, args, this.#isAssigned)
     call.#key = this.#key
     return call

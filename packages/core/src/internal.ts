@@ -70,7 +70,7 @@ export {
   readiness,
   type Seen,
 } from './document/fold.js'
-export { identifyArrays, identifyAt, TOKEN_BYTES, tokensOf } from './document/identity.js'
+export { identifyArrays, identifyAs, identifyAt, isSameObject, TOKEN_BYTES, tokensOf } from './document/identity.js'
 export { incrementEdits } from './document/increment.js'
 export { assignedBy, type IsAssigned, type Lineage, ORIGINS } from './document/lineage.js'
 export {
@@ -116,6 +116,7 @@ export {
   type LoginLabels,
   type NewIdentity,
   type SubjectHash,
+  sameIdentity,
   sealedSubjectIn,
   withLabels,
 } from './identity.js'
@@ -230,6 +231,7 @@ export {
 export { joinRecords } from './record-join.js'
 export { headerOf } from './request-headers.js'
 export { newHeads, RestingRecord, resting, sharesDocument } from './resting-record.js'
+export type { MarkFile, MarkFiles } from './shared-storage.js'
 export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule } from './sink-options.js'
 export { compareStamps, nextStamp, type Stamp, stampText } from './stamp.js'
 export { systemPause } from './system.js'

@@ -21,6 +21,29 @@ export interface Roster {
 export interface OpenedStorage extends Storage {
   /** For storage without leases: true if the former owner has closed the shard, instead of losing it. Default: false. */
   readonly isReleased?: boolean
+  /** For storage with `marks`: the id of the process that has lost the shard. */
+  readonly formerOwner?: string | undefined
+}
+
+/** An array of 32-bit numbers in a file. Every process sees a write as soon as it has returned. No method throws. */
+export interface MarkFile {
+  /** Undefined if the file is shorter, or cannot be read. */
+  read(index: number): number | undefined
+  /** Writes a range of the array to the same place in the file. Returns false if that fails. */
+  write(marks: Uint32Array, index: number, count: number): boolean
+  /** Returns false if that fails. */
+  truncate(count: number): boolean
+  close(): void
+}
+
+/** The files in which the processes of one machine mark changed sessions, by the id of the process (ADR 56). */
+export interface MarkFiles {
+  /** Undefined if it cannot be written. */
+  create(member: string, marks: Uint32Array): MarkFile | undefined
+  /** Undefined if there is none. */
+  open(member: string): MarkFile | undefined
+  /** Returns false if it is still there. Those who have opened it can still use it. */
+  remove(member: string): boolean
 }
 
 /** Short texts about a whole region, by their name, which every process sees. @throws STORE_FAILED */
@@ -54,6 +77,8 @@ export interface SharedStorage {
   open(shard: number): Promise<OpenedStorage | undefined>
   /** Without it, no backup can be restored into the storage. */
   readonly notes?: RegionNotes | undefined
+  /** For storage without leases. Without it, a write waits until other processes have dropped their copies. */
+  readonly marks?: MarkFiles | undefined
   /** Removes this process from the roster. Call it when all shards are closed. */
   close(): Promise<void>
 }

@@ -1,10 +1,9 @@
-/** Answers the requests of clients. */
-import type { Authenticated, Data, EndReceipt, ErrorCode, Session, SessionApi } from '@sojourn/core/internal'
+/** Turns the results and errors of calls into answers. */
+import type { Authenticated, Data, EndReceipt, ErrorCode, Session } from '@sojourn/core/internal'
 import { isSojournError, LazySession, messageOf, SojournError, tokensOf } from '@sojourn/core/internal'
 import {
   type Answer,
   type ClientRequest,
-  callIn,
   callOf,
   type FailedAnswer,
   MAX_MESSAGE_BYTES,
@@ -16,41 +15,20 @@ import {
 export type Shows = false | 'identity' | 'timeouts'
 
 export interface AnswerOptions {
-  /** Returns true if the client will hear of the next change. Called after the read. Default: false. */
-  readonly isWatched?: () => boolean
-  /** Shows the login of sessions, for clients with the capability `identity`. Default: false. */
-  readonly shows?: Shows
-  /** Marks a call that may wait for other regions. */
-  readonly caller?: object | undefined
+  /** Shows the login of sessions, for clients with the capability `identity`. */
+  readonly shows: Shows
+  /** True if the client may keep a copy. */
+  readonly watched: boolean
+  /** The mark of that copy, if the client checks it. */
+  readonly mark?: number | undefined
 }
 
-/**
- * Makes the call of a request, and its answer. `scans.ts` answers lists.
- * @throws what the session API throws, and FRAME_INVALID for data that is none
- */
-export const answerRequest = async (
-  sessions: SessionApi,
-  request: ClientRequest,
-  options: AnswerOptions = {},
-): Promise<Answer> => answerOf(request, await resultOf(sessions, request, options.caller), options)
-
-/** Makes the call of a request. @throws as {@link answerRequest} */
-export const resultOf = async (
-  sessions: SessionApi,
-  request: ClientRequest,
-  caller: object | undefined,
-): Promise<unknown> => callIn(request, caller).on(sessions)
-
 /** Makes the answer with the result of a call. */
-export const answerOf = (
-  request: ClientRequest,
-  result: unknown,
-  { isWatched, shows = false }: AnswerOptions,
-): Answer => {
+export const answerOf = (request: ClientRequest, result: unknown, options: AnswerOptions): Answer => {
   const { number } = request
   switch (callOf(request).gives) {
     case 'new session':
-      return shown(number, result as Session<object>, true, false, shows)
+      return shown(number, result as Session<object>, true, options)
     case 'boolean':
       return { type: 'counted', number, count: result ? 1 : 0 }
     case 'number':
@@ -59,7 +37,7 @@ export const answerOf = (
       return receipt(number, result as EndReceipt)
     default:
       if (result === undefined) return { type: 'none', number }
-      return shown(number, result as Session<object>, false, isWatched?.() === true, shows)
+      return shown(number, result as Session<object>, false, options)
   }
 }
 
@@ -88,7 +66,7 @@ export const shownAuth = ({ time, acr, amr = [] }: Authenticated) => ({ time, ac
 
 const NO_TIMES: Partial<Pick<LazySession<object>, 'idleTimeoutMs' | 'livesForMs'>> = {}
 
-const whoOf = (session: Session<object>, shows: Shows): Who => {
+const whoOf = (session: Session<object>, shows: Shows, mark?: number): Who => {
   const { lastUsedAt, subject, device, auth, written } = session
   const lazy = session instanceof LazySession ? session : undefined
   const { idleTimeoutMs, livesForMs } = (shows === 'timeouts' && lazy) || NO_TIMES
@@ -101,14 +79,15 @@ const whoOf = (session: Session<object>, shows: Shows): Who => {
     opensUntil: lazy?.opensUntil,
     idleTimeoutMs,
     now: livesForMs === undefined ? undefined : session.expiresAt - livesForMs,
+    mark,
   }
 }
 
 /** Builds all four messages in one shape, for speed. Each message packs only its own fields. */
-const shown = (number: number, session: Session<object>, isNew: boolean, watched: boolean, shows: Shows) => {
+const shown = (number: number, session: Session<object>, isNew: boolean, { shows, watched, mark }: AnswerOptions) => {
   const { id, createdAt, expiresAt } = session
   const { data, objects } = shownOf(session.data)
-  const who = shows ? whoOf(session, shows) : undefined
+  const who = shows ? whoOf(session, shows, mark) : undefined
   const type = isNew ? (who ? 'madeWho' : 'made') : who ? 'foundWho' : 'found'
   return { type, number, id, watched, createdAt, expiresAt, data, objects, who } as Answer
 }

@@ -1,9 +1,11 @@
 /** The interfaces between the listener and the connections of clients. */
-import type { Clock, SessionApi, SojournError } from '@sojourn/core/internal'
+import type { Clock, SessionApi, SessionKey, SojournError } from '@sojourn/core/internal'
+import type { HeldState } from '@sojourn/replica'
 import type { ShardOwners, Speech } from '@sojourn/wire'
 import type { Budgets } from './budgets.js'
 import type { DefaultLevels } from './holdings.js'
 import type { ClientLimits } from './limits.js'
+import type { Marks } from './marks.js'
 import type { ReplyCache } from './reply-cache.js'
 import type { Bearer, TokenBook } from './tokens.js'
 import type { ClientTotals } from './totals.js'
@@ -42,11 +44,16 @@ export interface ConnectionHost {
   readonly watches: Watches
   /** Returns false while another process may change the sessions of this one, which then grants no copies. */
   readonly mayGrant: () => boolean
+  /** Set between the processes of a region. */
+  readonly marks: Marks | undefined
+  /** See `HeldStates.latest`. Undefined also if this process does not run the session. */
+  readonly latest: (key: SessionKey) => HeldState | undefined
   readonly totals: ClientTotals
   /** A random id for each listener. */
   readonly server: string
   readonly region: string
-  readonly speech: Speech
+  /** The offer to a client that offers this. */
+  readonly speech: (theirs: Speech) => Speech
   readonly levels: DefaultLevels
   readonly owners: () => ShardOwners
   readonly isDraining: () => boolean

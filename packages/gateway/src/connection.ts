@@ -1,5 +1,5 @@
 /** Serves one connection of a client. */
-import type { ErrorCode, SessionApi, SessionKey, Timer } from '@sojourn/core/internal'
+import type { ErrorCode, SessionKey, Timer } from '@sojourn/core/internal'
 import { ByteWriter, isSojournError, SojournError } from '@sojourn/core/internal'
 import { FrameBatch, type SocketConnection, type SocketHandler } from '@sojourn/net'
 import {
@@ -13,36 +13,34 @@ import {
   dataBytes,
   type FromClient,
   type FromServer,
-  GRANTS,
   type Join,
   MAX_GREETING_BYTES,
   meet,
   needs,
+  type Pushed,
   readFromClient,
   speechOf,
   spokenInRegion,
   writeFromServer,
 } from '@sojourn/wire'
-import { answerRequest, failure, refusal, type Shows } from './answers.js'
+import { failure, refusal } from './answers.js'
 import type { Connected, ConnectionHost } from './connection-host.js'
 import { welcomeTo } from './greeting.js'
-import { Holder } from './holder.js'
 import { type Admitted, Holdings } from './holdings.js'
 import { Incoming } from './incoming.js'
+import { type Borrower, Lender } from './lender.js'
 import type { Asker, ClientMemory } from './reply-cache.js'
 import { type ScanRequest, Scans } from './scans.js'
 import type { Bearer } from './tokens.js'
-import { answerWatched, answerWrite } from './watched-answers.js'
-import type { Watcher } from './watches.js'
 
 const NO_TOKEN = 'the client sent no token. Set the option token to one that the server knows'
 
-const CAPABILITIES = spokenInRegion(speechOf(CLIENT_DIALECT)).capabilities as readonly ClientCapability[]
+const CAPABILITIES = spokenInRegion(speechOf(CLIENT_DIALECT), false).capabilities as readonly ClientCapability[]
 
 /** Encodes answers that the reply cache keeps. */
 const scratch = new ByteWriter(4_096)
 
-export class ClientConnection implements SocketHandler, Connected, Watcher, Asker {
+export class ClientConnection implements SocketHandler, Connected, Borrower, Asker {
   heardAt: number
   readonly #host: ConnectionHost
   readonly #socket: SocketConnection
@@ -52,15 +50,12 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
   readonly #holdings: Holdings
   readonly #incoming: Incoming
   /** Set when the client has authenticated. */
-  #sessions: SessionApi | undefined
+  #lender: Lender | undefined
   #scans: Scans | undefined
   #bearer: Bearer | undefined
   /** The version and capabilities of the connection. */
   #agreement: Agreement | undefined
   #lacking = CAPABILITIES
-  #shows: Shows = false
-  /** Set for another process of the region, which must drop its copies before others see a change. */
-  #holder: Holder | undefined
   #token = ''
   #name = ''
   #memory: ClientMemory | undefined
@@ -97,7 +92,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
   }
 
   get isDirect(): boolean {
-    return this.#can('direct')
+    return this.can('direct')
   }
 
   received(frame: Uint8Array): void {
@@ -131,7 +126,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
       case 'join':
         throw new SojournError('FRAME_UNEXPECTED', 'the client has joined already')
       case 'ping':
-        this.#holder?.pinged()
+        this.#lender?.holder?.pinged()
         this.#say({ type: 'pong', number: message.number, clock: this.#host.now() })
         break
       case 'settled':
@@ -141,7 +136,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
         this.#scans?.leave(message.scan)
         break
       case 'dropped':
-        this.#holder?.confirmed(message.changes)
+        this.#lender?.holder?.confirmed(message.changes)
         break
       default:
         this.#ask(message, this.#memory, this.#bearer)
@@ -152,23 +147,21 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
   #join({ magic, client, token, ...theirs }: Join): void {
     const { speech, tokens, replyCache, totals, sessionsFor } = this.#host
     if (magic !== CLIENT_MAGIC) throw new SojournError('FRAME_INVALID', 'this is not a Sojourn client')
-    const agreement = meet(speech, theirs)
+    const agreement = meet(speech(theirs), theirs)
     const bearer = tokens.check(token)
     if (bearer === undefined)
       throw new SojournError('TOKEN_REFUSED', token === '' ? NO_TOKEN : 'the server does not know the token')
     this.#agreement = agreement
-    this.#lacking = CAPABILITIES.filter((capability) => !this.#can(capability))
+    this.#lacking = CAPABILITIES.filter((capability) => !this.can(capability))
     this.#host.admit(this)
     this.#socket.authenticated()
     this.#patience.cancel()
     this.#bearer = bearer
-    if (this.#can('identity')) this.#shows = this.#can('timeouts') ? 'timeouts' : 'identity'
-    if (this.#can(GRANTS)) this.#holder = new Holder(this.#host)
     this.#token = token
     this.#name = `${client} ${bearer.name}`
     const sessions = sessionsFor(bearer)
-    this.#sessions = sessions
-    this.#scans = new Scans(sessions, this.#holdings, this.#can('loginTimes'))
+    this.#lender = new Lender(this.#host, sessions, this)
+    this.#scans = new Scans(sessions, this.#holdings, this.can('loginTimes'))
     this.#holdings.join(bearer.name)
     const { memory, isKnown } = replyCache.enter(this.#name, bearer.name)
     this.#memory = memory
@@ -178,9 +171,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
     if (this.#host.isDraining()) this.drain()
   }
 
-  #can(capability: ClientCapability): boolean {
-    return this.#agreement?.capabilities.includes(capability) === true
-  }
+  readonly can = (capability: ClientCapability): boolean => this.#agreement?.capabilities.includes(capability) === true
 
   #ask(request: ClientRequest, memory: ClientMemory, bearer: Bearer): void {
     const { totals } = this.#host
@@ -224,23 +215,19 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
       (error: unknown) => {
         this.#holdings.answered(admitted)
         this.#failed(error)
-        this.#say(failure(request.number, error, this.#shows))
+        this.#say(failure(request.number, error, this.#lender!.shows))
       },
     )
   }
 
   #answerOf(request: ClientRequest, { isQuorum }: Admitted): Promise<FromServer> {
-    const sessions = this.#sessions!
     if (callOf(request).gives === 'list') return this.#scans!.answer(request as ScanRequest)
-    // This region may not hear of changes to a session that others supplied.
-    if (request.type === 'get' && request.watch && !isQuorum)
-      return answerWatched(sessions, this.#host.watches, request, this, this.#shows)
     // A repeated read is done again, so its waiting ends with the connection.
-    return answerRequest(sessions, request, { shows: this.#shows, caller: isQuorum ? this : undefined })
+    return this.#lender!.answer(request, isQuorum ? this : undefined)
   }
 
   takeWatch(): boolean {
-    return this.#holder?.mayHold !== false && this.#holdings.watch()
+    return this.#lender?.holder?.mayHold !== false && this.#holdings.watch()
   }
 
   giveWatch(): void {
@@ -255,11 +242,9 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
       writeFromServer(scratch, answer)
       memory.end(number, this, scratch.finish())
     }
-    const options = { caller: admitted.isQuorum ? memory : undefined, shows: this.#shows }
-    const made = answerWrite(this.#sessions!, this.#host, request, this.#holder && this, options)
-    made.then(end, (error: unknown) => {
+    this.#lender!.answer(request, admitted.isQuorum ? memory : undefined).then(end, (error: unknown) => {
       this.#failed(error)
-      end(failure(number, error, this.#shows))
+      end(failure(number, error, this.#lender!.shows))
     })
   }
 
@@ -280,7 +265,12 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
       this.#changed.push(key)
       this.#batch.written()
     }
-    return this.#holder?.take()
+    return this.#lender?.holder?.take()
+  }
+
+  push(message: Pushed): void {
+    // A process that does not read would only get outdated states.
+    if (this.#socket.bufferedBytes === 0) this.#say(message)
   }
 
   #say(message: FromServer): void {
@@ -295,7 +285,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
     if (this.#changed.length === 0) return
     writeFromServer(this.#batch.out, { type: 'changed', keys: this.#changed })
     this.#changed = []
-    this.#holder?.sent()
+    this.#lender?.holder?.sent()
   }
 
   #flush(): void {
@@ -316,7 +306,7 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
   }
 
   showOwners(): void {
-    if (this.#can('shards')) this.#say({ type: 'shards', ...this.#host.owners() })
+    if (this.can('shards')) this.#say({ type: 'shards', ...this.#host.owners() })
   }
 
   drain(): void {
@@ -367,10 +357,9 @@ export class ClientConnection implements SocketHandler, Connected, Watcher, Aske
     this.#isEnded = true
     this.#incoming.close()
     this.#patience.cancel()
-    const { watches, replyCache, clock, abandon } = this.#host
+    const { replyCache, clock, abandon } = this.#host
     this.#scans?.leaveAll()
-    if (this.#holder) this.#holder.ended(isForGood, () => watches.forget(this))
-    else watches.forget(this)
+    this.#lender?.ended(isForGood)
     this.#holdings.close()
     if (this.#memory === undefined) return
     replyCache.leave(this.#name, clock.monotonic(), isForGood)

@@ -10,6 +10,7 @@ export {
   listenForClients,
   type Served,
 } from './listener.js'
+export { Marks } from './marks.js'
 export {
   allows,
   type Bearer,

@@ -2,11 +2,12 @@
 import type { Clock, Random, SessionApi, SessionKey } from '@sojourn/core/internal'
 import { systemClock, systemRandom, Task } from '@sojourn/core/internal'
 import { type CreateServer, listenForWebSockets } from '@sojourn/net'
-import type { Replica } from '@sojourn/replica'
+import type { HeldState, Replica } from '@sojourn/replica'
 import {
   CLIENT_DIALECT,
   CLIENT_PROTOCOL,
   type ClientsStatus,
+  MARKS,
   type ShardOwners,
   speechOf,
   spokenInRegion,
@@ -17,6 +18,7 @@ import { ClientConnection } from './connection.js'
 import type { ConnectionHost } from './connection-host.js'
 import { Connections } from './connections.js'
 import { type ClientLimits, DEFAULT_CLIENT_LIMITS } from './limits.js'
+import type { Marks } from './marks.js'
 import { ReplyCache } from './reply-cache.js'
 import type { Bearer, TokenBook } from './tokens.js'
 import { noTotals } from './totals.js'
@@ -37,11 +39,14 @@ export type Served = SessionApi &
     off(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
     /** Returns false if the events do not report changes of this session. Default: true. */
     runs?(key: SessionKey): boolean
+    /** Without it, every answer contains the whole session. */
+    readonly states?: { latest(key: SessionKey): HeldState | undefined } | undefined
   }
 
 /** The copies that other processes of a region have. */
 export interface Granting {
   readonly watches: Watches
+  readonly marks: Marks
   /** Returns false while another process may change the sessions of this one. */
   readonly mayGrant: () => boolean
 }
@@ -128,11 +133,14 @@ export const listenForClients = async ({
     replyCache,
     requestReplies,
     watches: grants?.watches ?? new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
-    mayGrant: grants?.mayGrant ?? (() => true),
+    mayGrant: () => grants === undefined || (grants.mayGrant() && grants.marks.mayGrant()),
+    marks: grants?.marks,
+    latest: (key) => replica.states?.latest(key),
     totals,
     server: Buffer.from(random.bytes(16)).toString('hex'),
     region: replica.region,
-    speech: grants ? spokenInRegion(speech) : speech,
+    speech: ({ capabilities }) =>
+      grants ? spokenInRegion(speech, capabilities.includes(MARKS) && grants.marks.prepare()) : speech,
     levels: replica.levels,
     owners: () => connections.owners,
     abandon,
@@ -165,7 +173,7 @@ export const listenForClients = async ({
 
 /** Watches the commits of the replica, and closes silent connections, until the listener is closed. */
 const opened = (
-  { clock, limits, budgets, replyCache, requestReplies, watches, totals }: ConnectionHost,
+  { clock, limits, budgets, replyCache, requestReplies, watches, marks, totals }: ConnectionHost,
   replica: Served,
   sockets: Awaited<ReturnType<ListenForSockets>>,
   connections: Connections,
@@ -177,7 +185,10 @@ const opened = (
     requestReplies.sweep(now)
     connections.refuseSilent(now)
   })
-  const changed = (keys: readonly SessionKey[]) => watches.changed(keys)
+  const changed = (keys: readonly SessionKey[]) => {
+    marks?.changed(keys)
+    watches.changed(keys)
+  }
   replica.on('committed', changed)
   replica.on('refused', changed)
 

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import {
   type Clock,
   isSojournError,
+  type MarkFiles,
   type Member,
   type OpenedStorage,
   type Roster,
@@ -30,9 +31,10 @@ import {
   shardsFileOf,
   writeWhole,
 } from '@sojourn/store'
+import { MARK_FILE, markFilesIn } from './mark-files.js'
 import { RESTORED } from './restored-region.js'
 
-/** Contains the socket and the address of each process, and the name of the owner of each shard. */
+/** Contains the socket, the address and the marks of each process, and the name of the owner of each shard. */
 const PROCESSES = 'processes'
 const ADDRESS = /^([0-9a-f]+)\.address$/
 const SOCKET = /^([0-9a-f]+)\.sock$/
@@ -93,6 +95,7 @@ class SharedDirectory implements SharedStorage {
   readonly shards: number
   readonly leaseMs = undefined
   readonly notes: SharedStorage['notes']
+  readonly marks: MarkFiles
   readonly #location: string
   /** Changes if the directory is deleted or replaced. */
   readonly #identity: string | undefined
@@ -113,6 +116,7 @@ class SharedDirectory implements SharedStorage {
     this.#member = options.member
     this.#clock = options.clock
     this.notes = notesIn(location, this.#member.id)
+    this.marks = markFilesIn(processesIn(location))
     this.#identity = identityOf(location)
     refuseForeign(this.#placeOf(0), this.#region)
     if (shards > 1) markDivided(location, this.#region, this.#member.id)
@@ -145,9 +149,11 @@ class SharedDirectory implements SharedStorage {
     for (const id of this.#known.keys()) if (!names.includes(id)) this.#known.delete(id)
     const members = await Promise.all(names.sort().map((name) => this.#live(name)))
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
-    const owners = Array.from({ length: this.shards }, (_, shard) =>
-      byId.get(readIfThere(this.#ownerFile(shard)) ?? ''),
-    )
+    const named = Array.from({ length: this.shards }, (_, shard) => readIfThere(this.#ownerFile(shard)) ?? '')
+    const owners = named.map((id) => byId.get(id))
+    // The next owner of a shard needs the marks of the process that has lost it.
+    for (const id of files.flatMap((name) => MARK_FILE.exec(name)?.[1] ?? []))
+      if (!named.includes(id) && !existsSync(this.#socketFile(id))) this.marks.remove(id)
     for (const [shard, owner] of owners.entries()) if (owner) this.#lockedSince.delete(shard)
     return { members: [...byId.values()].filter((each) => owners.includes(each) || !this.#isStarting(each)), owners }
   }
@@ -203,8 +209,9 @@ class SharedDirectory implements SharedStorage {
     }
     this.#lockedSince.delete(shard)
     const file = this.#ownerFile(shard)
-    const isReleased = !existsSync(file)
+    let formerOwner: string | undefined
     try {
+      formerOwner = readIfThere(file)
       publish(file, this.#member.id, this.#member.id)
     } catch (error) {
       await storage.close()
@@ -216,7 +223,7 @@ class SharedDirectory implements SharedStorage {
       await storage.close()
     }
     const { journal, rows, place: files, isEmptied } = storage
-    return { journal, rows, place: files, isEmptied, isReleased, close }
+    return { journal, rows, place: files, isEmptied, isReleased: formerOwner === undefined, formerOwner, close }
   }
 
   async close(): Promise<void> {

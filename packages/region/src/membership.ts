@@ -80,16 +80,17 @@ export const joinRegion = async (
     failed,
   })
   const served = new ServedShards(settings, () => shards)
-  const grants = new Grants(clock, settings.maxGrants)
+  const grants = new Grants(id, clock, settings.maxGrants)
   // The next owner of a shard does not know the copies, so they end before the lease.
   const mayGrant = () => shards?.isHeld(GRANT_MS) === true && shards.all.every(({ isOpen }) => isOpen)
-  const listening = await processes.listen(served, { watches: grants.watches, mayGrant })
+  const listening = await processes.listen(served, { watches: grants.watches, marks: grants.marks, mayGrant })
   const member = { id, address: advertisedUrl(listening, settings.advertise) }
   const marks = marksOf(settings.shared, host.isCommand === true)
   const guests = new Guests({ marks, needsSecret: settings.secret !== '', clock, failed })
   const storage = await enter(settings, host, withMarks(member, marks, settings.maxFormat), failed).catch(
     (error: unknown) => processes.close().then(() => Promise.reject(error)),
   )
+  grants.marks.use(storage.marks)
   shards = new Shards({
     storage,
     member,

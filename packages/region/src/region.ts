@@ -212,6 +212,11 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#shards.own(shardOf(key, this.#shards.count))?.isOpen === true
   }
 
+  /** @internal See `Served`. */
+  get states(): Pick<Shards, 'latest'> {
+    return this.#shards
+  }
+
   /** The processes of the region, and the owners of its shards. */
   get roster(): Roster {
     return this.#shards.roster

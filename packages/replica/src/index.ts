@@ -73,6 +73,7 @@ export {
 export type { CreateServer, TlsOptions } from '@sojourn/net'
 export type { Encryption, EncryptionStatus, KeyProvider, KeyRing, RingKey } from '@sojourn/store'
 export type { EventsStatus, LinkFailure, LinkReason, LinkStatus, ReplicaStatus, SinkStatus } from '@sojourn/wire'
+export type { HeldState } from './calls/held-states.js'
 export type { Fault, ReplicaEvents, SessionEvent } from './events.js'
 export type { EventOptions, Ports, ReplicaOptions } from './options.js'
 /** @internal Used by `openRegion`, whose shards share one listener. */

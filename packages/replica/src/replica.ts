@@ -51,6 +51,7 @@ import type { Inspection, ReplicaStatus } from '@sojourn/wire'
 import { Changes, mergePatch } from './calls/changes.js'
 import { Commits } from './calls/commits.js'
 import { Ends } from './calls/ends.js'
+import { HeldStates } from './calls/held-states.js'
 import { Reads } from './calls/reads.js'
 import { Turns } from './calls/turns.js'
 import { FormerNames } from './deprecated.js'
@@ -72,6 +73,8 @@ import { SubjectCalls } from './subjects/subject-calls.js'
 export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDisposable {
   /** @internal */
   readonly turns: Turns
+  /** @internal */
+  readonly states: HeldStates
   readonly #runtime: Runtime
   readonly #commits: Commits
   readonly #changes: Changes
@@ -92,6 +95,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     this.#logins = new LoginCalls(runtime, this.#commits, this.#changes)
     this.#subjects = new SubjectCalls(runtime, this.#commits, this.#ends)
     this.turns = Turns.of(runtime)
+    this.states = new HeldStates(runtime)
   }
 
   get region(): string {
@@ -131,11 +135,6 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   abandon(caller: object): void {
     this.#runtime.writes.abandon(caller)
     this.#runtime.reads.abandon(caller)
-  }
-
-  /** @internal Resolves when the latest state of a session is in the journal, or refused; undefined if it is there. */
-  written(key: SessionKey): Promise<void> | undefined {
-    return this.#runtime.store.written(key)
   }
 
   async create<T extends object = Data>(data: T, options: CreateOptions = {}): Promise<Session<T>> {

@@ -31,8 +31,11 @@ export type Reading = Entry | Missing
 /** The state of a record in the journal. */
 export type Journaled = JournaledRecord | Missing
 
-/** Why a record is read. A `call` counts as a cache hit or miss. A `scan` over many records does not change the cache. */
-export type ReadFor = 'call' | 'decision' | 'scan'
+/**
+ * Why a record is read. A `call` counts as a cache hit or miss. A `scan` over many records does not change the cache.
+ * For `memory`, a record that would have to be loaded is absent.
+ */
+export type ReadFor = 'call' | 'decision' | 'scan' | 'memory'
 
 const ABSENT: Missing = { state: 'absent' }
 const CORRUPT: Missing = { state: 'corrupt' }
@@ -89,7 +92,7 @@ export class RecordReader<P extends Waiting> {
       if (known) this.#hits++
       else if (this.#options.index.has(key)) this.#misses++
     }
-    if (known) return known
+    if (known || why === 'memory') return known ?? ABSENT
     const loaded = this.#load(key, why === 'scan' ? entryOf : this.#kept)
     // A commit may have come meanwhile.
     return loaded instanceof Promise ? loaded.then((late) => this.#inMemory(key) ?? late) : loaded

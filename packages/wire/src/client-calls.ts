@@ -15,11 +15,12 @@ import {
   type ReplaceOptions,
   refuseOption,
   SHARD,
+  tokensIn,
   WRITE_ID,
   withLabels,
 } from '@sojourn/core/internal'
 import { decodeData, encodeData } from './client-data.js'
-import type { ClientRequest } from './client-message.js'
+import type { ClientRequest, EditRequest } from './client-message.js'
 import { takeRead } from './client-reads.js'
 import {
   type CreateChoices,
@@ -32,6 +33,7 @@ import {
   type SubjectEndChoices,
   type TurnChoices,
 } from './client-shapes.js'
+import { editedPart, type FieldEdit } from './field-edits.js'
 import { NOTHING } from './shape.js'
 
 type RequestType = ClientRequest['type']
@@ -39,6 +41,7 @@ type RequestType = ClientRequest['type']
 /** Requests whose name differs from the call's. */
 const OTHERS: { readonly [type in Exclude<RequestType, CallName>]: CallName } = {
   patch: 'update',
+  edit: 'replace',
   scan: 'sessions',
   step: 'sessions',
   stepOf: 'sessionsOf',
@@ -174,6 +177,27 @@ export const requestOf = (
   return request as ClientRequest
 }
 
+/**
+ * Makes the request of a `replace` that changes a few scalars.
+ * @param at the position of `base`, if the client has that whole state
+ * @throws INVALID_OPTION for more than a request can hold
+ */
+export const editRequestOf = (
+  id: string,
+  base: object,
+  at: string | undefined,
+  edits: readonly FieldEdit[],
+  options: ReplaceOptions | undefined,
+): EditRequest => {
+  const counters = pointersIn('counters', MAX_COUNTERS, options?.counters ?? [])
+  let choices = choicesOf(options)
+  if (choices.assigned || edits.some(({ path }) => path.length > 1)) {
+    const within = tokensIn(base, editedPart(edits, 'was')).map(([path, object]) => ({ path, object }))
+    choices = Object.assign({}, choices, { assigned: undefined, within })
+  }
+  return { type: 'edit', number: UNNUMBERED, id, at, edits, counters, choices }
+}
+
 /** Options by the names of their choices. */
 const OPTIONS: { readonly [choice: string]: string | symbol } = Object.fromEntries([
   ...Object.entries(ENCODINGS).map(([option, { choice }]) => [choice, option]),
@@ -188,9 +212,10 @@ const OPTIONS: { readonly [choice: string]: string | symbol } = Object.fromEntri
 export const callIn = (request: ClientRequest, caller: object | undefined): Call => {
   const { name, takes } = callOf(request)
   const fields = request as Fields
-  const args = takes.map((parameter) =>
-    isData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter],
-  )
+  const args =
+    request.type === 'edit'
+      ? [request.id, editedPart(request.edits, 'is')]
+      : takes.map((parameter) => (isData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter]))
   if (!('choices' in request)) return new Call(name, args)
   const choices: Choices = request.choices
   const options: Fields = {}
@@ -198,9 +223,10 @@ export const callIn = (request: ClientRequest, caller: object | undefined): Call
     if (choice !== 'within' && choice !== 'lists') options[OPTIONS[choice] ?? choice] = choices[choice as keyof Choices]
   if (caller !== undefined) options[CALLER] = caller
   if (request.type === 'elevate') options.subject = request.subject
-  else if (request.type === 'replace') {
+  else if (request.type === 'replace' || request.type === 'edit') {
     options.counters = request.counters
-    if (request.base !== undefined) options.base = decodeData(request.base)
+    if (request.type === 'edit') options.base = editedPart(request.edits, 'was')
+    else if (request.base !== undefined) options.base = decodeData(request.base)
     Object.assign(options, takeRead(options.base, choices))
   }
   // Only its `sid` says whose sessions end.

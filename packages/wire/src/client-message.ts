@@ -20,6 +20,7 @@ import {
   path,
   reads,
   replacements,
+  revision,
   rotations,
   shown,
   subject,
@@ -28,7 +29,9 @@ import {
   turns,
   updates,
   who,
+  written,
 } from './client-shapes.js'
+import { fieldEdits } from './field-edits.js'
 import { messagesIn, writeMessage } from './frame.js'
 import { MAX_TOKEN_BYTES } from './json-calls.js'
 import { agreement, type Dialect, type Speech, speech } from './meeting.js'
@@ -47,7 +50,7 @@ import { MAX_SHARDS } from './shard-of.js'
 /** The client protocol. Version 1 has no capabilities. */
 export const CLIENT_DIALECT = {
   oldest: 1,
-  newest: 7,
+  newest: 8,
   capabilities: {
     /** Writes can name subtrees that are one register, and new objects (`atomic`, `assigned`). */
     objects: 2,
@@ -69,6 +72,8 @@ export const CLIENT_DIALECT = {
     turns: 7,
     /** Writes can change arrays by element (`lists`, `merge`). */
     lists: 7,
+    /** A write of a few scalars and its answer contain only those (`edit`, `revised`). */
+    edits: 8,
   },
 } as const satisfies Dialect<string>
 
@@ -79,7 +84,9 @@ export const CLIENT_DIALECT = {
 export const GRANTS = 'grants'
 /** Another one: a write has an id that survives a takeover, and an end of many sessions names its shard. */
 export const ROUTING = 'routing'
-export type ClientCapability = keyof typeof CLIENT_DIALECT.capabilities | typeof GRANTS | typeof ROUTING
+/** Another one, on a directory: the client checks its copies in the server's file of marks, and confirms no changes. */
+export const MARKS = 'marks'
+export type ClientCapability = keyof typeof CLIENT_DIALECT.capabilities | typeof GRANTS | typeof ROUTING | typeof MARKS
 
 /**
  * With {@link GRANTS}, a client uses a cached session for less than this time after it sent the last answered ping, and
@@ -88,9 +95,9 @@ export type ClientCapability = keyof typeof CLIENT_DIALECT.capabilities | typeof
 export const GRANT_MS = 500
 
 /** Adds the capabilities of processes to what a build speaks. */
-export const spokenInRegion = (speech: Speech): Speech => ({
+export const spokenInRegion = (speech: Speech, hasMarks: boolean): Speech => ({
   ...speech,
-  capabilities: [...speech.capabilities, GRANTS, ROUTING],
+  capabilities: [...speech.capabilities, GRANTS, ROUTING, ...(hasMarks ? [MARKS] : [])],
 })
 
 /** The WebSocket subprotocol of clients. */
@@ -189,6 +196,12 @@ const fromClient = union({
 
   /** See `TurnCalls` of @sojourn/core. */
   turn: [25, { number, handle: key, choices: turns }],
+
+  /** A `replace` of a few scalars. `at`: the position of a state that the client has, for the answer `revised`. */
+  edit: [
+    26,
+    { number, id, at: optional(written), edits: fieldEdits, counters: list(path, MAX_COUNTERS), choices: replacements },
+  ],
 })
 
 const fromServer = union({
@@ -264,6 +277,12 @@ const fromServer = union({
    * server in `urls`, counted from 1; 0 if calls should go to the server that sends this.
    */
   shards: [15, { urls: list(text(MAX_URL_CHARS), MAX_SHARDS), owners: list(uint, MAX_SHARDS) }],
+
+  /** Replaces `foundWho` after an `edit`: the session, as its difference from the state at `at`. */
+  revised: [16, { number, watched: flag, opensUntil: optional(uint), revision }],
+
+  /** With {@link MARKS}: another process has changed a session, whose copy may be at the position `from`. */
+  pushed: [17, { key, from: written, revision }],
 })
 
 export type FromClient = MessageOf<typeof fromClient>
@@ -272,16 +291,18 @@ type Asked<T extends FromClient['type']> = Extract<FromClient, { type: T }>
 type Said<T extends FromServer['type']> = Extract<FromServer, { type: T }>
 export type Join = Asked<'join'>
 export type GetRequest = Asked<'get'>
+export type EditRequest = Asked<'edit'>
 export type ClientRequest = Exclude<FromClient, { type: 'join' | 'ping' | 'settled' | 'leave' | 'dropped' }>
 export type Welcome = Said<'welcome'>
 export type ShardOwners = Omit<Said<'shards'>, 'type'>
 export type Found = Said<'found' | 'foundWho'>
+export type Pushed = Said<'pushed'>
 export type MadeAnswer = Said<'made' | 'madeWho'>
 export type PageAnswer = Said<'page'>
 export type SubjectPageAnswer = Said<'pageOf'>
 export type ReceiptAnswer = Said<'receipt'>
 export type FailedAnswer = Said<'failed'>
-export type Answer = Exclude<FromServer, { type: 'welcome' | 'pong' | 'changed' | 'drain' | 'shards' }>
+export type Answer = Exclude<FromServer, { type: 'welcome' | 'pong' | 'changed' | 'pushed' | 'drain' | 'shards' }>
 
 /** Appends a message to a frame. */
 export const writeFromClient = (out: ByteWriter, said: FromClient): void => writeMessage(out, fromClient, said)

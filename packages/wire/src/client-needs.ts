@@ -1,7 +1,9 @@
 /** Says what a request needs of its server: capabilities, and room. */
 import { boundedId, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
 import type { Choices } from './client-calls.js'
-import type { ClientCapability, ClientRequest, FromClient } from './client-message.js'
+import { encodeData } from './client-data.js'
+import type { ClientCapability, ClientRequest, EditRequest, FromClient } from './client-message.js'
+import { editBytes, editedPart } from './field-edits.js'
 import { NOTHING } from './shape.js'
 
 const IDENTITY_REQUESTS: ReadonlySet<string> = new Set<ClientRequest['type']>([
@@ -39,6 +41,7 @@ const CHOICES: { readonly [choice in keyof Choices]: ClientCapability } = {
 export const needs = (said: FromClient, capability: ClientCapability): boolean => {
   if (capability === 'identity' && IDENTITY_REQUESTS.has(said.type)) return true
   if (said.type === 'turn') return capability === 'turns'
+  if (said.type === 'edit' && capability === 'edits') return true
   if (!('choices' in said) || said.choices === NOTHING) return false
   const choices: Choices = said.choices
   if (capability === 'identity' && IDENTITY_REASONS.has(choices.reason)) return true
@@ -57,6 +60,12 @@ export const without = (said: FromClient, capability: ClientCapability): FromCli
   return { ...said, choices: { ...Object.fromEntries(choices), ...(auth && { auth: known }) } } as FromClient
 }
 
+/** The same write for a server without `edits`. */
+const asReplace = ({ number, id, edits, counters, choices }: EditRequest): FromClient => {
+  const [base, next] = [encodeData(editedPart(edits, 'was')), encodeData(editedPart(edits, 'is'))]
+  return { type: 'replace', number, id, base, next, counters, choices }
+}
+
 const DISPENSABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerSessions', 'formerLogins', 'routing']
 
 /**
@@ -69,7 +78,7 @@ const DISPENSABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerS
  */
 export const withinBounds = (said: FromClient, can: (capability: ClientCapability) => boolean): FromClient => {
   if (!('choices' in said)) return said
-  let known: FromClient = said
+  let known: FromClient = said.type === 'edit' && !can('edits') ? asReplace(said) : said
   for (const capability of DISPENSABLE)
     if (!can(capability) && needs(known, capability)) known = without(known, capability)
   return 'id' in known && boundedId(known.id) !== known.id ? { ...known, id: boundedId(known.id) } : known
@@ -86,6 +95,10 @@ export const dataBytes = (request: ClientRequest): number => {
       const { base, next, counters, choices } = request
       const pointers = textBytes(counters) + textBytes(choices.atomic) + textBytes(choices.assigned)
       return (base?.length ?? 0) + next.length + pointers + textBytes(choices.merge) + listBytes(choices.lists)
+    }
+    case 'edit': {
+      const { edits, counters, choices } = request
+      return editBytes(edits) + textBytes(counters) + textBytes(choices.atomic) + textBytes(choices.merge)
     }
     case 'increment':
       return Buffer.byteLength(request.path)

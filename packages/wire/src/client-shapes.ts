@@ -18,6 +18,7 @@ import {
   TOKEN_BYTES,
   TURN_STEPS,
 } from '@sojourn/core/internal'
+import { fieldValues } from './field-edits.js'
 import { MAX_REGION_BYTES } from './region-name.js'
 import {
   bytes,
@@ -84,7 +85,7 @@ const update = { ...write, touch: flag, idleTimeoutMs: uint }
 const atomic = list(path, MAX_ATOMIC)
 /** Subtrees in which everything merges. */
 const merge = list(path, MAX_ATOMIC)
-const written = text(MAX_WRITTEN_BYTES)
+export const written = text(MAX_WRITTEN_BYTES)
 export const subject = text(MAX_SUBJECT_BYTES)
 const device = text(MAX_DEVICE_BYTES)
 const acr = text(MAX_ACR_BYTES)
@@ -188,8 +189,22 @@ export const who = sparse({
   idleTimeoutMs: uint,
   /** The server's time, milliseconds since the epoch. */
   now: uint,
+  /** With the capability `marks`: the copy is valid while the session has this mark. */
+  mark: uint,
 })
 export type Who = Of<typeof who>
+
+/** A state of a session, as its difference from one that the client has. The login and the ids are the same. */
+export const revision = struct({
+  written,
+  expiresAt: uint,
+  lastUsedAt: uint,
+  idleTimeoutMs: uint,
+  now: uint,
+  mark: optional(uint),
+  values: fieldValues,
+})
+export type Revision = Of<typeof revision>
 
 /** A session as shown to the subject's other devices. */
 export const subjectSession = struct({

@@ -41,7 +41,16 @@ export type {
 } from './admin-status.js'
 export { connectionsOf } from './admin-status.js'
 export { callRate, callRates } from './call-rates.js'
-export { type Choices, callIn, callOf, choicesIn, choicesOf, requestOf, UNNUMBERED } from './client-calls.js'
+export {
+  type Choices,
+  callIn,
+  callOf,
+  choicesIn,
+  choicesOf,
+  editRequestOf,
+  requestOf,
+  UNNUMBERED,
+} from './client-calls.js'
 export { decodeData, encodeData, type PackedData, packData } from './client-data.js'
 export {
   type Answer,
@@ -58,9 +67,11 @@ export {
   GRANT_MS,
   GRANTS,
   type Join,
+  MARKS,
   MAX_GREETING_BYTES,
   type MadeAnswer,
   type PageAnswer,
+  type Pushed,
   type ReceiptAnswer,
   ROUTING,
   readFromClient,
@@ -73,6 +84,7 @@ export {
   writeFromServer,
 } from './client-message.js'
 export { dataBytes, needs, withinBounds, without } from './client-needs.js'
+export type { Revision } from './client-shapes.js'
 export {
   type CreateChoices,
   type ElevateChoices,
@@ -98,6 +110,7 @@ export {
   positionText,
   timeIn,
 } from './event-position.js'
+export { type Comparison, editsBetween, fieldBytes, withValues } from './field-edits.js'
 export { checkJson, type JsonOf, type JsonShape } from './json.js'
 export {
   CALLS_PATH,
@@ -116,6 +129,7 @@ export {
   resultToJson,
 } from './json-requests.js'
 export { type LinkShard, linkShard, ONLY_SHARD, shardRefusal, shardUrl } from './link-shard.js'
+export { FIRST_MARK, GRANTED_FLAG, MARK_FILE_LENGTH, markIndexOf } from './mark-layout.js'
 export { type Agreement, checkAgreement, meet, type Speech, speechOf } from './meeting.js'
 export {
   isAdminUrl,

@@ -93,7 +93,7 @@ const arrayAt = (values: readonly unknown[], at: number): readonly unknown[] => 
 }
 
 /** A value in one slot. */
-const single = <T>(check: (value: unknown) => T, pack: (value: T) => unknown = (value) => value): Shape<T> => ({
+export const single = <T>(check: (value: unknown) => T, pack: (value: T) => unknown = (value) => value): Shape<T> => ({
   slots: 1,
   pack: (value, out) => void out.push(pack(value)),
   check: (values, at) => check(values[at]),

@@ -26,6 +26,13 @@ export const identify = (object: object, shown: readonly OpId[]): void =>
 export const identifyAs = (object: object, other: object): void => {
   const shown = maps.get(other)
   if (shown) maps.set(object, shown)
+  else if (tokens.has(other)) tokens.set(object, tokens.get(other)!)
+}
+
+/** True if two objects of views have the same token. */
+export const isSameObject = (one: object, other: object): boolean => {
+  const [a, b] = [maps.get(one)?.[0], maps.get(other)?.[0]]
+  return a?.counter === b?.counter && a?.actor === b?.actor
 }
 
 /** The tokens of objects that were received from another process. */

@@ -1,30 +1,39 @@
 /** Answers calls about sessions of which other processes of the region may have copies. */
 import { type Call, type Clock, deferred, type Session, type SessionKey } from '@sojourn/core/internal'
-import { Watches } from '@sojourn/gateway'
-import type { Replica } from '@sojourn/replica'
+import { Marks, Watches } from '@sojourn/gateway'
+import type { HeldState, Replica } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 
-type Shard = Pick<Replica, 'on' | 'off' | 'written'>
+type Shard = Pick<Replica, 'on' | 'off' | 'states'>
 
 /**
- * A process may keep a copy of a session, because the owner takes it back before anybody sees a newer state. So every
- * answer waits while a process may still show an older one: until it has dropped its copy, or for {@link GRANT_MS} after
- * its last ping.
+ * A process may keep a copy of a session, because the copy ends before anybody sees a newer state. On a directory, it
+ * ends with its mark, and nobody waits. Any other copy is granted, and every answer waits while a process may still show
+ * it: until it has dropped it, or for {@link GRANT_MS} after its last ping. No copy of either kind lasts longer.
  */
 export class Grants {
   readonly watches: Watches
+  readonly marks: Marks
   readonly #clock: Clock
-  /** For each shard whose former owner may have granted copies: resolves when they are no longer used. */
+  /** Each resolves when copies that are not known here are no longer used. */
   readonly #taken = new Set<Promise<void>>()
+  /** One of them, after the marks have failed. All answers wait for it. */
+  #unmarked: Promise<void> | undefined
 
-  /** @param maxGrants sessions of which one process may keep copies */
-  constructor(clock: Clock, maxGrants: number) {
+  /** @param maxGrants sessions of which one process may keep granted copies */
+  constructor(member: string, clock: Clock, maxGrants: number) {
     this.#clock = clock
     this.watches = new Watches(maxGrants)
+    this.marks = new Marks(member, () => {
+      this.#unmarked = this.#outlast(() => {
+        this.#unmarked = undefined
+      })
+    })
   }
 
   /** Makes a call, and passes its result or error on when it may be seen. */
   run(shard: Replica, call: Call): unknown {
+    const before = this.#followed(shard, call)
     let made: unknown
     try {
       made = call.atOnce(shard)
@@ -33,16 +42,27 @@ export class Grants {
     }
     if (made instanceof Promise)
       return made.then(
-        (value) => this.#answer(shard, call, value),
+        (value) => this.#answer(shard, call, value, before),
         (error: unknown) => this.#fail(shard, call, error),
       )
     return call.declaration.gives === 'list'
       ? this.#each(made as AsyncIterable<Listed>)
-      : this.#answer(shard, call, made)
+      : this.#answer(shard, call, made, undefined)
   }
 
-  #answer(shard: Shard, call: Call, value: unknown): unknown {
-    return this.#until(shard, call, value)?.then(() => value) ?? value
+  /** The state before a write whose change other processes are sent. */
+  #followed(shard: Shard, call: Call): HeldState | undefined {
+    const { changes, gives } = call.declaration
+    const key = changes && this.marks.hasLent && (gives === 'session' || gives === 'session?') ? call.key : undefined
+    return key !== undefined && this.marks.isFollowed(key) ? shard.states.latest(key) : undefined
+  }
+
+  #answer(shard: Shard, call: Call, value: unknown, before: HeldState | undefined): unknown {
+    const over = this.#until(shard, call, value)
+    if (over) return over.then(() => value)
+    const after = before && shard.states.latest(call.key!)
+    if (after && after.written !== before!.written) this.marks.push(call.key!, before!, after)
+    return value
   }
 
   #fail(shard: Shard, call: Call, error: unknown): Promise<never> {
@@ -53,33 +73,46 @@ export class Grants {
 
   /** Resolves when nobody shows an older state than the answer; undefined if that is now. */
   #until(shard: Shard, call: Call, value: unknown): Promise<unknown> | undefined {
-    const { watches } = this
+    const { watches, marks } = this
     const { revocations } = watches
-    if (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0) return undefined
-    if (call.declaration.about === 'many') return revocations.all()
+    if (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0 && !marks.hasLent) return undefined
+    if (call.declaration.about === 'many') return this.#unmarked?.then(() => revocations.all()) ?? revocations.all()
     const key = keyOf(call, value)
     if (key === undefined) return undefined
-    // Reads see a change before it is in the journal. Its copies are taken back when it is.
-    const written = watches.has(key) || this.#taken.size > 0 ? shard.written(key) : undefined
-    const revoked = (): Promise<unknown> | undefined => revocations.of(key)
-    return written ? written.then(revoked, revoked) : revoked()
+    // Reads see a change before it is in the journal. Its copies end when it is.
+    const hasCopies = marks.isLent(key) || watches.has(key) || this.#taken.size > 0
+    const written = hasCopies ? shard.states.written(key) : undefined
+    return written ? this.#revokedAfter(written, key) : this.#revoked(key)
+  }
+
+  #revokedAfter(written: Promise<void>, key: SessionKey): Promise<unknown> {
+    const revoked = () => this.#revoked(key)
+    return written.then(revoked, revoked)
+  }
+
+  /** Resolves when the copies of a session's earlier commits are no longer used; undefined if that is now. */
+  #revoked(key: SessionKey): Promise<unknown> | undefined {
+    const revoked = this.watches.revocations.of(key)
+    return this.#unmarked?.then(() => revoked) ?? revoked
   }
 
   async *#each(list: AsyncIterable<Listed>): AsyncIterable<Listed> {
-    const { revocations } = this.watches
     for await (const item of list) {
-      await revocations.of('key' in item ? item.key : item.handle)
+      await this.#revoked('key' in item ? item.key : item.handle)
       yield item
     }
   }
 
   /**
-   * The process has taken a shard over whose former owner had no lease, which would have ended after its copies. They
-   * are not known here, so for a while they count as granted for every session that changes.
+   * The process has opened a shard.
+   * @param hasCopies true if copies of a former owner may be in use. They are not known here, so for a while they count
+   * as granted for every session that changes
    */
-  taken(shard: Shard): void {
-    const { promise: over, resolve: end } = deferred()
-    this.#taken.add(over)
+  opened(number: number, shard: Shard, hasCopies: boolean): void {
+    if (!hasCopies) {
+      this.marks.settle(number, true)
+      return
+    }
     const created = new Set<SessionKey>()
     const changed = (keys: readonly SessionKey[]) => {
       for (const key of keys) if (!created.has(key)) this.watches.revocations.add(key, over)
@@ -90,19 +123,32 @@ export class Grants {
       this.watches.revocations.delete(key)
     }
     shard.on('committed', changed).on('created', isNew)
-    const timer = this.#clock.after(GRANT_MS, () => {
+    const over = this.#outlast(() => {
       shard.off('committed', changed).off('created', isNew)
+      this.marks.settle(number, true)
+    })
+  }
+
+  /** Resolves when the time of all copies that exist now is over. @param ended called just before */
+  #outlast(ended: () => void): Promise<void> {
+    const { promise: over, resolve } = deferred()
+    this.#taken.add(over)
+    const timer = this.#clock.after(GRANT_MS, () => {
+      ended()
       this.#taken.delete(over)
-      end()
+      resolve()
     })
     // Answers wait for it.
     timer.hold()
+    return over
   }
 
   /** Another process will take a shard of this one over. Resolves when nobody uses a copy any more. */
-  async leaving(): Promise<void> {
+  async leaving(number: number): Promise<void> {
+    this.marks.changedAll()
     this.watches.changedAll()
     await Promise.all([this.watches.revocations.all(), ...this.#taken])
+    this.marks.settle(number, false)
   }
 }
 

@@ -1,8 +1,8 @@
 /** Connects this process with the others of its region. */
-import { type Client, openProcessClient } from '@sojourn/client'
+import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
 import type { Clock, Member, Random } from '@sojourn/core/internal'
 import type { TokenBook } from '@sojourn/gateway'
-import { type ClientListener, type Granting, listenForClients, WEIGHTS } from '@sojourn/gateway'
+import { type ClientListener, type Granting, listenForClients, type Marks, WEIGHTS } from '@sojourn/gateway'
 import { GRANT_MS } from '@sojourn/wire'
 import type { ProcessSockets } from '../process-sockets.js'
 import { type AnswerRequest, answering, askProcess } from './process-requests.js'
@@ -46,6 +46,7 @@ export class Processes {
   readonly #token: ProcessToken
   readonly #clients = new Map<string, Client>()
   #listener: ClientListener | undefined
+  #marks: Marks | undefined
 
   constructor(options: ProcessesOptions) {
     this.#options = options
@@ -56,6 +57,7 @@ export class Processes {
   async listen(served: ServedShards, grants: Granting): Promise<string> {
     const { sockets, host, port, maxGrantsInAll, clock, random, answer, failed } = this.#options
     if (sockets === undefined) return ''
+    this.#marks = grants.marks
     const tokens: TokenBook = {
       check: (presented) => {
         const [, token = '', shard = ''] = TOKEN.exec(presented) ?? []
@@ -89,7 +91,8 @@ export class Processes {
     const known = this.#clients.get(name)
     if (known) return known
     const { sockets, timeoutMs, maxGrants, maxGrantBytes, clock, random, changed } = this.#options
-    const client = openProcessClient({
+    const files = this.#marks?.files
+    const options: ClientOptions = {
       url: address,
       token: tokenFor(this.#token.own, shard),
       timeout: timeoutMs,
@@ -99,7 +102,8 @@ export class Processes {
       connection: { heartbeat: GRANT_MS / HEARTBEATS },
       linkChanged: changed,
       ports: { clock, random, dial: sockets!.dial },
-    })
+    }
+    const client = openProcessClient(options, files && (() => files.open(id)))
     this.#clients.set(name, client)
     return client
   }
@@ -132,5 +136,6 @@ export class Processes {
   async close(): Promise<void> {
     await this.#listener?.close({ drainMs: this.#options.timeoutMs })
     await Promise.all([...this.#clients.values()].map((client) => client.close()))
+    this.#marks?.close()
   }
 }

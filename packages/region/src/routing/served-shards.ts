@@ -71,6 +71,10 @@ export class ServedShards extends SessionCalls implements Served {
     return this.#settings.levels
   }
 
+  get states(): Shards | undefined {
+    return this.#shards()
+  }
+
   abandon(caller: object): void {
     for (const { replica } of this.#shards()?.all ?? []) replica.abandon(caller)
   }

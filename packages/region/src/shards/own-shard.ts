@@ -1,6 +1,6 @@
 /** A shard that this process runs. */
-import { type Call, OpenWork, SojournError } from '@sojourn/core/internal'
-import type { Replica } from '@sojourn/replica'
+import { type Call, OpenWork, type SessionKey, SojournError } from '@sojourn/core/internal'
+import type { HeldState, Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
 
 /** The error for a call to a process that does not run the shard. The call was not made. */
@@ -36,6 +36,11 @@ export class OwnShard {
     return this.#state === 'open' && this.#isHeld()
   }
 
+  /** See `HeldStates.latest`. Undefined while the shard leaves, so that no further copy is given out. */
+  latest(key: SessionKey): HeldState | undefined {
+    return this.isOpen ? this.replica.states.latest(key) : undefined
+  }
+
   /** It may answer with a value. @throws SHARD_MOVED before the call is made; or after a read, if the lease has ended meanwhile */
   perform(call: Call): unknown {
     if (!this.isOpen) throw moved(this.number)
@@ -57,17 +62,17 @@ export class OwnShard {
   /** Another process has taken the shard over. The answers to waiting reads may be outdated. */
   lose(): void {
     this.#state = 'lost'
-    this.#grants.leaving()
+    this.#grants.leaving(this.number)
   }
 
   /** Answers the calls that were made, then closes the replica, so that another process can open the shard. */
   async close(): Promise<void> {
     if (this.#state === 'open') this.#state = 'leaving'
-    this.#grants.leaving()
+    this.#grants.leaving(this.number)
     this.replica.turns.wake()
     await this.#calls.idle()
     // The next owner does not know them.
-    await this.#grants.leaving()
+    await this.#grants.leaving(this.number)
     await this.replica.close()
   }
 }

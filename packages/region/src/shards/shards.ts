@@ -6,12 +6,14 @@ import {
   isSojournError,
   type Member,
   type Roster,
+  type SessionKey,
   type SharedStorage,
   SojournError,
   type Storage,
   Task,
 } from '@sojourn/core/internal'
-import type { Replica } from '@sojourn/replica'
+import type { HeldState, Replica } from '@sojourn/replica'
+import { shardOf } from '@sojourn/wire'
 import type { Grants } from '../routing/grants.js'
 import type { Roles } from './guests.js'
 import { OwnShard } from './own-shard.js'
@@ -128,6 +130,11 @@ export class Shards {
   own(shard: number): OwnShard | undefined {
     const state = this.#states[shard]
     return state && 'own' in state ? state.own : undefined
+  }
+
+  /** See `OwnShard.latest`. */
+  latest(key: SessionKey): HeldState | undefined {
+    return this.own(shardOf(key, this.count))?.latest(key)
   }
 
   get all(): readonly OwnShard[] {
@@ -286,11 +293,12 @@ export class Shards {
     const isAlone = this.#roster.members.length <= 1
     const opening = await storage.open(shard)
     if (opening === undefined) return false
+    const isClear = opening.isReleased || grants.marks.endFormer(opening.formerOwner, shard)
     let own: OwnShard | undefined
     const isOwner = () => this.isHeld() && !lease.isExpired && !own?.isLost
     const replica = await releasing(opening, () => openReplica(shard, opening, isOwner))
     own = new OwnShard(shard, replica, clock.monotonic(), this.isHeld, grants)
-    if (!this.mayLose && !isAlone && !opening.isReleased) grants.taken(replica)
+    grants.opened(shard, replica, !this.mayLose && !isAlone && !isClear)
     if (this.#isClosing || lease.isExpired) {
       await this.#close(own)
       return true

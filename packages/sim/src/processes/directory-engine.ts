@@ -1,8 +1,9 @@
 /** A simulated directory that the processes of a machine share, as the storage of a region. */
-import type { Member, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
+import type { Member, OpenedStorage, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { Disk } from '../disk.js'
 import type { Host } from '../network.js'
+import { MarkDisk } from './mark-disk.js'
 import { notesBy } from './tables.js'
 
 /** Each shard has a directory of its own, whose lock ends with its process. */
@@ -12,6 +13,9 @@ export class Directory {
   readonly members = new Map<Host, Member>()
   readonly notes = new Map<string, string>()
   readonly owners: (Host | undefined)[]
+  /** The id of the process that has opened each shard, until it closes it. */
+  readonly named = new Map<number, string>()
+  readonly marks = new MarkDisk()
 
   /** @param disks one for each shard */
   constructor(disks: readonly Disk[]) {
@@ -34,6 +38,8 @@ export interface DirectoryEngineOptions {
   /** The process that uses the engine. */
   readonly host: Host
   readonly hasNotes?: boolean | undefined
+  /** False for a process of a version without marks. */
+  readonly hasMarks: boolean
   /** Called when a shard is opened. Returns what to call for each accepted write. */
   readonly opened: (shard: number) => () => void
 }
@@ -67,6 +73,11 @@ class DirectoryStorage implements SharedStorage {
     return hasNotes ? notesBy(async (statement) => statement(directory.notes)) : undefined
   }
 
+  get marks(): SharedStorage['marks'] {
+    const { directory, host, hasMarks } = this.#options
+    return hasMarks ? directory.marks.of(host) : undefined
+  }
+
   get shards(): number {
     return this.#options.directory.disks.length
   }
@@ -79,14 +90,19 @@ class DirectoryStorage implements SharedStorage {
     }
   }
 
-  async open(shard: number): Promise<Storage | undefined> {
+  async open(shard: number): Promise<OpenedStorage | undefined> {
     const { directory, host, opened } = this.#options
     try {
       const storage = await directory.disks[shard]!.engine(host).open(`${this.#location}/${shard}`)
       directory.owners[shard] = host
-      return watched(storage, opened(shard), () => {
-        if (directory.owners[shard] === host) directory.owners[shard] = undefined
-      })
+      const formerOwner = directory.named.get(shard)
+      directory.named.set(shard, directory.members.get(host)?.id ?? '')
+      const closed = () => {
+        if (directory.owners[shard] !== host) return
+        directory.owners[shard] = undefined
+        directory.named.delete(shard)
+      }
+      return { ...watched(storage, opened(shard), closed), isReleased: formerOwner === undefined, formerOwner }
     } catch (error) {
       if (isSojournError(error, 'STORE_LOCKED')) return undefined
       throw error

@@ -4,7 +4,7 @@ import { waysBetween } from '../network.js'
 import { Remedies } from '../remedies.js'
 import { WireFaults } from '../wire-faults.js'
 import type { World } from '../world.js'
-import type { ProcessFaultKind, ProcessFaultStep } from './plan.js'
+import type { MarkFaultKind, ProcessFaultKind, ProcessFaultStep } from './plan.js'
 import type { RegionProcess } from './region-process.js'
 import { databaseOf, type Site } from './site.js'
 
@@ -39,6 +39,7 @@ export class ProcessFaults {
   /** Returns false if the fault has nothing to affect. */
   #apply({ fault, ms, reset, region }: ProcessFaultStep, site: Site, process: RegionProcess): boolean {
     const { database } = site
+    if (isOfMarks(fault)) return this.#spoilMarks(fault, ms, site, process)
     const others = site.processes.filter((other) => other !== process)
     switch (fault) {
       case 'process-kill':
@@ -98,6 +99,24 @@ export class ProcessFaults {
     }
   }
 
+  #spoilMarks(fault: MarkFaultKind, ms: number, { marks }: Site, process: RegionProcess): boolean {
+    if (marks === undefined) return false
+    if (fault === 'marks-delete') marks.deleteAll()
+    else if (fault !== 'marks-crash') marks.state = fault === 'marks-full' ? 'full' : 'broken'
+    else
+      marks.writing = (writer) => {
+        if (writer !== process.running) return
+        marks.writing = undefined
+        process.kill()
+        this.#remedies.restart(process, ms)
+      }
+    this.#remedies.later(ms, () => {
+      marks.state = 'sound'
+      marks.writing = undefined
+    })
+    return true
+  }
+
   /** Repairs everything and stops further faults. */
   healAll(): void {
     this.#remedies.all()
@@ -110,5 +129,7 @@ export class ProcessFaults {
     this.#world.time.schedule(10_000, startAll)
   }
 }
+
+const isOfMarks = (fault: ProcessFaultKind): fault is MarkFaultKind => fault.startsWith('marks-')
 
 const names = (processes: readonly RegionProcess[]): string[] => processes.map(({ name }) => name)

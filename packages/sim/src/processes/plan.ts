@@ -14,8 +14,10 @@ export const PROCESS_FAULTS = [
   'storage-reset',
   'storage-failover',
 ] as const
+/** Faults of the files of marks. `marks-crash` kills a process between a commit and its mark. */
+export type MarkFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** A backup, and later its restore, are drawn together. */
-export type ProcessFaultKind = (typeof PROCESS_FAULTS)[number] | 'region-backup' | 'region-restore'
+export type ProcessFaultKind = (typeof PROCESS_FAULTS)[number] | MarkFaultKind | 'region-backup' | 'region-restore'
 
 export interface ProcessFaultStep {
   readonly do: 'process-fault'
@@ -61,7 +63,13 @@ export interface SitePlan {
   /** A directory on one machine, or a database that processes on several machines use. */
   readonly storage: 'directory' | 'database'
   /** The initial error of each process's wall clock in milliseconds, and its drift. In a directory, all are equal. */
-  readonly processes: readonly { readonly clock: number; readonly drift: number; readonly role?: Role }[]
+  readonly processes: readonly {
+    readonly clock: number
+    readonly drift: number
+    readonly role?: Role
+    /** Default: false, as in a database, and in versions that grant all copies. */
+    readonly hasMarks?: boolean
+  }[]
   /** The average duration of a statement, milliseconds. */
   readonly statementMs: number
   /** How far the standby of the database lags, milliseconds; 0 if a failover loses nothing. */

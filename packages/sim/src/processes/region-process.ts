@@ -23,7 +23,7 @@ export interface ProcessHost {
   readonly wall: Door['wall']
   /** A number for a new process, unique in the region. */
   nextIncarnation(): number
-  engineFor(host: RunningHost, incarnation: number, role: Role): SharedEngine
+  engineFor(host: RunningHost, incarnation: number, role: Role, number: number): SharedEngine
   newSink(): EventSink
   /** The status of all shards. Undefined while one moves. */
   readonly served: readonly ReplicaStatus[] | undefined
@@ -111,7 +111,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
         clock,
         random: random.fork(`process ${region} ${incarnation}`),
         transport,
-        shared: this.#host.engineFor(running, incarnation, this.role),
+        shared: this.#host.engineFor(running, incarnation, this.role, this.number),
         processes: {
           listen: simulatedSockets({ clock, ports: { transport } }, { burn() {} }),
           dial: (url, handler, { connectTimeoutMs }) =>

@@ -11,6 +11,7 @@ import type { World } from '../world.js'
 import { Database } from './database.js'
 import { databaseEngine } from './database-engine.js'
 import { Directory, directoryEngine } from './directory-engine.js'
+import type { MarkDisk } from './mark-disk.js'
 import type { ProcessesPlan, Role } from './plan.js'
 import { RegionProcess } from './region-process.js'
 
@@ -79,13 +80,19 @@ export class Site {
   }
 
   /** The storage of the region for one of its processes. */
-  engineFor(host: RunningHost, incarnation: number, role: Role): SharedEngine {
+  engineFor(host: RunningHost, incarnation: number, role: Role, number: number): SharedEngine {
     const { database } = this
-    const { hasNotes } = this.#world.plan.processes!
+    const { hasNotes, sites } = this.#world.plan.processes!
+    const { hasMarks = false } = sites[this.name]!.processes[number]!
     const opened = (shard: number) => this.#opened(shard, incarnation, role)
     return database
       ? databaseEngine({ database, host, timeoutMs: this.#timeoutMs, hasNotes, opened })
-      : directoryEngine({ directory: this.#directory!, host, hasNotes, opened })
+      : directoryEngine({ directory: this.#directory!, host, hasNotes, hasMarks, opened })
+  }
+
+  /** Undefined if the processes share a database. */
+  get marks(): MarkDisk | undefined {
+    return this.#directory?.marks
   }
 
   newSink(): EventSink {

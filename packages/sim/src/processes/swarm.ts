@@ -3,6 +3,7 @@ import { withArrays } from '../arrays/swarm.js'
 import type { OperationStep, Plan, Step } from '../plan.js'
 import { Prng } from '../prng.js'
 import { regionPlanOf } from '../swarm.js'
+import { withMarks } from './mark-swarm.js'
 import { withOptions } from './option-swarm.js'
 import {
   PROCESS_FAULTS,
@@ -45,7 +46,7 @@ export const processPlanOf = (seed: number): Plan => {
   const interrupted = faults.flatMap((fault, index) => drawInterrupted(random, fault, index, sites))
   const steps = [...operations, ...echoes, ...rivals, ...interrupted, ...takeovers, ...faults]
   const plan = { ...base, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }
-  return withArrays(withOptions(plan, processes))
+  return withMarks(withArrays(withOptions(plan, processes)))
 }
 
 /** Handovers take seconds, so long worlds find no more than short ones. */
