@@ -28,6 +28,10 @@ export const LIMITS = {
   ),
   checkpointRows: limit(512, 'Records that a checkpoint writes in one batch; under load, eight times as many'),
   maxUncheckpointedBytes: limit(64 * MB, 'Bytes of changed records waiting for a checkpoint. Beyond it: `OVERLOADED`'),
+  maxWriteBufferBytes: limit(
+    160 * MB,
+    "Bytes of LevelDB's write buffer, which grows with the rows to save disk writes",
+  ),
   maxHeldJournalBytes: limit(
     256 * MB,
     'Bytes of the journal kept for its named readers. Beyond it, the slowest reader misses entries',

@@ -106,6 +106,8 @@ export interface Rows {
    * @throws STORE_FAILED
    */
   compact?(): Promise<void>
+  /** Tells an engine that collects writes in memory how many bytes it may collect: `limits.maxWriteBufferBytes`. */
+  limitBuffer?(maxBytes: number): void
 }
 
 /**

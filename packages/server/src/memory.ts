@@ -10,8 +10,8 @@ const MB = 1024 * KB
 const WEIGHT = {
   /** Node.js and the code of an idle server. */
   process: 96 * MB,
-  /** LevelDB: two memory tables of 8 MB, a block cache of 8 MB, and file indexes. */
-  engine: 64 * MB,
+  /** LevelDB: a block cache of 8 MB, and file indexes. */
+  engine: 48 * MB,
   /**
    * The overhead of a cached record, plus a multiple of its encoded size (`recordBytes`). Measured for documents in
    * maps, as during a change: 4.2 kB for a session of 300 bytes, 368 kB for 42 kB in 1,000 fields. Unchanged records
@@ -80,7 +80,8 @@ const linkBytes = ({ maxFrameBytes, maxBufferedBytes, maxUnackedBytes }: Limits)
 export const memoryNeed = ({ limits, clients, protocols, peers }: MemoryNeedOptions): MemoryNeed => {
   const kept = {
     process: WEIGHT.process,
-    engine: WEIGHT.engine,
+    // A second buffer fills while the first one is written.
+    engine: WEIGHT.engine + 2 * limits.maxWriteBufferBytes,
     cache: records(limits.maxCacheEntries, limits.maxCacheBytes),
     recent: limits.maxRecentCommits * WEIGHT.recent + limits.maxRecentBytes,
     uncheckpointed: limits.maxUncheckpointedBytes,

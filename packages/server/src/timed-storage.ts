@@ -52,6 +52,7 @@ export const timedEngine = (
         scan: () => rows.scan(),
         write: timed('rows', (writes, sync) => rows.write(writes, sync)) as typeof rows.write,
         compact: () => rows.compact(),
+        limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
       }
       const { place, isEmptied } = storage
       return { journal: timedJournal, rows: timedRows, place, isEmptied, close: () => storage.close() }

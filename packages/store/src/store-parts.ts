@@ -115,6 +115,7 @@ const partsOf = async <C extends JournalCommit>(
 ): Promise<Parts<C>> => {
   const { clock, random, fsync, limits, maxLifetimeMs, isShard, failed, fenced } = options
   const { journal, rows } = storage
+  rows.limitBuffer?.(limits.maxWriteBufferBytes)
   const state = await readState(storage)
   const format = await StoreFormat.open(rows)
   format.raise(state?.format ?? 0)

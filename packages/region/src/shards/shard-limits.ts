@@ -9,6 +9,7 @@ const DIVIDED = {
   maxRecentBytes: 256 * 1024,
   checkpointBytes: 1024 * 1024,
   maxUncheckpointedBytes: 4 * 1024 * 1024,
+  maxWriteBufferBytes: 8 * 1024 * 1024,
   maxHeldJournalBytes: 4 * 1024 * 1024,
 } as const satisfies Partial<Limits>
 

@@ -110,6 +110,10 @@ export class SealedRows implements Rows {
     return this.#rows.compact()
   }
 
+  limitBuffer(maxBytes: number): void {
+    this.#rows.limitBuffer?.(maxBytes)
+  }
+
   /** Resolves when no write is in progress. */
   idle(): Promise<void> {
     return this.#writing

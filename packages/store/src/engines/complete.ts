@@ -4,7 +4,7 @@ import type { Journal, Rows, Storage } from '@sojourn/core/internal'
 /** Storage without optional parts. Decorators return it, so that none of them can drop a part. */
 export interface CompleteStorage extends Storage {
   readonly journal: Required<Journal>
-  readonly rows: Required<Omit<Rows, 'getMany'>>
+  readonly rows: Required<Omit<Rows, 'getMany' | 'limitBuffer'>> & Pick<Rows, 'limitBuffer'>
 }
 
 /** Keys of one `getMany`. */
@@ -43,6 +43,7 @@ const completeRows = (rows: Rows): CompleteStorage['rows'] =>
         write: (writes, sync) => rows.write(writes, sync),
         scan: () => rows.scan(),
         compact: async () => rows.compact?.(),
+        limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
       }
     : (rows as CompleteStorage['rows'])
 

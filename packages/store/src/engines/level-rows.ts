@@ -1,30 +1,31 @@
-/** Rows in LevelDB, which is reopened after corruption and after a full disk. */
-import { closeSync, fdatasync, openSync, readdirSync, statfsSync, statSync } from 'node:fs'
+/** Rows in LevelDB, which is reopened after corruption, after a full disk, and to resize its write buffer. */
+import { closeSync, existsSync, fdatasync, openSync, readdirSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import { Level } from 'level'
 import { ONE_OWNER } from '../directory-lock.js'
 import { makeFilesPrivate } from '../private-directory.js'
+import { MIN_BUFFER_BYTES, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
 /** In Node.js, `Level` is LevelDB. Its types leave out the methods that browsers lack. */
 interface Database extends Level<Uint8Array, Uint8Array> {
   compactRange(start: Uint8Array, end: Uint8Array, options: { readonly keyEncoding: 'view' }): Promise<void>
+  getProperty(name: string): string
 }
 const LevelDb = Level as typeof Level & { repair(directory: string): Promise<void> }
 
 const ENCODINGS = { keyEncoding: 'view', valueEncoding: 'view' } as const
 const ROWS_A_CHUNK = 1_024
 
-/**
- * A checkpoint writes each record once, so a larger memory table would not merge many versions, and compression costs
- * more than it saves. With 32 MB, a random update among a million sessions writes 5.5 kB instead of 16 kB, but LevelDB
- * holds two such tables. Bytes.
- */
-const TUNING = { compression: false, writeBufferSize: 8 * 1024 * 1024 } as const
+/** Logs beyond this size are from a buffer that has grown. Bytes. */
+const LARGE_LOG_BYTES = 3 * MIN_BUFFER_BYTES
 
-/** The free space that LevelDB needs to open, because it first writes its log to a table. Bytes. */
-const REOPEN_BYTES = 3 * TUNING.writeBufferSize
+/** The size of the buffer is checked again after this many written bytes. */
+const CHECK_BYTES = MIN_BUFFER_BYTES / 2
+
+/** No table reaches this key, so compacting it only writes the buffer to a table. */
+const BEYOND_ROWS = Uint8Array.of(0xff, 0xff)
 
 /** A compaction runs in this many ranges, so that closing waits for one of them only. */
 const COMPACTED_RANGES = 16
@@ -58,16 +59,18 @@ const translate = (error: unknown, doing: string): SojournError => {
   return new SojournError('STORE_FAILED', text, { cause: error })
 }
 
-const openLevel = async (directory: string): Promise<Database> => {
-  const level = new LevelDb<Uint8Array, Uint8Array>(directory, { ...ENCODINGS, ...TUNING }) as Database
+/** Without compression, a flipped bit damages one row instead of its whole block. */
+const openLevel = async (directory: string, writeBufferSize: number): Promise<Database> => {
+  const options = { ...ENCODINGS, compression: false, writeBufferSize }
+  const level = new LevelDb<Uint8Array, Uint8Array>(directory, options) as Database
   await level.open()
   return level
 }
 
 /** After damage to the manifest or a table, LevelDB can rebuild the rest. The peers supply the lost rows. */
-const repairLevel = async (directory: string): Promise<Database> => {
+const repairLevel = async (directory: string, bufferBytes: number): Promise<Database> => {
   await LevelDb.repair(directory)
-  return openLevel(directory)
+  return openLevel(directory, bufferBytes)
 }
 
 const syncData = promisify(fdatasync)
@@ -107,9 +110,23 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   #isBroken = false
   #isRepaired: boolean
   #compacting: Promise<void> = Promise.resolve()
+  /** Compactions that run or wait. */
+  #compactions = 0
   #isClosing = false
+  /** The size of the write buffer. LevelDB takes it only when it is opened. */
+  #bufferBytes: number
+  /** Undefined: the buffer keeps its size. */
+  #maxBufferBytes: number | undefined
+  #bytesUntilCheck = 0
 
-  private constructor(directory: string, level: Database, isRepaired: boolean, isTaken: () => boolean) {
+  private constructor(
+    directory: string,
+    level: Database,
+    bufferBytes: number,
+    isRepaired: boolean,
+    isTaken: () => boolean,
+  ) {
+    this.#bufferBytes = bufferBytes
     this.#directory = directory
     this.#isTaken = isTaken
     this.#level = level
@@ -121,14 +138,18 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
    * STORE_FAILED
    */
   static async open(directory: string, isTaken = () => false): Promise<LevelRows> {
+    let bufferBytes = MIN_BUFFER_BYTES
     try {
-      return new LevelRows(directory, await openLevel(directory), false, isTaken)
+      // A small buffer would turn a large log into many tables, and writes would wait until they are merged.
+      const logBytes = existsSync(directory) ? bytesIn(directory, '.log') : 0
+      if (logBytes > LARGE_LOG_BYTES) bufferBytes = 2 * logBytes
+      return new LevelRows(directory, await openLevel(directory, bufferBytes), bufferBytes, false, isTaken)
     } catch (error) {
       const failure = translate(error, `opening ${directory}`)
       if (failure.code !== 'STORE_CORRUPT') throw failure
     }
     try {
-      return new LevelRows(directory, await repairLevel(directory), true, isTaken)
+      return new LevelRows(directory, await repairLevel(directory, bufferBytes), bufferBytes, true, isTaken)
     } catch (error) {
       throw translate(error, `opening ${directory} after a repair`)
     }
@@ -147,6 +168,11 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     }
   }
 
+  limitBuffer(maxBytes: number): void {
+    this.#maxBufferBytes = maxBytes
+    this.#bytesUntilCheck = 0
+  }
+
   /** One after the other, because LevelDB's threads would apply concurrent batches in any order. */
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     const writing = this.#writing.then(() => this.#take(writes, sync))
@@ -155,9 +181,10 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   }
 
   async #take(writes: readonly RowWrite[], sync: boolean): Promise<void> {
-    if (this.#isTaken()) throw new SojournError('STORE_FENCED', `${this.#directory} has another owner by now`)
+    this.#checkOwner()
     if (this.#isBroken) await this.#reopen(openLevel)
     try {
+      if (this.#bytesUntilCheck <= 0) await this.#resize()
       await this.#write(writes, sync)
     } catch (error) {
       const failure = translate(error, 'writing rows')
@@ -172,6 +199,31 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     }
   }
 
+  #checkOwner(): void {
+    if (this.#isTaken()) throw new SojournError('STORE_FENCED', `${this.#directory} has another owner by now`)
+  }
+
+  get #nextBufferBytes(): number {
+    if (this.#maxBufferBytes === undefined) return this.#bufferBytes
+    const rowBytes = rowBytesIn(this.#level.getProperty('leveldb.stats'))
+    return nextBufferBytes(this.#bufferBytes, rowBytes, this.#maxBufferBytes)
+  }
+
+  /** Reads wait while LevelDB reopens. So the log is emptied first, and a running `compact` postpones it. */
+  async #resize(): Promise<void> {
+    this.#bytesUntilCheck = CHECK_BYTES
+    const bufferBytes = this.#nextBufferBytes
+    if (bufferBytes === this.#bufferBytes || this.#compactions > 0 || !this.#hasRoom()) return
+    await this.#flush()
+    this.#checkOwner()
+    await this.#reopen(openLevel, bufferBytes)
+  }
+
+  /** Writes the buffer to a table. If that fails, the log stays, and the next write or opening reports the cause. */
+  async #flush(): Promise<void> {
+    await this.#level.compactRange(BEYOND_ROWS, BEYOND_ROWS, { keyEncoding: 'view' }).catch(() => {})
+  }
+
   async #write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     if (sync) await syncLogs(this.#directory)
     // A chained batch is four times as fast as an array, whose operations are all copied and inspected.
@@ -179,24 +231,31 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     for (const write of writes) {
       if (write.type === 'put') batch.put(write.key, write.value)
       else batch.del(write.key)
+      this.#bytesUntilCheck -= write.key.length + (write.type === 'put' ? write.value.length : 0)
     }
     await batch.write({ sync } as object)
   }
 
-  #hasRoom(bytes = REOPEN_BYTES): boolean {
+  /** The free space that LevelDB needs to open, because it first writes its logs to tables. */
+  get #reopenBytes(): number {
+    return Math.max(LARGE_LOG_BYTES, bytesIn(this.#directory, '.log') + MIN_BUFFER_BYTES)
+  }
+
+  #hasRoom(bytes = this.#reopenBytes): boolean {
     const { bavail, bsize } = statfsSync(this.#directory)
     return bavail * bsize >= bytes
   }
 
-  async #reopen(open: (directory: string) => Promise<Database>): Promise<void> {
+  async #reopen(open: typeof openLevel, bufferBytes = this.#bufferBytes): Promise<void> {
     if (!this.#hasRoom())
       throw new SojournError(
         'STORE_FAILED',
-        `the disk of ${this.#directory} has too little space. The store writes its rows again once the disk has ${REOPEN_BYTES} bytes`,
+        `the disk of ${this.#directory} has too little space. The store writes its rows again once the disk has ${this.#reopenBytes} bytes`,
       )
     const reopening = (async () => {
       await this.#level.close()
-      this.#level = await open(this.#directory)
+      this.#level = await open(this.#directory, bufferBytes)
+      this.#bufferBytes = bufferBytes
       makeFilesPrivate(this.#directory)
       this.#isBroken = false
     })()
@@ -226,17 +285,18 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       await iterator.close()
     }
     // A scan maps all tables into memory. After reopening, LevelDB maps only the tables that are read.
-    if (this.#hasRoom()) await this.#reopen(openLevel)
+    if (this.#hasRoom()) await this.#reopen(openLevel, this.#nextBufferBytes)
   }
 
   compact(): Promise<void> {
-    const compacting = this.#compacting.then(() => this.#compact())
+    this.#compactions++
+    const compacting = this.#compacting.then(() => this.#compact()).finally(() => this.#compactions--)
     this.#compacting = compacting.catch(() => {})
     return compacting
   }
 
   async #compact(): Promise<void> {
-    const bytes = REOPEN_BYTES + Math.min(bytesIn(this.#directory), COMPACTION_BYTES)
+    const bytes = this.#reopenBytes + Math.min(bytesIn(this.#directory), COMPACTION_BYTES)
     if (!this.#hasRoom(bytes))
       throw new SojournError(
         'STORE_FAILED',
@@ -282,12 +342,16 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     this.#isClosing = true
     await this.#compacting
     await this.#writing
+    // Otherwise, the next opening would have to replay the log.
+    if (this.#bufferBytes > LARGE_LOG_BYTES && !this.#isTaken()) await this.#flush()
     await this.#level.close()
   }
 }
 
-const bytesIn = (directory: string): number =>
-  readdirSync(directory).reduce((sum, name) => {
-    // LevelDB may remove files at any time.
-    return sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0)
-  }, 0)
+const bytesIn = (directory: string, suffix = ''): number =>
+  readdirSync(directory)
+    .filter((name) => name.endsWith(suffix))
+    .reduce((sum, name) => {
+      // LevelDB may remove files at any time.
+      return sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0)
+    }, 0)
