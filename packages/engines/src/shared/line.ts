@@ -84,7 +84,7 @@ export class Line<S extends Session> {
     let isUnanswered = false
     for (let left = timeoutMs; left > 0; left = until - clock.monotonic())
       try {
-        const session = await within(clock, left, this.#open())
+        const session = this.session ?? (await within(clock, left, this.#open()))
         if (session === LATE) break
         const answering = call(session, isSent)
         isSent = true
@@ -106,9 +106,8 @@ export class Line<S extends Session> {
     throw new SojournError('STORE_FAILED', message, { cause: last, ...(isSent && { mayHaveApplied: true }) })
   }
 
-  /** The open connection, or the next one. All callers wait for the same attempt. */
+  /** The next connection. All callers wait for the same attempt. */
   #open(): Promise<S> {
-    if (this.#session?.isOpen) return Promise.resolve(this.#session)
     this.#opening ??= this.#connect().finally(() => {
       this.#opening = undefined
     })
