@@ -105,18 +105,21 @@ const measure = async (run: Run, setup: Setup) => {
   const far = await usersAt(run, [second], ports)
   const moving = await usersAt(run, [first, second], ports)
   // Without the delay, so that the compiler sees enough requests.
-  for (const traffic of await Promise.all([near, far].map((load) => browse(load, 1.5 * warmUpMs)))) answered(traffic)
+  for (const traffic of await Promise.all([near, far, moving].map((load) => browse(load, 1.5 * warmUpMs))))
+    answered(traffic)
   network.oneWayMs = ROUND_TRIP_MS / 2
   const sample = (load: Load, ms: number) => browse({ ...load, maxPauseMs: MAX_PAUSE_MS }, ms)
 
   const bytes = await bytesOfWrite(network, near, sampleMs / 8)
-  const linked = await Promise.all([near, far, moving].map((load) => sample(load, sampleMs)))
+  // The users who stay are measured later, when the processes have adapted to this slower pace.
+  const [ofMoving] = await Promise.all([moving, near, far].map((load) => sample(load, sampleMs / 2).then(answered)))
+  const linked = await Promise.all([near, far].map((load) => sample(load, sampleMs).then(answered)))
   const lags = await Promise.all(near.browsers.map((browser) => lagOf(browser, first, second)))
   network.cutOff = 'second'
   const cut = await Promise.all([near, far].map((load) => sample(load, sampleMs / 2)))
   await Promise.all(workers.map(({ child }) => end(child.process)))
-  const [inFirst, inSecond, ofMoving] = linked.map(answered) as [Traffic, Traffic, Traffic]
-  return { inFirst, inSecond, ofMoving, bytes, lagMs: quantile(lags, 0.5), cutFirst: cut[0]!, cutSecond: cut[1]! }
+  const [inFirst, inSecond, cutFirst, cutSecond] = [...linked, ...cut] as [Traffic, Traffic, Traffic, Traffic]
+  return { inFirst, inSecond, ofMoving: ofMoving!, bytes, lagMs: quantile(lags, 0.5), cutFirst, cutSecond }
 }
 
 type Figures = Awaited<ReturnType<typeof measure>>
