@@ -22,11 +22,8 @@ export const LIMITS = {
   maxUnackedBytes: limit(4 * MB, 'Bytes sent on a link but not acknowledged. Each item counts 2,048 bytes extra'),
   maxPendingCommits: limit(20_000, 'Commits waiting for the disk. Beyond it: `OVERLOADED`'),
   maxPendingBytes: limit(8 * MB, 'Bytes of those commits. Beyond it: `OVERLOADED`'),
-  checkpointBytes: limit(
-    16 * MB,
-    'Bytes that the journal grows by at most before a checkpoint, and that opening replays at most',
-  ),
-  checkpointRows: limit(512, 'Records that a checkpoint writes in one batch; under load, eight times as many'),
+  checkpointBytes: limit(16 * MB, 'Bytes of new journal entries that start a checkpoint'),
+  checkpointRows: limit(512, 'Records in one batch of a checkpoint; under load, eight times as many'),
   maxUncheckpointedBytes: limit(64 * MB, 'Bytes of changed records waiting for a checkpoint. Beyond it: `OVERLOADED`'),
   maxWriteBufferBytes: limit(
     160 * MB,
