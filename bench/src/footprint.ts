@@ -18,60 +18,80 @@ export const residentBytes = (process: Process): number => 1_024 * counterOf(pro
 /** Counts writes to sockets, too, so it suits only a process that embeds its store. */
 const writtenBytes = (process: Process): number => counterOf(process, 'io', 'wchar')
 
+/** A running store may have removed the file. */
+const fileBytes = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0
+
 export const directoryBytes = (directory: string): number =>
   readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
-    .reduce(
-      (sum, { parentPath, name }) => sum + (statSync(join(parentPath, name), { throwIfNoEntry: false })?.size ?? 0),
-      0,
-    )
+    .reduce((sum, { parentPath, name }) => sum + fileBytes(join(parentPath, name)), 0)
 
-/** The time between two looks at the number of checkpoints. */
-const STEP_MS = 50
-
-/**
- * Updates random sessions this often, or for this long on a slow machine. Then goes on until a checkpoint ends, however
- * long that takes, because without it the updates would seem to cost only their journal entries.
- */
-const updateThroughCheckpoint = async (api: Api, updates: number, limitMs: number): Promise<Round> => {
-  const start = performance.now()
-  const passedMs = () => performance.now() - start
-  const checkpoints = async () => (await api.call('totals')).checkpoints
-  let count = 0
-  const step = async () => {
-    count += (await api.call('run', 'update', CALLERS, { ms: STEP_MS })).count
-  }
-  while (count < updates && passedMs() < limitMs) await step()
-  const before = await checkpoints()
-  while ((await checkpoints()) === before) await step()
-  return { count, ms: passedMs() }
-}
-
-export interface SteadyUpdates extends Round {
-  readonly checkpoints: number
+export interface Updates extends Round {
   /** Of one update. */
   readonly bytes: number
   readonly cpuMs: number
 }
 
-/**
- * Measures the updates of a region from the end of one checkpoint to the end of a later one, so that each has its share
- * of checkpoints and compactions. A third as many go before, and are not counted.
- */
-export const steadyUpdates = async (api: Api, updates: number, limitMs: number): Promise<SteadyUpdates> => {
-  const totals = async () => ({
-    checkpoints: (await api.call('totals')).checkpoints,
-    cpuMs: await api.cpuMs(),
-    bytes: writtenBytes(api.process),
-  })
-  await updateThroughCheckpoint(api, updates / 3, limitMs / 3)
-  const before = await totals()
-  const round = await updateThroughCheckpoint(api, updates, limitMs)
-  const after = await totals()
+/** The time between two looks at the store. */
+const STEP_MS = 50
+
+/** Updates random sessions of a region until `isDone` returns true. */
+export const updateUntil = async (api: Api, isDone: (so: Round) => boolean | Promise<boolean>): Promise<Updates> => {
+  const before = { cpuMs: await api.cpuMs(), bytes: writtenBytes(api.process), at: performance.now() }
+  const round = { count: 0, ms: 0 }
+  do {
+    round.count += (await api.call('run', 'update', CALLERS, { ms: STEP_MS })).count
+    round.ms = performance.now() - before.at
+  } while (!(await isDone(round)))
   return {
     ...round,
-    checkpoints: after.checkpoints - before.checkpoints,
-    bytes: (after.bytes - before.bytes) / round.count,
-    cpuMs: (after.cpuMs - before.cpuMs) / round.count,
+    bytes: (writtenBytes(api.process) - before.bytes) / round.count,
+    cpuMs: ((await api.cpuMs()) - before.cpuMs) / round.count,
   }
+}
+
+/**
+ * The steady state of a small store: from the end of one checkpoint to the end of a later one, at least this long.
+ * Without a checkpoint, updates would seem to cost only their journal entries.
+ */
+export const updatesOfCheckpoints = async (api: Api, leastMs: number): Promise<Updates> => {
+  const throughCheckpoint = (afterMs: number) => {
+    let before: number | undefined
+    return updateUntil(api, async ({ ms }) => {
+      if (ms < afterMs) return false
+      const { checkpoints } = await api.call('totals')
+      before ??= checkpoints
+      return checkpoints > before
+    })
+  }
+  await throughCheckpoint(0)
+  return throughCheckpoint(leastMs)
+}
+
+/** The file that backs LevelDB's write buffer. Undefined for a moment while LevelDB reopens. */
+const newestLog = (location: string): string | undefined =>
+  readdirSync(location, { recursive: true, encoding: 'utf8' })
+    .filter((path) => /rows\/\d+\.log$/.test(path))
+    .sort()
+    .at(-1)
+
+const MAX_LOGS = 60
+
+/**
+ * The steady state of a large store: from one full write buffer of LevelDB to the next, because each makes LevelDB
+ * rewrite all rows (ADR 59). Resizing and erasures end a buffer early, and the measurement starts again.
+ * @param fullBytes the least size of the log of a full buffer
+ */
+export const updatesOfBuffer = async (api: Api, location: string, fullBytes: number): Promise<Updates> => {
+  for (let logs = 0, wasFull = false; logs < MAX_LOGS; logs++) {
+    const log = newestLog(location)
+    let bytes = 0
+    const updates = await updateUntil(api, () => {
+      if (log !== undefined) bytes = Math.max(bytes, fileBytes(join(location, log)))
+      return newestLog(location) !== log
+    })
+    if (wasFull && bytes >= fullBytes) return updates
+    wasFull = bytes >= fullBytes
+  }
+  throw new Error(`among ${MAX_LOGS} logs of LevelDB, no two in a row reached ${fullBytes} bytes`)
 }

@@ -11,9 +11,8 @@ export interface Plan {
   /** The sessions of the usual store, and of the large one. */
   readonly sessions: number
   readonly manySessions: number
-  /** The updates of the large store over which its disk writes are measured, and the time after which fewer suffice. */
-  readonly steadyUpdates: number
-  readonly steadyLimitMs: number
+  /** LevelDB's log beyond which the large store's write buffer is full; undefined for a store that stays small. */
+  readonly fullLogBytes: number | undefined
   /** The limits of the regions whose API is measured. */
   readonly limits: { readonly checkpointBytes?: number }
   /** How long latencies in distant regions are sampled, and a new region copies sessions. */
@@ -22,17 +21,16 @@ export interface Plan {
   readonly stopMs: number
 }
 
-/** About eight minutes on two cores. */
+/** About nine minutes on two cores. */
 export const FULL: Plan = {
   name: 'full',
   rounds: 5,
   apiRoundMs: 400,
-  appRoundMs: 600,
+  appRoundMs: 500,
   warmUpMs: 2_000,
   sessions: 20_000,
   manySessions: 1_000_000,
-  steadyUpdates: 300_000,
-  steadyLimitMs: 27_000,
+  fullLogBytes: 100e6,
   limits: {},
   sampleMs: 4_000,
   stopMs: 1_000,
@@ -47,8 +45,7 @@ export const QUICK: Plan = {
   warmUpMs: 100,
   sessions: 500,
   manySessions: 2_000,
-  steadyUpdates: 2_000,
-  steadyLimitMs: 200,
+  fullLogBytes: undefined,
   limits: { checkpointBytes: 128 * 1_024 },
   sampleMs: 400,
   stopMs: 100,

@@ -127,7 +127,8 @@ export const startPostgres = async (run: Run): Promise<string | undefined> => {
   if ((await script('check').catch(() => undefined)) === undefined) return undefined
   const started = script('start')
   run.defer(() => started.catch(() => {}).then(() => script('stop')))
-  return started
+  // Otherwise, Sojourn would use the TLS that the server offers, and connect-pg-simple would not.
+  return `${await started}?sslmode=disable`
 }
 
 /** Runs the command `sojourn serve`, with a port for clients and one for Redis's protocol. */

@@ -3,7 +3,14 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Api, openApi, sojournIn } from '../api.js'
 import { end } from '../child.js'
-import { directoryBytes, residentBytes, steadyUpdates } from '../footprint.js'
+import {
+  directoryBytes,
+  residentBytes,
+  type Updates,
+  updatesOfBuffer,
+  updatesOfCheckpoints,
+  updateUntil,
+} from '../footprint.js'
 import { CALLERS, type Run } from '../plan.js'
 import type { Row, Table } from '../results.js'
 import { RedisServer } from '../servers.js'
@@ -50,23 +57,30 @@ const copyRate = async (run: Run, source: Api): Promise<number> => {
   }
 }
 
+/** A new store rewrites its files once at this age, and then only twice a day. */
+const FIRST_ERASURE_MS = 60_000
+
+const steadyUpdates = async ({ plan, directory }: Run, api: Api, openedAt: number): Promise<Updates> => {
+  if (plan.fullLogBytes === undefined) return updatesOfCheckpoints(api, plan.sampleMs / 2)
+  await updateUntil(api, () => performance.now() - openedAt > FIRST_ERASURE_MS)
+  return updatesOfBuffer(api, join(directory, 'sojourn'), plan.fullLogBytes)
+}
+
 const ofSojourn = async (run: Run): Promise<Figures> => {
-  const { manySessions, sessions, steadyUpdates: wanted, steadyLimitMs } = run.plan
+  const { manySessions, sessions } = run.plan
   const open = () => openApi(run, sojournIn(run, 'sojourn', { secret: SECRET, listen: { port: 0 } }))
   run.say(`Sojourn: creating ${manySessions} sessions`)
   const first = await open()
+  const openedAt = performance.now()
   const emptyBytes = await first.call('heldBytes')
   await first.call('seedNumbered', manySessions)
   run.say('Sojourn: updates')
-  const steady = await steadyUpdates(first, wanted, steadyLimitMs)
-  run.note(
-    `Sojourn was measured over ${steady.count.toLocaleString('en-US')} updates and ${steady.checkpoints} checkpoints.`,
-  )
+  const steady = await steadyUpdates(run, first, openedAt)
+  run.note(`Sojourn was measured over ${steady.count.toLocaleString('en-US')} updates.`)
+  // The write buffer is full now, which is the worst moment for memory, and for a crash.
   const busyBytes = residentBytes(first.process)
 
   run.say('Sojourn: starts')
-  // A crash comes halfway between two checkpoints, on average.
-  await first.call('run', 'update', CALLERS, { count: steady.count / steady.checkpoints / 2 })
   await end(first.process)
   const [recovered, recoveryMs] = await timed(open)
   await recovered.call('close')

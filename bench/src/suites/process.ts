@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { type Caller, compareCalls, openApi, sojournIn } from '../api.js'
 import type { ApiStore } from '../api-process.js'
 import { App, compareApps } from '../app.js'
-import { directoryBytes, steadyUpdates } from '../footprint.js'
+import { directoryBytes, updatesOfCheckpoints } from '../footprint.js'
 import { CALLERS, type Run } from '../plan.js'
 import { BESIDE, type Row, type Table } from '../results.js'
 import { RedisServer } from '../servers.js'
@@ -62,7 +62,7 @@ const apiRows = async (run: Run, redis: RedisServer | undefined): Promise<Row[]>
   const updates = await compareCalls(run, 'API: updates', variants, ['update', CALLERS])
   if ((await withSink[0].call('totals')).events === 0) throw new Error('the sink has received no event')
   const singleUpdates = await compareCalls(run, 'API: updates of one caller', both, ['update', 1])
-  const disk = await steadyUpdates(plain[0], plan.steadyUpdates / 6, plan.steadyLimitMs / 8)
+  const disk = await updatesOfCheckpoints(plain[0], plan.sampleMs / 2)
   // Last, because the stores grow.
   const creations = await compareCalls(run, 'API: new sessions', both, ['create', CALLERS])
   return [
