@@ -32,6 +32,7 @@ export default defineConfig({
       '@sojourn/engines/mongodb': source('engines', 'mongodb/index'),
       '@sojourn/engines/ignite': source('engines', 'ignite/index'),
       '@sojourn/replica/options': source('replica', 'option-table'),
+      '@sojourn/region/admin': source('region', 'admin/index'),
       '@sojourn/region/clients': source('region', 'clients'),
       '@sojourn/region/options': source('region', 'option-table'),
       ...Object.fromEntries(

@@ -64,6 +64,7 @@ const OTHERS = [
   'options',
   'event',
   'listener',
+  'registry',
   'clock',
   'config',
 ]

@@ -152,6 +152,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
         'packages/cli/src/backup.ts',
         'packages/cli/src/counted.ts',
         'packages/cli/src/dev/files.ts',
+        'packages/cli/src/directory-owner.ts',
         'packages/cli/src/restore.ts',
         'packages/console/src/pages.ts',
         'packages/net/src/local-socket.ts',
@@ -169,6 +170,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
         'packages/events/src/archive/directory.ts',
         'packages/events/src/sinks/file.ts',
         'packages/events/src/sinks/json-lines.ts',
+        'packages/region/src/admin/resources.ts',
         'packages/server/src/files.ts',
       ],
     }

@@ -6,7 +6,7 @@ import { IN_MEMORY, levelEngine, SealedEngine } from '@sojourn/store'
 import { describeEngine, type EnginePlace } from '@sojourn/store/contract'
 import { describe, expect, test } from 'vitest'
 // Internal modules: timing of the server, and the simulator's disk, randomness and time.
-import { timedEngine } from '../../packages/server/src/timed-storage.js'
+import { timedEngine } from '../../packages/region/src/admin/timed-storage.js'
 import { Disk } from '../../packages/sim/src/disk.js'
 import { Prng } from '../../packages/sim/src/prng.js'
 import { WorldTime } from '../../packages/sim/src/time.js'
@@ -25,7 +25,7 @@ const directory = async (): Promise<EnginePlace> => {
 
 const timed = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
   const { engine, ...more } = await place
-  return { ...more, engine: timedEngine(engine, systemClock, () => {}) }
+  return { ...more, engine: timedEngine(engine, systemClock, () => () => {}) }
 }
 
 const late = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {

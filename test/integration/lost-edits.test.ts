@@ -1,9 +1,9 @@
 /** How a region reports the edits that concurrent writes lose. */
 import { join } from 'node:path'
 import { openRegion, type Region } from '@sojourn/region'
+import { joinStatuses } from '@sojourn/region/admin'
 import type { Replica, ReplicaEvents } from '@sojourn/replica'
 import { afterEach, expect, it, vi } from 'vitest'
-import { joinStatuses } from '../../packages/server/src/shards/joined-status.js'
 import { closeOpened, open, temporary } from '../support/replica.js'
 import { until } from '../support/until.js'
 import { openRegions } from '../support/virtual-regions.js'

@@ -2,9 +2,8 @@ import { symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Row } from '@sojourn/core/internal'
 import { fillRegion, forgetRestored, hostRegion, isRestored, openRegion } from '@sojourn/region'
+import { WholeRegion } from '@sojourn/region/admin'
 import { expect, it } from 'vitest'
-// Internal module: the copy behind `sojourn backup`.
-import { WholeRegion } from '../../packages/server/src/shards/whole-region.js'
 import { temporary } from '../support/replica.js'
 import { until } from '../support/until.js'
 

@@ -1,8 +1,9 @@
 /** The console's verdict about a cluster, and the figures behind its charts. */
+
+import { joinActivities } from '@sojourn/region/admin'
 import { type AdminStatus, callRate, fillReceipt } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import { findingsOf, type Region } from '../../packages/console/web/console/health.js'
-import { joinActivities } from '../../packages/server/src/activity/recorder.js'
 
 const LIVE = { state: 'live', lag: 0 }
 const DOWN = { state: 'down', lag: 0 }

@@ -26,7 +26,7 @@ export const activityText = ({ samples, servers }: Activity, paint: Paint): stri
   return [
     calls.length > 0
       ? table(['CALL', 'CALLS/S', 'ERRORS/S', 'P50', 'P99'], calls, paint)
-      : 'no calls in the last minute',
+      : `no calls in the last ${samples.length > 0 && samples.length < SAMPLES ? `${samples.length} s` : 'minute'}`,
     table(['SERVER', 'MEMORY', 'DISK'], resources, paint),
   ].join('\n\n')
 }

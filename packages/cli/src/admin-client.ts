@@ -7,9 +7,11 @@ export type { AdminClient }
 
 export const DEFAULT_ADMIN_URL = 'http://127.0.0.1:7402'
 
-const NAMES = {
+export const NAMES = {
   address: '--admin',
   authorities: '--ca-file',
+  noServer:
+    'Start the server, or give --admin. For a region inside an app, give --location with its directory or database',
   token: { variable: 'SOJOURN_TOKEN', flag: '--token-file' },
 }
 

@@ -1,4 +1,5 @@
 /** `sojourn backup` copies a region's records to a file. */
+import { once } from 'node:events'
 import { createWriteStream, existsSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { pipeline } from 'node:stream/promises'
@@ -20,9 +21,7 @@ export interface BackupOptions {
   readonly isQuiet: boolean
 }
 
-const BROKEN_OFF =
-  'the backup broke off, because the connection was lost or the server could not read a shard. ' +
-  'If an app has opened the same storage, stop it first'
+const BROKEN_OFF = 'the backup broke off, because the connection was lost or the server could not read a shard'
 
 /** Tells a failure of the server from one of the file. @throws CONNECTION_LOST, STORE_FAILED */
 const copyFailed =
@@ -32,7 +31,7 @@ const copyFailed =
     return failed(`${draft} cannot be written`)(cause)
   }
 
-/** Backs up a running region. The file gets its name after it was written and read back. */
+/** Backs up a region. The file gets its name after it was written and read back. */
 export const backUp = async (
   client: AdminClient,
   { file, recipients, isJson, isQuiet }: BackupOptions,
@@ -41,15 +40,18 @@ export const backUp = async (
   if (existsSync(file))
     throw new SojournError('INVALID_OPTION', `${file} exists already. Give another name`, { option: 'file' })
   const draft = `${file}.part`
-  const from = await client.open('backup', recipients ? { seal: 'none' } : {})
   // The file contains sessions, so only its owner may read it. An existing draft may have other permissions.
   rmSync(draft, { force: true })
   const copy = recipients ? encryptedCopy(recipients) : plainCopy
   const progress = out.progress(isQuiet)
   const to = createWriteStream(draft, { flags: 'wx', mode: 0o600, flush: true })
   try {
+    // A client that joins a region may act as another user until it is closed.
+    await once(to, 'open').catch(copyFailed(draft))
+    const from = await client.open('backup', recipients ? { seal: 'none' } : {})
     const copied = (bytes: number) => progress.report(() => `${file}: ${megabytes(bytes)} copied`)
     await pipeline(from, (stream) => copy.written(counted(stream, copied)), to).catch(copyFailed(draft))
+    await client.close()
     const readBack = (bytes: number) => progress.report(() => `${file}: ${percent(bytes, to.bytesWritten)} read back`)
     const { header, rows } = await copy
       .check(readCounted(draft, readBack))
@@ -70,6 +72,7 @@ export const backUp = async (
   } catch (error) {
     progress.end()
     to.destroy()
+    await client.close()
     rmSync(draft, { force: true })
     throw error
   }

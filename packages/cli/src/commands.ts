@@ -2,7 +2,7 @@
 import { command, type Entry } from './command.js'
 import { archive } from './commands/archive-commands.js'
 import { backup, restoring } from './commands/backup-commands.js'
-import { activity, history, inspect } from './commands/console-commands.js'
+import { activity, history, inspect, webConsole } from './commands/console-commands.js'
 import { events } from './commands/event-commands.js'
 import { importing } from './commands/import-commands.js'
 import { keygen, rekeying } from './commands/key-commands.js'
@@ -38,6 +38,7 @@ export const COMMANDS: readonly Entry[] = [
   top,
   activity,
   history,
+  webConsole,
   get,
   touch,
   sessions,

@@ -91,6 +91,6 @@ export const endAll = async (
     progress.end()
   }
   if (receipt === undefined)
-    throw new SojournError('UNAVAILABLE', `${client.url.origin} did not report the result. Run the command again`)
+    throw new SojournError('UNAVAILABLE', `${client.name} did not report the result. Run the command again`)
   return showEnd(client, receipt, options, out)
 }

@@ -79,7 +79,7 @@ export const tailEvents = async (
       )
       if (position === undefined || isRefusal) throw error
     }
-    if (wasConnected) out.aside(`lost the connection to ${client.url.origin}; reconnecting`)
+    if (wasConnected) out.aside(`lost the connection to ${client.name}; reconnecting`)
     await systemPause(RECONNECT_MS)
   }
 }

@@ -24,7 +24,7 @@ const ask = async (client: AdminClient): Promise<RegionAnswer> => {
     const status = await client.ask('status', {})
     return { region: status.region, client, status, why: undefined }
   } catch (error) {
-    return { region: client.url.origin, client, status: undefined, why: whyOf(error), error }
+    return { region: client.name, client, status: undefined, why: whyOf(error), error }
   }
 }
 
@@ -56,7 +56,7 @@ export const askRegions = async (clients: readonly AdminClient[]): Promise<Regio
 const unknownAddress = (silent: readonly RegionReport[]): string => {
   const addresses = silent.map(({ region }) => region).join(', ')
   const maybe = silent.length > 0 ? `, unless it has the address ${addresses}, which did not answer` : ''
-  return `its admin address is not known here (--admin, admin.peers)${maybe}`
+  return `its admin address is not known here (--admin, admin.peers, --location)${maybe}`
 }
 
 const noneOf = (silent: readonly RegionReport[]): SojournError =>

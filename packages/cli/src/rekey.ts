@@ -28,7 +28,7 @@ export const rekey = async (
     for (;;) {
       const { region, replica } = await client.ask('status', {})
       const { encryption } = replica
-      if (encryption === undefined) throw new SojournError('UNAVAILABLE', `${client.url.origin} shows no encryption`)
+      if (encryption === undefined) throw new SojournError('UNAVAILABLE', `${client.name} shows no encryption`)
       if (encryption.isRekeying) {
         progress.report(
           () => `${region}: ${encryption.waiting} records wait to be sealed with key ${encryption.active}`,
@@ -40,9 +40,13 @@ export const rekey = async (
         throw parseError(encryption.failure) ?? new SojournError('STORE_FAILED', encryption.failure)
       progress.end()
       const { active, ringKeys } = encryption
+      const others = ringKeys.filter((key) => key !== active).join(', ')
+      const rest = others
+        ? `but still needs ${others}. An app that runs shards must call rekey, too`
+        : 'and needs no other key'
       if (isJson) out.json({ region, active, ringKeys })
-      else out.text(`${JSON.stringify(region)} is sealed with key ${active}, and needs no other key`)
-      return EXIT.ok
+      else out.text(`${JSON.stringify(region)} is sealed with key ${active}, ${rest}`)
+      return others ? EXIT.no : EXIT.ok
     }
   } finally {
     progress.end()

@@ -1,17 +1,19 @@
 /** `sojourn serve` runs a region's server in this process. */
 import { isSojournError } from '@sojourn/core/internal'
 import type { Running } from '@sojourn/server'
-import { type ConfigInput, loadConfig, strangeVariables } from '@sojourn/server/parts'
+import { type ConfigInput, loadConfig, openLog, strangeVariables } from '@sojourn/server/parts'
 import { EXIT, exitOf, exitOfSignal } from './exit-codes.js'
+import { logWarnings } from './process-warnings.js'
 import { ENDS_WITH_PARENT, OTHER_VARIABLES, type ParentMessage } from './settings-flags.js'
 
 /** Resolves when the store is open; signals then stop the server. @throws the errors of `serve` */
 export const serveHere = async (input: ConfigInput): Promise<void> => {
   const config = loadConfig(input)
   const { settings } = config
-  // Loaded here, so that other commands start in half the time.
-  const { openLog, serve } = await import('@sojourn/server')
   const log = openLog(settings.log.level, settings.region)
+  logWarnings(log, input.env)
+  // Loaded here, so that other commands start in half the time.
+  const { serve } = await import('@sojourn/server')
   const leave = (code: number): never => process.exit(code)
   const bug = (error: unknown): never => {
     log.fatal({ err: error }, 'unexpected')

@@ -7,8 +7,8 @@ import { table, time } from './table.js'
 /** The servers and the shards that they run. Undefined if every region has one server. */
 export const serverTable = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
   const rows = asked.flatMap(({ region, status }) =>
-    (status?.servers ?? []).map(({ host, ready, reasons, shards, sessions, clients, uptimeSeconds }) => [
-      `${region} ${host}`,
+    (status?.servers ?? []).map(({ host, role, ready, reasons, shards, sessions, clients, uptimeSeconds }) => [
+      `${region} ${host}${role ? ` ${role}` : ''}`,
       ready
         ? ({ text: 'ready', style: 'green' } as const)
         : ({ text: `not ready: ${reasons.join('; ')}`, style: 'yellow' } as const),
@@ -34,7 +34,9 @@ export const freeShardText = (asked: readonly RegionReport[], paint: Paint): str
 
 /** The connected clients of all servers of a region. */
 export const clientsOf = (status: AdminStatus): number | undefined =>
-  status.servers?.reduce((sum, server) => sum + (server.clients ?? 0), 0) ?? connectionsOf(status)
+  status.servers?.some(({ role }) => !role)
+    ? status.servers.reduce((sum, server) => sum + (server.clients ?? 0), 0)
+    : connectionsOf(status)
 
 /** The calls of all servers of a region between two answers. */
 export const callsBetween = (now: AdminStatus, before: AdminStatus): AdminStatus['calls'] => {

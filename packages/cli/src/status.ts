@@ -72,7 +72,9 @@ const exitOf = (asked: readonly RegionReport[]): number =>
 export const nameUnasked = (asked: readonly RegionReport[], out: Pick<Output, 'aside'>): void => {
   const names = asked.flatMap(({ region, client }) => (client === undefined ? [region] : []))
   if (names.length > 0)
-    out.aside(`sojourn: not asked: ${names.join(', ')}. Set admin.peers of the server, or give --admin for each region`)
+    out.aside(
+      `sojourn: not asked: ${names.join(', ')}. Set admin.peers of the server, or give --admin or --location for each region`,
+    )
 }
 
 export interface Repeated {

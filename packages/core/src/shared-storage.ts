@@ -107,6 +107,8 @@ export interface SharedEngine {
    * belongs to another region; STORE_FORMAT, STORE_FAILED
    */
   connect(location: string, options: SharedStorageOptions): Promise<SharedStorage>
+  /** The name of the region in a location; undefined if there is none. Creates nothing. @throws STORE_FAILED */
+  regionAt?(location: string, ports: Pick<SharedStorageOptions, 'clock' | 'random'>): Promise<string | undefined>
   /** The IP address from which this machine reaches the storage. Undefined if it is unknown. */
   sourceAddress?(location: string, clock: Clock): Promise<string | undefined>
 }

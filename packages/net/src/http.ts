@@ -62,11 +62,11 @@ export const askHttp = (url: URL, request: HttpRequest): Promise<IncomingMessage
  * @param maxBytes default 64 KB
  * @throws FRAME_TOO_LARGE; FRAME_INVALID if it is incomplete
  */
-export const readBody = async (message: IncomingMessage, maxBytes = MAX_REQUEST_BYTES): Promise<string> => {
+export const readBody = async (message: AsyncIterable<Buffer>, maxBytes = MAX_REQUEST_BYTES): Promise<string> => {
   const chunks: Buffer[] = []
   let bytes = 0
   try {
-    for await (const chunk of message as AsyncIterable<Buffer>) {
+    for await (const chunk of message) {
       bytes += chunk.length
       if (bytes > maxBytes)
         throw new SojournError('FRAME_TOO_LARGE', `a body of more than ${maxBytes} bytes`, { limit: maxBytes })
@@ -84,10 +84,13 @@ export const readBody = async (message: IncomingMessage, maxBytes = MAX_REQUEST_
  * @example for await (const line of readLines(answer)) console.log(parseJson(line, 'a line of the answer'))
  * @throws FRAME_TOO_LARGE for a line of more than `maxBytes`, by default 64 KB; FRAME_INVALID if the answer is incomplete
  */
-export const readLines = async function* (message: IncomingMessage, maxBytes = MAX_LINE_BYTES): AsyncGenerator<string> {
+export const readLines = async function* (
+  message: AsyncIterable<Buffer>,
+  maxBytes = MAX_LINE_BYTES,
+): AsyncGenerator<string> {
   let rest: Buffer = Buffer.alloc(0)
   try {
-    for await (const chunk of message as AsyncIterable<Buffer>) {
+    for await (const chunk of message) {
       rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
       let from = 0
       for (let end = rest.indexOf(10); end >= 0; end = rest.indexOf(10, from)) {
@@ -141,6 +144,18 @@ export type HttpAnswer = { readonly headers?: { readonly [name: string]: string 
 const withBytes = (_: string, value: unknown): unknown =>
   value instanceof Uint8Array ? { $bytes: Buffer.from(value).toString('base64') } : value
 
+const textOf = (answer: Exclude<HttpAnswer, { readonly stream: unknown }>): string =>
+  'text' in answer ? answer.text : `${JSON.stringify(answer.json, withBytes)}\n`
+
+/**
+ * The body of an answer, as a caller would receive it.
+ * @example await readBody(bodyOf({ json: { ready: true } }))
+ */
+export const bodyOf = async function* (answer: HttpAnswer): AsyncGenerator<Buffer> {
+  if (!('stream' in answer)) yield Buffer.from(textOf(answer))
+  else for await (const { buffer, byteOffset, length } of answer.stream) yield Buffer.from(buffer, byteOffset, length)
+}
+
 /**
  * Answers a request. The answer is not cached unless its headers say so.
  * @example await answerHttp(response, { status: 404, json: { error: 'nothing here' } })
@@ -157,10 +172,8 @@ export const answerHttp = async (response: ServerResponse, answer: HttpAnswer, h
     else await pipeline(Readable.from(answer.stream), response)
     return
   }
-  const [type, text] =
-    'text' in answer
-      ? [answer.type ?? 'text/plain; charset=utf-8', answer.text]
-      : ['application/json', `${JSON.stringify(answer.json, withBytes)}\n`]
+  const type = 'text' in answer ? (answer.type ?? 'text/plain; charset=utf-8') : 'application/json'
+  const text = textOf(answer)
   response.writeHead(answer.status ?? 200, { 'content-type': type })
   response.end(headOnly ? undefined : text)
 }

@@ -10,6 +10,7 @@ export { FrameBatch, type FrameBatchOptions } from './frame-batch.js'
 export {
   answerHttp,
   askHttp,
+  bodyOf,
   type HttpAnswer,
   type HttpRequest,
   jsonIn,

@@ -10,7 +10,6 @@ import { checkRestored } from './restored-region.js'
 import { Grants } from './routing/grants.js'
 import { Processes } from './routing/processes.js'
 import { ServedShards } from './routing/served-shards.js'
-import { noteSession } from './session-note.js'
 import { idOfShard } from './shard-number.js'
 import { Guests } from './shards/guests.js'
 import type { OwnShard } from './shards/own-shard.js'
@@ -86,7 +85,7 @@ export const joinRegion = async (
   const listening = await processes.listen(served, { watches: grants.watches, marks: grants.marks, mayGrant })
   const member = { id, address: advertisedUrl(listening, settings.advertise) }
   const marks = marksOf(settings.shared, host.isCommand === true)
-  const guests = new Guests({ marks, needsSecret: settings.secret !== '', clock, failed })
+  const guests = new Guests({ marks, needsSecret: settings.secret !== '', isPatient: !!host.visit, clock, failed })
   const storage = await enter(settings, host, withMarks(member, marks, settings.maxFormat), failed).catch(
     (error: unknown) => processes.close().then(() => Promise.reject(error)),
   )
@@ -116,12 +115,11 @@ export const joinRegion = async (
         { shard, shards: storage.shards },
         settings.archive,
         guests,
+        host.shardHost?.(shard, storage, failed),
       ),
     opened: (own) => {
       own.replica.on('committed', (keys) => served.changed('committed', keys))
       own.replica.on('refused', (keys) => served.changed('refused', keys))
-      if (own.number === 0 && !host.isCommand && !shards!.mayLose)
-        noteSession(storage, settings.shared.session).catch(failed)
       opened(own)
     },
     leaving: () => host.leaving?.(),

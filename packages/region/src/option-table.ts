@@ -1,6 +1,7 @@
 /** The options of a region. */
 import {
   DURATION_RULE,
+  FLAG_RULE,
   group,
   limit,
   longDurationRule,
@@ -48,6 +49,11 @@ export const REGION_OPTIONS = {
     SHARDS_RULE,
     'The number of parts that processes can run independently. Fixed when the region is created, and the same in all regions',
     '1 in a directory, 16 in a database',
+  ),
+  expectEmpty: option(
+    FLAG_RULE,
+    false,
+    'Silences the line about a new region, and its warning about unknown cookies. So does `NODE_ENV=test`',
   ),
   processes: group(
     {

@@ -55,6 +55,8 @@ export interface RegionSettings {
   readonly links: LinkSettings
   /** The sink of the option `archive`, which all shards share. */
   readonly archive: EventSink | undefined
+  /** The session data in the events of any reader. Undefined if no events are recorded. */
+  readonly eventData: 'all' | readonly string[] | undefined
   readonly shared: SharedSettings
   /** The latest format that the options of this process allow. */
   readonly maxFormat: number
@@ -91,6 +93,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     shards: _shards,
     processes: _processes,
     ports: _ports,
+    expectEmpty: _expectEmpty,
     ...replica
   } = given
   const { shared: _shared, processes: _sockets, storage: _storage, ...others } = given.ports ?? {}
@@ -109,6 +112,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     maxGrantsInAll: processes.maxGrantsInAll,
     links,
     archive,
+    eventData: events.isOn ? dataOf([events, ...events.sinks]) : undefined,
     shared: { ...settings, session, sinks: events.isOn ? events.sinks.map(({ name }) => name) : undefined },
     maxFormat: settings.links.maxVersion < LINK_DIALECT.capabilities.format ? FORMATS.first : settings.maxFormat,
     lifetimes: {
@@ -125,6 +129,11 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     replica: { ...replica, ports: others as Partial<Ports> },
   }
 }
+
+const dataOf = (readers: readonly Pick<EventSink, 'data'>[]): 'all' | string[] =>
+  readers.some(({ data }) => data === 'all')
+    ? 'all'
+    : [...new Set(readers.flatMap(({ data }) => (Array.isArray(data) ? data : [])))]
 
 type Place = Pick<RegionSettings, 'location' | 'engine' | 'sockets' | 'host' | 'advertise' | 'secret'>
 

@@ -24,6 +24,7 @@ import type { RegionHost } from './host.js'
 import type { RegionLinks } from './links/region-links.js'
 import { joinRegion } from './membership.js'
 import type { RegionSettings } from './options.js'
+import type { Probes } from './probes.js'
 import { RegionEvents } from './region-events.js'
 import { AllShards } from './routing/all-shards.js'
 import type { Processes } from './routing/processes.js'
@@ -37,6 +38,8 @@ import { type RegionStatus, statusOf } from './status.js'
 const OPEN_TIMEOUT_MS = 60_000
 
 export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
+  /** @internal */
+  readonly probes: Probes = { meter: undefined, wrote: undefined, closed: [] }
   readonly #settings: RegionSettings
   readonly #shards: Shards
   readonly #processes: Processes
@@ -103,6 +106,11 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** A session in memory is answered with a value, because promises would cost more than the read. */
   #perform(call: Call): unknown {
+    const { meter } = this.probes
+    return meter ? meter.time(call, this.#route) : this.#route(call)
+  }
+
+  readonly #route = (call: Call): unknown => {
     if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the region ${JSON.stringify(this.region)} was closed`)
     return this.#all ? this.#all.perform(call) : this.#router.perform(0, call)
   }
@@ -181,6 +189,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
       for (const part of [this.#router, this.#shards, this.#links, this.#processes]) await part.close()
     } finally {
       alive.cancel()
+      for (const closed of this.probes.closed) closed()
     }
   }
 
@@ -237,6 +246,16 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal */
   get storage(): SharedStorage {
     return this.#shards.storage
+  }
+
+  /** @internal */
+  get settings(): RegionSettings {
+    return this.#settings
+  }
+
+  /** @internal The other regions, with their addresses. */
+  get peers(): NonNullable<RegionSettings['replica']['peers']> {
+    return this.#replica.peers ?? {}
   }
 
   /** This process. */

@@ -7,6 +7,7 @@ import { resolveOptions } from './options.js'
 import type { FormatHost } from './peering/format-gate.js'
 import { Replica } from './replica.js'
 import { Runtime } from './runtime.js'
+import type { ShardHost } from './shard-host.js'
 
 /**
  * Opens a replica: its store, then its links. It serves calls while it connects to its peers.
@@ -31,8 +32,16 @@ export const openShard = async (
   shard?: LinkShard,
   archiveSink?: EventSink,
   formatHost?: FormatHost,
-): Promise<Replica> =>
-  new Replica(await Runtime.open(resolveOptions(options, newId, isOwner, shard, archiveSink, formatHost), true))
+  host?: ShardHost,
+): Promise<Replica> => {
+  const runtime = await Runtime.open(
+    resolveOptions(options, newId, isOwner, shard, archiveSink, formatHost, host),
+    true,
+  )
+  const { incarnation, head } = runtime.store.recovered
+  host?.opened(incarnation === undefined && head === 0)
+  return new Replica(runtime)
+}
 
 export {
   type Authenticated,
@@ -91,3 +100,5 @@ export type { FormatHost } from './peering/format-gate.js'
 export type { LinkChange } from './peering/link-history.js'
 export { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 export { Replica } from './replica.js'
+/** @internal */
+export type { ShardHost, Visit } from './shard-host.js'

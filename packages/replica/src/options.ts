@@ -27,6 +27,7 @@ import { eventSettings } from './outbox/settings.js'
 import type { FormatHost } from './peering/format-gate.js'
 import { hashShared } from './peering/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
+import type { ShardHost } from './shard-host.js'
 import { engineOf } from './storage-check.js'
 import { linkTlsFaults } from './tls-options.js'
 
@@ -145,6 +146,7 @@ export const resolveOptions = (
   { shard, shards } = ONLY_SHARD,
   archiveSink?: EventSink,
   formatHost?: FormatHost,
+  host?: ShardHost,
 ) => {
   const settings = read(given)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
@@ -184,7 +186,7 @@ export const resolveOptions = (
     maxPerSubject: session.maxPerSubject,
     atLimit: session.atLimit,
     /** Undefined without subjects. */
-    subjectKey: others.subjectKey ?? secret,
+    subjectKey: host?.visit?.knowsSubjects === false ? undefined : (others.subjectKey ?? secret),
     reuse: others.reuse,
     read: consistency.read,
     write: consistency.write,
@@ -196,6 +198,7 @@ export const resolveOptions = (
     ...linkSettings(links),
     maxFormat: others.maxFormat,
     formatHost,
+    host,
     limits,
     ports: {
       clock: new TrustedClock({
@@ -205,7 +208,7 @@ export const resolveOptions = (
         peerCount: () => peers.size,
       }),
       random,
-      storage: new SealedEngine(engineOf(storage), { encryption: others.encryption, random }),
+      storage: new SealedEngine(engineOf(storage), { encryption: others.encryption, random, keepsKey: !!host?.visit }),
       transport: ports.transport ?? webSocketTransport(clock, certificates?.transport),
     },
   }

@@ -6,12 +6,16 @@ import type { TrustedClock } from './agreement/trusted-clock.js'
 import type { Events } from './events.js'
 import { causeOfExpiry } from './outbox/facts.js'
 import type { Outbox } from './outbox/outbox.js'
+import type { Visit } from './shard-host.js'
 
 /** The longest pause, because the wall clock may be changed. */
 const MAX_SLEEP_MS = 10_000
 
 /** The delay after a failure, such as a full disk. */
 const RETRY_MS = 1_000
+
+/** The delay of a purge that a command leaves to the app. */
+const LEFT_MS = 60_000
 
 /** Records handled before other tasks run. */
 const RECORDS_A_TURN = 128
@@ -20,6 +24,7 @@ export interface ReaperOptions {
   readonly store: RecordStore
   readonly clock: TrustedClock
   readonly purgeGraceMs: number
+  readonly visit?: Visit | undefined
   readonly events: Events
   readonly outbox: Pick<Outbox, 'expired' | 'purges'>
   readonly failed: (error: unknown) => void
@@ -32,6 +37,8 @@ export class Reaper {
   #wakesAt = Number.POSITIVE_INFINITY
   /** Journal entries with expiries, which may still be refused. */
   readonly #recordings = new Set<Promise<void>>()
+  /** Sessions that a command counts as expired, and leaves to the app. */
+  readonly #unreported: SessionKey[] = []
   #expiredYoung = 0
 
   constructor(options: ReaperOptions) {
@@ -101,7 +108,7 @@ export class Reaper {
     }
     if (this.#recordings.size > 0) await this.#recorded()
     // Closing, or a commit in the meantime, may have left a record that is due.
-    if (store.index.nextDue > now) store.advanceExpired(now)
+    if (store.index.nextDue > now && !this.#options.visit) store.advanceExpired(now)
   }
 
   #look(key: SessionKey, reading: Reading, now: number): void {
@@ -121,7 +128,8 @@ export class Reaper {
   }
 
   #report(key: SessionKey, entry: Entry, record: LiveRecord): void {
-    const { store, outbox, events } = this.#options
+    const { store, outbox, events, visit } = this.#options
+    if (visit) return void this.#unreported.push(key)
     const recording = outbox.expired(key, entry)
     if (recording) this.#recordings.add(recording)
     // If the journal refuses the event, the expiry is news again.
@@ -139,13 +147,16 @@ export class Reaper {
 
   /** Tries again later if the disk refuses the removal. */
   #purge(key: SessionKey, now: number): void {
-    const { store, clock, failed } = this.#options
-    store.postpone(key, now + RETRY_MS)
-    if (clock.mayPurge) store.purge(key).catch(failed)
+    const { store, clock, visit, failed } = this.#options
+    store.postpone(key, now + (visit ? LEFT_MS : RETRY_MS))
+    if (clock.mayPurge && !visit) store.purge(key).catch(failed)
   }
 
   async close(): Promise<void> {
     await this.#task.close()
+    // The next process takes the index over, and must find these expiries as news.
+    const { store } = this.#options
+    for (const key of this.#unreported) if (store.index.has(key)) store.lookAgain(key, undefined, 0, 0)
   }
 }
 

@@ -102,7 +102,7 @@ export class Runtime {
     })
     this.outbox = new Outbox(this)
     const shared = { store, events: this.events, outbox: this.outbox, failed }
-    this.reaper = new Reaper({ ...shared, clock, purgeGraceMs: settings.purgeGraceMs })
+    this.reaper = new Reaper({ ...shared, clock, purgeGraceMs: settings.purgeGraceMs, visit: settings.host?.visit })
     this.healing = this.#makeHealing()
     this.automaticEnds = new AutomaticEnds({ ...shared, settings })
     this.subjects = new Subjects({

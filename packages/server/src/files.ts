@@ -1,7 +1,7 @@
-/** Checks and measures files. */
+/** Checks and writes files. */
 import { accessSync, constants, existsSync, type Stats, statSync } from 'node:fs'
-import { readdir, rename, stat, statfs, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { rename, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
 
 /** True if one of the paths exists. */
 export const isThere = (...paths: readonly string[]): boolean => paths.some((path) => existsSync(path))
@@ -36,26 +36,4 @@ const isReadOnly = (path: string): boolean => {
 export const writeUnsynced = async (path: string, text: string): Promise<void> => {
   await writeFile(`${path}.new`, text, { mode: 0o600 })
   await rename(`${path}.new`, path)
-}
-
-/** The total size of a directory's files at any depth, ignoring files that are deleted meanwhile. */
-export const directoryBytes = async (path: string): Promise<number> => {
-  const names = await readdir(path).catch(() => [])
-  const sizes = await Promise.all(
-    names.map((name) =>
-      stat(join(path, name)).then(
-        (stats) => (stats.isDirectory() ? directoryBytes(join(path, name)) : stats.size),
-        () => 0,
-      ),
-    ),
-  )
-  return sizes.reduce((sum, size) => sum + size, 0)
-}
-
-/** The size of a directory and of its file system; undefined if the system does not report it. */
-export const diskUsage = async (path: string) => {
-  const system = await statfs(path).catch(() => undefined)
-  if (system === undefined) return undefined
-  const { bsize, bavail, blocks } = system
-  return { bytes: await directoryBytes(path), freeBytes: bavail * bsize, totalBytes: blocks * bsize }
 }

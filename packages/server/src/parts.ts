@@ -9,11 +9,19 @@ export { checkBackup, decodeBackup } from './backup/format.js'
 export { stateEventsOf } from './backup/state-events.js'
 export { certificatesOf } from './certificates.js'
 export { SETTINGS, type Setting } from './config/catalogue.js'
-export { type Config, type ConfigInput, loadArchiveUrl, loadConfig, loadPart } from './config/load.js'
+export {
+  type Config,
+  type ConfigInput,
+  loadArchiveUrl,
+  loadConfig,
+  loadGuestSettings,
+  loadPart,
+} from './config/load.js'
 export { settingsTable } from './config/reference.js'
 export { shownDestination } from './config/sinks.js'
 export { strangeVariables } from './config/sources.js'
 export { checkKeyFiles } from './identity/keys.js'
+export { openLog } from './log.js'
 export { placesIn } from './places.js'
 export { warnOf } from './warnings.js'
 

@@ -1,9 +1,9 @@
 /** Logs the links and faults of a replica. */
 import type { Clock, ErrorCode, StorageEngine } from '@sojourn/core/internal'
+import type { OwnShards } from '@sojourn/region/admin'
 import { reportingLevelEngine } from '@sojourn/store'
 import type { Logger } from './log.js'
 import { LogThrottle } from './log-throttle.js'
-import type { OwnShards } from './shards/own-shards.js'
 
 /**
  * The limit of logged changes per link and minute, followed by the newest suppressed one. A start causes four or five.

@@ -2,6 +2,7 @@
 import { type Clock, sleep, systemClock, VERSION } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { forgetRestored, isRestored } from '@sojourn/region'
+import { reportOf } from '@sojourn/region/admin'
 import { type ClientListener, listenForClients, Tokens } from '@sojourn/region/clients'
 import { IN_MEMORY, makePrivateDirectory } from '@sojourn/store'
 import type { AdminStatus } from '@sojourn/wire'
@@ -26,7 +27,7 @@ import { logReplica } from './replica-log.js'
 import { type OpenedRegion, openServedRegion } from './shards/open-region.js'
 import { OwnerAddresses } from './shards/owner-addresses.js'
 import { Owners } from './shards/owners.js'
-import { rekeyShards, reportOf } from './shards/server-calls.js'
+import { rekeyShards } from './shards/server-calls.js'
 import { WholeStatus } from './shards/whole-status.js'
 import { reportMemory, warnOf, warnOfRestored } from './warnings.js'
 
@@ -142,9 +143,9 @@ class Server {
       credentials: () => this.#tls.links.credentials,
       hostOf: hostsOf(settings),
       region: () => this.#opened.region,
-      exchange: async (entries) => [...(await this.#opened.whole.onServers('members', entries)).values()].flat(),
+      exchange: async (entries) => [...(await this.#opened.whole.onProcesses('members', entries)).values()].flat(),
     })
-    this.#metrics = this.#makeMetrics()
+    this.#metrics = new Metrics(settings.region, () => this.#door.listener?.status())
     this.#activity = this.#makeActivity()
     const shared = { clock, tokens: this.#tokens, metrics: this.#metrics, throttle: this.#throttle }
     this.#protocols = new ProtocolListeners({ ...shared, settings, tls: this.#tls })
@@ -210,7 +211,7 @@ class Server {
   }
 
   status(): AdminStatus {
-    const { region, own, readiness } = this.#opened
+    const { region, meter, readiness } = this.#opened
     const reasons = readiness.reasons()
     const listener = this.#door.listener
     return {
@@ -219,9 +220,9 @@ class Server {
       ready: reasons.length === 0,
       reasons,
       uptimeSeconds: Math.round((this.#clock.monotonic() - this.#startedAt) / 1_000),
-      calls: { ...this.#metrics.totals },
+      calls: { ...meter.totals },
       members: this.#regions.members.list(),
-      replica: own.status(),
+      replica: meter.own.status(),
       clients: listener?.status(),
       protocols: this.#protocols.status(),
       unauthenticated: this.#unauthenticated(),
@@ -247,10 +248,8 @@ class Server {
       name: 'replica',
       start: async () => {
         this.#open = await this.#openRegion()
-        const { own } = this.#open
-        replicaLog = logReplica(own, this.#log, this.#clock)
-        own.on('fault', ({ code }) => this.#metrics.fault(code))
-        this.#metrics.watch(own)
+        replicaLog = logReplica(this.#open.meter.own, this.#log, this.#clock)
+        this.#metrics.show(this.#open.meter)
       },
       stop: async () => {
         await this.#opened.region.close()
@@ -271,7 +270,7 @@ class Server {
       tls: this.#tls.links,
       clock,
       log: this.#log,
-      metrics: this.#metrics,
+      state: () => this.status(),
       leaving: () => this.#door.listener?.takeCopiesBack(),
       changed: () => this.#open?.addresses.update(),
       calls: (region) => ({
@@ -291,7 +290,7 @@ class Server {
     this.#isRestored = all !== undefined
     const readiness = new Readiness({
       clock,
-      replica: () => opened.own.status(),
+      replica: () => opened.meter.own.status(),
       shards: all && (() => all.ofShards),
       peerWaitMs: settings.readyPeerWait,
       awaitsAll: this.#isRestored && !settings.restoredDangerouslyServeAtOnce,
@@ -343,25 +342,12 @@ class Server {
   }
 
   #makeActivity(): ActivityPart {
-    const sampled = {
-      registry: this.#metrics.registry,
+    return new ActivityPart({
       clock: this.#clock,
       takeCommands: () => this.#protocols.takeCommands(),
-    }
-    return new ActivityPart({ ...sampled, places: this.#places, throttle: this.#throttle, opened: () => this.#opened })
-  }
-
-  #makeMetrics(): Metrics {
-    const { members, store } = this.#places
-    return new Metrics({
-      region: this.#config.settings.region,
-      version: VERSION,
-      regions: () => this.#regions.members.list().length + 1,
-      directory: members === undefined ? undefined : store,
-      clients: () => this.#door.listener?.status(),
-      certificates: () => this.#certificates(),
-      isReady: () => this.#opened.readiness.reasons().length === 0,
-      unauthenticated: () => this.#unauthenticated(),
+      places: this.#places,
+      throttle: this.#throttle,
+      opened: () => this.#opened,
     })
   }
 

@@ -1,10 +1,10 @@
 /** Warnings about the settings when a server starts. */
 import { readText } from '@sojourn/net'
+import { givenMemory } from '@sojourn/region/admin'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
 import { bareText } from './config/sources.js'
 import { exposureOf, isThere, OTHERS } from './files.js'
-import { givenMemory } from './given-memory.js'
 import type { Logger } from './log.js'
 import { describeMemory, memoryNeed, memoryShortages } from './memory.js'
 import { NOBODY_KNOWS } from './readiness.js'

@@ -20,14 +20,15 @@ import { Prng } from './prng.js'
 
 const STEPS = 10
 const BASE = { region: 'eu', fsync: 'never' } as const
+const REGION = { ...BASE, expectEmpty: true }
 
 /** Each gets the path that a user would give it. */
 const WAYS = {
   replica: (location: string) => openReplica({ ...BASE, location }),
-  app: (location: string, shards?: number) => openRegion({ ...BASE, location, shards }),
+  app: (location: string, shards?: number) => openRegion({ ...REGION, location, shards }),
   command: (location: string) => visitRegion({ ...BASE, location }),
   server: (data: string, shards?: number) =>
-    hostRegion({ ...BASE, location: placesIn(data).store, shards }, { awaitsRestored: true }),
+    hostRegion({ ...REGION, location: placesIn(data).store, shards }, { awaitsRestored: true }),
 }
 type Way = keyof typeof WAYS
 

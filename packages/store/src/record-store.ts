@@ -340,10 +340,10 @@ export class RecordStore {
   }
 
   /** Stores the expiry state of a record and the time of its next check. Returns true if its expiry is new. */
-  lookAgain(key: SessionKey, record: SessionRecord, now: number, at: number): boolean {
+  lookAgain(key: SessionKey, record: SessionRecord | undefined, now: number, at: number): boolean {
     const known = this.#index.get(key)
-    const isExpired = record.kind === 'live' && expiresAt(record) <= now
-    this.#index.markPassed(key, isExpired, dueAt(record) <= now)
+    const isExpired = record?.kind === 'live' && expiresAt(record) <= now
+    this.#index.markPassed(key, isExpired, record !== undefined && dueAt(record) <= now)
     this.#index.setDue(key, at)
     return isExpired && known?.isExpired === false
   }

@@ -7,6 +7,7 @@ import { writeWhole } from './small-files.js'
 
 /** A line of JSON with the region and the CRC-32 of its name. */
 export const MARKER = 'region'
+const DIVIDED = ' (divided into shards, which only openRegion opens)'
 
 /**
  * A store continues its earlier feeds. If it were opened as another region, third regions would discard the feed that
@@ -47,8 +48,24 @@ export const refuseForeign = (directory: string, region: string): void => {
  */
 export const markDivided = (directory: string, region: string, writer: string): void => {
   const path = join(directory, MARKER)
-  const name = `${region} (divided into shards, which only openRegion opens)`
+  const name = `${region}${DIVIDED}`
   if (read(path) !== name) write(path, name, writer)
+}
+
+/**
+ * The name of the region in a directory; undefined if it has none.
+ * @example regionIn('./data/eu') // 'eu'
+ * @throws STORE_FAILED
+ */
+export const regionIn = (directory: string): string | undefined => {
+  const path = join(directory, MARKER)
+  try {
+    const name = read(path)
+    return name && bareName(name.replace(DIVIDED, ''))
+  } catch (cause) {
+    if (['ENOTDIR', 'EISDIR'].includes((cause as NodeJS.ErrnoException).code!)) return undefined
+    throw new SojournError('STORE_FAILED', `${path} cannot be read (${(cause as Error).message})`, { cause })
+  }
 }
 
 /** Earlier versions included the quotes and spaces of an env file in the name. */

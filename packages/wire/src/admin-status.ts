@@ -245,11 +245,15 @@ const protocols = struct({
   lateWrites: count,
 })
 
+/** A process that is no server: an app, or a command that runs the shards while no app does. */
+const role = maybe(word('app', 'command'))
+
 const server = struct({
   /** Random, and new at each start. */
   id: text(),
   /** The name of its machine, and the number of its process. */
   host: text(),
+  role,
   version: text(),
   ready: flag,
   reasons: list(text()),
@@ -265,6 +269,7 @@ const server = struct({
 
 export const adminStatus = struct({
   region: text(),
+  role,
   /** The version of the build. */
   version: text(),
   ready: flag,
@@ -278,7 +283,7 @@ export const adminStatus = struct({
   replica,
   /** The number of shards. Undefined if there is only one. */
   shards: maybe(count),
-  /** The servers of the region that answer. Undefined if there is only one. */
+  /** The servers and apps of the region that answer. Undefined if there is only one. */
   servers: maybe(list(server)),
   /** Undefined if there is no client listener, or not yet. */
   clients: maybe(clients),

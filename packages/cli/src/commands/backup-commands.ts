@@ -1,19 +1,18 @@
 /** Commands for backups. */
 import { refuseOption } from '@sojourn/core/internal'
 import { loadPart } from '@sojourn/server/parts'
-import { ADMIN_FLAGS, clientsOf } from '../admin-flags.js'
+import { adminCommand } from '../admin-command.js'
 import { AgeIdentities, AgeRecipients } from '../age.js'
 import { backUp } from '../backup.js'
 import { command } from '../command.js'
 import { JSON_FLAG, QUIET_FLAG, text, texts } from '../flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../settings-flags.js'
 
-export const backup = command({
+export const backup = adminCommand({
   name: 'backup',
-  about: 'Back up a running region to a file',
+  about: 'Back up a region to a file',
   arguments: [{ name: 'file', about: 'The file to write, which must not exist yet', files: 'file' }],
   flags: {
-    ...ADMIN_FLAGS,
     ...QUIET_FLAG,
     ageRecipient: texts(
       { about: 'A public key of age: only its identity opens the backup. The flag can be given several times' },
@@ -25,10 +24,10 @@ export const backup = command({
     line: 'sojourn backup eu.backup',
     does: 'The command copies the region, reads the file back, and then gives it its name',
   },
-  async run({ args, flags, env, out }) {
+  async run({ args, flags, out }, [client]) {
     const recipients = await AgeRecipients.of(flags.ageRecipient, flags.ageRecipientsFile)
     const options = { file: args[0]!, recipients, isJson: flags.json, isQuiet: flags.quiet }
-    return backUp(clientsOf({ flags, env })[0], options, out)
+    return backUp(client, options, out)
   },
 })
 

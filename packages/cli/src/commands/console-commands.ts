@@ -1,28 +1,32 @@
 /** Commands that show the console's figures and explanations in a terminal. */
 
-import type { AdminAnswer } from '@sojourn/wire'
+import { pointerFault, refuseOption, systemPause } from '@sojourn/core/internal'
 import { activityText, historyText } from '../activity.js'
+import { adminCommand, atLocations } from '../admin-command.js'
 import { ADMIN_FLAGS, clientsOf } from '../admin-flags.js'
-import type { Paint } from '../colour.js'
-import { type Call, command } from '../command.js'
+import { command } from '../command.js'
 import { EXIT } from '../exit-codes.js'
+import { count, refused, text } from '../flags.js'
+import { LOCATION_FLAGS } from '../location-flags.js'
 import { inspectSession } from '../session.js'
 
-const showing =
-  <N extends 'activity' | 'history'>(name: N, textOf: (answer: AdminAnswer<N>, paint: Paint) => string) =>
-  async ({ flags, env, out }: Call<typeof ADMIN_FLAGS>): Promise<number> => {
-    const answer = await clientsOf({ flags, env })[0].ask<'activity' | 'history'>(name, {})
-    if (flags.json) out.json(answer)
-    else out.text(textOf(answer as AdminAnswer<N>, out.paint))
-    return EXIT.ok
-  }
+/** An app samples its calls only since it was asked. Milliseconds. */
+const MEASURE_MS = 3_500
 
-export const activity = command({
+export const activity = adminCommand({
   name: 'activity',
   about: 'Show rate and latency by call, memory and disk',
-  flags: ADMIN_FLAGS,
+  flags: {},
   example: { line: 'sojourn activity', does: 'A table shows each call that the region answered in the last minute' },
-  run: showing('activity', activityText),
+  more: '\nAn app measures its calls from the first question on, so the first table covers three seconds.',
+  async run({ flags, out }, [client]) {
+    let answer = await client.ask('activity', {})
+    if (answer.samples.length === 0 && (flags.location || flags.locationFile))
+      answer = await systemPause(MEASURE_MS).then(() => client.ask('activity', {}))
+    if (flags.json) out.json(answer)
+    else out.text(activityText(answer, out.paint))
+    return EXIT.ok
+  },
 })
 
 export const history = command({
@@ -30,15 +34,55 @@ export const history = command({
   about: 'Compare a day of sessions with last week',
   flags: ADMIN_FLAGS,
   example: { line: 'sojourn history', does: 'A table shows live, created, ended and expired sessions of 24 hours' },
-  run: showing('history', historyText),
+  async run({ flags, env, out }) {
+    const answer = await clientsOf({ flags, env })[0].ask('history', {})
+    if (flags.json) out.json(answer)
+    else out.text(historyText(answer, out.paint))
+    return EXIT.ok
+  },
 })
 
-export const inspect = command({
+const { caFile, certFile, keyFile } = ADMIN_FLAGS
+
+export const webConsole = command({
+  name: 'console',
+  about: 'Serve the console for a region inside an app',
+  flags: {
+    ...LOCATION_FLAGS,
+    port: count({ about: 'The port on 127.0.0.1 (default: a free one)' }, 65_535),
+    showData: text({ about: 'The fields of session data to show, such as /cart,/locale' }, '<pointers>'),
+    caFile,
+    certFile,
+    keyFile,
+  },
+  example: {
+    line: 'sojourn console --location ./data/eu',
+    does: 'The command prints a link that signs in once, and serves the console until Ctrl-C',
+  },
+  run: (call) =>
+    atLocations(call, async (clients) => {
+      const { flags, out } = call
+      if (clients.length === 0)
+        refuseOption(
+          'location',
+          'give the directory or database of the app. A server has its console at /console/ on its admin port',
+        )
+      const wrong = flags.showData?.split(',').find((pointer) => pointerFault(pointer.trim()))
+      if (wrong !== undefined) throw refused('--show-data', wrong, 'JSON pointers, such as /cart,/locale')
+      const { serveConsole } = await import('@sojourn/server')
+      const join = async () => (await Promise.all(clients.map((client) => client.join())))[0]!
+      const { link } = await serveConsole(join, flags.port ?? 0, (error) => out.aside(`sojourn: ${error}`))
+      out.aside('This link signs in once. Ctrl-C stops the console.')
+      out.text(link)
+      return new Promise<never>(() => {})
+    }),
+})
+
+export const inspect = adminCommand({
   name: 'inspect',
   about: 'Show a session by its handle, or why it ended',
   arguments: [{ name: 'handle', about: 'The handle of the session, from `sojourn sessions` or an event' }],
-  flags: ADMIN_FLAGS,
+  flags: {},
   example: { line: 'sojourn inspect "$HANDLE"', does: 'The command says when and why the session ended or expired' },
-  run: ({ args, flags, env, out }) =>
-    inspectSession(clientsOf({ flags, env })[0], args[0]!.trim().toLowerCase(), flags.json, out),
+  run: ({ args, flags, out }, [client]) => inspectSession(client, args[0]!.trim().toLowerCase(), flags.json, out),
 })

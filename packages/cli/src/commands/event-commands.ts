@@ -1,28 +1,27 @@
 /** Commands for durable events. */
-import { ADMIN_FLAGS, clientsOf } from '../admin-flags.js'
-import { command, type Group } from '../command.js'
+import { adminCommand } from '../admin-command.js'
+import type { Group } from '../command.js'
 import { text } from '../flags.js'
 import { snapshot } from './snapshot-command.js'
 
 const FROM = 'The position of an event, a time such as 2026-12-24T18:00:00Z, a duration ago such as 15m, or start'
 const TYPES = { types: text({ about: 'Only these types, separated by commas, such as ended,expired' }, '<types>') }
 
-const tail = command({
+const tail = adminCommand({
   name: 'tail',
   about: 'Show events as they happen',
-  flags: { ...ADMIN_FLAGS, from: text({ about: FROM, default: 'now' }, '<position|time>'), ...TYPES },
+  flags: { from: text({ about: FROM, default: 'now' }, '<position|time>'), ...TYPES },
   example: { line: 'sojourn events tail --types elevated,ended', does: 'A line appears for each login and each end' },
-  async run({ flags, env, out }) {
+  async run({ flags, out }, [client]) {
     const { tailEvents } = await import('../events.js')
-    return tailEvents(clientsOf({ flags, env })[0], flags, out)
+    return tailEvents(client, flags, out)
   },
 })
 
-const replay = command({
+const replay = adminCommand({
   name: 'replay',
   about: 'Send past events again',
   flags: {
-    ...ADMIN_FLAGS,
     from: text({ about: FROM }, '<position|time>'),
     sink: text(
       { about: "The name of one of the server's sinks, or the URL of another (default: standard output)" },
@@ -34,9 +33,9 @@ const replay = command({
     line: 'sojourn events replay --from 2h --sink kafka',
     does: 'The sink named kafka gets the events of the last two hours again, with the same ids',
   },
-  async run({ flags, env, out }) {
+  async run({ flags, out }, [client]) {
     const { replayEvents } = await import('../events.js')
-    return replayEvents(clientsOf({ flags, env })[0], flags, out)
+    return replayEvents(client, flags, out)
   },
 })
 

@@ -1,5 +1,6 @@
 /** Commands for regions. */
 import { SojournError } from '@sojourn/core/internal'
+import { adminCommand } from '../admin-command.js'
 import { ADMIN_FLAGS, clientsOf, REAL_TIME } from '../admin-flags.js'
 import { command } from '../command.js'
 import { count, duration, QUIET_FLAG, text, toggle } from '../flags.js'
@@ -7,49 +8,42 @@ import { changeRegions } from '../region.js'
 import { showStatus, showTop } from '../status.js'
 import { verify } from '../verify.js'
 
-export const status = command({
+export const status = adminCommand({
   name: 'status',
   about: 'Show the regions, their links and lags',
   flags: {
-    ...ADMIN_FLAGS,
     watch: toggle('Refresh the status until Ctrl-C'),
     interval: duration({ about: 'With --watch, how often to refresh', default: '2s' }),
     times: count({ about: 'With --watch, how many times to refresh (default: until Ctrl-C)' }),
   },
   example: { line: 'sojourn status --watch', does: 'A live table shows each region, and each link with its lag' },
-  run: ({ flags, env, out }) => {
+  run: ({ flags, out }, clients) => {
     if (flags.times !== undefined && !flags.watch)
       throw new SojournError('INVALID_OPTION', '--times needs --watch. Give both, or neither', {
         option: 'times',
       })
     const times = flags.watch ? flags.times : 1
     const options = { isJson: flags.json, intervalMs: flags.interval, times, ...REAL_TIME }
-    return showStatus(clientsOf({ flags, env }), options, out)
+    return showStatus(clients, options, out)
   },
 })
 
-export const top = command({
+export const top = adminCommand({
   name: 'top',
   about: 'Show calls, errors and traffic per second',
   flags: {
-    ...ADMIN_FLAGS,
     interval: duration({ about: 'How often', default: '1s' }),
     times: count({ about: 'How many times to refresh (default: until Ctrl-C)' }),
   },
   example: { line: 'sojourn top --times 1', does: 'One table shows calls, errors and bytes of the next second' },
-  run: ({ flags, env, out }) =>
-    showTop(
-      clientsOf({ flags, env }),
-      { isJson: flags.json, intervalMs: flags.interval, times: flags.times, ...REAL_TIME },
-      out,
-    ),
+  run: ({ flags, out }, clients) =>
+    showTop(clients, { isJson: flags.json, intervalMs: flags.interval, times: flags.times, ...REAL_TIME }, out),
 })
 
-export const verifying = command({
+export const verifying = adminCommand({
   name: 'verify',
   about: 'Compare the records of all regions',
   flags: {
-    ...ADMIN_FLAGS,
     ...QUIET_FLAG,
     wait: duration({ about: 'How long to wait for commits in flight before a difference counts', default: '10s' }),
     repair: toggle('First make every region compare all keys with its peers and repair the records that differ'),
@@ -58,10 +52,10 @@ export const verifying = command({
     line: 'sojourn verify --repair',
     does: 'The regions repair records that differ. The command exits with 0 once all hold the same',
   },
-  run: ({ flags, env, out }) => {
+  run: ({ flags, out }, clients) => {
     const { wait, repair, json, quiet } = flags
     const options = { waitMs: wait, repair, isJson: json, isQuiet: quiet, ...REAL_TIME }
-    return verify(clientsOf({ flags, env }), options, out)
+    return verify(clients, options, out)
   },
 })
 

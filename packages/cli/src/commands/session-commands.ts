@@ -2,8 +2,8 @@
 
 import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS, SojournError } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS, RECENT_SESSIONS } from '@sojourn/wire'
-import { ADMIN_FLAGS, clientsOf } from '../admin-flags.js'
-import { type Call, type Command, command, flagName } from '../command.js'
+import { adminCommand } from '../admin-command.js'
+import { type Call, type Command, flagName } from '../command.js'
 import { endAll, endHandle, endSubject } from '../ends.js'
 import { choice, count, duration, handle, handles, level, QUIET_FLAG, secretText, text, toggle } from '../flags.js'
 import { listRecent } from '../recent-sessions.js'
@@ -36,39 +36,38 @@ const readId = (given: string, input: Call['input']): Promise<string> =>
 export const readSubject = (given: string, input: Call['input']): Promise<string> =>
   givenOrRead(given, input, { what: 'subject', option: 'subject', maxChars: MAX_SUBJECT_CHARS })
 
-export const get = command({
+export const get = adminCommand({
   name: 'get',
   about: 'Show a session',
   arguments: [ID],
-  flags: { ...ADMIN_FLAGS, read: level({ about: 'How many regions to ask: local, majority, all, or a number' }) },
+  flags: { read: level({ about: 'How many regions to ask: local, majority, all, or a number' }) },
   example: exampleOf('get', 'The command shows the data of the session, whose it is, and when it expires'),
   more: ID_MORE,
-  run: async ({ args, flags, env, input, out }) => {
+  run: async ({ args, flags, input, out }, [client]) => {
     const id = await readId(args[0]!, input)
-    return callSession(clientsOf({ flags, env })[0], { call: 'get', id, level: flags.read }, flags.json, out)
+    return callSession(client, { call: 'get', id, level: flags.read }, flags.json, out)
   },
 })
 
 const WRITE = { write: level({ about: 'How many regions must hold the write: local, majority, all, or a number' }) }
 
-export const touch = command({
+export const touch = adminCommand({
   name: 'touch',
   about: 'Renew the idle deadline of a session',
   arguments: [ID],
-  flags: { ...ADMIN_FLAGS, ...WRITE },
+  flags: { ...WRITE },
   example: exampleOf('touch', 'The session lives for another idle timeout'),
   more: ID_MORE,
-  run: async ({ args, flags, env, input, out }) => {
+  run: async ({ args, flags, input, out }, [client]) => {
     const id = await readId(args[0]!, input)
-    return callSession(clientsOf({ flags, env })[0], { call: 'touch', id, level: flags.write }, flags.json, out)
+    return callSession(client, { call: 'touch', id, level: flags.write }, flags.json, out)
   },
 })
 
-export const sessions = command({
+export const sessions = adminCommand({
   name: 'sessions',
   about: 'List the sessions of a subject, or the recent ones',
   flags: {
-    ...ADMIN_FLAGS,
     ...SUBJECT,
     recent: toggle('List a page of the sessions that were written last'),
     limit: count(
@@ -82,19 +81,18 @@ export const sessions = command({
     does: 'A table shows handle, device, times and region of each session of the user',
   },
   more: SUBJECT_MORE,
-  run: async ({ flags, env, input, out }) => {
+  run: async ({ flags, input, out }, [client]) => {
     const { recent, before, limit } = flags
     if (recent && flags.subject !== undefined) throw refused('recent', 'give --subject or --recent, not both')
-    if (recent) return listRecent(clientsOf({ flags, env })[0], { before, limit }, flags.json, out)
+    if (recent) return listRecent(client, { before, limit }, flags.json, out)
     if (before !== undefined || limit !== undefined) throw refused('recent', '--before and --limit need --recent')
     if (flags.subject === undefined)
       throw refused('subject', '--subject is not given. Give whose sessions to list, or --recent')
-    return listSessions(clientsOf({ flags, env })[0], await readSubject(flags.subject, input), flags.json, out)
+    return listSessions(client, await readSubject(flags.subject, input), flags.json, out)
   },
 })
 
 const END_FLAGS = {
-  ...ADMIN_FLAGS,
   ...SUBJECT,
   except: handles({ about: 'With --subject, handles of sessions that live on, separated by commas' }),
   handle: handle({ about: 'The handle of the session, which `sojourn sessions` lists' }),
@@ -122,7 +120,7 @@ const targetOf = ({ args, flags }: Call<typeof END_FLAGS>): 'id' | 'subject' | '
   return target
 }
 
-export const end: Command = command({
+export const end: Command = adminCommand({
   name: 'end',
   about: 'Log out a session, a subject, or everybody',
   arguments: [{ ...ID, isOptional: true }],
@@ -136,12 +134,11 @@ The end of a subject, a handle or all gives a receipt: how many sessions ended i
 The command ends with 1 where a region does not hold it yet, or where no session has the id or the handle.
 ${ID_MORE.trimStart()}
 ${SUBJECT_MORE.trimStart()}`,
-  run: async (call) => {
+  run: async (call, [client]) => {
     const target = targetOf(call)
-    const { args, flags, env, input, out } = call
+    const { args, flags, input, out } = call
     const { json, write, reason, except } = flags
     const options = { isJson: json, isQuiet: flags.quiet, waitMs: flags.wait }
-    const [client] = clientsOf({ flags, env })
     if (target === 'subject') {
       const subject = await readSubject(flags.subject!, input)
       return endSubject(client, { subject, except, write, reason }, options, out)

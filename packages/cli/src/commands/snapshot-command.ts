@@ -2,16 +2,14 @@
 import { refuseOption, SojournError, systemClock } from '@sojourn/core/internal'
 import { kafkaSink } from '@sojourn/events'
 import { decodeBackup, stateEventsOf } from '@sojourn/server/parts'
-import { ADMIN_FLAGS, clientsOf } from '../admin-flags.js'
-import { command } from '../command.js'
+import { adminCommand } from '../admin-command.js'
 import { EXIT } from '../exit-codes.js'
 import { QUIET_FLAG, text } from '../flags.js'
 
-export const snapshot = command({
+export const snapshot = adminCommand({
   name: 'snapshot',
   about: 'Copy all sessions into a compacted Kafka topic',
   flags: {
-    ...ADMIN_FLAGS,
     sink: text({ about: 'The topic. It gets all session data unencrypted, also from an encrypted region' }, '<url>'),
     ...QUIET_FLAG,
   },
@@ -19,10 +17,9 @@ export const snapshot = command({
     line: 'sojourn events snapshot --sink kafka://broker:9092/session-state',
     does: '`sojourn restore --from` can create a region from the topic',
   },
-  async run({ flags, env, out }) {
+  async run({ flags, out }, [client]) {
     const url = flags.sink ?? refuseOption('sink', 'give --sink kafka://broker:9092/topic')
     const sink = kafkaSink({ url, records: true })
-    const [client] = clientsOf({ flags, env })
     const { region } = await client.ask('status', {})
     const progress = out.progress(flags.quiet)
     const counts = { live: 0, expired: 0, ended: 0 }

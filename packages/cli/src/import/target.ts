@@ -4,7 +4,10 @@ import { loadPart } from '@sojourn/server/parts'
 import { credentialsOf } from '../admin-client.js'
 import { ADMIN_FLAGS } from '../admin-flags.js'
 import type { Call } from '../command.js'
+import { actAsOwner } from '../directory-owner.js'
 import { directory, duration, text } from '../flags.js'
+import { secretsOf } from '../location-client.js'
+import { nameFlag, SECRET_FLAGS } from '../location-flags.js'
 import { configInput, SETTING_FLAGS } from '../settings-flags.js'
 
 const { tokenFile, caFile, certFile, keyFile } = ADMIN_FLAGS
@@ -16,11 +19,11 @@ export const TARGET_FLAGS = {
   certFile,
   keyFile,
   location: directory({
-    about: 'Instead of --url: the directory that an app opens with openRegion, also while it runs',
+    about: 'Instead of --url: the directory or database that an app opens, also while it runs',
   }),
-  region: text({ about: 'With --location: the name of its region [SOJOURN_REGION]' }, '<name>'),
+  region: text({ about: 'With --location: the name of a region that does not exist yet [SOJOURN_REGION]' }, '<name>'),
   maxLifetime: duration({ about: 'With --location: session.maxLifetime of an app that has never opened it' }),
-  encryptionKeysFile: SETTING_FLAGS.encryptionKeysFile!,
+  ...SECRET_FLAGS,
   encryptionActive: SETTING_FLAGS.encryptionActive!,
 }
 
@@ -47,20 +50,23 @@ export const openTarget = async ({ flags, env }: Pick<Call<typeof TARGET_FLAGS>,
     const sessions = await connect({ url, token, tls, timeout: TIMEOUT, whenUnavailable: 'wait' })
     return { sessions, close: () => sessions.close() }
   }
-  const { region, keys } = loadPart(configInput(flags, env))
-  const { notedSession, visitRegion } = await import('@sojourn/region')
-  const subjectKey = env.SOJOURN_SUBJECT_KEY ?? env.SOJOURN_SECRET
+  const { notedSession, regionAt, visitRegion } = await import('@sojourn/region')
   const { maxLifetime } = flags
-  const sessions = await visitRegion({
-    region,
-    location: location!,
-    subjectKey,
-    encryption: keys,
-    ...(maxLifetime !== undefined && { session: { maxLifetime } }),
-  })
-  return {
-    sessions,
-    isLifetimeGuessed: maxLifetime === undefined && sessions.replicas.size > 0 && !(await notedSession(location!)),
-    close: () => sessions.close(),
+  const options = { ...secretsOf({ flags, env }), session: maxLifetime === undefined ? undefined : { maxLifetime } }
+  const restoreUser = actAsOwner(location!)
+  try {
+    // Only a command that names a region may create it.
+    const isNamed =
+      flags.region !== undefined || env.SOJOURN_REGION || env.SOJOURN_CONFIG || !(await regionAt(location!))
+    const { region, keys = options.encryption } = isNamed ? loadPart(configInput(flags, env)) : {}
+    const sessions = await visitRegion({ ...options, encryption: keys, region, location: location! }).catch(nameFlag)
+    return {
+      sessions,
+      isLifetimeGuessed: maxLifetime === undefined && sessions.replicas.size > 0 && !(await notedSession(location!)),
+      close: () => sessions.close().finally(restoreUser),
+    }
+  } catch (error) {
+    restoreUser()
+    throw error
   }
 }

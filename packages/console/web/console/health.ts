@@ -64,7 +64,11 @@ const statusFindings = function* (name: string, status: AdminStatus, now: number
   const { replica, servers, shards = 1 } = status
   const reasons = [...new Set((servers ?? [status]).flatMap(({ reasons }) => reasons))]
   if (reasons.length > 0)
-    yield finding('warn', `${servers ? 'A server of ' : ''}${name} is not ready`, reasons.map(sentence).join(' '))
+    yield finding(
+      'warn',
+      `${servers ? `A ${status.role ? 'process' : 'server'} of ` : ''}${name} is not ready`,
+      reasons.map(sentence).join(' '),
+    )
   if (replica.losses) yield finding('bad', `${name} has lost data`, replica.losses.map(sentence).join(' '))
   if (servers && new Set(servers.flatMap((server) => server.shards)).size < shards)
     yield finding(

@@ -77,6 +77,8 @@ export const Members = ({ regions }: { regions: readonly Region[] }) => {
     setOutcome({ text: `${request.region} was ${request.call === 'add' ? 'added' : 'removed'}.`, missed })
   }
   const home = regions[0]!
+  // The peers of an app are in its options.
+  if (home.status?.role) return null
   const rows = regions.map((region) => ({
     name: region.name,
     state: regionState(region, regions),

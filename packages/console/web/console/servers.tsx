@@ -26,9 +26,9 @@ const ServerTable = ({ status, servers: resources }: Pick<Region, 'servers'> & {
         rows={servers.map((server) => ({ ...resources.find(({ host }) => host === server.host), ...server }))}
         keyOf={({ id }) => id}
         columns={{
-          Server: ({ host, ready }) => (
+          Server: ({ host, role, ready }) => (
             <>
-              {host} {!ready && <Badge tone="warn">not ready</Badge>}
+              {host} {role && <Badge tone="muted">{role}</Badge>} {!ready && <Badge tone="warn">not ready</Badge>}
             </>
           ),
           Shards: (server) => (

@@ -6,7 +6,17 @@ import { request, SIGNED_OUT } from './api.js'
 import { onFields, useTask } from './hooks.js'
 import { Failure } from './parts/blocks.js'
 
-const currentUser = async (): Promise<ConsoleUser | undefined> => (await (await request('user')).json()).user
+/** @returns `isByLink` for the console of `sojourn console`, which takes no tokens */
+const currentUser = async (): Promise<{ user?: ConsoleUser; isByLink?: true }> => (await request('user')).json()
+
+/** Signs in with the code in the address, and removes it from there. */
+const followLink = async (): Promise<void> => {
+  const [, code] = /^#sign-in=([\w-]+)$/.exec(location.hash) ?? []
+  if (code === undefined) return
+  history.replaceState(null, '', location.pathname)
+  // A browser that has used the link before is still signed in.
+  await request('sign-in', { method: 'POST', headers: { authorization: `Bearer ${code}` } }).catch(() => {})
+}
 
 const signIn = async (token: string): Promise<ConsoleUser> => {
   if (!/^[!-~¡-ÿ]+$/.test(token)) throw new Error('this is not a token: it has spaces or special characters')
@@ -14,7 +24,7 @@ const signIn = async (token: string): Promise<ConsoleUser> => {
     if (/^[\w.-]+:(read|write|admin):/.test(token)) error.message += '. Enter only the last part of name:scope:token'
     throw error
   })
-  const user = await currentUser()
+  const { user } = await currentUser()
   if (user) return user
   throw new Error(
     'the token is valid, but the sign-in was not kept. Allow cookies, use HTTPS in Safari, and make a load balancer send each browser to one server',
@@ -57,12 +67,18 @@ export const SignInGate = ({
   children: (user: ConsoleUser, signOut: () => Promise<void>) => ComponentChildren
 }) => {
   const [state, setState] = useState<ConsoleUser | 'checking' | 'out' | 'ended'>(isSecureContext ? 'checking' : 'out')
+  const [isByLink, setByLink] = useState(false)
   useEffect(() => {
-    if (isSecureContext)
-      currentUser().then(
-        (user) => setState(user ?? 'out'),
-        () => setState('out'),
-      )
+    const enter = async () => {
+      await followLink()
+      const { user, isByLink = false } = await currentUser()
+      setByLink(isByLink)
+      return user ?? 'out'
+    }
+    const check = () => enter().then(setState, () => setState('out'))
+    if (isSecureContext) void check()
+    // A new link in the same tab does not load the page again.
+    addEventListener('hashchange', () => location.hash.startsWith('#sign-in=') && check())
     addEventListener(SIGNED_OUT, () => setState((now) => (typeof now === 'object' ? 'ended' : now)))
   }, [])
   if (state === 'checking') return null
@@ -73,7 +89,12 @@ export const SignInGate = ({
       <p class="brand">Sojourn</p>
       <div class="card stack">
         <h1>Sign in to the console</h1>
-        {isSecureContext ? (
+        {isByLink ? (
+          <p class="notice">
+            Open the link that <code>sojourn console</code> has printed. It signs in once, so start the command again
+            for another one. Safari keeps no sign-in without HTTPS.
+          </p>
+        ) : isSecureContext ? (
           <SignInForm hasEnded={state === 'ended'} done={setState} />
         ) : (
           <p class="notice warn">

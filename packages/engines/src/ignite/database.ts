@@ -74,6 +74,10 @@ export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
     return this.#lanes.run(lane, call, timeoutMs).catch((error) => Promise.reject(uncertain(error)))
   }
 
+  async find(): Promise<RegionNote | undefined> {
+    return parsed<RegionNote>((await this.#read('reads', ['region']))[0])
+  }
+
   async prepare(wanted: RegionNote): Promise<RegionNote> {
     await this.#lanes.run('reads', (connection) => this.#cache.prepare(connection))
     return this.#transact('reads', async (read, changes) => {

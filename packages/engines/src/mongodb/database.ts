@@ -71,6 +71,11 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
     return this.#lanes.run(lane, (session, isRepeat) => session.guard(call(session, isRepeat), isRepeat), timeoutMs)
   }
 
+  async find(): Promise<RegionNote | undefined> {
+    const note = await this.#run('reads', (session) => notes(session).findOne({ _id: 'region' }))
+    return note ? JSON.parse(note.text) : undefined
+  }
+
   prepare(wanted: RegionNote): Promise<RegionNote> {
     return this.#run('reads', async (session) => {
       const read = () => notes(session).findOne({ _id: 'region' })

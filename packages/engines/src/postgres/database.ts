@@ -12,7 +12,7 @@ import { PostgresLeases } from './leases.js'
 import { nameOf, type PostgresLocation } from './location.js'
 import type { PostgresSettings } from './options.js'
 import { packed } from './packed.js'
-import { prepareTables } from './schema.js'
+import { findRegion, prepareTables } from './schema.js'
 import { PostgresSession } from './session.js'
 import { JOURNAL, ROWS, type Statement, type Statements, statementsFor } from './statements.js'
 import { type Tables, tablesOf } from './tables.js'
@@ -63,6 +63,10 @@ export class PostgresDatabase implements Database {
 
   #query<R extends object>(lane: Lane, statement: Statement, values: readonly unknown[]): Promise<R[]> {
     return this.#lanes.run(lane, (session) => session.query<R>(statement, values))
+  }
+
+  find(): Promise<RegionNote | undefined> {
+    return this.#lanes.run('reads', (session) => findRegion(session, this.#tables))
   }
 
   prepare(wanted: RegionNote): Promise<RegionNote> {

@@ -67,9 +67,15 @@ export const prepareTables = async (
   // Other roles may depend on their rights to existing tables.
   const privacy = found!.any ? '' : makePrivate(TABLES.map((name) => tables[name]))
   if (!found!.all) await session.execute(creation(tables, isSchemaMissing, wanted, session.timeline) + privacy)
-  const [note] = await session.query<RegionNote>(
-    { text: `select format, region, shards, server from ${tables.region}` },
-    [],
-  )
-  return note!
+  return (await noteIn(session, tables))!
+}
+
+const noteIn = async (session: PostgresSession, { region }: Tables): Promise<RegionNote | undefined> =>
+  (await session.query<RegionNote>({ text: `select format, region, shards, server from ${region}` }, []))[0]
+
+/** Undefined if the tables do not exist. @throws STORE_FAILED */
+export const findRegion = async (session: PostgresSession, tables: Tables): Promise<RegionNote | undefined> => {
+  const text = 'select to_regclass($1) is not null as any'
+  const [found] = await session.query<{ any: boolean }>({ text }, [tables.region])
+  return found!.any ? noteIn(session, tables) : undefined
 }

@@ -48,6 +48,11 @@ export class RedisDatabase implements Database, HeartbeatStore<Opening> {
     return result as T
   }
 
+  async find(): Promise<RegionNote | undefined> {
+    const note = await this.#run<Buffer | null>('reads', SCRIPTS.find, 'region', [])
+    return note ? JSON.parse(`${note}`) : undefined
+  }
+
   async prepare(wanted: RegionNote): Promise<RegionNote> {
     this.#note = `${await this.#run('reads', SCRIPTS.prepare, 'region', [JSON.stringify(wanted)])}`
     return JSON.parse(this.#note)

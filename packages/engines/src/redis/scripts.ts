@@ -142,6 +142,7 @@ export const SCRIPTS = {
     for at = 3, #ARGV do call('HDEL', heartbeats, ARGV[at]) end
     return {math.abs(now - call('HGET', notes, 'since')), call('HVALS', heartbeats)}`,
   ),
+  find: script('reads', ['notes'], `return call('HGET', notes, 'region')`),
   readNote: script('reads', ['notes'], `return call('HGET', notes, 'note:' .. ARGV[1])`),
   writeNote: script(
     'writes',

@@ -75,6 +75,8 @@ export interface Database<O extends Opening = Opening> {
   readonly name: string
   readonly leases: Leases<O>
   readonly notes: NonNullable<SharedStorage['notes']>
+  /** The note of the region; undefined if there is none. Creates nothing. */
+  find(): Promise<RegionNote | undefined>
   /** Creates the region unless it exists, and returns the stored note. Many processes may call it at once. */
   prepare(wanted: RegionNote): Promise<RegionNote>
   /** Appends to several shards. Returns the refusal, if any, of each. */

@@ -22,6 +22,9 @@ const RENEWALS = 3
 /** Enough to connect. Shorter leases are only useful in tests. Milliseconds. */
 const MIN_RENEWAL_MS = 500
 
+/** For a connection that joins no region. */
+const NOBODY = { region: '', member: { id: '', address: '' }, shards: undefined, leaseMs: 60_000 }
+
 /** Several addresses are joined with commas, which also separate the hosts of one address. */
 const NEXT_ADDRESS = /,(?=[a-z+]+:\/\/)/i
 
@@ -35,6 +38,15 @@ export const engineOf = <L extends Login & { readonly hosts: readonly Host[] }>(
     const first = parse(location.split(NEXT_ADDRESS)[0]!).hosts.find(({ host }) => !host.startsWith('/'))
     const address = first && (await within(clock, limits.connectTimeoutMs, sourceAddress(first.host, first.port)))
     return address === LATE ? undefined : address
+  },
+
+  async regionAt(location, ports) {
+    const place = parse(location.split(NEXT_ADDRESS)[0]!)
+    const database = await databaseAt(
+      placeOf(place, () => place, limits, ports.clock),
+      { ...NOBODY, ...ports },
+    )
+    return (await database.find().finally(() => database.close()))?.region
   },
 
   async connect(location, options) {

@@ -61,11 +61,16 @@ const CONFLICTS = {
 /** A guest is reported after this time, when the app has its listeners and a passing difference is over. */
 const REPORT_AFTER_MS = 2_000
 
+/** How long an app may take to restart. */
+const RESTART_MS = 5_000
+
 export interface GuestsOptions {
   /** Those of this process. */
   readonly marks: Marks
   /** True if the processes recognise each other by their secret. */
   readonly needsSecret: boolean
+  /** True for a command that gives an app time to restart, before it takes its shards. */
+  readonly isPatient?: boolean
   readonly clock: Clock
   readonly failed: (error: unknown) => void
 }
@@ -80,6 +85,8 @@ export class Guests implements FormatHost {
   #members: readonly Member[] = []
   /** True if a shard has the newest format. */
   #isReached = false
+  /** When a roster last had an app, monotonic. */
+  #appSeenAt = Number.NEGATIVE_INFINITY
 
   constructor(options: GuestsOptions) {
     this.#options = options
@@ -90,7 +97,7 @@ export class Guests implements FormatHost {
     const { marks, needsSecret } = this.#options
     this.#members = listed.members
     const ruling = rulingIn(listed, needsSecret)
-    const hasApp = !listed.members.every(isCommand)
+    const hasApp = this.#hasApp(listed)
     const runs = (member: Member) =>
       isCommand(member) ? !hasApp : marksIn(member) === undefined || ruling?.ids.includes(member.id) === true
     const differs = marks.role === 'app' && ruling !== undefined && differences(marks, ruling.marks).length > 0
@@ -109,6 +116,13 @@ export class Guests implements FormatHost {
       runners: among((member) => runs(member) && !(this.#isReached && formatOf(member) === undefined)),
       isGuest: isApp ? differs : hasApp,
     }
+  }
+
+  #hasApp({ members }: Roster): boolean {
+    const { isPatient, clock } = this.#options
+    if (members.every(isCommand)) return isPatient === true && clock.monotonic() < this.#appSeenAt + RESTART_MS
+    this.#appSeenAt = clock.monotonic()
+    return true
   }
 
   obstacle(): string | undefined {

@@ -28,6 +28,8 @@ export const changedIn = (session: SharedSettings['session']): SharedSettings['s
   return Object.fromEntries(Object.entries(session).filter(([name, value]) => textOf(value) !== textOf(defaults[name])))
 }
 
+export const markOf = (value: unknown): string => hash('sha256', `setting ${textOf(value)}`).slice(0, MARK_DIGITS)
+
 export const marksOf = (settings: SharedSettings, isCommand: boolean): Marks => {
   if (isCommand) return { role: 'command' }
   const { secret, acceptedSecret, subjectKey = secret, encryption, session, sinks } = settings
@@ -36,7 +38,6 @@ export const marksOf = (settings: SharedSettings, isCommand: boolean): Marks => 
     ...Object.entries({ secret, acceptedSecret, subjectKey, encryption: encryption && true, events: sinks }),
     ...Object.entries(changedIn(session)).map(([name, value]) => [`session.${name}`, value] as const),
   ]
-  const markOf = (value: unknown) => hash('sha256', `setting ${textOf(value)}`).slice(0, MARK_DIGITS)
   const marks = values.flatMap(([name, value]) => (value === undefined ? [] : [[name, markOf(value)]]))
   return { role: 'app', ...Object.fromEntries(marks) }
 }

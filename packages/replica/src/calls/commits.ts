@@ -192,6 +192,7 @@ export class Commits {
   #visible<T extends object>(id: string, resolved: ResolvedId, entry: Reading | undefined): Session<T> | undefined {
     const now = this.#runtime.settings.ports.clock.now()
     const isShown = entry?.state === 'held' && isVisible(entry.record, now)
+    if (!isShown && entry?.state !== 'held') this.#runtime.settings.host?.missed(id)
     return isShown && this.opens(resolved, entry.record, now) ? this.session<T>(id, resolved.key, entry) : undefined
   }
 

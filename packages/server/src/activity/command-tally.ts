@@ -1,6 +1,7 @@
 /** Counts the commands of one listener between two samples. A Prometheus histogram would slow down pipelined reads. */
+
+import { REQUEST_BUCKETS } from '@sojourn/region/admin'
 import type { ActivitySample } from '@sojourn/wire'
-import { REQUEST_BUCKETS } from '../metrics.js'
 
 interface Figures {
   count: number

@@ -65,6 +65,17 @@ export interface CallOptions {
   readonly failed: (error: unknown) => void
 }
 
+/** Encodes the result of a handler. @throws the errors before the first line */
+export const answerCall = async (
+  { answer: kind }: AdminRoute,
+  answer: unknown,
+  options: Parameters<typeof answerEvents>[1],
+): Promise<HttpAnswer> => {
+  if (kind === 'events') return answerEvents(answer as RawAnswers['events'], options)
+  if (typeof kind === 'string') return answer as HttpAnswer
+  return 'line' in kind ? answerLines(answer as AsyncIterable<unknown>, options.failed) : { json: answer }
+}
+
 export class AdminCalls {
   readonly #options: CallOptions
   #streams = 0
@@ -103,18 +114,9 @@ export class AdminCalls {
     }
   }
 
-  async #answer(
-    { answer: kind }: AdminRoute,
-    handle: () => unknown,
-    closed: AbortSignal,
-    check: () => void,
-  ): Promise<HttpAnswer> {
-    const { clock, failed } = this.#options
-    if (kind === 'events') this.#countStream(closed)
-    const answer = await handle()
-    if (kind === 'events') return answerEvents(answer as RawAnswers['events'], { clock, check, failed })
-    if (typeof kind === 'string') return answer as HttpAnswer
-    return 'line' in kind ? answerLines(answer as AsyncIterable<unknown>, failed) : { json: answer }
+  async #answer(route: AdminRoute, handle: () => unknown, closed: AbortSignal, check: () => void): Promise<HttpAnswer> {
+    if (route.answer === 'events') this.#countStream(closed)
+    return answerCall(route, await handle(), { ...this.#options, check })
   }
 
   /** @throws OVERLOADED */

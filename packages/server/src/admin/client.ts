@@ -1,5 +1,4 @@
 /** A client for admin listeners, for commands and for servers that ask other regions. */
-import type { IncomingMessage } from 'node:http'
 import { parseError, SojournError } from '@sojourn/core/internal'
 import { askHttp, MAX_BODY_BYTES, parseJson, readBody, readLines, type TlsOptions } from '@sojourn/net'
 import {
@@ -24,6 +23,8 @@ const STATUS_TIMEOUT_MS = 3_000
 export interface SettingNames {
   readonly address: string
   readonly authorities: string
+  /** Advice for an address at which nothing listens. */
+  readonly noServer?: string | undefined
   /** Undefined if the token is not from a setting. */
   readonly token?: { readonly variable: string; readonly flag: string }
 }
@@ -42,9 +43,17 @@ export class AdminClient {
     this.#names = names
   }
 
+  /** For messages. */
+  get name(): string {
+    return this.url.origin
+  }
+
+  /** For clients that keep something open between their calls. */
+  async close(): Promise<void> {}
+
   /** A client for another region with the same token and certificates. */
   at(url: string): AdminClient {
-    return new AdminClient(new URL(url), this.#token, this.#credentials, this.#names)
+    return new AdminClient(new URL(url), this.#token, this.#credentials, { ...this.#names, noServer: undefined })
   }
 
   /**
@@ -71,7 +80,7 @@ export class AdminClient {
     const { path, answer: shape } = ADMIN_ROUTES[name]
     for await (const text of readLines(await this.open(name, request), maxBytes)) {
       const line = parseJson(text, 'a line of the answer')
-      if (adminError.fault(line) === undefined) throw errorOf(text, this.url, this.#token !== undefined, this.#names)
+      if (adminError.fault(line) === undefined) throw errorOf(text, this.name, this.#token !== undefined, this.#names)
       yield this.#checked(path, shape.line, line) as AdminLine<N>
     }
   }
@@ -80,11 +89,11 @@ export class AdminClient {
     const fault = shape.fault(answer)
     if (fault === undefined) return answer
     const where = [path, ...fault.path].join(' ')
-    throw new SojournError('UNAVAILABLE', `${this.url.origin} answers ${where} with something other than ${fault.give}`)
+    throw new SojournError('UNAVAILABLE', `${this.name} answers ${where} with something other than ${fault.give}`)
   }
 
   /** Returns a successful answer with an unread body. @throws UNAVAILABLE, or the region's error */
-  async open<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<IncomingMessage> {
+  async open<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AsyncIterable<Buffer>> {
     const { url } = this
     const { method } = ADMIN_ROUTES[name]
     const answer = await askHttp(url, {
@@ -99,7 +108,7 @@ export class AdminClient {
       throw new SojournError('UNAVAILABLE', `${why}${adviceFor(cause.code ?? '', url, this.#names)}`, { cause })
     })
     if (answer.statusCode === 200) return answer
-    throw errorOf(await readBody(answer, MAX_BODY_BYTES), url, this.#token !== undefined, this.#names)
+    throw errorOf(await readBody(answer, MAX_BODY_BYTES), this.name, this.#token !== undefined, this.#names)
   }
 }
 
@@ -107,6 +116,7 @@ export class AdminClient {
 const adviceFor = (code: string, { protocol }: URL, names: SettingNames): string => {
   if (/^(UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|CERT_)/.test(code))
     return `. Its certificate is not trusted here: give ${names.authorities}`
+  if (code === 'ECONNREFUSED' && names.noServer) return `. ${names.noServer}`
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return `. Its certificate has another name: use that one in ${names.address}`
   if (protocol === 'https:' && /^(EPROTO|ERR_SSL_)/.test(code)) return '. Is it http:// rather than https://?'
@@ -119,7 +129,7 @@ const tokenFault = (hasToken: boolean, { token }: SettingNames): string =>
     ? `does not know the token${token ? ` from ${token.variable} or ${token.flag}` : ''}`
     : `needs a token${token ? `. Set ${token.variable}, or give ${token.flag}` : ''}`
 
-const errorOf = (text: string, { origin }: URL, hasToken: boolean, names: SettingNames): SojournError => {
+const errorOf = (text: string, origin: string, hasToken: boolean, names: SettingNames): SojournError => {
   try {
     const { error } = checkJson(adminError, JSON.parse(text), 'FRAME_INVALID', 'the answer')
     const { code: given, message, ...details } = error

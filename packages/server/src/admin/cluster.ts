@@ -2,7 +2,6 @@
 import { type Clock, isSojournError, messageOf, SojournError, sleep } from '@sojourn/core/internal'
 import type { TlsOptions } from '@sojourn/net'
 import type { AdminAnswer, AdminRequest, Member, RegionUpdate } from '@sojourn/wire'
-import type { AdminCaller, AdminHandlers } from './calls.js'
 import { AdminClient, type SettingNames } from './client.js'
 import { type AskedRegion, compareRegions, verdictOf } from './compare.js'
 
@@ -10,21 +9,12 @@ const NAMES: SettingNames = { address: 'admin.peers', authorities: 'admin.tls.ca
 /** The default time in which differences may be writes in flight. */
 const VERIFY_WAIT_MS = 10_000
 
-export interface ClusterView {
-  readonly region: string
-  readonly handlers: AdminHandlers
-  readonly members: readonly Member[]
-  readonly tls: TlsOptions
-}
-
-/** This region first. Each other region checks the token itself. */
-export const regionsFor = ({ region, handlers, members, tls }: ClusterView, caller: AdminCaller): AskedRegion[] => [
-  { region, client: { ask: async (name, request) => handlers[name](request, caller) as never } },
-  ...members.map(({ region, admin }) => ({
+/** Each region checks the token itself. */
+export const otherRegions = (members: readonly Member[], token: string | undefined, tls: TlsOptions): AskedRegion[] =>
+  members.map(({ region, admin }) => ({
     region,
-    client: admin === undefined ? NO_ADDRESS : peer(region, new AdminClient(new URL(admin), caller.token, tls, NAMES)),
-  })),
-]
+    client: admin === undefined ? NO_ADDRESS : peer(region, new AdminClient(new URL(admin), token, tls, NAMES)),
+  }))
 
 /** A refusal by a peer must not look like one by this server, after which the console would sign out. */
 const peer = (region: string, client: AdminClient): AskedRegion['client'] => ({

@@ -1,6 +1,8 @@
 /** The console's part of the admin listener: signing in, and the admin calls with a cookie in place of a token. */
-import type { IncomingHttpHeaders } from 'node:http'
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import { pageAnswer } from '@sojourn/console'
 import { type CloudEvent, SojournError } from '@sojourn/core/internal'
+import type { HttpAnswer } from '@sojourn/net'
 import type { TokenBook } from '@sojourn/region/clients'
 import { ADMIN_ROUTES, CONSOLE_CALLS, type ConsoleUser } from '@sojourn/wire'
 import type { HttpRoute } from '../http-listener.js'
@@ -11,11 +13,22 @@ import type { SignIns } from './sign-ins.js'
 
 const API = '/console/api'
 
+export const NOT_FOUND = {
+  status: 404,
+  json: { error: { code: 'NOT_FOUND', message: 'there is nothing at this path' } },
+}
+
+/** Answers a request that is no call. */
+export const pageOr404 = ({ method, url = '', headers }: IncomingMessage): HttpAnswer =>
+  ((method === 'GET' || method === 'HEAD') && pageAnswer(url, headers['accept-encoding'])) || NOT_FOUND
+
 export interface ConsoleOptions extends Pick<CallOptions, 'called'> {
   readonly region: string
   readonly handlers: AdminHandlers
   readonly tokens: TokenBook
   readonly signIns: SignIns
+  /** For a console that is entered by a link: exchanges its code for a token, once. */
+  readonly redeem?: (code: string) => string | undefined
 }
 
 /**
@@ -40,7 +53,7 @@ const withoutSessionData = async function* (messages: AsyncIterable<ServerSentEv
 }
 
 export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path: string, route: HttpRoute][] => {
-  const { region, tokens, signIns, called } = options
+  const { region, tokens, signIns, called, redeem } = options
   const handlers: AdminHandlers = {
     ...options.handlers,
     events: async (...call) => withoutSessionData(await options.handlers.events(...call)),
@@ -56,7 +69,7 @@ export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path
     '/sign-in': {
       method: 'POST',
       async answer({ headers, socket }) {
-        const { token, bearer } = admitToken(tokens, tokenIn(headers), 'read')
+        const { token, bearer } = admitToken(tokens, redeem ? redeem(tokenIn(headers) ?? '') : tokenIn(headers), 'read')
         called({ call: 'signIn', by: bearer.name, address: socket.remoteAddress })
         return { json: {}, headers: { 'set-cookie': signIns.open(headers, token, bearer.name) } }
       },
@@ -71,7 +84,7 @@ export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path
         const token = signIns.tokenOf(headers)
         const bearer = token === undefined ? undefined : tokens.check(token)
         const user: ConsoleUser | undefined = bearer && { ...bearer, region }
-        return { json: { user } }
+        return { json: { user, isByLink: redeem && true } }
       },
     },
   }

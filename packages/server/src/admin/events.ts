@@ -9,10 +9,9 @@ import {
   nextTurn,
   sleep,
 } from '@sojourn/core/internal'
+import type { ShardCaller } from '@sojourn/region/admin'
 import type { EventPage } from '@sojourn/replica'
 import { type AdminLine, type AdminRequest, type EventPlace, parsePosition, positionText } from '@sojourn/wire'
-import type { ServerCalls } from '../shards/server-calls.js'
-import type { WholeRegion } from '../shards/whole-region.js'
 
 /** The pause of a stream that has reached the end of the journals. */
 const POLL_MS = 200
@@ -23,7 +22,7 @@ const SHARDS_A_STEP = 16
 
 export interface EventsHost {
   readonly region: string
-  readonly whole: WholeRegion<ServerCalls>
+  readonly whole: ShardCaller
   readonly clock: Clock
 }
 

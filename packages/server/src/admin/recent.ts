@@ -1,9 +1,7 @@
 /** Lists the live sessions of all shards in pages, those that were written last first (ADR 51). */
 import { SojournError } from '@sojourn/core/internal'
+import type { LatestSessions, ShardCaller } from '@sojourn/region/admin'
 import { type AdminAnswer, type AdminRequest, RECENT_SESSIONS } from '@sojourn/wire'
-import type { ServerCalls } from '../shards/server-calls.js'
-import type { LatestSessions } from '../shards/shard-calls.js'
-import type { WholeRegion } from '../shards/whole-region.js'
 
 /** A position has a sequence for each shard. The shard's next page begins below it. */
 const SEPARATOR = '-'
@@ -33,7 +31,7 @@ const ranked = (shard: number, { sessions }: LatestSessions) => {
 
 /** @throws INVALID_OPTION, UNAVAILABLE */
 export const recentSessions = async (
-  whole: WholeRegion<ServerCalls>,
+  whole: ShardCaller,
   { before, limit = RECENT_SESSIONS.usual }: AdminRequest<'recent'>,
 ): Promise<AdminAnswer<'recent'>> => {
   const shards = await whole.onShards('latest', [sequencesIn(before, whole.count), limit])

@@ -1,7 +1,8 @@
 /** The file format of backups. */
 import { createHash } from 'node:crypto'
-import { ByteReader, ByteWriter, type Row, SojournError, VERSION } from '@sojourn/core/internal'
+import { ByteWriter, type Row, SojournError, VERSION } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
+import { rowsIn } from '@sojourn/region/admin'
 import { type Encryption, SEAL_BYTES } from '@sojourn/store/keys'
 import { BackupSeal, type SealedAbout, type SealHeader } from './sealing.js'
 
@@ -83,13 +84,6 @@ export const encodeBackup = async function* (
   if (bytes > 0) yield flush()
   yield out(Buffer.concat([be(4, 0), be(8, count), ...(seal ? [seal.end(count)] : [])]))
   yield sum.digest()
-}
-
-/** Encodes rows on their way between processes, as in a chunk. */
-export const encodeRows = (rows: readonly Row[]): Uint8Array => {
-  const chunk = new ByteWriter()
-  for (const [key, value] of rows) chunk.bytes(key).bytes(value)
-  return chunk.finish()
 }
 
 const damaged = (why: string): never => {
@@ -188,14 +182,6 @@ const rowsOf = async function* (taker: Taker, seal?: BackupSeal | 'closed'): Asy
   if (end) opener?.checkEnd(stated, end)
   await checkSum(taker)
   return stated
-}
-
-/** Reads the rows that {@link encodeRows} wrote. @throws STORE_CORRUPT */
-export const rowsIn = (chunk: Uint8Array): Row[] => {
-  const from = new ByteReader(chunk, 'STORE_CORRUPT')
-  const rows: Row[] = []
-  while (from.left > 0) rows.push([from.bytes(from.left), from.bytes(from.left)])
-  return rows
 }
 
 const checkSum = async (taker: Taker): Promise<void> => {

@@ -170,6 +170,27 @@ export const loadPart = (
   }
 }
 
+/** Loads the settings with which a command joins a region, as options of that region. @throws INVALID_OPTION */
+export const loadGuestSettings = ({ env, flags }: Omit<ConfigInput, 'file'>) => {
+  const { secret, secretFile, subjectKey, subjectKeyFile, processes } = SERVER_OPTIONS
+  const { encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
+  const part = { secret, secretFile, subjectKey, subjectKeyFile, encryptionKeys, encryptionKeysFile, encryptionActive }
+  const given = merge(fromEnvironment(env), fromFlags(flags))
+  // A flag overrides a variable, although they are different settings.
+  for (const path of flags.keys()) if (path.endsWith('File')) given.delete(path.slice(0, -'File'.length))
+  const faults = SETTINGS.filter(({ path }) => Object.hasOwn(part, path)).flatMap((each) => faultOf(each, given))
+  if (faults.length > 0) refuse(faults)
+  const settings = readOptions({ ...part, processes }, unflatten(given))
+  // The port may be that of a server on this machine.
+  const { host, lease } = settings.processes
+  return {
+    secret: readSecret(settings, 'secret'),
+    subjectKey: readSecret(settings, 'subjectKey'),
+    encryption: readKeyRing(settings),
+    processes: { host, lease },
+  }
+}
+
 /** Loads the URL of the archive; undefined if there is none. @throws INVALID_OPTION */
 export const loadArchiveUrl = ({ file, env }: ConfigInput): string | undefined => {
   const given = merge(fromFile(spelt(file)).source, fromEnvironment(env))

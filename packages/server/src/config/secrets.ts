@@ -42,7 +42,10 @@ const checkKeysFile = (path: string): void => {
 /** Secrets from the environment, or from a file that a setting names. */
 type SecretName = 'secret' | 'acceptedSecret' | 'subjectKey'
 
-export const readSecret = (settings: Settings, name: SecretName): string | undefined => {
+export const readSecret = (
+  settings: Partial<Pick<Settings, SecretName | `${SecretName}File`>>,
+  name: SecretName,
+): string | undefined => {
   const option = `${name}File` as const
   const file = settings[option]
   if (file === undefined) return settings[name]

@@ -1,9 +1,11 @@
 /** Metrics of all clients of a server together. */
 
+import { codesLike, type Instruments, withZeros } from '@sojourn/region/admin'
 import { KINDS, noTotals } from '@sojourn/region/clients'
 import type { ClientsStatus } from '@sojourn/wire'
-import type { Instruments } from './instruments.js'
-import { CLIENT_CODES, withZeros } from './labels.js'
+
+/** Reasons for refusing clients. */
+const CLIENT_CODES = codesLike(/^(TOKEN_REFUSED|OVERLOADED|FRAME_|LINK_(VERSION|TIMEOUT|CLOSED))/)
 
 const NOTHING = Object.fromEntries(KINDS.map((kind) => [kind, 0])) as ClientsStatus['kept']
 
@@ -21,30 +23,25 @@ const NO_CLIENTS: ClientsStatus = {
 /** @param now returns undefined without a client listener */
 export const readClients = (instruments: Instruments, now: () => ClientsStatus | undefined): void => {
   const gauge = (name: string, help: string, read: (status: ClientsStatus) => number) =>
-    instruments.gauge(name, help, [], (each) => each.set(read(now() ?? NO_CLIENTS)))
+    instruments.gauge(name, help, () => read(now() ?? NO_CLIENTS))
   gauge('sojourn_client_connections', 'Open client connections', ({ connections }) => connections)
   gauge('sojourn_client_in_flight', 'Client requests in flight', ({ inFlight }) => inFlight)
   gauge('sojourn_client_remembered', 'Answers kept for retried writes', ({ remembered }) => remembered)
   gauge('sojourn_client_watched', 'Sessions that clients keep in their near caches', ({ watched }) => watched)
-  instruments.gauge('sojourn_client_kept_bytes', 'Bytes kept for clients, by purpose', ['what'], (each) => {
+  instruments.gauge('sojourn_client_kept_bytes', 'Bytes kept for clients, by purpose', (set) => {
     const { quorums: _, ...kept } = (now() ?? NO_CLIENTS).kept
-    for (const [what, bytes] of Object.entries(kept)) each.set({ what }, bytes)
+    for (const [what, bytes] of Object.entries(kept)) set({ what }, bytes)
   })
   gauge(
     'sojourn_client_quorums',
     'Client requests in flight that may wait for other regions',
     ({ kept: { quorums } }) => quorums,
   )
-  instruments.total(
-    'sojourn_client_exceeded_total',
-    'Times that a client budget was exhausted, by purpose',
-    ['what'],
-    (set) => {
-      for (const [what, count] of Object.entries((now() ?? NO_CLIENTS).exceeded)) set({ what }, count)
-    },
-  )
+  instruments.total('sojourn_client_exceeded_total', 'Times that a client budget was exhausted, by purpose', (set) => {
+    for (const [what, count] of Object.entries((now() ?? NO_CLIENTS).exceeded)) set({ what }, count)
+  })
   const total = (name: string, help: string, read: (totals: ClientsStatus['totals']) => number) =>
-    instruments.total(name, help, [], (set) => set({}, read((now() ?? NO_CLIENTS).totals)))
+    instruments.total(name, help, (set) => set({}, read((now() ?? NO_CLIENTS).totals)))
   total('sojourn_client_accepted_total', 'Clients that were accepted', ({ accepted }) => accepted)
   total('sojourn_client_requests_total', 'Client requests received', ({ requests }) => requests)
   total(
@@ -57,7 +54,7 @@ export const readClients = (instruments: Instruments, now: () => ClientsStatus |
     'Invalidations sent to near caches of clients',
     (totals) => totals.invalidations,
   )
-  instruments.total('sojourn_client_bytes_total', 'Bytes of client frames, by direction', ['direction'], (set) => {
+  instruments.total('sojourn_client_bytes_total', 'Bytes of client frames, by direction', (set) => {
     const { bytesIn, bytesOut } = (now() ?? NO_CLIENTS).totals
     set({ direction: 'received' }, bytesIn)
     set({ direction: 'sent' }, bytesOut)
@@ -65,7 +62,6 @@ export const readClients = (instruments: Instruments, now: () => ClientsStatus |
   instruments.total(
     'sojourn_client_refused_total',
     'Client connections and frames that were refused, by code',
-    ['code'],
     (set) => {
       for (const [code, count] of withZeros(CLIENT_CODES, (now() ?? NO_CLIENTS).totals.refused)) set({ code }, count)
     },

@@ -35,7 +35,7 @@ export interface ProtocolsOptions {
   readonly clock: Clock
   readonly tokens: TokenBook
   readonly tls: { readonly [name in Protocol]: TlsFiles }
-  readonly metrics: Pick<Metrics, 'registry' | 'totals'>
+  readonly metrics: Pick<Metrics, 'instruments'>
   readonly throttle: LogThrottle
 }
 
@@ -48,12 +48,13 @@ export class ProtocolListeners {
 
   constructor(options: ProtocolsOptions) {
     this.#options = options
-    readProtocols(options.metrics.registry, () => this.status())
+    readProtocols(options.metrics.instruments, () => this.status())
   }
 
   /** Listens, once the region is ready for clients. @throws INVALID_OPTION */
   async open(opened: OpenedRegion, peers: () => number): Promise<void> {
-    const { settings, clock, tokens, tls, metrics } = this.#options
+    const { settings, clock, tokens, tls } = this.#options
+    const { totals } = opened.meter
     for (const name of Object.keys(DIALOGUES) as Protocol[]) {
       const { host, port, limits } = settings[name]
       if (port === undefined) continue
@@ -75,10 +76,13 @@ export class ProtocolListeners {
         tls: tls[name],
         ran: (command, ms, error) => {
           tally.add(command, ms / 1_000, error !== undefined && isFailure(error))
-          metrics.totals.requests++
-          metrics.totals.seconds += ms / 1_000
+          totals.requests++
+          totals.seconds += ms / 1_000
         },
-        failed: (error) => this.#failed(name, error),
+        failed: (error) => {
+          if (isFailure(error)) totals.errors++
+          this.#failed(name, error)
+        },
       })
       await listener.listen({ host, port })
       this.#listeners.set(name, listener)
@@ -116,8 +120,7 @@ export class ProtocolListeners {
   }
 
   #failed(listener: Protocol, error: unknown): void {
-    const { throttle, metrics } = this.#options
-    if (isFailure(error)) metrics.totals.errors++
+    const { throttle } = this.#options
     if (!isSojournError(error)) throttle.unexpected(error)
     else if (LOGGED.includes(error.code)) {
       const body = { listener, why: error.path === undefined ? error.message : error.code }

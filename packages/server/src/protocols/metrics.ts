@@ -1,23 +1,21 @@
 /** Metrics of the listeners for Redis's and Memcached's protocols. */
+
+import { type Instruments, withZeros } from '@sojourn/region/admin'
 import type { AdminStatus } from '@sojourn/wire'
-import type { Registry } from 'prom-client'
-import { Instruments } from '../metrics/instruments.js'
-import { withZeros } from '../metrics/labels.js'
 
 const IDLE = { connections: 0, heldBytes: 0, commands: {}, errors: {} }
 /** The counters that start at 0, so that alerts see their first increase. */
 const KNOWN = { commands: ['unknown'], errors: ['TOKEN_REFUSED', 'OVERLOADED', 'QUORUM_UNMET', 'STORE_FAILED', 'BUG'] }
 
 /** @param now returns undefined without such a listener */
-export const readProtocols = (registry: Registry, now: () => AdminStatus['protocols']): void => {
-  const instruments = new Instruments(registry)
+export const readProtocols = (instruments: Instruments, now: () => AdminStatus['protocols']): void => {
   const listeners = () => Object.entries({ redis: IDLE, memcached: IDLE, ...now()?.listeners })
   const gauge = (name: string, help: string, field: 'connections' | 'heldBytes') =>
-    instruments.gauge(name, help, ['listener'], (each) => {
-      for (const [listener, status] of listeners()) each.set({ listener }, status[field])
+    instruments.gauge(name, help, (set) => {
+      for (const [listener, status] of listeners()) set({ listener }, status[field])
     })
   const total = (name: string, help: string, field: 'commands' | 'errors', label: string) =>
-    instruments.total(name, help, ['listener', label], (set) => {
+    instruments.total(name, help, (set) => {
       for (const [listener, status] of listeners())
         for (const [value, count] of withZeros(KNOWN[field], status[field])) set({ listener, [label]: value }, count)
     })
@@ -25,13 +23,15 @@ export const readProtocols = (registry: Registry, now: () => AdminStatus['protoc
   gauge('sojourn_protocol_held_bytes', 'Bytes of pending Redis and Memcached commands and replies', 'heldBytes')
   total('sojourn_protocol_commands_total', 'Redis and Memcached commands, by name', 'commands', 'command')
   total('sojourn_protocol_errors_total', 'Refused Redis and Memcached commands and connections', 'errors', 'code')
-  instruments.gauge('sojourn_keyspace_read_bytes', 'Bytes of remembered reads of keys', [], (each) =>
-    each.set(now()?.readBytes ?? 0),
+  instruments.gauge('sojourn_keyspace_read_bytes', 'Bytes of remembered reads of keys', () => now()?.readBytes ?? 0)
+  instruments.total(
+    'sojourn_keyspace_evicted_reads_total',
+    'Reads forgotten early for lack of room',
+    () => now()?.evictedReads ?? 0,
   )
-  instruments.total('sojourn_keyspace_evicted_reads_total', 'Reads forgotten early for lack of room', [], (set) =>
-    set({}, now()?.evictedReads ?? 0),
-  )
-  instruments.total('sojourn_keyspace_late_writes_total', 'Dropped writes to deleted keys', [], (set) =>
-    set({}, now()?.lateWrites ?? 0),
+  instruments.total(
+    'sojourn_keyspace_late_writes_total',
+    'Dropped writes to deleted keys',
+    () => now()?.lateWrites ?? 0,
   )
 }

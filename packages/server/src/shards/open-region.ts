@@ -1,25 +1,26 @@
 /** Opens the region of a server, and answers the other servers of the region. */
-import { type Clock, type SessionApi, SojournError, type Transport } from '@sojourn/core/internal'
+import {
+  type Call,
+  type Clock,
+  type SessionApi,
+  SessionCalls,
+  SojournError,
+  type Transport,
+} from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { hostRegion, type Region } from '@sojourn/region'
+import { Meter, type ProcessState, WholeRegion } from '@sojourn/region/admin'
 import type { Config } from '../config/load.js'
 import { readLocation } from '../config/secrets.js'
 import type { Logger } from '../log.js'
-import { MeteredSessions } from '../metered.js'
-import type { Metrics } from '../metrics.js'
 import { loggedEngine } from '../replica-log.js'
 import { replicaOptions } from '../replica-options.js'
-import { timedEngine } from '../timed-storage.js'
-import { OwnShards } from './own-shards.js'
-import type { ServerCalls } from './server-calls.js'
-import { WholeRegion } from './whole-region.js'
+import { SERVER_SHARD_CALLS, type ServerCalls, type ServerRegion } from './server-calls.js'
 
 export interface OpenedRegion {
   readonly region: Region
-  /** The shards that this server runs. */
-  readonly own: OwnShards
-  /** The shards and servers of the region, wherever they run. */
-  readonly whole: WholeRegion<ServerCalls>
+  readonly meter: Meter
+  readonly whole: ServerRegion
   /** The session API, whose calls are timed. */
   readonly sessions: SessionApi
 }
@@ -33,7 +34,8 @@ export interface OpenRegionOptions {
   readonly tls: TlsFiles
   readonly clock: Clock
   readonly log: Logger
-  readonly metrics: Metrics
+  /** For the metrics. */
+  readonly state: () => ProcessState
   /** See `RegionHost`. */
   readonly leaving: () => void
   readonly changed: () => void
@@ -50,12 +52,12 @@ export const openServedRegion = async ({
   tls,
   clock,
   log,
-  metrics,
+  state,
   leaving,
   changed,
   calls,
 }: OpenRegionOptions): Promise<OpenedRegion> => {
-  let whole: WholeRegion<ServerCalls> | undefined
+  let whole: ServerRegion | undefined
   const { shards, processes } = config.settings
   const region = await hostRegion(
     {
@@ -70,7 +72,7 @@ export const openServedRegion = async ({
       engine: loggedEngine(log, clock),
       currentLocation: () => String(readLocation(config.settings) ?? location),
       tls,
-      around: (engine) => timedEngine(engine, clock, (write) => metrics.wrote(write)),
+      notice: (text) => log.info({}, text),
       awaitsRestored: true,
       leaving,
       changed,
@@ -80,9 +82,12 @@ export const openServedRegion = async ({
       },
     },
   )
-  whole = new WholeRegion(region, calls(region))
-  const { read, write } = config.settings.consistency
-  const seen = metrics.called.bind(metrics)
-  const sessions = new MeteredSessions({ sessions: region, clock, read, write, seen })
-  return { region, own: new OwnShards(region), whole, sessions }
+  whole = new WholeRegion(region, calls(region), SERVER_SHARD_CALLS)
+  const meter = new Meter(region, state)
+  const perform = (call: Call) => call.on(region)
+  const sessions = Object.assign(new SessionCalls((call) => meter.time(call, perform)), {
+    lifetimes: () => region.lifetimes(),
+    now: () => region.now(),
+  })
+  return { region, meter, whole, sessions }
 }

@@ -54,7 +54,7 @@ export class OwnerAddresses {
   async #ask(id: string): Promise<void> {
     this.#addresses.set(id, undefined)
     // An older server does not know the question.
-    const address = await this.#options.whole.onServer(id, 'clients').catch(() => '')
+    const address = await this.#options.whole.onProcess(id, 'clients').catch(() => '')
     // A server that is starting is asked again later.
     if (typeof address !== 'string') this.#addresses.delete(id)
     else {

@@ -1,20 +1,19 @@
 /** Finds out if the servers that run the sessions are ready, for a server that runs none. */
 import type { Clock } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
-import type { ServerCalls } from './server-calls.js'
-import type { WholeRegion } from './whole-region.js'
+import type { ServerRegion } from './server-calls.js'
 
 /** The pause between two questions. */
 const PAUSE_MS = 250
 
 export class Owners {
   readonly #region: Region
-  readonly #whole: WholeRegion<ServerCalls>
+  readonly #whole: ServerRegion
   readonly #clock: Clock
   #missing: readonly string[] = ['the servers that run the sessions have not answered yet']
   #isAsking = false
 
-  constructor(region: Region, whole: WholeRegion<ServerCalls>, clock: Clock) {
+  constructor(region: Region, whole: ServerRegion, clock: Clock) {
     this.#region = region
     this.#whole = whole
     this.#clock = clock
@@ -38,7 +37,7 @@ export class Owners {
   }
 
   async #ask(): Promise<void> {
-    const reports = [...(await this.#whole.onServers('report')).values()]
+    const reports = [...(await this.#whole.onProcesses('report')).values()]
     const owners = reports.filter(({ shards }) => shards.length > 0)
     if (owners.length > 0) this.#missing = owners.flatMap(({ status }) => status.reasons)
   }

@@ -1,25 +1,16 @@
-/** The calls that the servers of a region answer each other about themselves. */
-import { hostname } from 'node:os'
+/** The calls that the servers of a region answer each other, beyond those that apps answer, too. */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
+import { answerAsOwner, type OwnerRequest } from '@sojourn/protocols'
 import type { Region } from '@sojourn/region'
-import type { Activity, AdminStatus, MemberEntry } from '@sojourn/wire'
+import { type ProcessCalls, SHARD_CALLS, type WholeRegion } from '@sojourn/region/admin'
+import type { Replica } from '@sojourn/replica'
+import type { MemberEntry } from '@sojourn/wire'
 import type { HistoryEntry } from '../activity/history.js'
 import type { Config } from '../config/load.js'
 import type { Logger } from '../log.js'
 
-export interface ServerReport {
-  /** The status of the server, and of its own shards. */
-  readonly status: AdminStatus
-  /** The name of its machine, and the number of its process. */
-  readonly host: string
-  readonly shards: readonly number[]
-}
-
 /** Arguments and results are sent as JSON. */
-export type ServerCalls = {
-  readonly report: () => ServerReport
-  /** The samples after a time, in milliseconds since the epoch. */
-  readonly activity: (after: number) => Promise<Activity>
+export type ServerCalls = ProcessCalls & {
   readonly history: () => readonly HistoryEntry[]
   /** The address for clients. Empty if it has none, and `null` until it is known. */
   readonly clients: () => string | null
@@ -29,13 +20,13 @@ export type ServerCalls = {
   readonly rekey: () => void
 }
 
-export const processName = (): string => `${hostname()} (${process.pid})`
+const keyspace = (replica: Replica, _: unknown, requests: readonly OwnerRequest[]): Promise<unknown[]> =>
+  Promise.all(requests.map((request) => answerAsOwner(replica, request)))
 
-export const reportOf = ({ replicas }: Region, status: AdminStatus): ServerReport => ({
-  status,
-  host: processName(),
-  shards: [...replicas.keys()],
-})
+export const SERVER_SHARD_CALLS: typeof SHARD_CALLS & { keyspace: typeof keyspace } = { ...SHARD_CALLS, keyspace }
+
+/** The shards and processes of the region, wherever they run. */
+export type ServerRegion = WholeRegion<ServerCalls, typeof SERVER_SHARD_CALLS>
 
 /** Does nothing if the same rekey is running. The status shows the progress. */
 export const rekeyShards = (

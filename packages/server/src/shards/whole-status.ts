@@ -1,26 +1,25 @@
 /** The status of all shards, wherever they run, for a restored region: it accepts clients when all have caught up. */
 import type { Clock } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/wire'
-import type { ServerCalls } from './server-calls.js'
-import type { WholeRegion } from './whole-region.js'
+import type { ServerRegion } from './server-calls.js'
 
 /** The pause between two questions. */
 const PAUSE_MS = 250
 
 export class WholeStatus {
-  readonly #whole: WholeRegion<ServerCalls>
+  readonly #whole: ServerRegion
   readonly #clock: Clock
   #latest: readonly ReplicaStatus[]
   #isAsking = false
 
-  private constructor(whole: WholeRegion<ServerCalls>, clock: Clock, latest: readonly ReplicaStatus[]) {
+  private constructor(whole: ServerRegion, clock: Clock, latest: readonly ReplicaStatus[]) {
     this.#whole = whole
     this.#clock = clock
     this.#latest = latest
   }
 
   /** @throws UNAVAILABLE if no server runs a shard */
-  static async of(whole: WholeRegion<ServerCalls>, clock: Clock): Promise<WholeStatus> {
+  static async of(whole: ServerRegion, clock: Clock): Promise<WholeStatus> {
     return new WholeStatus(whole, clock, await statusOf(whole))
   }
 
@@ -42,5 +41,5 @@ export class WholeStatus {
   }
 }
 
-const statusOf = async (whole: WholeRegion<ServerCalls>): Promise<readonly ReplicaStatus[]> =>
+const statusOf = async (whole: ServerRegion): Promise<readonly ReplicaStatus[]> =>
   [...(await whole.onShards('status', []))].sort(([a], [b]) => a - b).map(([, status]) => status)

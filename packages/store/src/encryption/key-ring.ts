@@ -109,8 +109,8 @@ export class Ring {
   readonly #encryption: Encryption
   readonly #keys = new Map<string, Promise<KeyObject>>()
 
-  constructor(encryption: Encryption) {
-    this.active = encryption.active
+  constructor(encryption: Encryption, active = encryption.active) {
+    this.active = active
     this.#encryption = encryption
   }
 

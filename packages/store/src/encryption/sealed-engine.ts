@@ -17,6 +17,8 @@ export interface StoreSeal {
 export interface SealedEngineOptions extends SealLimits {
   /** Undefined: the store is not encrypted. */
   readonly encryption: Encryption | undefined
+  /** True to go on with the key that the store uses, instead of the ring's active one. Default: false. */
+  readonly keepsKey?: boolean
   /** The source of data keys and nonces. */
   readonly random: Random
 }
@@ -65,7 +67,8 @@ export class SealedEngine implements StorageEngine {
     held: readonly WrappedKey[] | undefined,
   ): Promise<CompleteStorage> {
     if (held === undefined) await refuseClear(storage)
-    const keys = await DataKeys.open(new Ring(encryption), held ?? [], { ...this.#options, rows: storage.rows })
+    const ring = new Ring(encryption, this.#options.keepsKey ? held?.at(-1)?.ring : undefined)
+    const keys = await DataKeys.open(ring, held ?? [], { ...this.#options, rows: storage.rows })
     const rows = new SealedRows(storage.rows, keys)
     const journal = new SealedJournal(storage.journal, keys)
     this.#seal = { keys, journal, rows }

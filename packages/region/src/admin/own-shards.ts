@@ -1,7 +1,8 @@
-/** The shards that this server runs, as one replica for metrics, logs and probes. */
-import type { Region } from '@sojourn/region'
+/** The shards that this process runs, as one replica for metrics, logs and probes. */
+
 import type { Replica, ReplicaEvents } from '@sojourn/replica'
 import type { ReplicaStatus } from '@sojourn/wire'
+import type { Region } from '../region.js'
 import { addUp, joinStatuses } from './joined-status.js'
 
 /** The figures that only increase. */
@@ -24,12 +25,13 @@ export class OwnShards {
   readonly #seen = new Set<Replica>()
   /** Counters of shards that other processes run now, because a metric must not decrease. */
   #past: ReturnType<typeof countersOf> | undefined
+  #snapshot: ReplicaStatus | undefined
 
   constructor(region: Region) {
     this.#region = region
   }
 
-  /** The number of shards that this server runs. */
+  /** The number of shards that this process runs. */
   get shards(): number {
     return this.#region.replicas.size
   }
@@ -47,6 +49,16 @@ export class OwnShards {
     if (this.#past === undefined) return now
     const links = Object.fromEntries(Object.entries(this.#past.links).filter(([peer]) => peer in now.links))
     return addUp<Partial<ReplicaStatus>>([now, { ...this.#past, links } as Partial<ReplicaStatus>]) as ReplicaStatus
+  }
+
+  /** The same status for all metrics of a scrape, which are read at once. */
+  snapshot(): ReplicaStatus {
+    if (this.#snapshot) return this.#snapshot
+    this.#snapshot = this.status()
+    void Promise.resolve().then(() => {
+      this.#snapshot = undefined
+    })
+    return this.#snapshot
   }
 
   #leave(replica: Replica): void {

@@ -1,6 +1,5 @@
 /** The calls of operators that each shard answers, wherever it runs. */
 import type { EventKind } from '@sojourn/core/internal'
-import { answerAsOwner, type OwnerRequest } from '@sojourn/protocols'
 import type { EventPage, Replica, ReplicaStatus } from '@sojourn/replica'
 import { DIGEST_SLICES, type EventPosition, type RecentSession } from '@sojourn/wire'
 
@@ -55,8 +54,6 @@ const latest = async (
 /** Arguments and results are sent as JSON. */
 export const SHARD_CALLS = {
   status: async (replica: Replica): Promise<ReplicaStatus> => replica.status(),
-  keyspace: (replica: Replica, _: ShardAt, requests: readonly OwnerRequest[]): Promise<unknown[]> =>
-    Promise.all(requests.map((request) => answerAsOwner(replica, request))),
   digests: async (replica: Replica, { shard, shards }: ShardAt, asOf: number): Promise<SliceDigest[]> => {
     const digests: SliceDigest[] = []
     for (let slice = 0; slice < DIGEST_SLICES; slice++)
@@ -80,8 +77,3 @@ export const SHARD_CALLS = {
     return null
   },
 }
-
-type Calls = typeof SHARD_CALLS
-export type ShardCall = keyof Calls
-export type ArgumentsOf<N extends ShardCall> = Parameters<Calls[N]> extends [unknown, unknown?, ...infer A] ? A : never
-export type ResultOf<N extends ShardCall> = Awaited<ReturnType<Calls[N]>>

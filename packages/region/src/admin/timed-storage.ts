@@ -1,20 +1,16 @@
 /** Measures the writes of a storage engine. */
 import type { Clock, StorageEngine } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage } from '@sojourn/store'
+import type { DiskWork, Probes } from '../probes.js'
 
-/** The measured operations. */
-export type DiskWork = 'append' | 'sync' | 'rows'
-
-/** @param seen called after each journal append, sync and batch of rows, with its duration and success */
-export const timedEngine = (
-  engine: StorageEngine,
-  clock: Clock,
-  seen: (work: { readonly what: DiskWork; readonly seconds: number; readonly ok: boolean }) => void,
-): StorageEngine => {
+/** @param probe returns undefined while nobody measures */
+export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Probes['wrote']): StorageEngine => {
   const timed = <A extends unknown[]>(what: DiskWork, call: (...args: A) => Promise<void> | undefined) => {
     return (...args: A): Promise<void> | undefined => {
+      const seen = probe()
+      if (seen === undefined) return call(...args)
       const start = clock.monotonic()
-      const done = (ok: boolean) => seen({ what, ok, seconds: (clock.monotonic() - start) / 1_000 })
+      const done = (ok: boolean) => seen(what, (clock.monotonic() - start) / 1_000, ok)
       try {
         const work = call(...args)
         if (work === undefined) done(true)

@@ -1,0 +1,56 @@
+/** The flags with which a command joins a region, instead of asking a server. */
+import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
+import { file, texts } from './flags.js'
+
+const group = 'For a region inside an app:'
+
+/** The secrets that the processes of a region have. The names are those of a server's settings. */
+export const SECRET_FLAGS = {
+  secretFile: file({
+    about: 'A file with the secret, which a database needs [SOJOURN_SECRET: the secret itself]',
+    group,
+  }),
+  subjectKeyFile: file({
+    about: 'A file with the subjectKey, for subjects while no app runs [SOJOURN_SUBJECT_KEY] (default: the secret)',
+    group,
+  }),
+  encryptionKeysFile: file({
+    about: 'A file with a line id=key for each encryption key [SOJOURN_ENCRYPTION_KEYS]',
+    group,
+  }),
+} as const
+
+export const LOCATION_FLAGS = {
+  location: texts(
+    {
+      about: 'The directory or database address that the app opens. Repeat it for other regions',
+      files: 'directory',
+      group,
+    },
+    '<location>',
+  ),
+  locationFile: file({ about: 'A file with the address, because other users can read arguments', group }),
+  ...SECRET_FLAGS,
+} as const
+
+const SECRET = '--secret-file or SOJOURN_SECRET'
+
+/** The text of an error, with the flag that helps; undefined if none does. */
+const withFlagText = (error: SojournError): string | undefined => {
+  const text = messageOf(error)
+  if (error.code === 'TOKEN_REFUSED') return `the app has another secret than the one in ${SECRET}`
+  if (error.code === 'ENCRYPTION_KEY')
+    return `${text}. This command takes the keys from --encryption-keys-file or SOJOURN_ENCRYPTION_KEYS`
+  if (error.code !== 'INVALID_OPTION') return undefined
+  if (error.option === 'secret') return `${text}. Give the app's secret in ${SECRET}`
+  if (!text.includes('no key for subjects')) return undefined
+  return `the key for subjects is missing, or is not the app's. While no app runs, give its subjectKey in --subject-key-file or SOJOURN_SUBJECT_KEY; if it has none, its secret in ${SECRET}. An app with neither has no subjects`
+}
+
+/** Throws an error of a region again, and names the flag if a secret or key is missing. */
+export const nameFlag = (error: unknown): never => {
+  if (!isSojournError(error)) throw error
+  const text = withFlagText(error)
+  if (text === undefined) throw error
+  throw new SojournError(error.code === 'TOKEN_REFUSED' ? 'INVALID_OPTION' : error.code, text, { cause: error })
+}

@@ -1,0 +1,105 @@
+/** Answers operators in a process that is no server. An app loads this file when it is first asked. */
+import { refuseOption, SojournError, VERSION } from '@sojourn/core/internal'
+import type { AdminStatus } from '@sojourn/wire'
+import type { Region } from '../region.js'
+import { Meter } from './meter.js'
+import { type MetricsRegistry, showMetrics } from './metrics/registry.js'
+import { ActivityRecorder } from './recorder.js'
+import { type ProcessCalls, reportOf } from './report.js'
+import { WholeRegion } from './whole-region.js'
+
+type Role = NonNullable<AdminStatus['role']>
+
+const processes = new WeakMap<Region, AppProcess>()
+
+export class AppProcess {
+  readonly whole: WholeRegion<ProcessCalls>
+  readonly #region: Region
+  readonly #role: Role
+  #measuring: { readonly meter: Meter; readonly recorder: ActivityRecorder } | undefined
+
+  private constructor(region: Region, role: Role) {
+    this.#region = region
+    this.#role = role
+    this.whole = new WholeRegion(region, {
+      report: () => reportOf(region, this.#status(this.#ifListed().meter)),
+      activity: (after) => this.#ifListed().recorder.after(after),
+    })
+  }
+
+  static of(region: Region, role: Role = 'app'): AppProcess {
+    const known = processes.get(region) ?? new AppProcess(region, role)
+    processes.set(region, known)
+    return known
+  }
+
+  /** Servers ask all processes about their clients and settings, and leave out those that are unavailable. */
+  answer(request: unknown): AsyncIterable<Uint8Array> {
+    if (this.whole.isForServers(request)) throw new SojournError('UNAVAILABLE', 'this process is no server')
+    return this.whole.answer(request)
+  }
+
+  /** From the first use on, the calls of an app are timed. */
+  get meter(): Meter {
+    return this.#measure().meter
+  }
+
+  #measure() {
+    if (this.#measuring) return this.#measuring
+    const { probes } = this.#region
+    const meter: Meter = new Meter(this.#region, () => this.#status(meter))
+    const recorder = new ActivityRecorder(meter, { isOnDemand: true })
+    if (this.#role === 'app') probes.meter = meter
+    probes.closed.push(() => recorder.stop())
+    this.#measuring = { meter, recorder }
+    return this.#measuring
+  }
+
+  /** A command counts as a process of the region only while it runs shards. */
+  #ifListed() {
+    if (this.#role === 'app' || this.#region.replicas.size > 0) return this.#measure()
+    throw new SojournError('UNAVAILABLE', 'this process is a guest')
+  }
+
+  #status({ own, totals }: Meter): AdminStatus {
+    const { region, address, peers, isMember } = this.#region
+    const listener = this.#region.status()
+    const replica = own.status()
+    const reasons = [
+      ...(this.#role === 'command' ? ['no app or server is running'] : []),
+      ...(isMember ? [] : ['the storage of the region does not answer']),
+      ...(replica.clock.isTrusted ? [] : ['its clock has jumped, or most regions disagree with it']),
+    ]
+    return {
+      region,
+      role: this.#role,
+      version: VERSION,
+      ready: reasons.length === 0,
+      reasons,
+      uptimeSeconds: Math.round(process.uptime()),
+      calls: { ...totals },
+      members: Object.entries(peers).map(([name, url]) => ({ region: name, url, from: 'settings' })),
+      replica,
+      unauthenticated: address ? { links: listener.unauthenticated } : {},
+      listeners: { links: address },
+      certificates: listener.certificateExpiresAt === undefined ? {} : { links: listener.certificateExpiresAt },
+    }
+  }
+}
+
+/**
+ * Adds the metrics of a region to a registry of `prom-client`, under the names that a server uses. Call it in every
+ * process: each one reports its own calls and shards.
+ * @example
+ * import { register } from 'prom-client'
+ * registerMetrics(await openRegion({ region: 'eu', location: './data/eu' }), register)
+ * @throws INVALID_OPTION
+ */
+export const registerMetrics = (sessions: Region, registry: MetricsRegistry): void => {
+  if (sessions?.probes === undefined)
+    refuseOption('sessions', 'give the result of `await openRegion(…)`. For a client, read /metrics of its server')
+  if (typeof registry?.registerMetric !== 'function')
+    refuseOption('registry', 'give a Registry of prom-client, such as its `register`')
+  const { instruments } = AppProcess.of(sessions).meter
+  sessions.probes.closed.push(showMetrics(registry, sessions.region, instruments.all))
+}

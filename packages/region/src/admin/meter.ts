@@ -1,0 +1,159 @@
+/** Measures the calls, shards and links of one process of a region. */
+import { type Call, isSojournError, type Level, VERSION } from '@sojourn/core/internal'
+import type { AdminStatus } from '@sojourn/wire'
+import type { Region } from '../region.js'
+import { type Counter, type Histogram, Instruments } from './metrics/instruments.js'
+import { CALL_CODES, DISK_WORK, FAULT_CODES, isTimed, OPERATIONS } from './metrics/labels.js'
+import { readLinks } from './metrics/links.js'
+import { countEvents, readHoldings, readTraffic } from './metrics/replica.js'
+import { readSinks } from './metrics/sinks.js'
+import { OwnShards } from './own-shards.js'
+import { directoryBytes, directoryOf } from './resources.js'
+
+/** Seconds: from a read in memory (microseconds) to a quorum between continents (tenths of a second). */
+export const REQUEST_BUCKETS = [
+  0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5,
+]
+const DISK_BUCKETS = [0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.1, 0.5, 2]
+
+export type ProcessState = Pick<AdminStatus, 'ready' | 'certificates' | 'unauthenticated'>
+
+/** Labels never contain ids, keys, or text chosen by callers. */
+export class Meter {
+  readonly region: Region
+  readonly instruments = new Instruments()
+  /** The shards that this process runs. */
+  readonly own: OwnShards
+  /** For `sojourn top`, which works without Prometheus. */
+  readonly totals = { requests: 0, errors: 0, seconds: 0 }
+  readonly requests: Histogram
+  readonly turnover: ReturnType<typeof countEvents>
+  readonly #errors: Counter
+  readonly #quorumUnmet: Counter
+
+  /** Calls count only if they pass {@link time}. */
+  constructor(region: Region, state: () => ProcessState) {
+    const { instruments } = this
+    this.region = region
+    this.own = new OwnShards(region)
+    this.requests = instruments.histogram(
+      'sojourn_request_seconds',
+      'Duration of session API calls, by operation, consistency level and outcome (ok, absent, or an error code)',
+      REQUEST_BUCKETS,
+    )
+    this.#errors = instruments.counter('sojourn_errors_total', 'Calls that failed, by operation and code', {
+      operation: OPERATIONS,
+      code: CALL_CODES,
+    })
+    this.#quorumUnmet = instruments.counter(
+      'sojourn_quorum_unmet_total',
+      'Calls that too few regions answered in time, by kind',
+      { kind: ['read', 'write'] },
+    )
+    this.turnover = countEvents(instruments, this.own)
+    for (const read of [readHoldings, readTraffic, readSinks, readLinks]) read(instruments, this.own)
+    watchStorage(instruments, region)
+    readProcess(instruments, state)
+  }
+
+  /** Makes a call and times it. An answer without a promise stays one. */
+  time(call: Call, perform: (call: Call) => unknown): unknown {
+    if (!isTimed(call.name)) return perform(call)
+    const start = this.region.settings.clock.monotonic()
+    try {
+      const result = perform(call)
+      if (!(result instanceof Promise)) return this.#answered(call, start, result)
+      return result.then(
+        (answer) => this.#answered(call, start, answer),
+        (error: unknown) => this.#failed(call, start, error),
+      )
+    } catch (error) {
+      return this.#failed(call, start, error)
+    }
+  }
+
+  #answered(call: Call, start: number, answer: unknown): unknown {
+    this.#count(call, start, answer === undefined || answer === false ? 'absent' : 'ok')
+    return answer
+  }
+
+  #failed(call: Call, start: number, error: unknown): never {
+    const code = isSojournError(error) ? error.code : 'BUG'
+    this.#count(call, start, code)
+    this.totals.errors++
+    this.#errors.inc({ operation: call.name, code })
+    if (code === 'QUORUM_UNMET') this.#quorumUnmet.inc({ kind: call.name === 'get' ? 'read' : 'write' })
+    throw error
+  }
+
+  #count(call: Call, start: number, outcome: string): void {
+    const seconds = (this.region.settings.clock.monotonic() - start) / 1_000
+    this.requests.observe({ operation: call.name, level: this.#levelOf(call), outcome }, seconds)
+    this.totals.requests++
+    this.totals.seconds += seconds
+  }
+
+  #levelOf({ declaration: { waits }, options }: Call): string {
+    if (waits === 'none') return 'local'
+    const { levels } = this.region
+    const level: Level = waits === 'read' ? (options?.read ?? levels.read) : (options?.write ?? levels.write)
+    if (level === 'local' || level === 'majority' || level === 'all') return level
+    const regions = Object.keys(this.region.peers).length + 1
+    return Number.isInteger(level) && level >= 1 && level <= regions ? String(level) : 'other'
+  }
+}
+
+const watchStorage = (instruments: Instruments, region: Region): void => {
+  const writes = instruments.histogram(
+    'sojourn_storage_write_seconds',
+    'Duration of disk writes, by what: append (journal), sync (fsync of the journal) or rows (checkpoint)',
+    DISK_BUCKETS,
+  )
+  const failures = instruments.counter('sojourn_storage_write_failures_total', 'Disk writes that failed, by what', {
+    what: DISK_WORK,
+  })
+  region.probes.wrote = (what, seconds, ok) => (ok ? writes.observe({ what }, seconds) : failures.inc({ what }))
+  const faults = instruments.counter('sojourn_faults_total', 'Faults that the replica survived, by code', {
+    code: FAULT_CODES,
+  })
+  region.on('fault', ({ code }) => faults.inc({ code }))
+  instruments.gauge(
+    'sojourn_disk_bytes',
+    'Size of the store on disk, in bytes',
+    () => {
+      const directory = directoryOf(region)
+      return directory === undefined ? 0 : directoryBytes(directory)
+    },
+    'max',
+  )
+}
+
+/** Metrics of the process and its listeners. */
+const readProcess = (instruments: Instruments, state: () => ProcessState): void => {
+  const listeners = () => Object.entries(state().unauthenticated)
+  instruments.gauge(
+    'sojourn_build_info',
+    'Always 1, labelled with the version',
+    (set) => set({ version: VERSION }, 1),
+    'max',
+  )
+  instruments.gauge('sojourn_ready', '1 if the process is ready for requests, else 0', () => +state().ready, 'min')
+  instruments.gauge(
+    'sojourn_certificate_expiry_timestamp_seconds',
+    'Expiry of the certificate of a listener, in seconds since 1970',
+    (set) => {
+      for (const [listener, expiresAt] of Object.entries(state().certificates)) set({ listener }, expiresAt / 1_000)
+    },
+    'min',
+  )
+  instruments.gauge('sojourn_unauthenticated_connections', 'Unauthenticated connections, by listener', (set) => {
+    for (const [listener, { connections }] of listeners()) set({ listener }, connections)
+  })
+  instruments.total(
+    'sojourn_unauthenticated_evicted_total',
+    'Unauthenticated connections closed to make room for newer ones, by listener',
+    (set) => {
+      for (const [listener, { evicted }] of listeners()) set({ listener }, evicted)
+    },
+  )
+}

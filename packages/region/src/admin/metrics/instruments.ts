@@ -1,0 +1,143 @@
+/** Counters, gauges and histograms. They need no library, so that an app can have them without `prom-client`. */
+
+type Labels = { readonly [name: string]: string | number }
+
+export interface Sample {
+  readonly labels: Labels
+  readonly value: number
+  /** For the parts of a histogram. */
+  readonly metricName?: string
+}
+
+/** How the values of several workers are joined, in the words of `prom-client`. */
+export type Aggregator = 'sum' | 'min' | 'max' | 'average'
+
+export interface Metric {
+  readonly name: string
+  readonly help: string
+  readonly type: 'counter' | 'gauge' | 'histogram'
+  readonly aggregator: Aggregator
+  samples(): readonly Sample[] | Promise<readonly Sample[]>
+}
+
+/** Reports a series for each call of `set`, or returns the value of a metric without labels. */
+type Read = (set: (labels: Labels, value: number) => void) => unknown
+
+interface Branch<T> {
+  readonly next: Map<Labels[string], Branch<T>>
+  state?: T
+}
+
+/** A state for each combination of labels. Nested maps, because joining the values would cost more than a read. */
+class Series<T> {
+  readonly all: { readonly labels: Labels; readonly state: T }[] = []
+  readonly #root: Branch<T> = { next: new Map() }
+  readonly #create: () => T
+
+  constructor(create: () => T) {
+    this.#create = create
+  }
+
+  /** @param labels always in the same order */
+  at(labels: Labels): T {
+    let branch = this.#root
+    for (const name in labels) {
+      const value = labels[name]!
+      const known = branch.next.get(value)
+      branch = known ?? branch.next.set(value, { next: new Map() }).get(value)!
+    }
+    if (branch.state === undefined) {
+      branch.state = this.#create()
+      this.all.push({ labels, state: branch.state })
+    }
+    return branch.state
+  }
+}
+
+export class Counter {
+  readonly #series = new Series(() => ({ value: 0 }))
+
+  inc(labels: Labels, by = 1): void {
+    this.#series.at(labels).value += by
+  }
+
+  samples(): Sample[] {
+    return this.#series.all.map(({ labels, state }) => ({ labels, value: state.value }))
+  }
+}
+
+export class Histogram {
+  readonly #bounds: readonly number[]
+  /** The count of each bucket, and then of larger values. */
+  readonly #series: Series<{ readonly counts: number[]; sum: number }>
+
+  constructor(bounds: readonly number[]) {
+    this.#bounds = bounds
+    this.#series = new Series(() => ({ counts: Array<number>(bounds.length + 1).fill(0), sum: 0 }))
+  }
+
+  observe(labels: Labels, value: number): void {
+    const bounds = this.#bounds
+    const state = this.#series.at(labels)
+    let bucket = 0
+    while (bucket < bounds.length && value > bounds[bucket]!) bucket++
+    state.counts[bucket]!++
+    state.sum += value
+  }
+
+  /** The number of values in each bucket that has some. Unlike in Prometheus, a bucket excludes those below it. */
+  buckets(): { readonly labels: Labels; readonly bound: number; readonly count: number }[] {
+    return this.#series.all.flatMap(({ labels, state }) =>
+      state.counts.flatMap((count, at) => (count > 0 ? { labels, bound: this.#bounds[at] ?? Infinity, count } : [])),
+    )
+  }
+
+  samples(name: string): Sample[] {
+    return this.#series.all.flatMap(({ labels, state }) => {
+      let value = 0
+      const buckets = state.counts.map((count, at) => {
+        value += count
+        return { metricName: `${name}_bucket`, labels: { le: this.#bounds[at] ?? '+Inf', ...labels }, value }
+      })
+      const sum = { metricName: `${name}_sum`, labels, value: state.sum }
+      return [...buckets, sum, { metricName: `${name}_count`, labels, value }]
+    })
+  }
+}
+
+/** Creates metrics, and lists them. */
+export class Instruments {
+  readonly all: Metric[] = []
+
+  /** @param labels the known values of each label, whose counts start at 0 */
+  counter(name: string, help: string, labels: { readonly [label: string]: readonly string[] }): Counter {
+    const counter = new Counter()
+    let known: Labels[] = [{}]
+    for (const [label, values] of Object.entries(labels))
+      known = known.flatMap((others) => values.map((value) => ({ ...others, [label]: value })))
+    for (const each of known) counter.inc(each, 0)
+    this.all.push({ name, help, type: 'counter', aggregator: 'sum', samples: () => counter.samples() })
+    return counter
+  }
+
+  histogram(name: string, help: string, bounds: readonly number[]): Histogram {
+    const histogram = new Histogram(bounds)
+    this.all.push({ name, help, type: 'histogram', aggregator: 'sum', samples: () => histogram.samples(name) })
+    return histogram
+  }
+
+  gauge(name: string, help: string, read: Read, aggregator: Aggregator = 'sum'): void {
+    this.all.push({ name, help, type: 'gauge', aggregator, samples: () => samplesOf(read) })
+  }
+
+  /** A counter whose value is kept elsewhere. */
+  total(name: string, help: string, read: Read): void {
+    this.all.push({ name, help, type: 'counter', aggregator: 'sum', samples: () => samplesOf(read) })
+  }
+}
+
+const samplesOf = async (read: Read): Promise<Sample[]> => {
+  const samples: Sample[] = []
+  const only = await read((labels, value) => void samples.push({ labels, value }))
+  return typeof only === 'number' ? [{ labels: {}, value: only }] : samples
+}

@@ -1,0 +1,59 @@
+/** Shows metrics in a registry of `prom-client`, which only asks for their values. */
+import { refuseOption } from '@sojourn/core/internal'
+import type { Metric } from './instruments.js'
+
+/** The part of a `Registry` of `prom-client` that is used. */
+export interface MetricsRegistry {
+  registerMetric(metric: never): void
+  getSingleMetric(name: string): unknown
+}
+
+/** One metric of all regions in this process. */
+class Family {
+  /** An OpenMetrics registry changes it. */
+  name: string
+  /** By region. */
+  readonly sources = new Map<string, Metric>()
+  readonly help: string
+  readonly type: Metric['type']
+  readonly aggregator: Metric['aggregator']
+
+  constructor({ name, help, type, aggregator }: Metric) {
+    this.name = name
+    this.help = help
+    this.type = type
+    this.aggregator = aggregator
+  }
+
+  async get() {
+    const labelled = [...this.sources].map(async ([region, metric]) =>
+      (await metric.samples()).map((sample) => ({ ...sample, labels: { ...sample.labels, region } })),
+    )
+    const { name, help, type, aggregator } = this
+    return { name, help, type, aggregator, values: (await Promise.all(labelled)).flat() }
+  }
+
+  /** The values belong to the region. */
+  reset(): void {}
+}
+
+/**
+ * Adds metrics with the label `region`. They replace those of a region with the same name.
+ * @returns a function that removes their values
+ * @throws INVALID_OPTION if the registry has another metric with one of the names
+ */
+export const showMetrics = (registry: MetricsRegistry, region: string, metrics: readonly Metric[]): (() => void) => {
+  const families = metrics.map((metric) => {
+    const family = (registry.getSingleMetric(metric.name) ?? new Family(metric)) as Family
+    // Not `instanceof`, because a hot reload loads the class again.
+    if (family.sources === undefined) refuseOption('registry', `has another metric named ${metric.name}. Rename it`)
+    return family
+  })
+  for (const [at, family] of families.entries()) {
+    family.sources.set(region, metrics[at]!)
+    if (registry.getSingleMetric(metrics[at]!.name) !== family) registry.registerMetric(family as never)
+  }
+  return () => {
+    for (const [at, { sources }] of families.entries()) if (sources.get(region) === metrics[at]) sources.delete(region)
+  }
+}

@@ -1,0 +1,119 @@
+/** Samples the meter of this process every second, so that recent activity is known without Prometheus. */
+import type { Timer } from '@sojourn/core/internal'
+import type { Activity, ActivitySample } from '@sojourn/wire'
+import { addUp } from './joined-status.js'
+import type { Meter } from './meter.js'
+import { directoryOf, diskUsage, givenMemory, processName } from './resources.js'
+
+export const SAMPLE_MS = 1_000
+/** Ten minutes. */
+const MAX_SAMPLES = 600
+/** Measuring the disk reads every directory of the store, so the result is reused for this long. */
+const DISK_MS = 10_000
+
+export interface RecorderOptions {
+  /** The Redis and Memcached commands since the previous call. */
+  readonly takeCommands?: () => ActivitySample['calls']
+  /** True to sample only while somebody asks at least every ten minutes. */
+  readonly isOnDemand?: boolean
+}
+
+export class ActivityRecorder {
+  readonly #meter: Meter
+  readonly #options: RecorderOptions
+  /** The previous value of each series. Callers cannot create series, so their number is bounded. */
+  readonly #previous = new Map<string, number>()
+  #samples: readonly ActivitySample[] = []
+  /** The number of samples since the last question. */
+  #unasked = 0
+  #disk: { readonly until: number; readonly usage: ReturnType<typeof diskUsage> } | undefined
+  #timer: Timer | undefined
+
+  constructor(meter: Meter, options: RecorderOptions) {
+    this.#meter = meter
+    this.#options = options
+  }
+
+  start(): void {
+    // Earlier calls belong to no sample.
+    this.#sample(0)
+    this.#plan()
+  }
+
+  /** Samples on whole seconds, so that the samples of several processes line up. */
+  #plan(): void {
+    const { clock } = this.#meter.region.settings
+    const second = () => Math.round(clock.now() / SAMPLE_MS) * SAMPLE_MS
+    this.#timer = clock.after(second() + SAMPLE_MS - clock.now(), () => {
+      const sample = this.#sample(second())
+      this.#samples = [...this.#samples.filter(({ at }) => at < sample.at), sample].slice(-MAX_SAMPLES)
+      if (this.#options.isOnDemand && ++this.#unasked > MAX_SAMPLES) this.stop()
+      else this.#plan()
+    })
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    if (this.#options.isOnDemand) this.#samples = []
+  }
+
+  /** @param time one in the future is from before the clock was set back, and gets all samples */
+  async after(time: number): Promise<Activity> {
+    const now = this.#meter.region.settings.clock.now()
+    this.#unasked = 0
+    if (this.#timer === undefined && this.#options.isOnDemand) this.start()
+    const memory = { bytes: process.memoryUsage.rss(), limitBytes: givenMemory().memory }
+    const servers = [{ host: processName(), memory, disk: await this.#diskUsage() }]
+    return { samples: this.#samples.filter(({ at }) => at > time || time > now + 10 * SAMPLE_MS), servers }
+  }
+
+  #diskUsage() {
+    const { settings } = this.#meter.region
+    const directory = directoryOf(this.#meter.region)
+    if (directory === undefined) return undefined
+    if (this.#disk === undefined || this.#disk.until <= settings.clock.monotonic())
+      this.#disk = { until: settings.clock.monotonic() + DISK_MS, usage: diskUsage(directory) }
+    return this.#disk.usage
+  }
+
+  #sample(at: number): ActivitySample {
+    const { own, turnover, requests } = this.#meter
+    const sessions = (what: keyof typeof turnover) =>
+      this.#increase(what, addUp([0, ...turnover[what].samples().map(({ value }) => value)]))
+    const calls = requests.buckets().map(({ labels, bound, count: total }): ActivitySample['calls'] => {
+      const count = this.#increase(`${Object.values(labels)} ${bound}`, total)
+      const errors = labels.outcome === 'ok' || labels.outcome === 'absent' ? 0 : count
+      return count > 0 ? { [labels.operation!]: { count, errors, seconds: { [bound]: count } } } : {}
+    })
+    return {
+      at,
+      calls: addUp([this.#options.takeCommands?.() ?? {}, ...calls]),
+      lag: Object.fromEntries(Object.entries(own.status().links).map(([peer, { lag }]) => [peer, Math.round(lag)])),
+      created: sessions('created'),
+      ended: sessions('ended'),
+      expired: sessions('expired'),
+    }
+  }
+
+  /** How much a series has grown since the previous sample. */
+  #increase(key: string, value: number): number {
+    const previous = this.#previous.get(key) ?? 0
+    this.#previous.set(key, value)
+    return value - previous
+  }
+}
+
+/** Adds up the processes of a region, as far as all of them have sampled. Of their lags, the worst counts. */
+export const joinActivities = (all: readonly Activity[]): Activity => {
+  const through = Math.min(...all.map(({ samples }) => samples.at(-1)?.at ?? 0))
+  const joined = new Map<number, ActivitySample>()
+  for (const sample of all.flatMap(({ samples }) => samples)) {
+    const { at } = sample
+    const other = joined.get(at)
+    const lag = { ...other?.lag }
+    for (const [peer, ms] of Object.entries(sample.lag)) lag[peer] = Math.max(ms, lag[peer] ?? 0)
+    if (at <= through) joined.set(at, other ? { ...addUp([other, sample]), at, lag } : sample)
+  }
+  return { samples: [...joined.values()].sort((a, b) => a.at - b.at), servers: all.flatMap(({ servers }) => servers) }
+}

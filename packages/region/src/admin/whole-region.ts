@@ -1,0 +1,218 @@
+/** Takes the calls of operators to the shards and processes of the region, and answers those of other processes. */
+import { isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
+import { jsonIn } from '@sojourn/net'
+import type { Region } from '../region.js'
+import { beginList, isMoved } from '../routing/router.js'
+import { moved } from '../shards/own-shard.js'
+import { encodeRows, rowsIn } from './row-chunks.js'
+import { SHARD_CALLS } from './shard-calls.js'
+
+/** How long a call waits for a shard that moves. */
+const MOVE_MS = 10_000
+/** Attempts to copy a shard that moves each time. */
+const MAX_COPIES = 5
+/** The answer of an app of an earlier version to every request. */
+const NO_ANSWERS = 'answers no requests'
+
+/** Calls by their names. Arguments and results are sent as JSON. */
+interface Calls {
+  readonly [name: string]: (...args: never) => unknown
+}
+
+/** The arguments of a shard's call, after the replica and its place. */
+type ArgumentsOf<F extends Calls[string]> = Parameters<F> extends [unknown, unknown?, ...infer A] ? A : never
+type ResultOf<F extends Calls[string]> = Awaited<ReturnType<F>>
+
+/** @param of the number of shards as the caller knows it, which earlier versions do not send */
+type Request =
+  | { readonly server: string; readonly args: readonly unknown[] }
+  | ShardRequest
+  | { readonly rowsOf: number; readonly of?: number }
+
+interface ShardRequest {
+  readonly call: string
+  readonly shards: readonly number[]
+  readonly of?: number
+  readonly args: readonly unknown[]
+}
+
+const json = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value ?? null))
+
+/** @throws LINK_VERSION */
+const callIn = (calls: Calls, name: string) => {
+  if (Object.hasOwn(calls, name)) return calls[name] as (...args: readonly unknown[]) => unknown
+  throw new SojournError(
+    'LINK_VERSION',
+    'a process of the region lacks this call: it is an app, or has another version',
+  )
+}
+
+/**
+ * @typeParam P the calls that a process answers about itself
+ * @typeParam S the calls that a shard answers
+ */
+export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> {
+  readonly #region: Region
+  readonly #process: Calls
+  readonly #shard: Calls
+
+  /** @param process lacks the calls that only other processes answer */
+  constructor(region: Region, process: Partial<P>, shard?: S) {
+    this.#region = region
+    this.#process = process as Calls
+    this.#shard = shard ?? SHARD_CALLS
+  }
+
+  /** The number of shards. */
+  get count(): number {
+    return this.#region.roster.owners.length
+  }
+
+  /** True for a request about this process that it cannot answer. */
+  isForServers(request: unknown): boolean {
+    const asked = request as Request
+    return 'server' in asked && !Object.hasOwn(this.#process, asked.server)
+  }
+
+  /** Answers another process of the region. */
+  async *answer(request: unknown): AsyncGenerator<Uint8Array> {
+    const asked = request as Request
+    if ('server' in asked) yield json(await callIn(this.#process, asked.server)(...asked.args))
+    else if ('call' in asked) yield json(await this.#here(asked))
+    else for await (const rows of this.#rowsHere(asked.rowsOf, asked.of)) yield encodeRows(rows)
+  }
+
+  /** The results of the shards that run here. */
+  async #here({ call: name, shards: numbers, of: shards = this.count, args }: ShardRequest): Promise<unknown> {
+    const { replicas } = this.#region
+    const call = callIn(this.#shard, name)
+    const answers = numbers.map(async (shard) => {
+      const replica = shards === this.count ? replicas.get(shard) : undefined
+      return replica ? [[shard, await call(replica, { shard, shards }, ...args)]] : []
+    })
+    return Object.fromEntries((await Promise.all(answers)).flat())
+  }
+
+  #rowsHere(shard: number, of = this.count): AsyncIterable<readonly Row[]> {
+    const replica = this.#region.replicas.get(shard)
+    if (replica === undefined || of !== this.count) throw moved(shard)
+    return replica.rows()
+  }
+
+  /** The number of a shard has another meaning after a split. @throws UNAVAILABLE */
+  #checkCount(of: number): void {
+    if (of === this.count) return
+    throw new SojournError(
+      'UNAVAILABLE',
+      `the region has changed from ${of} to ${this.count} shards meanwhile. Try again`,
+    )
+  }
+
+  /**
+   * Makes a call on some shards. Waits for shards that move.
+   * @param numbers default: all
+   * @returns the results by the number of the shard
+   * @throws UNAVAILABLE if no process runs a shard; LINK_VERSION
+   */
+  async onShards<N extends keyof S & string>(
+    call: N,
+    args: ArgumentsOf<S[N]>,
+    numbers: readonly number[] = Array.from({ length: this.count }, (_, shard) => shard),
+  ): Promise<ReadonlyMap<number, ResultOf<S[N]>>> {
+    const of = this.count
+    const ask = async (owner: Member | undefined, shards: readonly number[]) => {
+      const request = { call, shards, of, args }
+      return (await (owner ? this.#answerOf(owner.id, request) : this.#here(request))) as Record<number, ResultOf<S[N]>>
+    }
+    return this.#region.askOwners(numbers, ask, MOVE_MS).finally(() => this.#checkCount(of))
+  }
+
+  async #answerOf(id: string, request: Request): Promise<unknown> {
+    for await (const part of this.#send(id, request)) return jsonIn(Buffer.from(part).toString())
+    throw new SojournError('CONNECTION_LOST', 'a process of the region sent an empty answer')
+  }
+
+  async *#send(id: string, request: Request): AsyncGenerator<Uint8Array> {
+    const member = this.#region.roster.members.find((each) => each.id === id)
+    if (member === undefined) throw new SojournError('CONNECTION_LOST', 'a process of the region has left')
+    try {
+      yield* this.#region.ask(member, request)
+    } catch (error) {
+      if ('server' in request || !isSojournError(error, 'UNAVAILABLE') || !error.message.includes(NO_ANSWERS))
+        throw error
+      const why = 'an app runs the region with an earlier version of Sojourn, which does not answer operators'
+      throw new SojournError('LINK_VERSION', `${why}. Upgrade the app, or stop it`)
+    }
+  }
+
+  /** Makes a call on one process. Undefined if it does not answer. */
+  async onProcess<N extends keyof P & string>(
+    id: string,
+    name: N,
+    ...args: Parameters<P[N]>
+  ): Promise<ResultOf<P[N]> | undefined> {
+    const isOwn = id === this.#region.member.id
+    try {
+      const answer = isOwn ? this.#process[name]?.(...(args as never)) : this.#answerOf(id, { server: name, args })
+      return (await answer) as ResultOf<P[N]>
+    } catch (error) {
+      if (isMoved(error)) return undefined
+      throw error
+    }
+  }
+
+  /** Makes a call on every process, this one first, including those that have just started. Silent ones are left out. */
+  async onProcesses<N extends keyof P & string>(
+    name: N,
+    ...args: Parameters<P[N]>
+  ): Promise<ReadonlyMap<string, ResultOf<P[N]>>> {
+    await this.#region.refresh()
+    const { roster, member } = this.#region
+    const ids = [...new Set([member, ...roster.members].map(({ id }) => id))]
+    const answers = await Promise.all(ids.map(async (id) => [id, await this.onProcess(id, name, ...args)] as const))
+    return new Map(answers.filter(([, answer]) => answer !== undefined) as [string, ResultOf<P[N]>][])
+  }
+
+  /**
+   * The rows of all shards, one after the other. Each ends with its state. Of rows with the same key, the last counts.
+   * @param of the number of shards that the caller expects
+   * @throws UNAVAILABLE if that number changes, or a shard has no owner
+   */
+  async *rows(of = this.count): AsyncGenerator<readonly Row[]> {
+    for (let shard = 0; shard < of; shard++) yield* this.#rowsOf(shard, of)
+  }
+
+  /** If the shard moves meanwhile, its new owner copies it again. */
+  async *#rowsOf(shard: number, of: number): AsyncGenerator<readonly Row[]> {
+    for (let attempt = 1; ; attempt++) {
+      const copy = await this.#beginRows(shard, of)
+      let last: readonly Row[] = []
+      try {
+        for await (const rows of copy) {
+          yield last
+          last = rows
+        }
+        // The state is in the last part, and only a whole copy may have it.
+        yield last
+        return
+      } catch (error) {
+        if (attempt === MAX_COPIES || !(isMoved(error) || isSojournError(error, 'STORE_FAILED'))) throw error
+      }
+    }
+  }
+
+  async #beginRows(shard: number, of: number): Promise<AsyncIterable<readonly Row[]>> {
+    this.#checkCount(of)
+    const begin = async (owner: Member | undefined) => ({
+      [shard]: await beginList(owner ? this.#rowsAt(owner, shard, of) : this.#rowsHere(shard, of)),
+    })
+    return (await this.#region.askOwners([shard], begin, MOVE_MS)).get(shard)!
+  }
+
+  async *#rowsAt(owner: Member, shard: number, of: number): AsyncGenerator<readonly Row[]> {
+    for await (const part of this.#send(owner.id, { rowsOf: shard, of })) yield rowsIn(part)
+  }
+}
+
+/** Reaches the shards of a region, from any of its processes. */
+export type ShardCaller = Pick<WholeRegion<Calls>, 'count' | 'onShards' | 'rows'>

@@ -1,0 +1,36 @@
+/** The settings with which an app runs a region, noted for commands that run it while the app does not. */
+import type { SharedStorage } from '@sojourn/core/internal'
+import { jsonIn } from '@sojourn/net'
+import type { RegionOptions } from './options.generated.js'
+import type { RegionSettings } from './options.js'
+import { changedIn, marksOf } from './shards/setting-marks.js'
+
+type Notes = SharedStorage['notes']
+
+/** Earlier versions have only the note `session`. */
+export interface AppNotes {
+  /** The options of `session` that differ from their defaults. */
+  readonly session?: RegionOptions['session']
+  readonly app?: {
+    readonly peers: readonly string[]
+    /** The mark of the key, if there is one. */
+    readonly subjectKey?: string | undefined
+    /** The data that any of the sinks gets. Undefined if no events are recorded. */
+    readonly eventData?: 'all' | readonly string[] | undefined
+  }
+}
+
+/** @throws STORE_FAILED */
+export const writeAppNotes = async (notes: Notes, { shared, replica, eventData }: RegionSettings): Promise<void> => {
+  const app = { peers: Object.keys(replica.peers ?? {}), subjectKey: marksOf(shared, false).subjectKey, eventData }
+  for (const [name, note] of Object.entries({ session: changedIn(shared.session), app })) {
+    const text = JSON.stringify(note)
+    if (text !== (await notes?.read(name))) await notes?.write(name, text)
+  }
+}
+
+/** @throws STORE_FAILED */
+export const readAppNotes = async (notes: Notes): Promise<AppNotes> => {
+  const read = async (name: keyof AppNotes) => jsonIn((await notes?.read(name)) ?? '')
+  return { session: await read('session'), app: await read('app') } as AppNotes
+}

@@ -1,0 +1,105 @@
+/**
+ * Tells the operator of a new region that it has no sessions, in case its location was changed by mistake.
+ *
+ * Until the first session expires, a region has a record of every id that it has issued. So in that time, which a note
+ * marks, a cookie without a record is from another store.
+ */
+import { quoted, type SharedStorage, sessionKey, sleep } from '@sojourn/core/internal'
+import type { RegionOptions } from './options.generated.js'
+import type { RegionSettings } from './options.js'
+import type { Region } from './region.js'
+
+/** The time of the first start, milliseconds since the epoch. */
+const NOTE = 'new'
+const DAY_MS = 86_400_000
+/** The note may be missing for this long after a start, because another process writes it. */
+const NOTED_MS = 5_000
+/** An app that adopts a session, or looks before it creates one, has done so after this time. */
+const CREATED_MS = 1_000
+
+/** An id that Sojourn has made. */
+const MADE_ID = /^[\w-]{22}\.[\w-]{22}$/
+/** One that another library has made for a cookie. Other keys have a prefix. */
+const RANDOM_ID = /^[\w-]{20,64}$/
+
+const ADVICE = 'If its location has changed, open an empty one with movedFrom set to the previous location'
+
+/** True if an empty region is no surprise. Tests make many. */
+export const isExpected = (options: RegionOptions): boolean =>
+  options.expectEmpty === true ||
+  (options as { movedFrom?: unknown }).movedFrom !== undefined ||
+  process.env.NODE_ENV === 'test'
+
+export class EmptyStart {
+  readonly #settings: RegionSettings
+  readonly #notice: (text: string) => void
+  readonly #openedAt: number
+  /** Undefined while it opens, and when nothing is left to report. */
+  #region: Region | undefined
+  #isChecking = false
+  /** True if the app has created a session under an id that it did not find. */
+  #createsMissed = false
+
+  constructor(settings: RegionSettings, notice = (text: string) => console.error(`sojourn: ${text}`)) {
+    this.#settings = settings
+    this.#notice = notice
+    this.#openedAt = settings.clock.monotonic()
+  }
+
+  /** Called in the process that creates the first shard. */
+  async begin({ notes, leaseMs }: SharedStorage): Promise<void> {
+    const { region, location, replica, clock } = this.#settings
+    if (Object.keys(replica.peers ?? {}).length > 0) return
+    // The address of a database contains a password.
+    this.#notice(`the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : location}`)
+    await notes?.write(NOTE, String(clock.now()))
+  }
+
+  watch(region: Region): void {
+    this.#region = region
+    region.on('expired', this.#expired)
+  }
+
+  readonly #expired = (): void => void this.#end().catch(() => {})
+
+  /** Stops watching in all processes. Returns false if another one was faster. */
+  async #end(): Promise<boolean> {
+    const notes = this.#region?.off('expired', this.#expired).storage.notes
+    this.#region = undefined
+    if ((await notes?.read(NOTE)) === undefined) return false
+    await notes!.write(NOTE, undefined)
+    return true
+  }
+
+  /** A read has found no record. Checks one id at a time. */
+  missed(id: string): void {
+    const region = this.#region
+    if (region === undefined || this.#isChecking) return
+    const isMade = MADE_ID.test(id)
+    if (!isMade && (this.#createsMissed || !RANDOM_ID.test(id))) return
+    this.#isChecking = true
+    this.#check(region, isMade ? undefined : sessionKey(id))
+      // The calls of the app report a storage that fails.
+      .catch(() => {})
+      .then(() => {
+        this.#isChecking = false
+      })
+  }
+
+  /** @param handle of an id that the app may be about to use */
+  async #check(region: Region, handle: string | undefined): Promise<void> {
+    const { clock, lifetimes } = this.#settings
+    const note = await region.storage.notes?.read(NOTE)
+    if (note === undefined && clock.monotonic() < this.#openedAt + NOTED_MS) return
+    const isYoung = clock.now() - Number(note) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
+    const isAlone = Object.keys(region.peers).length === 0
+    if (isYoung && isAlone && handle !== undefined) {
+      await sleep(clock, CREATED_MS)
+      this.#createsMissed = await region.isLive(handle)
+      if (this.#createsMissed) return
+    }
+    if (!(await this.#end()) || !isYoung || !isAlone) return
+    const text = `users arrive with cookies that the new region ${quoted(region.region)} does not know, and are logged out`
+    process.emitWarning(`${text}. ${ADVICE}`, { type: 'SojournWarning', code: 'SOJOURN_UNKNOWN_COOKIES' })
+  }
+}

@@ -1,0 +1,90 @@
+/** Joins a region as a command: a guest while an app runs, and otherwise a stand-in that changes little (ADR 55). */
+import { refuseOption, systemClock, systemRandom } from '@sojourn/core/internal'
+import { regionIn } from '@sojourn/store'
+import { type AppNotes, readAppNotes } from './app-notes.js'
+import { notesIn } from './directory.js'
+import { databaseEngine } from './engines.js'
+import type { RegionHost } from './host.js'
+import { hostRegion } from './opening.js'
+import type { RegionOptions } from './options.generated.js'
+import type { Region } from './region.js'
+import { markOf } from './shards/setting-marks.js'
+
+type Location = RegionOptions['location']
+
+const PORTS = { clock: systemClock, random: systemRandom }
+/** For a connection that takes no lease. */
+const READER = { ...PORTS, member: { id: 'command', address: '' }, shards: undefined, leaseMs: 60_000 }
+
+/** A command neither erases files nor shortens the journal, which the sinks of the app may still need. */
+const NEVER_MS = 1e12
+const ALL_BYTES = 2 ** 46
+/** Longer than a command waits for an app that has left. */
+const CALL_TIMEOUT_MS = 15_000
+
+/**
+ * @internal The name of the region in a location; undefined if there is none. Creates nothing.
+ * @example await regionAt('./data/eu') // 'eu'
+ * @throws INVALID_OPTION, STORE_FAILED
+ */
+export const regionAt = async (location: Location): Promise<string | undefined> => {
+  const database = await databaseEngine(location)
+  return database ? database.regionAt?.(String(location), PORTS) : regionIn(String(location))
+}
+
+const notesAt = async (location: Location, region: string | undefined): Promise<AppNotes> => {
+  const database = await databaseEngine(location)
+  if (!database) return readAppNotes(notesIn(String(location)))
+  if (region === undefined) return {}
+  const storage = await database.connect(String(location), { ...READER, region })
+  return readAppNotes(storage.notes).finally(() => storage.close())
+}
+
+/**
+ * @internal The app's options of `session`. Undefined if no app of this version has run the region.
+ * @example (await notedSession('./data/eu'))?.maxLifetime
+ * @throws STORE_FAILED
+ */
+export const notedSession = async (location: Location): Promise<RegionOptions['session']> =>
+  (await notesAt(location, await regionAt(location))).session
+
+/** The options with which the shards behave as the app's, as far as a command can know. */
+const optionsLike = ({ session, app }: AppNotes, secret: string | undefined): Partial<RegionOptions> => ({
+  session,
+  erasureInterval: NEVER_MS,
+  limits: { maxHeldJournalBytes: ALL_BYTES },
+  ...(app?.eventData && { events: { sinks: [], data: app.eventData, retainBytes: ALL_BYTES } }),
+  // Peers count in quorums and receipts, but no link is made, so any secret will do.
+  ...(app?.peers.length && {
+    peers: Object.fromEntries(app.peers.map((name) => [name, null])),
+    secret: secret ?? Buffer.from(systemRandom.bytes(16)).toString('hex'),
+  }),
+})
+
+/**
+ * @internal Like `openRegion`, for a command. Without `region`, the location must have one.
+ * @example const sessions = await visitRegion({ location: './data/eu' })
+ * @throws the errors of `openRegion`
+ */
+export const visitRegion = async (
+  options: Omit<RegionOptions, 'region'> & { readonly region?: string | undefined },
+  host: RegionHost = {},
+): Promise<Region> => {
+  const { location, secret, subjectKey = secret } = options
+  const isDatabase = (await databaseEngine(location)) !== undefined
+  const found = await regionAt(location)
+  // The address of a database contains a password.
+  const place = isDatabase ? 'the database, with its schema and prefix,' : JSON.stringify(location)
+  const region = options.region ?? found ?? refuseOption('location', `${place} holds no region`)
+  if (isDatabase && secret === undefined)
+    refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
+  const notes = await notesAt(location, found)
+  const noted = notes.app?.subjectKey
+  const knowsSubjects = subjectKey !== undefined && (noted === undefined || noted === markOf(subjectKey))
+  const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
+  const processes = { timeout: CALL_TIMEOUT_MS, ...options.processes }
+  return hostRegion(
+    { ...optionsLike(notes, secret), ...given, location, region, processes },
+    { ...host, isCommand: true, visit: { knowsSubjects } },
+  )
+}

@@ -1,0 +1,2 @@
+/** For CommonJS: the same as `metrics.ts`. */
+export * from './metrics.js'

@@ -1,0 +1,93 @@
+/** The tools of operators for a region inside an app, in processes of their own. */
+import { execFileSync, spawn } from 'node:child_process'
+import { chmodSync, lstatSync, mkdirSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { connect } from '@sojourn/client'
+import { openRegion } from '@sojourn/region'
+import { expect, it, onTestFinished } from 'vitest'
+import { outputOf, wholeLines } from '../support/child-output.js'
+import { temporary } from '../support/replica.js'
+import { sojourn, startServerProcess, startSojourn } from '../support/sojourn-process.js'
+import { ROOT } from '../support/sources.js'
+import { until } from '../support/until.js'
+
+const NOBODY = 65_534
+const LOST_ID = `${'a'.repeat(22)}.${'b'.repeat(22)}`
+
+const stoppedApp = async () => {
+  const folder = await temporary()
+  const options = { region: 'eu', location: join(folder, 'eu'), shards: 2 }
+  await using app = await openRegion(options)
+  return { folder, options, location: options.location, id: (await app.create({})).id }
+}
+
+it('[ADM-9] [REGION-3] the workers of node:cluster report together, and say once that their region is new', async () => {
+  const location = join(await temporary(), 'eu')
+  const app = spawn(process.execPath, [join(ROOT, 'test/support/metered-cluster.mjs'), location], { env: {} })
+  const { stdout, stderr } = await outputOf(app).ended
+  expect(stderr).toBe(`sojourn: the region "eu" is new, and starts empty in ${location}\n`)
+  expect(stdout.split('\n')).toEqual(
+    expect.arrayContaining([
+      'sojourn_request_seconds_count{operation="create",level="local",outcome="ok",region="eu"} 2',
+      'sojourn_sessions{state="live",region="eu"} 2',
+      'sojourn_ready{region="eu"} 1',
+    ]),
+  )
+})
+
+it('[CON-10] [GUEST-3] the link of a console signs in once, and an app that starts gets its shards', async () => {
+  const { options, location, id } = await stoppedApp()
+  const command = startSojourn(['console', '--location', location])
+  onTestFinished(() => command.kill('SIGKILL'))
+  const link = new URL(await until(() => wholeLines(command.stdout)[0], 'the link'))
+  expect(link.hostname).toBe('127.0.0.1')
+  const authorization = `Bearer ${link.hash.split('=')[1]}`
+  const ask = (path: string, headers: object, method = 'POST') =>
+    fetch(new URL(path, link), { method, headers: { 'sec-fetch-site': 'same-origin', ...headers } })
+  expect((await ask('/status', { authorization }, 'GET')).status).toBe(404)
+  expect((await ask('api/history', { authorization }, 'GET')).status).toBe(401)
+  expect((await ask('api/sign-in', { authorization: 'Bearer a-code-that-was-mistyped' })).status).toBe(401)
+  const cookie = (await ask('api/sign-in', { authorization })).headers.get('set-cookie')!.split(';')[0]!
+  expect((await ask('api/sign-in', { authorization })).status).toBe(401)
+  expect((await ask('api/history', { cookie }, 'GET')).status).toBe(200)
+
+  await using app = await openRegion(options)
+  expect(app.replicas.size).toBe(2)
+  expect(await app.get(id)).toBeDefined()
+  command.kill('SIGINT')
+  expect(await command.ended).toMatchObject({ code: 130 })
+  expect(readdirSync(join(location, 'processes')).filter((name) => name.endsWith('.sock'))).toHaveLength(1)
+})
+
+it.runIf(process.getuid?.() === 0)("[GUEST-3] root leaves no files of its own in the app's directory", async () => {
+  const { folder, location } = await stoppedApp()
+  execFileSync('chown', ['-R', `${NOBODY}:${NOBODY}`, location])
+  const backups = join(folder, 'backups')
+  mkdirSync(backups, { mode: 0o700 })
+  const backUp = () => sojourn(['backup', join(backups, 'eu.backup'), '--location', location])
+  expect(await backUp()).toMatchObject({ code: 3, stderr: expect.stringContaining("as the app's user") })
+  chmodSync(folder, 0o755)
+  expect(await backUp()).toMatchObject({ code: 0, stderr: '' })
+  const ownersIn = (path: string) =>
+    readdirSync(path, { recursive: true, encoding: 'utf8' }).map((name) => lstatSync(join(path, name)).uid)
+  expect(new Set(ownersIn(location))).toEqual(new Set([NOBODY]))
+  expect(ownersIn(backups)).toEqual([0])
+})
+
+it('[SRV-8] [REGION-3] a server logs that it starts empty, and its warning about unknown cookies', async () => {
+  const flags = ['--region', 'eu', '--data', await temporary(), '--admin-port', '0', '--clients-port', '0']
+  const server = await startServerProcess([...flags, '--clients-dangerously-allow-anyone'], {})
+  onTestFinished(() => server.kill('SIGKILL'))
+  await using client = await connect({ url: `ws://127.0.0.1:${server.ports.clients}` })
+  await client.get(LOST_ID)
+  await until(() => server.stdout.includes('movedFrom'), 'the warning')
+  server.kill('SIGTERM')
+  const { stdout, stderr } = await server.ended
+  expect(stderr).toBe('')
+  expect(wholeLines(stdout).map((line) => JSON.parse(line))).toEqual(
+    expect.arrayContaining([
+      expect.objectContaining({ level: 'info', msg: expect.stringContaining('starts empty') }),
+      expect.objectContaining({ level: 'warn', type: 'SojournWarning', code: 'SOJOURN_UNKNOWN_COOKIES' }),
+    ]),
+  )
+})
