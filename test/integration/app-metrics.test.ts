@@ -4,12 +4,12 @@ import { AggregatorRegistry, Gauge, Registry } from 'prom-client'
 import { openRegion, type RegionOptions } from 'sojourn'
 import { registerMetrics } from 'sojourn/metrics'
 import { afterEach, describe, expect, it } from 'vitest'
-import { temporary } from '../support/replica.js'
+import { closeOpened, temporary } from '../support/replica.js'
 import { Opened } from '../support/serve.js'
 import { readSource } from '../support/sources.js'
 
 const opened = new Opened()
-afterEach(() => opened.close())
+afterEach(() => opened.close().then(closeOpened))
 
 const measured = async (options: Partial<RegionOptions> = {}, registry: Registry = new Registry()) => {
   const sessions = opened.add(await openRegion({ region: 'eu', location: ':memory:', ...options }))

@@ -9,13 +9,13 @@ import { commandHere } from '../support/command-here.js'
 import { freePort } from '../support/free-port.js'
 import { memorySink } from '../support/memory-sink.js'
 import { SECRET } from '../support/region.js'
-import { temporary } from '../support/replica.js'
+import { closeOpened, temporary } from '../support/replica.js'
 import { Opened } from '../support/serve.js'
 import { startServer, TOKENS } from '../support/servers.js'
 import { until } from '../support/until.js'
 
 const opened = new Opened()
-afterEach(() => opened.close())
+afterEach(() => opened.close().then(closeOpened))
 
 const SUBJECT_KEY = 'the key of all subjects'
 const keyOf = (byte: number) => Buffer.alloc(32, byte)

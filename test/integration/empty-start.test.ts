@@ -5,7 +5,7 @@ import { newSessionId } from '@sojourn/core/internal'
 import { openRegion, type RegionOptions } from '@sojourn/region'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { SECRET } from '../support/region.js'
-import { temporary } from '../support/replica.js'
+import { closeOpened, temporary } from '../support/replica.js'
 import { Opened } from '../support/serve.js'
 import { until } from '../support/until.js'
 
@@ -21,6 +21,7 @@ beforeEach(() => {
 })
 afterEach(async () => {
   await opened.close()
+  await closeOpened()
   vi.unstubAllEnvs()
   vi.restoreAllMocks()
 })

@@ -4,12 +4,14 @@ import { chmodSync, lstatSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import { openRegion } from '@sojourn/region'
-import { expect, it, onTestFinished } from 'vitest'
+import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { outputOf, wholeLines } from '../support/child-output.js'
-import { temporary } from '../support/replica.js'
+import { closeOpened, temporary } from '../support/replica.js'
 import { sojourn, startServerProcess, startSojourn } from '../support/sojourn-process.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
+
+afterEach(closeOpened)
 
 const NOBODY = 65_534
 const LOST_ID = `${'a'.repeat(22)}.${'b'.repeat(22)}`

@@ -2,8 +2,10 @@
 import { describe, expect, it } from 'vitest'
 // Internal module: the engine of a location.
 import { databaseEngine } from '../../packages/region/src/engines.js'
+import { commandsAtDatabase } from '../support/commands-at-database.js'
 import { freshIn, hasSlowServer, oneShardOf, useServer } from '../support/engine-contract.js'
 import { restoreInto } from '../support/restore-into.js'
+import { EVERYTHING } from '../support/runs.js'
 import { hasService } from '../support/services.js'
 import { stopAndKill } from '../support/stop-and-kill.js'
 
@@ -36,6 +38,8 @@ for (const [service, isThere, ...settings] of SERVERS)
 
     it('[BACKUP-3] takes a backup, and lets no client in before the peers have reported what ended', () =>
       restoreInto(freshIn(server().url)))
+
+    it.runIf(EVERYTHING)('[CLI-11] is a location for commands', () => commandsAtDatabase(freshIn(server().url)))
 
     it('[PROC-2] is shared by three servers: one is stopped, one is killed, and nobody is logged out', () =>
       stopAndKill(4, ['--processes-host', '127.0.0.1', '--processes-timeout', '30s'], {

@@ -1,13 +1,14 @@
 /** Commands with the address of a database as `--location`. */
 import { join } from 'node:path'
 import { openRegion, regionAt } from '@sojourn/region'
-import { expect } from 'vitest'
+import { expect, onTestFinished } from 'vitest'
 import { commandHere } from './command-here.js'
 import { SECRET } from './region.js'
-import { temporary } from './replica.js'
+import { closeOpened, temporary } from './replica.js'
 
 /** @param location an empty one */
 export const commandsAtDatabase = async (location: string): Promise<void> => {
+  onTestFinished(closeOpened)
   const run = (line: string, secret?: string) =>
     commandHere([...line.split(' '), '--location', location], {
       SOJOURN_PROCESSES_HOST: '127.0.0.1',
