@@ -81,7 +81,8 @@ export class Channel {
     this.#handler = handler
     this.#heardAt = clock.monotonic()
     this.#batch = new FrameBatch({
-      clock,
+      // Each HTTP request of an app has its own callback. Their calls share a frame, and so one system call.
+      later: (flush) => clock.soon(flush),
       initialBytes: 16 * 1024,
       targetBytes: limits.targetFrameBytes,
       flush: () => this.#flush(),

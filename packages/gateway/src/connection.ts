@@ -76,7 +76,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
       holds: (bytes) => this.#holdings.receiving(bytes),
     })
     this.#batch = new FrameBatch({
-      clock: host.clock,
+      later: (flush) => host.clock.endOfTurn(flush),
       initialBytes: 4 * 1024,
       targetBytes: host.limits.targetFrameBytes,
       turned: () => this.#incoming.turned(),

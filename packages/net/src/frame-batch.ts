@@ -1,8 +1,9 @@
 /** Combines the messages of one turn of the event loop into few frames. */
-import { ByteWriter, type Clock } from '@sojourn/core/internal'
+import { ByteWriter } from '@sojourn/core/internal'
 
 export interface FrameBatchOptions {
-  readonly clock: Pick<Clock, 'endOfTurn'>
+  /** Calls back when the turn is over: `endOfTurn` or `soon` of a clock. */
+  readonly later: (callback: () => void) => void
   /** Initial size of the buffer, which grows. */
   readonly initialBytes: number
   /** A batch of this size is sent before the turn ends, so that the other side can start on it. */
@@ -15,7 +16,7 @@ export interface FrameBatchOptions {
 
 /**
  * @example
- * const batch = new FrameBatch({ clock, initialBytes: 4_096, targetBytes: 1_024, flush: () => socket.send(batch.out.borrow()) })
+ * const batch = new FrameBatch({ later, initialBytes: 4_096, targetBytes: 1_024, flush: () => socket.send(batch.out.borrow()) })
  * writeFromClient(batch.out, message)
  * batch.written()
  */
@@ -31,14 +32,14 @@ export class FrameBatch {
 
   /** Call it after each message: flushes a full batch now, and any other at the end of the turn. */
   written(): void {
-    const { clock, targetBytes, flush, turned } = this.#options
+    const { later, targetBytes, flush, turned } = this.#options
     if (this.out.length >= targetBytes) {
       flush()
       return
     }
     if (this.#isAwaited) return
     this.#isAwaited = true
-    clock.endOfTurn(() => {
+    later(() => {
       this.#isAwaited = false
       turned?.()
       flush()

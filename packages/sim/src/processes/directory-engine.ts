@@ -38,8 +38,8 @@ export interface DirectoryEngineOptions {
   /** The process that uses the engine. */
   readonly host: Host
   readonly hasNotes?: boolean | undefined
-  /** False for a process of a version without marks. */
-  readonly hasMarks: boolean
+  /** Default: false, as in a version without marks. */
+  readonly hasMarks?: boolean
   /** Called when a shard is opened. Returns what to call for each accepted write. */
   readonly opened: (shard: number) => () => void
 }
