@@ -1,6 +1,7 @@
 /** One client: runs its commands, writes their replies in order, and stops reading while too much is pending. */
 import type { Socket } from 'node:net'
 import { attempt, isSojournError, SojournError } from '@sojourn/core/internal'
+import { onChunks } from '@sojourn/net'
 import { allows, type Scope, type TokenBook } from '@sojourn/region/clients'
 import { answered, type Caller, type Dialogue, type Request } from './dialogue.js'
 import { Input } from './input.js'
@@ -8,18 +9,22 @@ import { Keys } from './keyspace/keys.js'
 import type { Keyspace } from './keyspace/keyspace.js'
 import { type Bytes, textOf } from './keyspace/values.js'
 import type { ProtocolLimits } from './options.js'
+import type { Rounds, Served } from './rounds.js'
 
 const MAX_UNAUTHENTICATED_BYTES = 4_096
 /** The memory of a waiting request, without its arguments. */
 const REQUEST_BYTES = 1_024
 /** After this many commands, other connections get their turn. */
 const MAX_COMMANDS_PER_TURN = 1_024
+/** Longer output does not wait for the end of the round, because it counts for no limit until it is written. */
+const MAX_DEFERRED_BYTES = 4_096
 
 /** The listener, as its connections see it. */
 export interface Host {
   readonly keyspace: Keyspace
   readonly tokens: TokenBook
   readonly limits: ProtocolLimits
+  readonly rounds: Rounds
   readonly dialogue: new (caller: Caller) => Dialogue
   server(): Caller['server']
   /** @throws OVERLOADED */
@@ -31,7 +36,7 @@ export interface Host {
   failed(error: unknown): void
 }
 
-export class Connection implements Caller {
+export class Connection implements Caller, Served {
   readonly id: number
   readonly keys: Keys
   readonly limits: ProtocolLimits
@@ -52,6 +57,8 @@ export class Connection implements Caller {
   /** Since when the client has owed a token, the rest of a command, or its side of the close. Monotonic. */
   #owingSince: number | undefined
   #isScheduled = false
+  /** True if the last run of commands stopped because none was complete. */
+  #isStarved = false
 
   constructor(id: number, socket: Socket, host: Host) {
     this.id = id
@@ -61,7 +68,7 @@ export class Connection implements Caller {
     this.#socket = socket
     this.#dialogue = new host.dialogue(this)
     this.#owingSince = host.keyspace.clock.monotonic()
-    socket.on('data', (chunk: Buffer) => {
+    onChunks(socket, (chunk) => {
       if (this.#state !== 'open') return
       this.#input.push(chunk)
       // It is faster to read from all sockets first, and then to answer all. Larger input is checked at once.
@@ -140,7 +147,7 @@ export class Connection implements Caller {
   abort(error: unknown): void {
     if (this.#socket.destroyed) return
     const reply = this.failed(error)
-    if (this.#pending.length === 0 && this.#socket.writable) this.#socket.write(reply, 'latin1')
+    if (this.#socket.writable) this.#socket.write(this.#output + (this.#pending.length === 0 ? reply : ''), 'latin1')
     this.#socket.destroy()
     this.#account()
   }
@@ -148,22 +155,35 @@ export class Connection implements Caller {
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#host.keyspace.clock.soon(() => {
-      this.#isScheduled = false
-      this.#advance()
-    })
+    this.#host.rounds.add(this)
+  }
+
+  work(): void {
+    this.#isScheduled = false
+    this.#collect()
+    if (this.#output.length > MAX_DEFERRED_BYTES) this.flush()
   }
 
   #advance(): void {
-    const socket = this.#socket
+    this.#collect()
+    this.flush()
+  }
+
+  /** Moves the replies that are due to the output, and runs further commands. */
+  #collect(): void {
     while (this.#pending[0]?.reply !== undefined) {
       const { reply, bytes } = this.#pending.shift()!
       this.#output += reply
       this.#pendingBytes -= bytes
     }
+    if (!this.#socket.destroyed) this.#isStarved = this.#runCommands()
+  }
+
+  flush(): void {
+    const socket = this.#socket
+    const isStarved = this.#isStarved
     if (socket.destroyed) this.keys.close()
     else {
-      const isStarved = this.#runCommands()
       if (this.#output !== '') socket.write(this.#output, 'latin1')
       if (isStarved && this.#state === 'draining') this.quit()
       if (this.#state === 'closing' && this.#pending.length === 0) socket.destroySoon()

@@ -4,6 +4,7 @@ import { defaultsOf, isSojournError, SojournError, type Timer } from '@sojourn/c
 import { ConnectionBudget, listenOn, TlsFiles } from '@sojourn/net'
 import { Connection, type Host } from './connection.js'
 import { PROTOCOL_LIMITS, type ProtocolLimits } from './options.js'
+import { Rounds } from './rounds.js'
 
 const SWEEP_MS = 1_000
 
@@ -48,6 +49,7 @@ export class ProtocolListener {
     this.#host = {
       ...shared,
       limits,
+      rounds: new Rounds(clock),
       server: () => ({
         connections: this.#admitted,
         accepted: this.#accepted,

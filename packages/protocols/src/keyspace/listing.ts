@@ -2,7 +2,7 @@
 import { isHandle, type SessionApi, type StoredSession } from '@sojourn/core/internal'
 import type { KeyspaceSettings } from '../options.js'
 import type { Key } from './entry.js'
-import { type Bytes, bytesOf, type Stored } from './values.js'
+import { type Bytes, bytesOf, type Label, type Stored } from './values.js'
 
 /** Only known prefixes are stored, because any other part of a name could be an id. */
 const PREFIXES = [
@@ -52,7 +52,7 @@ export class Listing {
   }
 
   /** The fields by which the session of a key is listed. */
-  labelOf({ db, name }: Key): Stored {
+  labelOf({ db, name }: Key): Label {
     const prefix = this.#prefixes.find((each) => name.startsWith(each))
     return prefix === undefined ? { $db: db } : { $db: db, prefix }
   }

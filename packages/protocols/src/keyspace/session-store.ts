@@ -109,9 +109,10 @@ export class SessionStore implements EntryStore<SessionEntry> {
     for (const read of this.#reader.values()) this.#space.reads.forget(read)
   }
 
-  #remember({ id, name }: Key, { handle, session, value }: SessionEntry): void {
+  #remember({ id, name }: Key, entry: SessionEntry): void {
     const { reads, isUnpooled } = this.#space
     if (!isUnpooled(name)) return
+    const { handle, session, value } = entry
     reads.add(this.#reader, id, {
       handle,
       fields: session.data.fields,
@@ -164,13 +165,12 @@ export class SessionStore implements EntryStore<SessionEntry> {
     isMerged: boolean,
   ): MaybePromise<boolean> {
     const next = toStored(write, this.#space.listing.labelOf(key), isMerged)
-    const made = attempt(() =>
-      entry === undefined
-        ? this.#create(key, next, write)
-        : andThen(this.#replace(entry.session, next, write, base), (session) => this.#wrote(session)),
+    const made = attempt<KeySession | boolean>(() =>
+      entry === undefined ? this.#create(key, next, write) : this.#replace(entry.session, next, write, base),
     )
-    if (!(made instanceof Promise)) return made
-    return made.catch(async (error: unknown) => {
+    const done = (result: KeySession | boolean) => (typeof result === 'boolean' ? result : this.#wrote(result))
+    if (!(made instanceof Promise)) return done(made)
+    return made.then(done, async (error: unknown) => {
       if (error === OUTDATED) return false
       if (isSojournError(error, 'SESSION_NOT_FOUND')) return write.kind === 'save' && this.#dropIfDeleted(entry!)
       const mayFitWhole = isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA')

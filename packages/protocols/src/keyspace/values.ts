@@ -41,12 +41,20 @@ const strictTextOf = (bytes: Bytes): string | undefined => {
   return bytesOf(text) === bytes ? text : undefined
 }
 
-/** @param label the fields for `SCAN` */
-export const toStored = ({ value, flags }: Item, label: Stored, isMerged: boolean): Stored => {
+/** The fields for `SCAN`. */
+export type Label = Pick<Stored, 'prefix'> & { readonly $db: number }
+
+export const toStored = ({ value, flags }: Item, label: Label, isMerged: boolean): Stored => {
+  const { $db, prefix } = label
   if (typeof value !== 'string')
     return { ...label, hash: Object.fromEntries([...value].map(([name, each]) => [toField(name), toRegister(each)])) }
   const fields = isMerged ? fieldsIn(strictTextOf(value) ?? '') : undefined
-  return Object.assign({ value: toRegister(value) }, label, fields && { fields }, flags !== undefined && { flags })
+  // Field by field, because copying objects into each other is several times slower.
+  const stored: { -readonly [name in keyof Stored]: Stored[name] } = { value: toRegister(value), $db }
+  if (prefix !== undefined) stored.prefix = prefix
+  if (fields) stored.fields = fields
+  if (flags !== undefined) stored.flags = flags
+  return stored
 }
 
 const decode = ({ value, fields, json, hash }: Stored): Bytes | Hash => {

@@ -82,9 +82,12 @@ export const pairsOf = (args: readonly Bytes[]): [Bytes, Bytes][] =>
 
 export type TimeUnit = 'ex' | 'px' | 'exat' | 'pxat'
 
+/** Needs no check of its range. */
+const SMALL_INTEGER = /^[1-9]\d{0,14}$/
+
 /** Converts a time to the milliseconds from now. @param least the lowest valid number */
 export const ttlIn = ({ name, keys }: Call, unit: TimeUnit, text: Bytes, least = 1): number => {
-  const ms = Number(integerIn(text)) * (unit.startsWith('ex') ? 1_000 : 1)
+  const ms = Number(SMALL_INTEGER.test(text) ? text : integerIn(text)) * (unit.startsWith('ex') ? 1_000 : 1)
   if (ms < least || Math.abs(ms) >= 2 ** 63) refuse(`invalid expire time in '${name}' command`)
   return unit.endsWith('at') ? Math.ceil(ms - keys.space.now()) : ms
 }

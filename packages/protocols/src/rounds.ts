@@ -1,0 +1,33 @@
+/** Serves all connections that have work in one step of the event loop. */
+import type { Clock } from '@sojourn/core/internal'
+
+export interface Served {
+  /** Runs the commands that have arrived. */
+  work(): void
+  /** Writes their replies. */
+  flush(): void
+}
+
+/**
+ * A write to a socket evicts much of the processor's caches. So a round first runs the commands of all connections, and
+ * then writes to all. A connection is in a round at most once, which bounds its length.
+ */
+export class Rounds {
+  readonly #clock: Pick<Clock, 'soon'>
+  #next: Served[] = []
+
+  constructor(clock: Pick<Clock, 'soon'>) {
+    this.#clock = clock
+  }
+
+  add(connection: Served): void {
+    if (this.#next.push(connection) === 1) this.#clock.soon(this.#run)
+  }
+
+  readonly #run = (): void => {
+    const round = this.#next
+    this.#next = []
+    for (const connection of round) connection.work()
+    for (const connection of round) connection.flush()
+  }
+}
