@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 // An internal module of the store.
-import { Cache } from '../../packages/store/src/cache.js'
+import { type Bookmark, Cache } from '../../packages/store/src/cache.js'
 import { runs } from '../support/runs.js'
 
 const key = fc.nat(12).map((n) => `k${n}`)
@@ -42,6 +42,29 @@ describe('the cache', () => {
         },
       ),
       { numRuns: runs(2_000) },
+    )
+  })
+
+  test('[REC-2] gives the same with bookmarks, which keep no dropped value in memory', () => {
+    type Value = { size: number }
+    const steps = fc.array(fc.tuple(step, fc.boolean()), { maxLength: 60, size: 'max' })
+    fc.assert(
+      fc.property(fc.integer({ min: 1, max: 16 }), fc.integer({ min: 1, max: 500 }), steps, (most, bytes, all) => {
+        const [plain, marked] = [new Cache<Value>(most, bytes), new Cache<Value>(most, bytes)]
+        const bookmarks = new Map(all.map(([{ key }]): [string, Bookmark<Value>] => [key, { slot: undefined }]))
+        for (const [one, isMarked] of all) {
+          const bookmark = isMarked ? bookmarks.get(one.key) : undefined
+          if (one.do === 'get') expect(marked.get(one.key, bookmark)).toBe(plain.get(one.key))
+          else if (one.do === 'delete') for (const cache of [plain, marked]) cache.delete(one.key)
+          else {
+            plain.set(one.key, one)
+            marked.set(one.key, one, bookmark)
+          }
+          expect([marked.count, marked.bytes]).toEqual([plain.count, plain.bytes])
+          expect([...bookmarks].some(([name, { slot }]) => slot?.value && !marked.has(name))).toBe(false)
+        }
+      }),
+      { numRuns: runs(500) },
     )
   })
 

@@ -8,6 +8,7 @@ import {
   isSojournError,
   materialize,
   mutate,
+  runDraft,
   sameValue,
   thaw,
 } from '@sojourn/core/internal'
@@ -279,5 +280,20 @@ describe('everything else comes back as it went in', () => {
     change.bytes.fill(0)
     expect(dataOf(fold)).toEqual({ bytes: Uint8Array.of(1, 2), date: new Date(7) })
     expect(dataOf(received)).toEqual({ bytes: Uint8Array.of(1, 2) })
+  })
+})
+
+describe('a draft', () => {
+  test('[REC-2] tells assigned objects from changed ones, among few as among many', () => {
+    fc.assert(
+      fc.property(fc.array(fc.boolean(), { maxLength: 40, size: 'max' }), (areAssigned) => {
+        const data = Object.fromEntries(areAssigned.map((_, at) => [at, { n: 0 }]))
+        const { next, isAssigned } = runDraft<typeof data>(data, (draft) => {
+          for (const [at, is] of areAssigned.entries()) draft[at] = Object.assign(is ? {} : draft[at]!, { n: 1 })
+        })
+        expect(areAssigned.map((_, at) => isAssigned(next[at] as object, data[at]!, `/${at}`))).toEqual(areAssigned)
+      }),
+      { numRuns: runs(200) },
+    )
   })
 })

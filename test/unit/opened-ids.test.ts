@@ -1,7 +1,7 @@
 /** The hashes of recently used ids are cached, but the record decides each time if they open the session. */
-import { newSessionId, resolveId, systemRandom } from '@sojourn/core/internal'
+import { newSessionId, systemRandom } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
-import { OpenedIds } from '../../packages/replica/src/calls/opened-ids.js'
+import { OpenedIds, openId } from '../../packages/replica/src/calls/opened-ids.js'
 import { heldBytes } from '../support/heap.js'
 import { closeOpened, HOUR, openStepped, refuses } from '../support/replica.js'
 
@@ -12,16 +12,16 @@ describe('ids that opened a session', () => {
     const ids = new OpenedIds(8)
     const made = Array.from({ length: 40 }, () => newSessionId(systemRandom))
     for (const id of made) {
-      ids.add(id, resolveId(id))
-      expect(ids.get(made[0]!)).toEqual(resolveId(made[0]!))
+      ids.add(id, openId(id))
+      expect(ids.get(made[0]!)).toEqual(openId(made[0]!))
     }
     const known = made.filter((id) => ids.get(id) !== undefined)
     expect(known.length).toBeLessThanOrEqual(8)
     expect(known).toContain(made.at(-1))
     const long = 'x'.repeat(500)
-    ids.add(long, resolveId(long))
+    ids.add(long, openId(long))
     expect(ids.get(long)).toBeUndefined()
-    expect(ids.resolve(long)).toEqual(resolveId(long))
+    expect(ids.resolve(long)).toEqual(openId(long))
   })
 
   it('do not keep the header in memory from which they were cut', async () => {
@@ -30,7 +30,7 @@ describe('ids that opened a session', () => {
     const made = Array.from({ length: 500 }, () => newSessionId(systemRandom))
     const cut = (id: string) => id.padEnd(headerBytes).slice(0, id.length)
     const before = await heldBytes()
-    for (const id of made) ids.add(cut(id), resolveId(id))
+    for (const id of made) ids.add(cut(id), openId(id))
     for (const id of made.slice(0, 250)) ids.get(cut(id))
     expect((await heldBytes()) - before).toBeLessThan(100 * headerBytes)
     expect(ids.get(made[0]!)).toBeDefined()
@@ -55,5 +55,27 @@ describe('ids that opened a session', () => {
     expect((await replica.get(next.id))?.data).toEqual({ n: 1 })
     clock.advance(24 * HOUR)
     expect(await replica.get(expired)).toBeUndefined()
+  })
+
+  it('[END-1] open it until the end of their grace, whether or not it changes meanwhile', async () => {
+    const [replica, clock] = await openStepped()
+    for (const isChanged of [false, true]) {
+      const { id } = await replica.create({ n: 1 })
+      await replica.get(id)
+      await replica.update(id, { n: 2 })
+      const next = await replica.rotate(id, { grace: 5_000 })
+      for (const shown of [next.id, id, id]) expect(await replica.get(shown)).toBeDefined()
+      if (isChanged) await replica.update(id, { n: 3 })
+      clock.advance(5_000)
+      expect(await replica.get(id)).toBeUndefined()
+    }
+  })
+
+  it('lend nothing to an id with another secret', async () => {
+    const [replica] = await openStepped()
+    const { id } = await replica.create({ n: 1 })
+    const forged = id.slice(0, 23) + 'A'.repeat(22)
+    for (const shown of [id, id, forged, forged, id])
+      expect((await replica.get(shown))?.id).toBe(shown === id ? id : undefined)
   })
 })

@@ -29,6 +29,9 @@ export interface AtOnce {
 export const andThen = <T, U>(value: MaybePromise<T>, next: (value: T) => MaybePromise<U>): MaybePromise<U> =>
   types.isPromise(value) ? value.then(next) : next(value)
 
+/** Like an async function, which takes three more promises to pass on the one that it returns. */
+export const promised = <T>(call: () => MaybePromise<T>): Promise<T> => Promise.resolve(attempt(call))
+
 /** Calls a function, and turns an exception into a rejected promise. */
 export const attempt = <T>(call: () => MaybePromise<T>): MaybePromise<T> => {
   try {

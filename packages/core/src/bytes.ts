@@ -1,6 +1,7 @@
 /** Reads and writes byte strings. */
 import type { ErrorCode } from './errors.js'
 import { SojournError } from './errors.js'
+import { nibble } from './hex.js'
 
 /**
  * The format has LEB128 integers (as in DWARF and WebAssembly), length-prefixed bytes, and UTF-8. The reader checks
@@ -11,61 +12,71 @@ import { SojournError } from './errors.js'
 /** Up to this length, reading as ASCII is tried first, because it is faster than the UTF-8 decoder. */
 const SHORT_TEXT = 48
 
-/** A growing buffer. It can be reused after {@link ByteWriter.finish} or {@link ByteWriter.borrow}. */
+/** A growing buffer. It can be reused after {@link finish}, {@link borrow} or {@link take}. */
 export class ByteWriter {
+  readonly #initialBytes: number
+  #buffer: ArrayBuffer
   #bytes: Buffer
   /** The same memory as a plain Uint8Array, whose `slice` copies in one call. */
   #memory: Uint8Array
-  #length = 0
+  /** The bounds of the content. The memory before it belongs to the results of {@link take}. */
+  #start = 0
+  #end = 0
 
   constructor(initialBytes = 512) {
-    this.#bytes = Buffer.alloc(initialBytes)
-    this.#memory = memoryOf(this.#bytes)
+    this.#initialBytes = initialBytes
+    this.#buffer = new ArrayBuffer(initialBytes)
+    this.#bytes = Buffer.from(this.#buffer)
+    this.#memory = new Uint8Array(this.#buffer)
   }
 
   get length(): number {
-    return this.#length
+    return this.#end - this.#start
   }
 
   #reserve(count: number): number {
-    const at = this.#length
-    this.#length += count
-    if (this.#length > this.#bytes.length) {
-      const grown = Buffer.alloc(Math.max(this.#length, this.#bytes.length * 2))
-      grown.set(this.#bytes)
-      this.#bytes = grown
-      this.#memory = memoryOf(grown)
-    }
+    if (this.#end + count > this.#memory.length) this.#grow(count)
+    const at = this.#end
+    this.#end = at + count
     return at
+  }
+
+  #grow(count: number): void {
+    const content = this.#memory.subarray(this.#start, this.#end)
+    const usual = this.#start === 0 ? 2 * this.#memory.length : this.#initialBytes
+    this.#buffer = new ArrayBuffer(Math.max(content.length + count, usual))
+    this.#bytes = Buffer.from(this.#buffer)
+    this.#memory = new Uint8Array(this.#buffer)
+    this.#memory.set(content)
+    this.#start = 0
+    this.#end = content.length
   }
 
   u8(value: number): this {
     const at = this.#reserve(1)
-    this.#bytes[at] = value
+    this.#memory[at] = value
     return this
   }
 
   /** Unsigned LEB128 of a non-negative safe integer. */
   uint(value: number): this {
-    let rest = value
-    while (rest >= 0x80) {
-      const at = this.#reserve(1)
-      this.#bytes[at] = (rest % 0x80) | 0x80
-      rest = Math.floor(rest / 0x80)
-    }
-    return this.u8(rest)
+    return value < 0x80 ? this.u8(value) : this.#long(value, 0x80)
   }
 
   /** Signed LEB128 of a safe integer. */
   int(value: number): this {
+    return this.#long(value, 0x40)
+  }
+
+  /** Writes seven bits at a time, until the rest is within `bound`. A mask is exact for all safe integers, and far faster than `%`. */
+  #long(value: number, bound: number): this {
+    let at = this.#reserve(MAX_INTEGER_BYTES)
+    const memory = this.#memory
     let rest = value
-    for (;;) {
-      const low = ((rest % 0x80) + 0x80) % 0x80
-      rest = Math.floor(rest / 0x80)
-      const done = (rest === 0 && (low & 0x40) === 0) || (rest === -1 && (low & 0x40) !== 0)
-      this.u8(done ? low : low | 0x80)
-      if (done) return this
-    }
+    for (; rest >= bound || rest < -bound; rest = Math.floor(rest / 0x80)) memory[at++] = rest | 0x80
+    memory[at] = rest & 0x7f
+    this.#end = at + 1
+    return this
   }
 
   /** IEEE 754 double, little endian. */
@@ -77,32 +88,37 @@ export class ByteWriter {
 
   /** Bytes without a length. */
   raw(bytes: Uint8Array): this {
-    return this.copy(bytes, 0, bytes.length)
+    const { length } = bytes
+    if (length <= FEW_WHOLE_BYTES) return this.copy(bytes, 0, length)
+    const at = this.#reserve(length)
+    this.#memory.set(bytes, at)
+    return this
   }
 
   /** A part of a byte string. */
   copy(bytes: Uint8Array, from: number, until: number): this {
-    const length = until - from
-    const at = this.#reserve(length)
-    if (length > FEW_BYTES) this.#bytes.set(length === bytes.length ? bytes : bytes.subarray(from, until), at)
-    else for (let index = 0; index < length; index++) this.#bytes[at + index] = bytes[from + index]!
+    let at = this.#reserve(until - from)
+    const memory = this.#memory
+    if (until - from > FEW_BYTES) memory.set(bytes.subarray(from, until), at)
+    else for (let index = from; index < until; index++) memory[at++] = bytes[index]!
     return this
   }
 
   /** A part of another writer's content, which stays there. */
   part(inner: ByteWriter, from: number, until: number): this {
-    return this.copy(inner.#bytes, from, until)
+    if (until - from <= FEW_BYTES) return this.copy(inner.#memory, inner.#start + from, inner.#start + until)
+    return this.raw(new Uint8Array(inner.#buffer, inner.#start + from, until - from))
   }
 
   /** Removes the content. */
   clear(): void {
-    this.#length = 0
+    this.#end = this.#start
   }
 
   /** Moves another writer's content here. */
   append(inner: ByteWriter): this {
-    this.copy(inner.#bytes, 0, inner.#length)
-    inner.#length = 0
+    this.part(inner, 0, inner.length)
+    inner.clear()
     return this
   }
 
@@ -113,14 +129,15 @@ export class ByteWriter {
 
   /** Moves another writer's content here, with its length. */
   nested(inner: ByteWriter): this {
-    return this.uint(inner.#length).append(inner)
+    return this.uint(inner.length).append(inner)
   }
 
   /** A string as length-prefixed UTF-8. */
   text(value: string): this {
-    const start = this.#length
-    if (value.length <= SHORT_TEXT && this.uint(value.length).#ascii(value)) return this
-    this.#length = start
+    if (value.length <= SHORT_TEXT) {
+      if (this.u8(value.length).#ascii(value)) return this
+      this.#end--
+    }
     const size = Buffer.byteLength(value)
     return this.uint(size).#utf8(value, size)
   }
@@ -132,21 +149,22 @@ export class ByteWriter {
 
   #utf8(value: string, size: number): this {
     const at = this.#reserve(size)
-    this.#bytes.write(value, at, size, 'utf8')
+    // The bytes of ASCII need no encoder. A lone surrogate has three bytes, so it is never taken for ASCII.
+    this.#bytes.write(value, at, size, size === value.length ? 'latin1' : 'utf8')
     return this
   }
 
   /** Writes a short string if it is ASCII. */
   #ascii(value: string): boolean {
-    const start = this.#length
     const at = this.#reserve(value.length)
+    const memory = this.#memory
     for (let index = 0; index < value.length; index++) {
       const code = value.charCodeAt(index)
       if (code >= 0x80) {
-        this.#length = start
+        this.#end = at
         return false
       }
-      this.#bytes[at + index] = code
+      memory[at + index] = code
     }
     return true
   }
@@ -154,26 +172,26 @@ export class ByteWriter {
   /** Lower-case hex digits as bytes, without a length. */
   hex(value: string): this {
     const { length } = value
-    let at = this.#reserve(length / 2)
-    const bytes = this.#bytes
+    let at = this.#reserve(length >> 1)
+    const memory = this.#memory
     for (let digit = 0; digit < length; digit += 2)
-      bytes[at++] = (nibble(value.charCodeAt(digit)) << 4) | nibble(value.charCodeAt(digit + 1))
+      memory[at++] = (nibble(value.charCodeAt(digit)) << 4) | nibble(value.charCodeAt(digit + 1))
     return this
   }
 
   /** A copy in its own memory. Clears the writer. */
   finish(): Uint8Array {
-    const out = this.#memory.slice(0, this.#length)
-    this.#length = 0
+    const out = this.#memory.slice(this.#start, this.#end)
+    this.clear()
     return out
   }
 
   /** Moves the content into other memory, and returns a view of it there. */
   moveTo(target: Uint8Array, at: number): Uint8Array {
-    const length = this.#length
-    this.#length = 0
-    if (length > FEW_BYTES) this.#bytes.copy(target, at, 0, length)
-    else for (let index = 0; index < length; index++) target[at + index] = this.#memory[index]!
+    const { length } = this
+    if (length > FEW_BYTES) this.#bytes.copy(target, at, this.#start, this.#end)
+    else for (let index = 0; index < length; index++) target[at + index] = this.#memory[this.#start + index]!
+    this.clear()
     return target.subarray(at, at + length)
   }
 
@@ -182,21 +200,35 @@ export class ByteWriter {
    * writer.
    */
   borrow(): Uint8Array {
-    const out = Buffer.allocUnsafe(this.#length)
-    this.#bytes.copy(out, 0, 0, this.#length)
-    this.#length = 0
+    const out = Buffer.allocUnsafe(this.length)
+    this.#bytes.copy(out, 0, this.#start, this.#end)
+    this.clear()
+    return out
+  }
+
+  /**
+   * The content without a copy; the writer continues behind it. Consecutive results share blocks of the initial size, so
+   * they should be dropped in their order. Content that would waste much of a block gets its own memory.
+   */
+  take(): Uint8Array {
+    if (this.length * MIN_TAKES_A_BLOCK > this.#initialBytes) return this.finish()
+    const out = new Uint8Array(this.#buffer, this.#start, this.length)
+    this.#start = this.#end
     return out
   }
 }
 
-/** The value of a lower-case hex digit. It has no branch, which the digits of a hash would mispredict. */
-export const nibble = (code: number): number => (code & 0x0f) + 9 * (code >> 6)
+/** The size of a block for {@link ByteWriter.take}. */
+export const BLOCK_BYTES = 32 * 1024
+const MIN_TAKES_A_BLOCK = 8
+
+const MAX_INTEGER_BYTES = 10
 
 /** Up to this length, a loop is faster than creating a view to copy. */
 const FEW_BYTES = 96
 
-const memoryOf = ({ buffer, byteOffset, byteLength }: Buffer): Uint8Array =>
-  new Uint8Array(buffer, byteOffset, byteLength)
+/** The same for a whole byte string, which needs no view. */
+const FEW_WHOLE_BYTES = 16
 
 /** Reads an integer written by {@link ByteWriter.uint} from checked bytes. */
 export const uintAt = (bytes: Uint8Array, at: number): number => {

@@ -1,5 +1,6 @@
 /** The hashed secrets that open a session. Each is valid until it is superseded, and for a grace after that. */
-import { ByteWriter, nibble } from './bytes.js'
+import { ByteWriter } from './bytes.js'
+import { nibble } from './hex.js'
 import { KEY_BYTES, type SecretHash } from './key.js'
 
 /**

@@ -1,5 +1,5 @@
 /** Encodes the document of a new session, and the hash of its only change, directly from the data. */
-import { ByteWriter } from './bytes.js'
+import { BLOCK_BYTES, ByteWriter } from './bytes.js'
 import { Allowance } from './document/allowance.js'
 import { hashOfCreation } from './document/change.js'
 import { type DiffOptions, editsFor } from './document/diff.js'
@@ -12,7 +12,7 @@ import { SCALAR, TIMED, writeDocument, writeScalar } from './document-codec.js'
 
 export type CreationOptions = Pick<DiffOptions, 'maxDepth' | 'maxBytes' | 'maxKeyBytes' | 'atomic' | 'merge'>
 
-const out = new ByteWriter(4096)
+const out = new ByteWriter(BLOCK_BYTES)
 
 /**
  * Returns a document with a single change by `actor` that sets the data, identical to the result of `mutate`.
@@ -29,13 +29,13 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
   out.clear()
   const count = fields.keys.length
   // Without a change, there are no actors and heads.
-  if (count === 0) return out.u8(0).u8(0).u8(0).borrow()
+  if (count === 0) return out.u8(0).u8(0).u8(0).take()
   const hash = hashOfCreation(actor, fields, time)
   out.u8(1).hex(actor).u8(1).uint(count)
   out.u8(1).u8(0).u8(1).hex(hash)
   out.uint(size)
   for (let index = 0; index < count; index++) writeField(fields, index, time)
-  return out.borrow()
+  return out.take()
 }
 
 /** Writes the arrays in `merge` as lists, which join those of a concurrent creation. */
@@ -44,7 +44,7 @@ const withLists = (data: unknown, actor: ActorId, options: CreationOptions, time
   const fold = mutate(EMPTY_FOLD, actor, editsFor(data, options), writing)?.fold ?? EMPTY_FOLD
   out.clear()
   writeDocument(out, fold)
-  return out.borrow()
+  return out.take()
 }
 
 /** Writes a field with its only operation, by the only actor. The fields of a map follow it, as in the list. */

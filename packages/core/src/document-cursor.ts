@@ -1,6 +1,8 @@
 /** Finds actors, heads and fields in an encoded document without decoding it. */
+
 import { TAG_LIST, TAG_WHOLE } from './document/value.js'
 import { LOST_BYTES, SCALAR, TIMED } from './document-codec.js'
+import { hexAt } from './hex.js'
 
 /** A map on the path to a field. */
 export interface MapPlace {
@@ -52,7 +54,7 @@ export interface FieldVisitor {
 
 /** The document must have been checked before. */
 export class DocumentCursor {
-  readonly bytes: Buffer
+  readonly bytes: Uint8Array
   at = 0
   /** The latest time of the visited operations. */
   latestTime = 0
@@ -60,7 +62,7 @@ export class DocumentCursor {
   isWhole = false
 
   constructor(bytes: Uint8Array) {
-    this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+    this.bytes = bytes
   }
 
   uint(): number {
@@ -103,7 +105,7 @@ export class DocumentCursor {
 
   hex(count: number): string {
     this.at += count
-    return this.bytes.toString('hex', this.at - count, this.at)
+    return hexAt(this.bytes, this.at - count, count)
   }
 
   /** Visits the fields of a map and of the maps in it, starting at their count. */

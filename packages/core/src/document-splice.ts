@@ -1,5 +1,5 @@
 /** Applies common changes directly to an encoded document: setting a scalar, and adding to a counter. */
-import { ByteWriter } from './bytes.js'
+import { BLOCK_BYTES, ByteWriter } from './bytes.js'
 import { encodeChange } from './document/change.js'
 import { hasConvertedEnough, isConversion } from './document/conversion.js'
 import type { Edit } from './document/edit.js'
@@ -200,7 +200,7 @@ const isNext = ({ actors, heads }: Preamble, change: Change, context: Context): 
   change.deps.every((dep, index) => dep === heads[index]!.hash) &&
   context.every((dep) => (actors.find(({ id }) => id === dep.actor)?.seq ?? 0) >= dep.seq)
 
-const out = new ByteWriter(4096)
+const out = new ByteWriter(BLOCK_BYTES)
 const patch = new ByteWriter(256)
 
 /** The replacement of a range by another one in `patch`. */
@@ -235,7 +235,7 @@ const splice = (preamble: Preamble, targets: readonly Target[], change: Change, 
     out.copy(bytes, from, until).part(patch, start, end)
     from = to
   }
-  return out.copy(bytes, from, bytes.length).borrow()
+  return out.copy(bytes, from, bytes.length).take()
 }
 
 /** In order of position. @param place the author's index in the table of actors */

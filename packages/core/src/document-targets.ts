@@ -26,10 +26,10 @@ export const targetOf = (action: Target['action'], key: string, isIn: Target['is
 
 /** Finds the fields of all targets in one pass. */
 class Finder implements FieldVisitor {
-  readonly #bytes: Buffer
+  readonly #bytes: Uint8Array
   readonly #targets: readonly Target[]
 
-  constructor(bytes: Buffer, targets: readonly Target[]) {
+  constructor(bytes: Uint8Array, targets: readonly Target[]) {
     this.#bytes = bytes
     this.#targets = targets
   }
@@ -50,7 +50,7 @@ class Finder implements FieldVisitor {
 }
 
 /** Compares a key with an ASCII string. */
-const isKey = (bytes: Buffer, keyAt: number, keyLength: number, key: string): boolean => {
+const isKey = (bytes: Uint8Array, keyAt: number, keyLength: number, key: string): boolean => {
   if (keyLength !== key.length) return false
   for (let index = 0; index < keyLength; index++) if (bytes[keyAt + index] !== key.charCodeAt(index)) return false
   return true
@@ -123,15 +123,16 @@ export const countAfter = ({ value, added }: Counter, by: number): number | unde
 }
 
 /** True if the map contains the field with this path. */
-export const isOnPath = (bytes: Buffer, map: MapPlace | undefined, path: readonly string[]): boolean => {
+export const isOnPath = (bytes: Uint8Array, map: MapPlace | undefined, path: readonly string[]): boolean => {
   if ((map?.depth ?? 0) !== path.length - 1) return false
   for (let at = map; at; at = at.parent) if (!isKey(bytes, at.keyAt, at.keyLength, path[at.depth - 1]!)) return false
   return true
 }
 
-export const pathOf = (bytes: Buffer, map: MapPlace | undefined): string[] => {
+export const pathOf = (bytes: Uint8Array, map: MapPlace | undefined): string[] => {
   const path: string[] = []
-  for (let at = map; at; at = at.parent) path.unshift(bytes.toString('utf8', at.keyAt, at.keyAt + at.keyLength))
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  for (let at = map; at; at = at.parent) path.unshift(text.toString('utf8', at.keyAt, at.keyAt + at.keyLength))
   return path
 }
 

@@ -1,8 +1,8 @@
 /** The internal API of `@sojourn/core` for the other packages of this repository. It may change in any version. */
 
-export { type AtOnce, andThen, attempt, type MaybePromise } from './at-once.js'
+export { type AtOnce, andThen, attempt, type MaybePromise, promised } from './at-once.js'
 export { VERSION } from './build.js'
-export { ByteReader, ByteWriter } from './bytes.js'
+export { BLOCK_BYTES, ByteReader, ByteWriter } from './bytes.js'
 export { Call, type CallOptions } from './call.js'
 export { CALL_OPTIONS, DEFAULT_END_REASON, TURN_STEPS } from './call-options.js'
 export {
@@ -121,7 +121,7 @@ export {
   withLabels,
 } from './identity.js'
 export * from './index.js'
-export { decodeItem, encodeItem, encodeRecordItem, fitsReceiver, type Item, keyOfItem } from './item.js'
+export { decodeItem, encodeItem, encodeRecordItem, fitsReceiver, type Item, keyOfItem, writeItem } from './item.js'
 export {
   boundedId,
   HANDLE_RULE,

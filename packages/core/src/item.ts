@@ -40,26 +40,23 @@ export const fitsReceiver = (item: Item, isTaken: (change: Uint8Array) => boolea
 
 const writer = new ByteWriter(1024)
 
-/**
- * Encodes an item once for all links. The result has its own memory, because it is kept until every link has sent it.
- */
-export const encodeItem = (item: Item): Uint8Array => {
+/** Encodes an item into its own memory. */
+export const encodeItem = (item: Item): Uint8Array => writeItem(writer, item).finish()
+
+/** Replaces the content of a writer with an item. */
+export const writeItem = (out: ByteWriter, item: Item): ByteWriter => {
   // A failed encoding may have left a part of its output.
-  writer.clear()
-  writer.u8(TYPES.indexOf(item.type)).hex(item.key)
-  if (item.type === 'record') writer.bytes(item.record)
-  else if (item.type === 'lease') writeLease(writer, item.lease)
-  else if (item.type === 'end') writeEnd(writer, item.end)
-  else {
-    writer.uint(item.changes.length)
-    for (const { bytes, context } of item.changes) {
-      writer.bytes(bytes).uint(context.length)
-      for (const { actor, seq } of context) writer.hex(actor).uint(seq)
-    }
-    writer.u8(item.lease === undefined ? 0 : 1)
-    if (item.lease) writeLease(writer, item.lease)
+  out.clear()
+  out.u8(TYPES.indexOf(item.type)).hex(item.key)
+  if (item.type === 'record') return out.bytes(item.record)
+  if (item.type === 'lease') return writeLease(out, item.lease)
+  if (item.type === 'end') return writeEnd(out, item.end)
+  out.uint(item.changes.length)
+  for (const { bytes, context } of item.changes) {
+    out.bytes(bytes).uint(context.length)
+    for (const { actor, seq } of context) out.hex(actor).uint(seq)
   }
-  return writer.finish()
+  return item.lease ? writeLease(out.u8(1), item.lease) : out.u8(0)
 }
 
 /**

@@ -72,7 +72,14 @@ export interface ResolvedId {
   readonly secret: SecretHash | undefined
 }
 
-const digest = (text: string): string => sha256Of(text).slice(0, KEY_BYTES * 2)
+const digits = Array.from({ length: 2 * KEY_BYTES }, () => 0)
+
+/** Copies the digits: a slice would keep the whole hash in memory, and makes each lookup in a map several times slower. */
+const digest = (text: string): string => {
+  const hash = sha256Of(text)
+  for (let at = 0; at < digits.length; at++) digits[at] = hash.charCodeAt(at)
+  return String.fromCharCode.apply(undefined, digits)
+}
 
 const isMade = (id: string): boolean => id.length === 2 * PART_CHARS + 1 && id[PART_CHARS] === '.' && MADE_ID.test(id)
 
@@ -97,10 +104,7 @@ export const sessionKey = (given: string): SessionKey => {
 
 const partOf = (bytes: Buffer, from: number): string => bytes.toString('base64url', from, from + PART_BYTES)
 
-const bytesOf = (random: Random, count: number): Buffer => {
-  const { buffer, byteOffset } = random.bytes(count)
-  return Buffer.from(buffer, byteOffset, count)
-}
+const bytesOf = (random: Random, count: number): Buffer => Buffer.from(random.bytes(count))
 
 /**
  * Creates an id: a locator and a secret of 128 random bits each, separated by a dot, in URL-safe Base64 (RFC 4648), 45

@@ -1,8 +1,8 @@
 /** The hash of a record's version, whose sums regions compare. */
 import { hash } from 'node:crypto'
-import { nibble } from './bytes.js'
 import { cutoffText } from './cutoff.js'
 import { eachHeadWord } from './document-codec.js'
+import { WORD_DIGITS, wordOf } from './hex.js'
 import type { Identity } from './identity.js'
 import type { SessionKey } from './key.js'
 import { END_REASONS } from './lifetime.js'
@@ -61,16 +61,6 @@ const mixIdentity = ({ authentication, credentials }: Identity): void => {
       mix((credentials[at]! << 24) | (credentials[at + 1]! << 16) | (credentials[at + 2]! << 8) | credentials[at + 3]!)
 }
 
-/** Hex digits of a 32-bit word. */
-const WORD_DIGITS = 8
-
-/** Parses eight lower-case hex digits. */
-const wordOf = (hex: string, at: number): number => {
-  let word = 0
-  for (let digit = at; digit < at + WORD_DIGITS; digit++) word = (word << 4) | nibble(hex.charCodeAt(digit))
-  return word
-}
-
 // MurmurHash3 for 32 bits (Appleby, 2011), twice with different seeds. The state is global, so that a hash allocates
 // nothing.
 let high = 0
@@ -86,7 +76,7 @@ const mix = (word: number): void => {
 }
 
 const mixNumber = (value: number): void => {
-  mix((value % 2 ** 32) | 0)
+  mix(value | 0)
   mix(Math.floor(value / 2 ** 32))
 }
 

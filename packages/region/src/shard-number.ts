@@ -6,6 +6,6 @@ import { shardOf } from '@sojourn/wire'
 export const idOfShard = (shard: number, shards: number, random: Random): string => {
   for (;;) {
     const id = newSessionId(random)
-    if (shardOf(sessionKey(id), shards) === shard) return id
+    if (shards === 1 || shardOf(sessionKey(id), shards) === shard) return id
   }
 }

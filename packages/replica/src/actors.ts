@@ -101,7 +101,7 @@ export class Actors {
     let latest: ActorId | undefined
     let age = this.#incarnations.length
     for (const actor of actors) {
-      const at = this.#incarnations.indexOf(actor.slice(0, INCARNATION_DIGITS))
+      const at = this.#incarnations.findIndex((incarnation) => actor.startsWith(incarnation))
       if (at < 0 || at > age || (at === age && actor < latest!)) continue
       latest = actor
       age = at

@@ -113,7 +113,7 @@ export class Events {
 
   emit<K extends keyof ReplicaEvents>(name: K, body: ReplicaEvents[K][0]): void {
     try {
-      this.#emitter.emit(name, ...([body] as never))
+      ;(this.#emitter as EventEmitter).emit(name, body)
     } catch (error) {
       this.#clock.soon(() => {
         throw error

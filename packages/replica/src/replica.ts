@@ -40,7 +40,7 @@ import {
   diff,
   incrementEdits,
   isHandle,
-  pointerSet,
+  promised,
   quoted,
   resolveId,
   runDraft,
@@ -137,9 +137,11 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     this.#runtime.reads.abandon(caller)
   }
 
-  async create<T extends object = Data>(data: T, options: CreateOptions = {}): Promise<Session<T>> {
-    this.#open('create', options)
-    return this.#logins.create(data, options)
+  create<T extends object = Data>(data: T, options: CreateOptions = {}): Promise<Session<T>> {
+    return promised(() => {
+      this.#open('create', options)
+      return this.#logins.create(data, options)
+    })
   }
 
   async get<T extends object = AnyData>(id: string, options?: ReadOptions): Promise<Session<T> | undefined> {
@@ -152,22 +154,22 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     return this.#reads.get<T>(id, options)
   }
 
-  async update<T extends object = AnyData>(
-    id: string,
-    update: Update<T>,
-    options: UpdateOptions = {},
-  ): Promise<Session<T>> {
+  update<T extends object = AnyData>(id: string, update: Update<T>, options: UpdateOptions = {}): Promise<Session<T>> {
+    return promised(() => this.#update(id, update, options))
+  }
+
+  #update<T extends object>(id: string, update: Update<T>, options: UpdateOptions): MaybePromise<Session<T>> {
     this.#open('update', options)
     return this.#changes.change<T>(id, options, (data) => {
-      const dataOptions = this.#changes.dataOptions(options)
-      if (typeof update !== 'function') return diff(data, mergePatch(data, checkTop(update)), dataOptions)
+      if (typeof update !== 'function')
+        return diff(data, mergePatch(data, checkTop(update)), this.#changes.dataOptions(options))
       const { next, isAssigned } = runDraft(data, update)
-      return diff(data, next, { ...dataOptions, isAssigned })
+      return diff(data, next, this.#changes.dataOptions(options, isAssigned))
     })
   }
 
-  async replace<T extends object = AnyData>(id: string, next: T, options: ReplaceOptions = {}): Promise<Session<T>> {
-    return this.replaceNow<T>(id, next, options)
+  replace<T extends object = AnyData>(id: string, next: T, options: ReplaceOptions = {}): Promise<Session<T>> {
+    return promised(() => this.replaceNow<T>(id, next, options))
   }
 
   /** @internal Like `replace`; see {@link AtOnce}. */
@@ -179,10 +181,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   ): MaybePromise<Session<T>> {
     checkCall('replace', options)
     checkTop(next)
-    const dataOptions = Object.assign(this.#changes.dataOptions(options), {
-      counters: pointerSet(options.counters),
-      isAssigned: isAssigned ?? assignedFor(options),
-    })
+    const dataOptions = this.#changes.dataOptions(options, isAssigned ?? assignedFor(options), options.counters)
     this.#open()
     return this.#changes.change<T>(id, options, (data) => diff(options.base ?? data, next, dataOptions))
   }
@@ -199,8 +198,8 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     return this.#changes.change<T>(id, options, (data) => incrementEdits(data, path, by, this.#changes.dataOptions({})))
   }
 
-  async touch<T extends object = AnyData>(id: string, options: TouchOptions = {}): Promise<Session<T> | undefined> {
-    return this.touchNow<T>(id, options)
+  touch<T extends object = AnyData>(id: string, options: TouchOptions = {}): Promise<Session<T> | undefined> {
+    return promised(() => this.touchNow<T>(id, options))
   }
 
   /** @internal Like `touch`; see {@link AtOnce}. */

@@ -303,16 +303,10 @@ export class Runtime {
     }
     this.reaper.poke()
     for (const link of this.links) link.pump()
-    if (this.events.has('committed'))
-      this.events.emit(
-        'committed',
-        commits.flatMap((commit) => (commit.entry ? this.subjects.changedBy(commit) : [])),
-      )
-    for (const { key, event, source } of commits)
-      if (event) {
-        const { name, ...more } = event
-        this.events.emit(name, { key, origin: source, ...more } as never)
-      }
+    if (this.events.has('committed')) this.events.emit('committed', this.subjects.changedBy(commits))
+    for (const { key, event, source: origin } of commits)
+      if (event?.name === 'ended') this.events.emit('ended', { key, origin, reason: event.reason })
+      else if (event) this.events.emit(event.name, { key, origin })
   }
 
   /** Stops answering at once. The owner of the replica then closes it. */

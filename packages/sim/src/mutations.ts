@@ -127,7 +127,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'ignore-the-deadline-at-read',
     'a session shows until it is purged',
     'replica/dist/calls/commits.js',
-    "entry?.state === 'held' && isVisible(entry.record, now)",
+    "entry?.state === 'held' && now < entry.expiresAt",
     "entry?.state === 'held' && entry.record.kind === 'live'",
     50,
   ),

@@ -1,4 +1,22 @@
 /** A map limited by count and by the stated sizes of its values, which drops entries that were not used recently. */
+
+/** The place of a key's value. It never serves another key, and is empty once the value is dropped. */
+export interface Slot<V> {
+  value: V | undefined
+  /** The generation that holds it, or {@link NONE}. */
+  generation: number
+}
+
+/**
+ * Lets a caller that uses one key again and again skip the search for it. In a large map, a search misses the
+ * processor's cache several times, which costs more than the rest of a read. Only the cache sets it.
+ */
+export interface Bookmark<V> {
+  slot: Slot<V> | undefined
+}
+
+const NONE = -1
+
 export class Cache<V extends { readonly size: number }> {
   readonly #maxEntries: number
   readonly #maxBytes: number
@@ -7,8 +25,10 @@ export class Cache<V extends { readonly size: number }> {
    * old one is dropped. (A single map in order of use costs 50 µs per entry when full, because each search for the
    * oldest one passes all deleted ones.)
    */
-  #young = new Map<string, V>()
-  #old = new Map<string, V>()
+  #young = new Map<string, Slot<V>>()
+  #old = new Map<string, Slot<V>>()
+  /** The number of the young generation. */
+  #generation = 0
   #youngBytes = 0
   #oldBytes = 0
 
@@ -29,25 +49,33 @@ export class Cache<V extends { readonly size: number }> {
     return this.#young.has(key) || this.#old.has(key)
   }
 
-  get(key: string): V | undefined {
-    const young = this.#young.get(key)
-    if (young !== undefined) return young
-    const old = this.#old.get(key)
+  /** @param bookmark must always be used with the same key and cache */
+  get(key: string, bookmark?: Bookmark<V>): V | undefined {
+    const young = this.#youngSlot(key, bookmark)
+    if (young !== undefined) return young.value
+    const old = this.#old.get(key)?.value
     if (old !== undefined) this.set(key, old)
     return old
   }
 
-  set(key: string, value: V): void {
-    const young = this.#young.get(key)
+  #youngSlot(key: string, bookmark: Bookmark<V> | undefined): Slot<V> | undefined {
+    if (bookmark === undefined) return this.#young.get(key)
+    if (bookmark.slot?.generation !== this.#generation) bookmark.slot = this.#young.get(key)
+    return bookmark.slot
+  }
+
+  set(key: string, value: V, bookmark?: Bookmark<V>): void {
+    const young = this.#youngSlot(key, bookmark)
     // Replaced in place if it fits, because deletions make the engine copy the map from time to time.
-    if (young !== undefined && 2 * (this.#youngBytes - young.size + value.size) <= this.#maxBytes)
-      this.#youngBytes -= young.size
-    else {
+    if (young !== undefined && 2 * (this.#youngBytes - young.value!.size + value.size) <= this.#maxBytes) {
+      this.#youngBytes -= young.value!.size
+      young.value = value
+    } else {
       this.delete(key)
       if (2 * (this.#young.size + 1) > this.#maxEntries || 2 * (this.#youngBytes + value.size) > this.#maxBytes)
         this.#age()
+      this.#young.set(key, { value, generation: this.#generation })
     }
-    this.#young.set(key, value)
     this.#youngBytes += value.size
     // With very small limits, a generation can exceed half.
     if (this.#isOver) this.#forgetOld()
@@ -55,16 +83,17 @@ export class Cache<V extends { readonly size: number }> {
   }
 
   delete(key: string): void {
-    const young = this.#young.get(key)
-    if (young !== undefined) {
+    const slot = this.#young.get(key) ?? this.#old.get(key)
+    if (slot === undefined) return
+    if (slot.generation === this.#generation) {
       this.#young.delete(key)
-      this.#youngBytes -= young.size
-      return
+      this.#youngBytes -= slot.value!.size
+    } else {
+      this.#old.delete(key)
+      this.#oldBytes -= slot.value!.size
     }
-    const old = this.#old.get(key)
-    if (old === undefined) return
-    this.#old.delete(key)
-    this.#oldBytes -= old.size
+    slot.value = undefined
+    slot.generation = NONE
   }
 
   get #isOver(): boolean {
@@ -72,13 +101,17 @@ export class Cache<V extends { readonly size: number }> {
   }
 
   #age(): void {
+    this.#forgetOld()
     this.#old = this.#young
     this.#oldBytes = this.#youngBytes
     this.#young = new Map()
     this.#youngBytes = 0
+    this.#generation++
   }
 
   #forgetOld(): void {
+    // Bookmarks must not keep the values in memory.
+    for (const slot of this.#old.values()) slot.value = undefined
     this.#old = new Map()
     this.#oldBytes = 0
   }

@@ -1,25 +1,36 @@
 /** Turns a decision into a commit: the next state of a record, its bytes, and the item for other regions. */
 import type { Decision, SessionKey, SessionRecord, Transition, View, WriteId } from '@sojourn/core/internal'
 import {
+  BLOCK_BYTES,
+  ByteWriter,
   deriveView,
-  encodeItem,
   encodeRecord,
   encodeRecordItem,
   fitsReceiver,
+  isTaken,
+  type RecordLimits,
   resting,
   setInView,
   sharesDocument,
+  writeItem,
 } from '@sojourn/core/internal'
+import { type Entry, newEntry } from './entry.js'
+import type { IndexChange } from './index/index-entry.js'
 import type { Origin } from './index/session-index.js'
 import type { JournalCommit } from './journal-entry.js'
-import type { Entry, PendingRecord, Reading } from './record-reader.js'
+import type { PendingRecord, Reading, RecordBookmark } from './record-reader.js'
 import { documentOf } from './record-reader.js'
+import type { RecordRow } from './record-row.js'
 
 /** A commit, as reported to listeners when it is in the journal. */
 export interface Commit extends JournalCommit, PendingRecord {
+  /** Made with the commit, while the processor's cache has the record. Undefined for a purge. */
+  readonly row: RecordRow | undefined
   readonly event: Transition | undefined
   /** `'local'`, or the region that sent it. */
   readonly source: string
+  /** Set when the journal's writer has it. */
+  done: Promise<void> | undefined
 }
 
 /** Removes a record. @param sequence that of the previous commit, because a purge has none */
@@ -28,12 +39,14 @@ export const purgeOf = (key: SessionKey, sequence: number): Commit => ({
   sequence,
   base: 0,
   entry: undefined,
-  encoded: undefined,
+  row: undefined,
   item: undefined,
   origin: undefined,
   event: undefined,
   source: 'local',
   passing: false,
+  bookmark: undefined,
+  done: undefined,
 })
 
 /** The result of a decision. */
@@ -57,6 +70,8 @@ export interface TransactOptions {
   /** The item as a peer sent it. */
   readonly bytes?: Uint8Array | undefined
   readonly passing?: boolean
+  /** Always used with the same key. */
+  readonly bookmark?: RecordBookmark
   /** True if another commit of the same turn was admitted for it. */
   readonly isAdmitted?: boolean
   /** Stored with the commit: see `write-ids.ts`. */
@@ -71,7 +86,7 @@ export type Annotator = (commit: Commit, before: Reading, options: TransactOptio
 export interface NextState {
   readonly entry: Entry
   readonly encoded: Uint8Array
-  /** Set if the whole record is sent: see {@link itemOf}. */
+  /** Set if the whole record is sent: see {@link Items}. */
   readonly item: Uint8Array | undefined
 }
 
@@ -88,9 +103,14 @@ export const nextState = (
     whole?.encoded ?? (decision.encoded ? new Uint8Array(decision.encoded) : encodeRecord(next, documentOf(next)))
   // Before the record is compacted, while its decoded form is at hand.
   const view = nextView(reading, decision, next)
-  const entry: Entry = { state: 'held', record: resting(next, encoded), sequence, size: encoded.length, view }
+  const entry = newEntry(resting(next, encoded), sequence, encoded.length)
+  entry.view = view
+  if (reading.state === 'held' && hasIdentityOf(next, reading.record)) entry.opener = reading.opener
   return { entry, encoded, item: whole?.item }
 }
+
+const hasIdentityOf = (next: SessionRecord, before: SessionRecord): boolean =>
+  next.kind === 'live' && before.kind === 'live' && next.identity === before.identity
 
 /** The view of the next state, if it follows easily from the previous view. */
 const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): View | undefined => {
@@ -101,20 +121,34 @@ const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): Vi
   return sets ? setInView(view, sets) : deriveView(view, record.document, next.document)
 }
 
-/**
- * The item to send: the received one, the delta, or the whole record if that is shorter, or if receivers would not
- * accept the delta.
- * @param isTaken see {@link fitsReceiver}
- */
-export const itemOf = (
-  key: SessionKey,
-  { item, isRevived }: Decision,
-  record: Uint8Array,
-  bytes: Uint8Array | undefined,
-  isTaken: (change: Uint8Array) => boolean,
-): Uint8Array => {
-  // Copied, because the received item is a view of a large frame, which would stay in memory.
-  if (bytes && item && !isRevived) return new Uint8Array(bytes)
-  const delta = item && fitsReceiver(item, isTaken) && encodeItem(item)
-  return delta && delta.length <= record.length ? delta : encodeItem({ type: 'record', key, record })
+/** The data of a committed row in the index. */
+export const indexChangeOf = (row: RecordRow, now: number): IndexChange => {
+  // A late commit may have expired already. The next check reports it.
+  const dueAt = row.isEnded ? row.dueAt : row.expiresAt
+  const { sequence, origin, version, isEnded, isCutoff, subject } = row
+  // Written field by field, in the same order as in the recovery: copying the row takes a tenth of a commit's time.
+  return { sequence, origin, version, isEnded, isExpired: false, isDue: row.dueAt <= now, isCutoff, subject, dueAt }
+}
+
+/** Encodes the items of one store, once for all links. They share blocks of memory, because the tail drops them in order. */
+export class Items {
+  readonly #out = new ByteWriter(BLOCK_BYTES)
+  readonly #isTaken: (change: Uint8Array) => boolean
+
+  constructor(limits: RecordLimits) {
+    this.#isTaken = (change) => isTaken(change, limits)
+  }
+
+  /**
+   * The item to send: the received one, the delta, or the whole record if that is shorter, or if receivers would not
+   * accept the delta.
+   */
+  of(key: SessionKey, { item, isRevived }: Decision, record: Uint8Array, received: Uint8Array | undefined): Uint8Array {
+    const out = this.#out
+    out.clear()
+    // Copied, because the received item is a view of a large frame, which would stay in memory.
+    if (received && item && !isRevived) return out.raw(received).take()
+    const isDelta = item && fitsReceiver(item, this.#isTaken) && writeItem(out, item).length <= record.length
+    return (isDelta ? out : writeItem(out, { type: 'record', key, record })).take()
+  }
 }

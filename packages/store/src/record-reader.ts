@@ -1,8 +1,9 @@
 /** Reads the latest state of records from pending commits, the cache, the checkpoint's queue or the rows. */
-import type { Limits, MaybePromise, Rows, SessionKey, SessionRecord, View } from '@sojourn/core/internal'
+import type { Limits, MaybePromise, Rows, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import { decodeRecord, encodeRecord, isSojournError, OWN_LIMITS, RestingRecord, resting } from '@sojourn/core/internal'
-import { Cache } from './cache.js'
+import { type Bookmark, Cache } from './cache.js'
 import type { Checkpoint } from './checkpoint.js'
+import { type Entry, newEntry } from './entry.js'
 import type { FeedCursor } from './index/feed-order.js'
 import type { SessionIndex } from './index/session-index.js'
 import type { JournalCommit } from './journal-entry.js'
@@ -10,17 +11,7 @@ import type { JournalWriter } from './journal-writer.js'
 import { ReadAhead, ROWS_AHEAD } from './read-ahead.js'
 import { decodeRecordRow, type RecordRow, recordRowKey } from './record-row.js'
 
-/** A stored record. */
-export interface Entry {
-  readonly state: 'held'
-  readonly record: SessionRecord
-  /** Its latest sequence in this store's feed. */
-  readonly sequence: number
-  /** Encoded size. */
-  readonly size: number
-  /** Created on first use. */
-  view: View | undefined
-}
+export type RecordBookmark = Bookmark<Entry>
 
 /** `corrupt`: the record exists but cannot be read here. */
 type Missing = { readonly state: 'absent' } | { readonly state: 'corrupt' }
@@ -45,9 +36,9 @@ export interface PendingRecord {
   readonly key: SessionKey
   /** Undefined for a purge. */
   readonly entry: Entry | undefined
-  readonly encoded: Uint8Array | undefined
   /** True for a scan, which does not change the cache. */
   readonly passing: boolean
+  readonly bookmark: RecordBookmark | undefined
 }
 
 type Waiting = PendingRecord & {
@@ -85,9 +76,9 @@ export class RecordReader<P extends Waiting> {
   }
 
   /** The latest state; a promise if the engine is asynchronous. @throws STORE_FAILED, STORE_FENCED */
-  read(key: SessionKey, why: ReadFor): MaybePromise<Reading> {
+  read(key: SessionKey, why: ReadFor, bookmark?: RecordBookmark): MaybePromise<Reading> {
     this.#checkOwner()
-    const known = this.#inMemory(key)
+    const known = this.#inMemory(key, bookmark)
     if (why === 'call') {
       if (known) this.#hits++
       else if (this.#options.index.has(key)) this.#misses++
@@ -115,9 +106,9 @@ export class RecordReader<P extends Waiting> {
   }
 
   /** Like {@link read}, but waits for commits that a remote journal may still refuse (ADR 6). @throws STORE_FAILED, STORE_FENCED */
-  readCommitted(key: SessionKey, why: ReadFor): MaybePromise<Reading> {
+  readCommitted(key: SessionKey, why: ReadFor, bookmark?: RecordBookmark): MaybePromise<Reading> {
     const unsure = this.unsure(key)
-    if (unsure === undefined) return this.read(key, why)
+    if (unsure === undefined) return this.read(key, why, bookmark)
     if (why === 'call') this.#hits++
     // Later commits do not matter. Waiting for them, too, could take forever.
     return unsure.then(() => this.#cache.get(key) ?? this.#load(key, why === 'scan' ? entryOf : this.#kept))
@@ -194,9 +185,9 @@ export class RecordReader<P extends Waiting> {
     return isSame && !this.#pending.has(key) && !index.isCorrupt(key)
   }
 
-  #inMemory(key: SessionKey): Reading | undefined {
-    const pending = this.#pending.get(key)
-    return pending ? (pending.entry ?? ABSENT) : this.#cache.get(key)
+  #inMemory(key: SessionKey, bookmark?: RecordBookmark): Reading | undefined {
+    const pending = this.#pending.size > 0 ? this.#pending.get(key) : undefined
+    return pending ? (pending.entry ?? ABSENT) : this.#cache.get(key, bookmark)
   }
 
   #load<H>(key: SessionKey, held: Held<H>): MaybePromise<H | Missing> {
@@ -268,8 +259,8 @@ export class RecordReader<P extends Waiting> {
 
   /** Called when the journal has the commit. */
   settled(pending: P): void {
-    const { key, entry, passing } = pending
-    if (entry && (!passing || this.#cache.has(key))) this.#cache.set(key, entry)
+    const { key, entry, passing, bookmark } = pending
+    if (entry && (!passing || this.#cache.has(key))) this.#cache.set(key, entry, bookmark)
     else this.#cache.delete(key)
     if (this.#pending.get(key) === pending) this.#pending.delete(key)
   }
@@ -296,7 +287,7 @@ type Held<H> = (row: RecordRow, key: SessionKey) => H
 
 const entryOf = ({ encoded, sequence }: RecordRow): Entry => {
   const record = resting(decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT'), encoded)
-  return { state: 'held', record, sequence, size: encoded.length, view: undefined }
+  return newEntry(record, sequence, encoded.length)
 }
 
 /** Decoded at once, so that damaged bytes are never sent to a peer. */

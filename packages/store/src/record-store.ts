@@ -10,15 +10,24 @@ import type {
   SessionRecord,
   View,
 } from '@sojourn/core/internal'
-import { dueAt, expiresAt, isTaken, longestLifeMs, materialize, SojournError } from '@sojourn/core/internal'
-import { type Commit, type Committed, itemOf, nextState, purgeOf, type TransactOptions } from './commit.js'
+import { dueAt, expiresAt, longestLifeMs, materialize, SojournError } from '@sojourn/core/internal'
+import {
+  type Commit,
+  type Committed,
+  Items,
+  indexChangeOf,
+  nextState,
+  purgeOf,
+  type TransactOptions,
+} from './commit.js'
+import type { Entry } from './entry.js'
 import type { FeedCursor } from './index/feed-order.js'
 import type { IndexView } from './index/index-view.js'
 import type { Origin, SessionIndex } from './index/session-index.js'
 import type { JournalReaders } from './journal-readers.js'
 import { JournalTail } from './journal-tail.js'
-import { type Entry, type Journaled, type ReadFor, type Reading, RecordReader } from './record-reader.js'
-import { type RecordRow, rowOf } from './record-row.js'
+import { type Journaled, type ReadFor, type Reading, type RecordBookmark, RecordReader } from './record-reader.js'
+import { rowOf } from './record-row.js'
 import type { Recovered } from './recovery.js'
 import { snapshotRows } from './snapshot.js'
 import { closeParts, openParts, type Parts, type RecordStoreOptions } from './store-parts.js'
@@ -50,6 +59,7 @@ export class RecordStore {
   readonly #parts: Parts<Pending>
   readonly #index: SessionIndex
   readonly #reader: RecordReader<Pending>
+  readonly #items: Items
   /** The last assigned sequence. */
   #head: number
   /** Everything up to this sequence is in the journal. */
@@ -69,6 +79,7 @@ export class RecordStore {
     this.#head = this.#committed = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
     this.tail = new JournalTail(options.limits, recovered.head)
+    this.#items = new Items(options.limits)
     this.#reader = new RecordReader({
       rows: storage.rows,
       index,
@@ -141,8 +152,8 @@ export class RecordStore {
   }
 
   /** The latest state of a record, for answers: a remote engine can no longer refuse it (ADR 6). @throws STORE_FAILED, STORE_FENCED */
-  readCommitted(key: SessionKey, why: ReadFor = 'decision'): MaybePromise<Reading> {
-    return this.#reader.readCommitted(key, why)
+  readCommitted(key: SessionKey, why: ReadFor = 'decision', bookmark?: RecordBookmark): MaybePromise<Reading> {
+    return this.#reader.readCommitted(key, why, bookmark)
   }
 
   /** See {@link RecordReader.readAhead}. */
@@ -171,8 +182,8 @@ export class RecordStore {
 
   /** The visible data of a live record, created once per state. */
   viewOf(entry: Entry): View | undefined {
-    if (entry.record.kind !== 'live') return undefined
     if (entry.view?.shareable) return entry.view
+    if (entry.record.kind !== 'live') return undefined
     const view = materialize(entry.record.document)
     entry.view = view
     return view
@@ -190,7 +201,7 @@ export class RecordStore {
   ): MaybePromise<Committed> {
     this.#admit(options)
     const why = options.passing ? 'scan' : options.source === undefined ? 'call' : 'decision'
-    const reading = this.#reader.read(key, why)
+    const reading = this.#reader.read(key, why, options.bookmark)
     if (!(reading instanceof Promise)) return this.#decide(key, reading, decide, options)
     const late = ([latest]: readonly Reading[]) => {
       this.#admit(options)
@@ -254,18 +265,18 @@ export class RecordStore {
       sequence: entry.sequence,
       base: reading.state === 'held' ? reading.sequence : 0,
       entry,
-      encoded,
-      item: item ?? itemOf(key, decision, encoded, options.bytes, this.#isTaken),
+      row: rowOf(key, entry.record, encoded, entry.sequence, origin),
+      item: item ?? this.#items.of(key, decision, encoded, options.bytes),
       origin,
       event: decision.event,
       source: options.source ?? 'local',
       passing: options.passing ?? false,
+      bookmark: options.bookmark,
+      done: undefined,
     }
     this.notes.annotator?.(commit, reading, options)
     return { decision, entry, sequence: entry.sequence, bytes: entry.size, done: this.#add(commit) }
   }
-
-  readonly #isTaken = (change: Uint8Array): boolean => isTaken(change, this.#options.limits)
 
   #add(commit: Commit): Promise<void> {
     const pending = commit as Pending
@@ -298,13 +309,14 @@ export class RecordStore {
     const committedAt = clock.monotonic()
     const now = clock.now()
     for (const commit of commits) {
-      const { key, sequence, entry, encoded, item, origin } = commit
+      const { key, sequence, row, item, origin } = commit
       this.#committed = Math.max(this.#committed, sequence)
-      if (this.#index.has(key)) this.#parts.erasure.replaced()
-      if (entry && encoded && item) {
-        this.#indexed(key, rowOf(key, entry.record, encoded, sequence, origin), now)
+      if (row && item) {
+        if (!this.#index.put(key, indexChangeOf(row, now))) this.#parts.erasure.replaced()
+        this.#parts.checkpoint.put(key, row)
         this.tail.push({ key, sequence, origin, committedAt, item })
       } else {
+        if (this.#index.has(key)) this.#parts.erasure.replaced()
         this.#index.remove(key)
         this.#parts.checkpoint.put(key, undefined)
       }
@@ -312,16 +324,6 @@ export class RecordStore {
     }
     this.#parts.checkpoint.poll()
     this.#options.committed(commits)
-  }
-
-  #indexed(key: SessionKey, row: RecordRow, now: number): void {
-    // A late commit may have expired already. The next check reports it.
-    const dueAt = row.isEnded ? row.dueAt : row.expiresAt
-    const { sequence, origin, version, isEnded, isCutoff, subject } = row
-    const isDue = row.dueAt <= now
-    // Written field by field, in the same order as in the recovery: copying the row takes a tenth of a commit's time.
-    this.#index.put(key, { sequence, origin, version, isEnded, isExpired: false, isDue, isCutoff, subject, dueAt })
-    this.#parts.checkpoint.put(key, row)
   }
 
   /** @internal Called when the journal has refused these commits. */

@@ -1,6 +1,7 @@
 /** Encodes changes as Automerge's change chunks. */
 import { hash as digest } from 'node:crypto'
-import { ByteReader, ByteWriter } from '../bytes.js'
+import { BLOCK_BYTES, ByteReader, ByteWriter } from '../bytes.js'
+import { wordOf } from '../hex.js'
 import type { FieldList } from './field-list.js'
 import type { ActorId, Change, ChangeHash, ChangeLimits } from './op.js'
 import { NO_TIME } from './op.js'
@@ -30,12 +31,12 @@ const HEAD = Uint8Array.of(...MAGIC, 0, 0, 0, 0, CHUNK_CHANGE)
 const hashOf = (bytes: Uint8Array): ChangeHash => digest('sha256', bytes.subarray(UNHASHED), 'hex')
 
 /** The first four bytes of the hash. */
-const checksumOf = (hash: ChangeHash): number => Number.parseInt(hash.slice(0, 8), 16)
+const checksumOf = (hash: ChangeHash): number => wordOf(hash, 0) >>> 0
 
 // Shared by all calls, because encoding is synchronous.
 const content = new ByteWriter()
 const columns = new ByteWriter()
-const chunk = new ByteWriter()
+const chunk = new ByteWriter(BLOCK_BYTES)
 
 /**
  * Encodes a change as an uncompressed chunk (without a message), and computes its hash. Predecessors may be in any
@@ -80,7 +81,7 @@ const writeHead = (
 const sealed = (): EncodedChange => {
   chunk.raw(HEAD).uint(content.length + columns.length)
   chunk.append(content).append(columns)
-  const bytes = chunk.borrow()
+  const bytes = chunk.take()
   const hash = hashOf(bytes)
   const checksum = checksumOf(hash)
   bytes[4] = checksum >>> 24

@@ -213,18 +213,32 @@ export interface Drafted {
  * if it does not return a plain object; and the function's own errors
  */
 export const runDraft = <T extends object>(data: Data, change: (draft: T) => unknown): Drafted => {
-  const copies: (readonly [copy: object, original: object])[] = []
-  const draft = thaw(data, (copy, original) => copies.push([copy, original])) as unknown as T
+  // Each copy is followed by its original.
+  const pairs: object[] = []
+  const draft = thaw(data, (copy, original) => pairs.push(copy, original)) as unknown as T
   const result = change(draft)
   if (isThenable(result))
     throw new SojournError('INVALID_OPTION', 'update: the draft function must not be async. Read first, then update', {
       option: 'update',
     })
-  // Created on demand, because most updates change scalars only.
-  let originals: ReadonlyMap<object, object> | undefined
-  const originalOf = (copy: object) => {
-    originals ??= new Map(copies)
-    return originals.get(copy)
+  return { next: checkTop(result === undefined ? draft : result), isAssigned: assignedBy(lookupIn(pairs), itself) }
+}
+
+/** Up to this length, searching a list is faster than building a map. */
+const SHORT_LIST = 32
+
+/** Finds the value after a key in a list of keys and values. */
+const lookupIn = (pairs: readonly object[]): ((key: object) => object | undefined) => {
+  let map: Map<object, object> | undefined
+  return (key) => {
+    if (pairs.length <= SHORT_LIST) {
+      for (let at = 0; at < pairs.length; at += 2) if (pairs[at] === key) return pairs[at + 1]
+      return undefined
+    }
+    if (map === undefined) {
+      map = new Map()
+      for (let at = 0; at < pairs.length; at += 2) map.set(pairs[at]!, pairs[at + 1]!)
+    }
+    return map.get(key)
   }
-  return { next: checkTop(result === undefined ? draft : result), isAssigned: assignedBy(originalOf, itself) }
 }

@@ -23,10 +23,11 @@ type SourceOf = (copy: object) => object | undefined
 const isContainer = (value: unknown): value is object => Array.isArray(value) || isPlainObject(value)
 
 /** Compares by reference. */
-export const assignedBy = (ofNext: SourceOf, ofBase: SourceOf): IsAssigned =>
-  Object.assign((next: object, base: object) => ofNext(next) !== ofBase(base), {
-    originsOf: (next: readonly unknown[], base: readonly unknown[]) => originsBy(next, ofNext, base, ofBase),
-  })
+export const assignedBy = (ofNext: SourceOf, ofBase: SourceOf): IsAssigned => {
+  const isAssigned = (next: object, base: object) => ofNext(next) !== ofBase(base)
+  isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[]) => originsBy(next, ofNext, base, ofBase)
+  return isAssigned
+}
 
 const originsBy = (next: readonly unknown[], ofNext: SourceOf, base: readonly unknown[], ofBase: SourceOf) => {
   const indexes = new Map<object | undefined, number>()
@@ -44,13 +45,18 @@ export const ORIGINS: unique symbol = Symbol('sojourn.origins')
 
 /** The rule for a call of `replace`: its option `assigned`, and the elements that its arrays share with the base. */
 export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | undefined } = {}): IsAssigned => {
-  const paths = new Set(options.assigned)
   const told = (options as { readonly [ORIGINS]?: ReadonlyMap<Pointer, Origins> })[ORIGINS]
-  return Object.assign((_next: object, _base: object, path: Pointer) => paths.has(path), {
-    originsOf: (next: readonly unknown[], base: readonly unknown[], path: Pointer) =>
-      told ? told.get(path) : paths.has(path) ? undefined : originsBy(next, itself, base, itself),
-  })
+  return told || options.assigned?.length ? assignedAt(new Set(options.assigned), told) : NONE_ASSIGNED
 }
+
+const assignedAt = (paths: ReadonlySet<Pointer>, told?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
+  const isAssigned = (_next: object, _base: object, path: Pointer) => paths.has(path)
+  isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[], path: Pointer) =>
+    told ? told.get(path) : paths.has(path) ? undefined : originsBy(next, itself, base, itself)
+  return isAssigned
+}
+
+const NONE_ASSIGNED = assignedAt(new Set())
 
 /** The answers of an {@link IsAssigned}, for another process. */
 export interface Lineage {

@@ -43,7 +43,7 @@ export const segmentsOf = (pointer: Pointer): { readonly segment: string; readon
 /** The segments of a pointer, from the top down. */
 export const keysOf = (pointer: Pointer): string[] => {
   // Fast path for top-level fields.
-  if (pointer.lastIndexOf('/') === 0 && !pointer.includes('~')) return [pointer.slice(1)]
+  if (pointer[0] === '/' && !pointer.includes('/', 1) && !pointer.includes('~')) return [pointer.slice(1)]
   return pointer.split('/').slice(1).map(unescapeSegment)
 }
 

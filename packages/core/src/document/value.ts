@@ -337,10 +337,10 @@ export const sameValue = (a: unknown, b: unknown, depth = 0): boolean => {
   if (Object.is(a, b)) return true
   if (depth > MAX_STORED_DEPTH) return false
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
-  if (isDate(a)) return isDate(b) && a.getTime() === b.getTime()
-  if (isBytes(a)) return isBytes(b) && a.length === b.length && a.every((byte, at) => byte === b[at])
   if (Array.isArray(a))
     return Array.isArray(b) && a.length === b.length && a.every((item, index) => sameValue(item, b[index], depth + 1))
+  if (isDate(a)) return isDate(b) && a.getTime() === b.getTime()
+  if (isBytes(a)) return isBytes(b) && a.length === b.length && a.every((byte, at) => byte === b[at])
   if (!isPlainObject(a) || !isPlainObject(b)) return false
   const keys = Object.keys(a)
   return (
@@ -368,9 +368,8 @@ export const thaw = <T>(value: T, copied?: Copied): T => {
     copied?.(items, value)
     return items as T
   }
-  if (isDate(value)) return new Date(value) as T
-  if (isBytes(value)) return new Uint8Array(value) as T
-  if (!isPlainObject(value)) return value
+  if (!isPlainObject(value))
+    return (isDate(value) ? new Date(value) : isBytes(value) ? new Uint8Array(value) : value) as T
   const out: Record<string, unknown> = {}
   for (const key of Object.keys(value)) out[key] = thaw(value[key], copied)
   copied?.(out, value)

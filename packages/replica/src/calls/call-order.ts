@@ -154,6 +154,7 @@ export class CallOrder {
   }
 
   #earlier(key: string): Promise<void> | undefined {
+    if (this.#endings.size === 0 && this.#effects.size === 0) return undefined
     // An early end calls this method as well. Several ends of all sessions handle a session in their order.
     if (!this.#isEndingEarly) {
       this.#isEndingEarly = true

@@ -6,6 +6,7 @@ import type {
   DiffOptions,
   DocumentFormat,
   Edit,
+  IsAssigned,
   MaybePromise,
   Refusal,
   Renewal,
@@ -52,7 +53,7 @@ export class Changes {
   }
 
   /** The limits of an edit, and the declarations of the store and the call. */
-  dataOptions({ atomic, merge }: DataOptions): DiffOptions {
+  dataOptions({ atomic, merge }: DataOptions, isAssigned?: IsAssigned, counters?: readonly string[]): DiffOptions {
     const { settings } = this.#runtime
     const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = settings.limits
     return {
@@ -61,6 +62,8 @@ export class Changes {
       maxBytes,
       atomic: declared(settings.atomic, atomic),
       merge: declared(settings.merge, merge),
+      counters: pointerSet(counters),
+      isAssigned,
     }
   }
 

@@ -16,7 +16,6 @@ import type {
 import {
   callerOf,
   endSession,
-  expiresAt,
   isSojournError,
   isVisible,
   LazySession,
@@ -37,7 +36,7 @@ import { callTimeout } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Logins } from '../subjects/logins.js'
 import { CallOrder, hookOf } from './call-order.js'
-import { OpenedIds } from './opened-ids.js'
+import { type OpenedId, OpenedIds } from './opened-ids.js'
 import { checkSize } from './size-limit.js'
 
 /** Decides about a record; `entry` is the store's version of it. */
@@ -51,13 +50,13 @@ export class Commits {
   readonly order = new CallOrder()
   readonly ids: OpenedIds
   readonly #runtime: Runtime
-  readonly #checked: TransactOptions
+  readonly #checkSize: NonNullable<TransactOptions['checkSize']>
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime
     const { limits } = runtime.settings
     this.ids = new OpenedIds(limits.maxCacheEntries)
-    this.#checked = { checkSize: (bytes, next, before) => checkSize(limits, bytes, next, before) }
+    this.#checkSize = (bytes, next, before) => checkSize(limits, bytes, next, before)
   }
 
   /**
@@ -66,7 +65,7 @@ export class Commits {
    * @param shut decides if the id does not open the session; undefined for a new session
    */
   write<T>(
-    id: ResolvedId,
+    id: OpenedId,
     options: WriteOptions,
     decide: Decide,
     answer: (made: Committed) => T,
@@ -83,10 +82,10 @@ export class Commits {
           const entry = reading.state === 'held' ? reading : undefined
           const now = clock.now()
           if (writeId && store.writeIds.has(writeId)) return this.repeated(id, writeId, reading)
-          if (shut && entry && !this.opens(id, entry.record, now)) return shut()
+          if (shut && entry && !this.opens(id, entry, now)) return shut()
           return decide(entry?.record, now, entry)
         },
-        writeId ? { checkSize: this.#checked.checkSize!, writeId } : this.#checked,
+        { checkSize: this.#checkSize, writeId, bookmark: id },
       )
       if (made instanceof Promise) this.order.enter(id.key, made)
       return made
@@ -119,10 +118,16 @@ export class Commits {
   }
 
   /** True if the id opens the session and no cutoff has ended it. Reports the use of a superseded secret. */
-  opens({ key, secret }: ResolvedId, record: SessionRecord, now: number): boolean {
+  opens(id: ResolvedId, entry: Entry, now: number): boolean {
+    const { key, secret } = id
+    const { record } = entry
     if (record.kind === 'ended') return true
     if (this.#runtime.subjects.cutOf(key, record)) return false
-    const found = opening(record.identity?.credentials, secret, now)
+    if (entry.opener === id) return true
+    const credentials = record.identity?.credentials
+    const found = opening(credentials, secret, now)
+    // A secret that is not superseded is valid at any time.
+    if (found === 'open' && opensUntil(credentials, () => secret) === undefined) entry.opener = id
     if (found === 'reused' && isVisible(record, now)) this.#runtime.automaticEnds.reuse(key)
     return found === 'open'
   }
@@ -182,8 +187,8 @@ export class Commits {
   }
 
   /** Returns a live session; synchronous if the record can be read at once. @throws STORE_CORRUPT if no peer has it */
-  shown<T extends object>(id: string, resolved: ResolvedId): MaybePromise<Session<T> | undefined> {
-    const reading = this.#runtime.store.readCommitted(resolved.key, 'call')
+  shown<T extends object>(id: string, resolved: OpenedId): MaybePromise<Session<T> | undefined> {
+    const reading = this.#runtime.store.readCommitted(resolved.key, 'call', resolved)
     return 'state' in reading && reading.state !== 'corrupt'
       ? this.#visible<T>(id, resolved, reading)
       : this.readHealed(resolved.key, reading).then((entry) => this.#visible<T>(id, resolved, entry))
@@ -191,9 +196,9 @@ export class Commits {
 
   #visible<T extends object>(id: string, resolved: ResolvedId, entry: Reading | undefined): Session<T> | undefined {
     const now = this.#runtime.settings.ports.clock.now()
-    const isShown = entry?.state === 'held' && isVisible(entry.record, now)
+    const isShown = entry?.state === 'held' && now < entry.expiresAt
     if (!isShown && entry?.state !== 'held') this.#runtime.settings.host?.missed(id)
-    return isShown && this.opens(resolved, entry.record, now) ? this.session<T>(id, resolved.key, entry) : undefined
+    return isShown && this.opens(resolved, entry, now) ? this.session<T>(id, resolved.key, entry) : undefined
   }
 
   ending(key: SessionKey, record: SessionRecord | undefined, now: number, reason: EndReason) {
@@ -246,19 +251,19 @@ class HeldSession implements SessionSource {
   }
 
   get createdAt(): number {
-    return this.#record.limit.createdAt
+    return this.#entry.createdAt
   }
 
   get expiresAt(): number {
-    return expiresAt(this.#record)
+    return this.#entry.expiresAt
   }
 
   get lastUsedAt(): number {
-    return this.#record.lease.stamp.time
+    return this.#entry.lastUsedAt
   }
 
   get isNamed(): boolean {
-    return this.#record.identity?.authentication !== undefined
+    return this.#entry.isNamed
   }
 
   data(): unknown {

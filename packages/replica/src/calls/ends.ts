@@ -28,7 +28,7 @@ export class Ends {
     return this.#commits.order.late([id.key], options, async (late) => {
       const reading = await this.#runtime.store.readCommitted(id.key)
       const now = this.#runtime.settings.ports.clock.now()
-      if (reading.state === 'held' && !this.#commits.opens(id, reading.record, now)) return false
+      if (reading.state === 'held' && !this.#commits.opens(id, reading, now)) return false
       return this.one(id.key, reason, late)
     })
   }

@@ -1,9 +1,20 @@
 /** Caches the hashes of recently used ids, because hashing an id takes as long as the rest of a read. */
 import { type ResolvedId, resolveId } from '@sojourn/core/internal'
+import type { RecordBookmark } from '@sojourn/store'
 
-const MAX_OPENED_IDS = 32_768
-/** Longer ids are not cached. Those created by the store have 45 characters. */
-const MAX_KEPT_CHARS = 64
+/** As many as the cache holds sessions by default. */
+const MAX_OPENED_IDS = 50_000
+/** Longer ids are not cached. Those created by the store have 45 characters, the Redis keys of Spring and Laravel up to 90. */
+const MAX_KEPT_CHARS = 96
+
+/** The hashes of an id, and the place of its session in the cache of one store. */
+export type OpenedId = ResolvedId & RecordBookmark
+
+/** @throws INVALID_OPTION if it is not a text */
+export const openId = (id: string): OpenedId => {
+  const { key, secret } = resolveId(id)
+  return { key, secret, slot: undefined }
+}
 
 /**
  * The hashes depend only on the id, so entries never become outdated: the record decides at each call if they open the
@@ -12,8 +23,8 @@ const MAX_KEPT_CHARS = 64
 export class OpenedIds {
   readonly #maxYoung: number
   /** When it is full, it becomes the old generation, and the previous old one is dropped. */
-  #young = new Map<string, ResolvedId>()
-  #old = new Map<string, ResolvedId>()
+  #young = new Map<string, OpenedId>()
+  #old = new Map<string, OpenedId>()
 
   /** @param maxCached the limit of cached sessions; other ids would save little */
   constructor(maxCached: number) {
@@ -21,7 +32,7 @@ export class OpenedIds {
   }
 
   /** Undefined if the id has not opened a session recently. */
-  get(id: string): ResolvedId | undefined {
+  get(id: string): OpenedId | undefined {
     const young = this.#young.get(id)
     if (young !== undefined) return young
     const old = this.#old.get(id)
@@ -30,12 +41,12 @@ export class OpenedIds {
   }
 
   /** @throws INVALID_OPTION if it is not a text */
-  resolve(id: string): ResolvedId {
-    return this.get(id) ?? resolveId(id)
+  resolve(id: string): OpenedId {
+    return this.get(id) ?? openId(id)
   }
 
   /** Call it when the id has opened its session. */
-  add(id: string, resolved: ResolvedId): void {
+  add(id: string, resolved: OpenedId): void {
     if (id.length > MAX_KEPT_CHARS) return
     if (this.#young.size >= this.#maxYoung) {
       this.#old = this.#young

@@ -1,5 +1,5 @@
 /** Reads single sessions: locally, with a quorum, or after a write that the caller has seen elsewhere. */
-import type { MaybePromise, ReadOptions, ResolvedId, Session, SessionKey, SubjectHash } from '@sojourn/core/internal'
+import type { MaybePromise, ReadOptions, Session, SessionKey, SubjectHash } from '@sojourn/core/internal'
 import {
   callerOf,
   cutoffKey,
@@ -7,12 +7,12 @@ import {
   providerSessionOf,
   quorumUnmet,
   regionsNeeded,
-  resolveId,
   verdict,
 } from '@sojourn/core/internal'
 import { callTimeout } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
+import { type OpenedId, openId } from './opened-ids.js'
 
 export class Reads {
   readonly #runtime: Runtime
@@ -26,7 +26,7 @@ export class Reads {
   get<T extends object>(id: string, options: ReadOptions | undefined): MaybePromise<Session<T> | undefined> {
     const { ids, order } = this.#commits
     const known = ids.get(id)
-    const resolved = known ?? resolveId(id)
+    const resolved = known ?? openId(id)
     const session = order.next(resolved.key, () => this.#read<T>(id, resolved, options))
     // If the read was asynchronous, the record is in memory at the next one.
     if (known === undefined && session !== undefined && !(session instanceof Promise)) ids.add(id, resolved)
@@ -35,7 +35,7 @@ export class Reads {
 
   #read<T extends object>(
     id: string,
-    resolved: ResolvedId,
+    resolved: OpenedId,
     options: ReadOptions | undefined,
   ): MaybePromise<Session<T> | undefined> {
     const { settings } = this.#runtime

@@ -32,6 +32,7 @@ import {
 import type { Committed, Entry } from '@sojourn/store'
 import type { Changes } from '../calls/changes.js'
 import { type Commits, UNREADABLE } from '../calls/commits.js'
+import { type OpenedId, openId } from '../calls/opened-ids.js'
 import { lifetimeOf } from '../options.js'
 import type { Runtime } from '../runtime.js'
 
@@ -66,7 +67,7 @@ export class LoginCalls {
     const { settings, store, logins, subjects, actors } = this.#runtime
     const { clock } = settings.ports
     const id = options.id ?? settings.newId()
-    const resolved = resolveId(id)
+    const resolved = openId(id)
     const { key, secret } = resolved
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout') ?? settings.idleTimeoutMs
     const lifetimeMs = lifetimeOf(settings, options.maxLifetime)
@@ -102,7 +103,7 @@ export class LoginCalls {
   }
 
   async elevate<T extends object>(id: string, options: ElevateOptions): Promise<Session<T>> {
-    const resolved = resolveId(id)
+    const resolved = openId(id)
     const names = this.#runtime.logins.namesOf(options)
     const created = this.#commits.order.creating()
     return this.#login(names, resolved.key, options, (late) => this.#elevate<T>(id, resolved, names[0]!, late, created))
@@ -132,7 +133,7 @@ export class LoginCalls {
 
   async #elevate<T extends object>(
     id: string,
-    resolved: ResolvedId,
+    resolved: OpenedId,
     subject: SubjectHash,
     options: ElevateOptions,
     created: Created,
@@ -172,7 +173,7 @@ export class LoginCalls {
   }
 
   async rotate<T extends object>(id: string, options: RotateOptions): Promise<Session<T>> {
-    const resolved = resolveId(id)
+    const resolved = openId(id)
     const { key, secret } = resolved
     const { order } = this.#commits
     if (secret === undefined) {
@@ -270,7 +271,7 @@ export class LoginCalls {
       }
       if (before!.state === 'corrupt') throw UNREADABLE.refusal
       const entry = before!.state === 'held' ? before : undefined
-      if (entry && !this.#commits.opens(id, entry.record, now)) throw notFound().refusal
+      if (entry && !this.#commits.opens(id, entry, now)) throw notFound().refusal
       const decided = succeedSession(entry?.record, now, {
         document: () => document(entry!),
         stamps: store.actor,

@@ -79,8 +79,7 @@ export class SubjectCalls {
     const resolved = resolveId(id)
     const entry = await this.#commits.readHealed(resolved.key)
     const now = this.#runtime.settings.ports.clock.now()
-    if (!entry || !isVisible(entry.record, now) || !this.#commits.opens(resolved, entry.record, now))
-      throw notFound().refusal
+    if (!entry || !isVisible(entry.record, now) || !this.#commits.opens(resolved, entry, now)) throw notFound().refusal
     const subject = entry.record.identity?.authentication?.subject
     return subject === undefined
       ? refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')

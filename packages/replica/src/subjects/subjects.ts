@@ -129,14 +129,20 @@ export class Subjects {
   }
 
   /**
-   * The sessions whose visibility a commit may change. For a cutoff, these are all sessions that it may end, before
+   * The sessions whose visibility some commits may change. For a cutoff, these are all sessions that it may end, before
    * each end is committed.
    */
-  changedBy({ key, entry }: Commit): readonly SessionKey[] {
-    const cutoff = entry?.record.kind === 'ended' ? entry.record.cutoff : undefined
-    if (cutoff === undefined) return [key]
-    const holder = this.#origins.get(cutoff.subject)?.holder ?? holderOf(entry!.record) ?? cutoff.subject
-    return [key, ...this.#options.store.index.keysOfSubject(holder)]
+  changedBy(commits: readonly Commit[]): readonly SessionKey[] {
+    const keys: SessionKey[] = []
+    for (const { key, entry } of commits) {
+      if (entry === undefined) continue
+      keys.push(key)
+      const cutoff = entry.record.kind === 'ended' ? entry.record.cutoff : undefined
+      if (cutoff === undefined) continue
+      const holder = this.#origins.get(cutoff.subject)?.holder ?? holderOf(entry.record) ?? cutoff.subject
+      for (const session of this.#options.store.index.keysOfSubject(holder)) keys.push(session)
+    }
+    return keys
   }
 
   #forget(key: SessionKey): void {

@@ -110,10 +110,11 @@ export class SessionIndex {
     return slot < 0 ? undefined : this.#columns.originAt(slot)
   }
 
-  /** Called for a committed record, which moves to the end of the feed. */
-  put(key: SessionKey, change: IndexChange): void {
+  /** Called for a committed record, which moves to the end of the feed. Returns true if the key is new. */
+  put(key: SessionKey, change: IndexChange): boolean {
     let slot = this.#find(key)
-    if (slot < 0) slot = this.#add(key)
+    const isNew = slot < 0
+    if (isNew) slot = this.#add(key)
     else {
       this.#uncount(slot)
       this.#order.remove(slot)
@@ -134,6 +135,7 @@ export class SessionIndex {
     )
     // Nearly every request extends the deadline. So the slot is only moved when its old time has passed.
     if (!(this.#due.timeOf(slot) <= change.dueAt)) this.#due.set(slot, change.dueAt)
+    return isNew
   }
 
   #add(key: SessionKey): number {
@@ -150,24 +152,18 @@ export class SessionIndex {
   #count(slot: number, flags: number): void {
     this.#columns.flags[slot] = flags
     this.#tally(flags, 1)
+    const { words, versions } = this.#columns
     if ((flags & (FLAG.due | FLAG.corrupt)) === 0)
-      this.#sums.add(
-        this.#columns.words[slot * KEY_WORDS]!,
-        this.#columns.versions[2 * slot]!,
-        this.#columns.versions[2 * slot + 1]!,
-      )
+      this.#sums.add(words[slot * KEY_WORDS]!, versions[2 * slot]!, versions[2 * slot + 1]!)
   }
 
   #uncount(slot: number): void {
     const flags = this.#columns.flags[slot]!
     this.#columns.flags[slot] = 0
     this.#tally(flags, -1)
+    const { words, versions } = this.#columns
     if ((flags & (FLAG.due | FLAG.corrupt)) === 0)
-      this.#sums.subtract(
-        this.#columns.words[slot * KEY_WORDS]!,
-        this.#columns.versions[2 * slot]!,
-        this.#columns.versions[2 * slot + 1]!,
-      )
+      this.#sums.subtract(words[slot * KEY_WORDS]!, versions[2 * slot]!, versions[2 * slot + 1]!)
   }
 
   #tally(flags: number, by: 1 | -1): void {

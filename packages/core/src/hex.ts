@@ -1,0 +1,30 @@
+/** Converts between lower-case hex digits and numbers. */
+
+/** The value of a lower-case hex digit. It has no branch, which the digits of a hash would mispredict. */
+export const nibble = (code: number): number => (code & 0x0f) + 9 * (code >> 6)
+
+/** Hex digits of a 32-bit word. */
+export const WORD_DIGITS = 8
+
+/** Parses eight lower-case hex digits as a signed word. */
+export const wordOf = (hex: string, at: number): number => {
+  let word = 0
+  for (let digit = at; digit < at + WORD_DIGITS; digit++) word = (word << 4) | nibble(hex.charCodeAt(digit))
+  return word
+}
+
+/** The character codes of hex strings, by their number of bytes. */
+const hexCodes: number[][] = []
+const HEX_DIGITS = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0))
+
+/** A few bytes as lower-case hex, without a `Buffer` around them. */
+export const hexAt = (bytes: Uint8Array, at: number, count: number): string => {
+  hexCodes[count] ??= Array.from({ length: 2 * count }, () => 0)
+  const codes = hexCodes[count]
+  for (let index = 0; index < count; index++) {
+    const byte = bytes[at + index]!
+    codes[2 * index] = HEX_DIGITS[byte >> 4]!
+    codes[2 * index + 1] = HEX_DIGITS[byte & 0x0f]!
+  }
+  return String.fromCharCode.apply(undefined, codes)
+}
