@@ -15,7 +15,6 @@ import {
   writeItem,
 } from '@sojourn/core/internal'
 import { type Entry, newEntry } from './entry.js'
-import type { IndexChange } from './index/index-entry.js'
 import type { Origin } from './index/session-index.js'
 import type { JournalCommit } from './journal-entry.js'
 import type { PendingRecord, Reading, RecordBookmark } from './record-reader.js'
@@ -119,15 +118,6 @@ const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): Vi
   const { record, view } = reading
   if (sharesDocument(record, next)) return view
   return sets ? setInView(view, sets) : deriveView(view, record.document, next.document)
-}
-
-/** The data of a committed row in the index. */
-export const indexChangeOf = (row: RecordRow, now: number): IndexChange => {
-  // A late commit may have expired already. The next check reports it.
-  const dueAt = row.isEnded ? row.dueAt : row.expiresAt
-  const { sequence, origin, version, isEnded, isCutoff, subject } = row
-  // Written field by field, in the same order as in the recovery: copying the row takes a tenth of a commit's time.
-  return { sequence, origin, version, isEnded, isExpired: false, isDue: row.dueAt <= now, isCutoff, subject, dueAt }
 }
 
 /** Encodes the items of one store, once for all links. They share blocks of memory, because the tail drops them in order. */

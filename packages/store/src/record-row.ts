@@ -2,6 +2,7 @@
 import { crc32 } from 'node:zlib'
 import type { SessionKey, SessionRecord, SubjectHash } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, dueAt, expiresAt, isEndedRecord, KEY_BYTES, versionHash } from '@sojourn/core/internal'
+import type { IndexChange } from './index/index-entry.js'
 import type { Origin } from './index/session-index.js'
 import type { VersionSum } from './index/version-sums.js'
 
@@ -126,6 +127,15 @@ export const rowOf = (
   subject: record.kind === 'live' ? record.identity?.authentication?.subject : undefined,
   encoded,
 })
+
+/** The data of a committed row in the index. */
+export const indexChangeOf = (row: RecordRow, now: number): IndexChange => {
+  // A late commit may have expired already. The next check reports it.
+  const dueAt = row.isEnded ? row.dueAt : row.expiresAt
+  const { sequence, origin, version, isEnded, isCutoff, subject } = row
+  // Written field by field, in the same order as in the recovery: copying the row takes a tenth of a commit's time.
+  return { sequence, origin, version, isEnded, isExpired: false, isDue: row.dueAt <= now, isCutoff, subject, dueAt }
+}
 
 /** Flags for optional parts of a row. */
 const HAS = { origin: 1, subject: 2, cutoff: 4 } as const

@@ -11,15 +11,7 @@ import type {
   View,
 } from '@sojourn/core/internal'
 import { dueAt, expiresAt, longestLifeMs, materialize, SojournError } from '@sojourn/core/internal'
-import {
-  type Commit,
-  type Committed,
-  Items,
-  indexChangeOf,
-  nextState,
-  purgeOf,
-  type TransactOptions,
-} from './commit.js'
+import { type Commit, type Committed, Items, nextState, purgeOf, type TransactOptions } from './commit.js'
 import type { Entry } from './entry.js'
 import type { FeedCursor } from './index/feed-order.js'
 import type { IndexView } from './index/index-view.js'
@@ -27,7 +19,7 @@ import type { Origin, SessionIndex } from './index/session-index.js'
 import type { JournalReaders } from './journal-readers.js'
 import { JournalTail } from './journal-tail.js'
 import { type Journaled, type ReadFor, type Reading, type RecordBookmark, RecordReader } from './record-reader.js'
-import { rowOf } from './record-row.js'
+import { indexChangeOf, rowOf } from './record-row.js'
 import type { Recovered } from './recovery.js'
 import { snapshotRows } from './snapshot.js'
 import { closeParts, openParts, type Parts, type RecordStoreOptions } from './store-parts.js'
