@@ -15,7 +15,7 @@ let shared: Buffer | undefined
  * Like `socket.on('data', listener)` for the only reader of a socket that was accepted in this turn. Chunks may be in
  * pooled memory.
  *
- * Node.js allocates 64 kB for each read, which costs a fifth of a small request. Its remedy, the option `onread`, exists
+ * Node.js allocates 64 kB for each read, which costs 5 % of a small request. Its remedy, the option `onread`, exists
  * only for outgoing sockets, so this sets the option's fields. Where it does not find them, the event remains.
  * @returns true if the shared buffer is used
  */
