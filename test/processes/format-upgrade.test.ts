@@ -161,7 +161,7 @@ it.each<[Build, Build]>([
   ['earlier', 'current'],
   ['current', 'earlier'],
 ])(
-  '[GUAR-2] [UPGRADE-1] no process shows an outdated copy while an %s owner gives way to a %s one',
+  '[GUAR-2] [UPGRADE-1] no process shows an outdated copy while the %s build hands a shard to the %s one',
   async (...builds) => {
     for (const end of [(member: MemberProcess) => member.close(), stop]) {
       const place = { region: 'eu', location: await temporary(), processes: { timeout: '60s' } } as const
@@ -179,12 +179,15 @@ it.each<[Build, Build]>([
       }
       await count([owner, next, ...readers])
       for (const reader of readers) reader.signal('SIGSTOP')
-      await end(owner)
+      // A process that closes waits for the paused ones, after it has given its shard away.
+      const ended = end(owner)
+      await until(() => next.call('refresh').then(() => statusOf(next)), 'the next owner')
       await next.call('add', id)
       n++
       const reads = readers.map((reader) => reader.call('get', id))
       for (const reader of readers) reader.signal('SIGCONT')
       for (const read of reads) expect((await read).data).toEqual({ n })
+      await ended
       await count([next, ...readers])
     }
   },

@@ -76,7 +76,7 @@ export const REGION_OPTIONS = {
       timeout: option(DURATION_RULE, '5s', 'How long a call waits for the process that runs its shard'),
       maxGrants: limit(10_000, 'Sessions of other processes of which this one keeps copies, for each of them'),
       maxGrantBytes: limit(16 * MB, 'Bytes of the data of those copies'),
-      maxGrantsInAll: limit(200_000, 'With a database: copies that all other processes may keep of this one's sessions'),
+      maxGrantsInAll: limit(200_000, 'With a database: copies of its sessions that this process grants to all others'),
     },
     'How the processes of the region reach each other',
   ),
