@@ -13,6 +13,9 @@ export const mappedPorts = (text: string): { readonly [named: number]: number } 
       .map(({ named, actual }) => [named, actual]),
   )
 
+/** Removes the line with which a new region starts. */
+export const withoutNotice = (text: string): string => text.replace(/^sojourn: the region .* is new, and .*\n/gm, '')
+
 export interface Ended {
   readonly code: number | null
   readonly stdout: string

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { withoutNotice } from './child-output.js'
 import { filesBelow, ROOT } from './sources.js'
 import { until } from './until.js'
 
@@ -109,7 +110,7 @@ export const runSnippet = async (
   child.on('message', ({ named, actual }: { named: number; actual: number }) => void listening.set(named, actual))
   const exit = once(child, 'close') as Promise<[number | null]>
   return {
-    output: () => output,
+    output: () => withoutNotice(output),
     port: (named) =>
       until(
         () => {

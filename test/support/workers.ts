@@ -6,6 +6,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { withoutNotice } from './child-output.js'
 import { emptyDirectory } from './snippets.js'
 import { until } from './until.js'
 
@@ -141,7 +142,7 @@ export const startWorkers = async (
     url: `http://localhost:${port}`,
     pids,
     owner: () => ownerOf(join(directory, 'data/eu')),
-    output: () => output,
+    output: () => withoutNotice(output),
     async [Symbol.asyncDispose]() {
       primary.kill('SIGKILL')
       await closed

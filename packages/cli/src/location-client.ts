@@ -36,7 +36,7 @@ export const secretsOf = ({ flags, env }: { readonly flags: AdminFlags; readonly
 
 export class LocationClient extends AdminClient {
   readonly #location: string
-  readonly #options: Omit<Parameters<typeof Guest.join>[0], 'location'>
+  readonly #options: Parameters<typeof Guest.join>[0]
   #joining: Promise<Guest> | undefined
   #guest: Guest | undefined
   readonly #undo: (() => void)[] = []
@@ -44,10 +44,11 @@ export class LocationClient extends AdminClient {
   /** @param all the clients of the command, including this one */
   private constructor(location: string, call: LocationCall, all: readonly LocationClient[]) {
     const { token, tls } = credentialsOf(call.flags, call.env)
+    // The address only tells the clients of a command apart.
     super(pathToFileURL(`/${all.length}`), token, tls, NAMES)
     this.#location = location
     this.#options = {
-      ...secretsOf(call),
+      visit: { ...secretsOf(call), location: storeAt(location) },
       showData: call.flags.showData?.split(',').map((pointer) => pointer.trim()) ?? [],
       others: () => all.flatMap((client) => client.#guest ?? []),
       failed: (error) => call.out.aside(`sojourn: ${error instanceof Error ? error.stack : error}`),
@@ -83,9 +84,8 @@ export class LocationClient extends AdminClient {
     const alive = systemClock.after(FOREVER_MS, () => {})
     alive.hold()
     this.#undo.push(alive.cancel)
-    const location = storeAt(this.#location)
-    if (!isDatabase(location)) this.#undo.push(actAsOwner(location))
-    this.#guest = await Guest.join({ ...this.#options, location })
+    if (!isDatabase(this.#location)) this.#undo.push(actAsOwner(String(this.#options.visit.location)))
+    this.#guest = await Guest.join(this.#options)
     return this.#guest
   }
 

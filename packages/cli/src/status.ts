@@ -252,7 +252,8 @@ export const showTop = async (clients: readonly AdminClient[], options: TopOptio
       out.json({
         regions: Object.fromEntries(rows.map(({ asked, rate }) => [asked.region, rate ?? { error: asked.why }])),
       })
-    else showLook(`${topText(rows, out)}\n\n${linkTable(now, out.paint)}`, round === 0, out)
+    else
+      showLook(`${topText(rows, out)}${now.some(hasLinks) ? `\n\n${linkTable(now, out.paint)}` : ''}`, round === 0, out)
     before = now
   }
   return exitOf(before)

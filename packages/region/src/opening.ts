@@ -14,12 +14,13 @@ import { Region } from './region.js'
  */
 export const hostRegion = async (options: RegionOptions, host: RegionHost): Promise<Region> => {
   const settings = await resolveRegion(options, host)
-  // A command can reach neither a region in memory, nor one with sockets of the app's own.
-  const isNoting = !host.isCommand && settings.sockets !== undefined && options.ports?.processes === undefined
+  const hasOwnPorts = options.ports?.storage !== undefined || options.ports?.processes !== undefined
+  // A command can reach neither such a region, nor one in memory.
+  const isNoting = !host.isCommand && !hasOwnPorts && settings.sockets !== undefined
   const start = isNoting && !isExpected(options) ? new EmptyStart(settings, host.notice) : undefined
   let region: Region | undefined
   region = await Region.open(settings, {
-    around: (engine) => timedEngine(engine, settings.clock, () => region?.probes.wrote),
+    around: (engine) => (hasOwnPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.wrote)),
     async *answer(request) {
       if (region === undefined) throw new SojournError('UNAVAILABLE', 'the process is starting')
       // Most apps are never asked.

@@ -12,6 +12,9 @@ import { markOf } from './shards/setting-marks.js'
 
 type Location = RegionOptions['location']
 
+/** A mistyped address of a database. */
+const MAY_HAVE_PASSWORD = /:.*@|password=/i
+
 const PORTS = { clock: systemClock, random: systemRandom }
 /** For a connection that takes no lease. */
 const READER = { ...PORTS, member: { id: 'command', address: '' }, shards: undefined, leaseMs: 60_000 }
@@ -73,8 +76,8 @@ export const visitRegion = async (
   const { location, secret, subjectKey = secret } = options
   const isDatabase = (await databaseEngine(location)) !== undefined
   const found = await regionAt(location)
-  // The address of a database contains a password.
-  const place = isDatabase ? 'the database, with its schema and prefix,' : JSON.stringify(location)
+  const shown = MAY_HAVE_PASSWORD.test(`${location}`) ? 'it is taken for a directory, and' : JSON.stringify(location)
+  const place = isDatabase ? 'the database, with its schema and prefix,' : shown
   const region = options.region ?? found ?? refuseOption('location', `${place} holds no region`)
   if (isDatabase && secret === undefined)
     refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')

@@ -10,10 +10,8 @@ import type { AskedRegion } from '../admin/compare.js'
 import { adminHandlers } from '../admin/routes.js'
 import type { ServerCalls } from '../shards/server-calls.js'
 
-type VisitOptions = Parameters<typeof visitRegion>[0]
-
-export interface GuestOptions extends Pick<VisitOptions, 'location' | 'secret' | 'subjectKey' | 'tls' | 'processes'> {
-  readonly encryption: VisitOptions['encryption']
+export interface GuestOptions {
+  readonly visit: Parameters<typeof visitRegion>[0]
   /** The fields that `inspect` shows. */
   readonly showData: readonly string[]
   /** The other regions that the command has joined. */
@@ -28,12 +26,13 @@ const RECEIPT_MS = 2_000
 const onlyServers = (): never =>
   refuseOption('location', 'only a server takes this call. In an app, change the options of openRegion')
 
-/** @internal @example const guest = await Guest.join({ location: "./data/eu", ...options }) */
+/** @internal @example const guest = await Guest.join({ visit: { location: './data/eu' }, ...options }) */
 export class Guest {
   readonly handlers: AdminHandlers
   readonly #region: Region
   readonly #options: GuestOptions
   readonly #closed = new AbortController()
+  readonly #caller = { token: undefined, lastEventId: undefined, signal: this.#closed.signal }
   /** The other regions, by the last status. */
   #members: AdminStatus['members'] = []
 
@@ -50,7 +49,7 @@ export class Guest {
         clock: systemClock,
         showData: options.showData,
         receiptWaitMs: RECEIPT_MS,
-        readKeys: () => options.encryption,
+        readKeys: () => options.visit.encryption,
         others: () => this.#members.map(({ region: name }) => this.#other(name)),
         log: { info() {} },
       },
@@ -75,9 +74,8 @@ export class Guest {
    * @throws the errors of `openRegion`; TOKEN_REFUSED for a wrong secret
    */
   static async join(options: GuestOptions): Promise<Guest> {
-    const { showData: _, others: __, failed: ___, ...given } = options
     let region: Region | undefined
-    region = await visitRegion(given, {
+    region = await visitRegion(options.visit, {
       awaitsRestored: true,
       answer(request) {
         if (region === undefined) throw new SojournError('UNAVAILABLE', 'the command is starting')
@@ -105,8 +103,7 @@ export class Guest {
   async answer(name: AdminCall, request: unknown): Promise<HttpAnswer> {
     const route: AdminRoute = ADMIN_ROUTES[name]
     const asked = checkJson(route.request, JSON.parse(JSON.stringify(request)), 'INVALID_OPTION', 'the request')
-    const caller = { token: undefined, lastEventId: undefined, signal: this.#closed.signal }
-    const answer = await this.handlers[name](asked as never, caller)
+    const answer = await this.handlers[name](asked as never, this.#caller)
     return answerCall(route, answer, { clock: systemClock, check() {}, failed: this.#options.failed })
   }
 
@@ -127,10 +124,9 @@ export class Guest {
 
   #other(region: string): AskedRegion {
     const guest = this.#options.others().find((each) => each.region === region)
-    const caller = { token: undefined, lastEventId: undefined, signal: this.#closed.signal }
     const ask: AskedRegion['client']['ask'] = async (name, request) => {
       if (guest === undefined) throw new SojournError('UNAVAILABLE', 'the command was not given its --location')
-      return guest.handlers[name](request, caller) as never
+      return guest.handlers[name](request, this.#caller) as never
     }
     return { region, client: { ask } }
   }
