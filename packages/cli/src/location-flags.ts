@@ -41,6 +41,8 @@ const withFlagText = (error: SojournError): string | undefined => {
   if (error.code === 'TOKEN_REFUSED') return `the app has another secret than the one in ${SECRET}`
   if (error.code === 'ENCRYPTION_KEY')
     return `${text}. This command takes the keys from --encryption-keys-file or SOJOURN_ENCRYPTION_KEYS`
+  if (error.code === 'UNAVAILABLE' && text.includes('processes.advertise'))
+    return `${text}. If the app has the option tls, give --cert-file, --key-file and --ca-file`
   if (error.code !== 'INVALID_OPTION') return undefined
   if (error.option === 'secret') return `${text}. Give the app's secret in ${SECRET}`
   if (!text.includes('no key for subjects')) return undefined

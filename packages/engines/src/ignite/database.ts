@@ -75,7 +75,12 @@ export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
   }
 
   async find(): Promise<RegionNote | undefined> {
-    return parsed<RegionNote>((await this.#read('reads', ['region']))[0])
+    try {
+      return parsed<RegionNote>((await this.#read('reads', ['region']))[0])
+    } catch (error) {
+      if (`${error}`.includes('Cache does not exist')) return undefined
+      throw error
+    }
   }
 
   async prepare(wanted: RegionNote): Promise<RegionNote> {
