@@ -51,8 +51,7 @@ export const adminHandlers = (host: AdminHost, own: OwnHandlers): AdminHandlers 
   ]
   const handlers: AdminHandlers = {
     ...own,
-    activity: async (request) =>
-      joinActivities([...(await whole.onProcesses('activity', request.after ?? 0)).values()]),
+    activity: ({ after }) => activityAfter(host, after),
     live: (_, caller) => liveUpdates(() => cluster(caller), caller, clock),
     inspect: async ({ handle }) => {
       const shard = shardOf(handle, whole.count)
@@ -84,6 +83,9 @@ export const adminHandlers = (host: AdminHost, own: OwnHandlers): AdminHandlers 
   }
   return handlers
 }
+
+const activityAfter = async ({ whole }: AdminHost, sampledAt = 0) =>
+  joinActivities([...(await whole.onProcesses('activity', sampledAt)).values()])
 
 const backUp = async (host: AdminHost, { seal: wanted = 'ring' }: AdminRequest<'backup'>) => {
   const { region, whole, clock, log } = host
