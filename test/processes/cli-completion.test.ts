@@ -30,7 +30,7 @@ const CASES: readonly [words: string[], offers: string[]][] = [
   ],
   // A subject may be omitted.
   [['end', '--subject', '--exc'], ['--except']],
-  [['sessions', '--subj'], ['--subject']],
+  [['sessions', '--rec'], ['--recent']],
   [['get', '--adm'], ['--admin']],
   [['region', 'add', 'sa', 'null', '--admin-'], ['--admin-url']],
   [
