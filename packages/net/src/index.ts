@@ -22,7 +22,6 @@ export {
 export { openEndpoint } from './http-endpoint.js'
 export { cannotListen, listenOn } from './listening.js'
 export { dialLocally, isListening, type LocalListener, listenLocally } from './local-socket.js'
-export { onChunks } from './shared-reads.js'
 export { isLocalAddress, sourceAddress } from './source-address.js'
 export { encodingOf, readText } from './text-file.js'
 export { type CreateServer, type Credentials, TlsFiles, type TlsOptions, type TlsSettings } from './tls.js'

@@ -1,7 +1,6 @@
 /** One client: runs its commands, writes their replies in order, and stops reading while too much is pending. */
 import type { Socket } from 'node:net'
 import { attempt, isSojournError, SojournError } from '@sojourn/core/internal'
-import { onChunks } from '@sojourn/net'
 import { allows, type Scope, type TokenBook } from '@sojourn/region/clients'
 import { answered, type Caller, type Dialogue, type Request } from './dialogue.js'
 import { Input } from './input.js'
@@ -68,7 +67,7 @@ export class Connection implements Caller, Served {
     this.#socket = socket
     this.#dialogue = new host.dialogue(this)
     this.#owingSince = host.keyspace.clock.monotonic()
-    onChunks(socket, (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       if (this.#state !== 'open') return
       this.#input.push(chunk)
       // It is faster to read from all sockets first, and then to answer all. Larger input is checked at once.
