@@ -8,27 +8,23 @@ export interface Bug {
   readonly edits: readonly Edit[]
 }
 
-const ANSWERS = 'gateway/dist/answers.js'
+const LENDER = 'gateway/dist/lender.js'
 
 /** Occasionally gives another result for requests of these types. */
 const instead = (types: readonly string[], every: number, answer: string): Edit => ({
-  file: ANSWERS,
-  find: 'export const resultOf = async (sessions, request, caller) => callIn(',
-  replace: `export const resultOf = async (sessions, request, caller) => {
-    if (${JSON.stringify(types)}.includes(request.type) && ++counted % ${every} === 0) {
-        const session = await sessions.get(request.id);
-        if (session) return ${answer};
-    }
-    return made(sessions, request, caller);
-};
-const made = async (sessions, request, caller) => callIn(`,
+  file: LENDER,
+  find: 'const result = await call.on(this.#sessions);\n        const latest',
+  replace: `const isSkipped = ${JSON.stringify(types)}.includes(request.type) && ++counted % ${every} === 0;
+        const session = isSkipped && await this.#sessions.get(request.id);
+        const result = session ? ${answer} : await call.on(this.#sessions);
+        const latest`,
 })
 
 /** Declares the variable in which {@link instead} counts. */
 const COUNTED: Edit = {
-  file: ANSWERS,
-  find: 'export const answerRequest',
-  replace: 'let counted = 0;\nexport const answerRequest',
+  file: LENDER,
+  find: 'export class Lender',
+  replace: 'let counted = 0;\nexport class Lender',
 }
 
 /** Ignores an option of requests. */
@@ -42,7 +38,7 @@ export const OWN_BUGS: readonly Bug[] = [
   {
     name: 'skip-every-50th-write',
     what: 'every 50th edit is acknowledged, and not made',
-    edits: [COUNTED, instead(['patch', 'replace', 'increment'], 50, 'session')],
+    edits: [COUNTED, instead(['patch', 'replace', 'edit', 'increment'], 50, 'session')],
   },
   {
     name: 'do-not-wait-for-acks',
