@@ -76,3 +76,29 @@ export const aimedAt = (bug: string, plan: Plan): Plan => {
     endsAt: 20_000,
   }
 }
+
+/** The seeds that last showed the rare bugs, from the table of `npm run sim -- --mutations`. An outdated one only costs time. */
+const LAST_SEEN: { readonly [bug: string]: number } = {
+  'a-silent-region-counts': 23,
+  'ack-before-commit': 48,
+  'change-the-object-in-place': 14,
+  'confirm-a-lost-tail': 339,
+  'do-a-write-again': 8,
+  'drop-a-refused-expiry': 177,
+  'edit-whatever-object-is-there': 14,
+  'everybody-emits': 8,
+  'forget-what-was-lost': 42,
+  'go-on-without-asking': 187,
+  'keep-what-the-disk-refused': 10,
+  'name-an-origin-of-a-merge': 114,
+  'one-link-after-the-other': 324,
+  'purge-tombstones-early': 63,
+  'purge-without-grace': 94,
+  'remember-under-a-wrong-number': 8,
+  'replay-nothing': 12,
+  'retry-under-a-new-number': 8,
+}
+
+/** The seeds from 1 to `within`, beginning with the one that last showed the bug. */
+export const seedsFor = (bug: string, within: number): number[] =>
+  times(within, (at) => at + 1).sort((a, b) => Number(b === LAST_SEEN[bug]) - Number(a === LAST_SEEN[bug]))

@@ -163,7 +163,7 @@ const runAll = async (
 const mutate = async (jobs: number): Promise<number> => {
   const { table, allCaught } = await tryMutations(jobs, ({ name, within }, caught) =>
     process.stderr.write(
-      `${name}: ${caught ? `${caught.rule} after ${caught.seeds}: ${caught.what}` : `not noticed within ${within} seeds`}\n`,
+      `${name}: ${caught ? `${caught.rule} at seed ${caught.seed}: ${caught.what}` : `not noticed within ${within} seeds`}\n`,
     ),
   )
   process.stdout.write(`${table}\n`)

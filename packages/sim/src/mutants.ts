@@ -20,7 +20,7 @@ export const ALL_MUTATIONS: readonly Mutation[] = [
 ]
 
 export interface Caught {
-  readonly seeds: number
+  readonly seed: number
   readonly rule: string
   readonly what: string
 }
@@ -56,14 +56,12 @@ export const tryMutations = async (
   const rows = ALL_MUTATIONS.map(({ name, what, within }) => {
     const caught = results.get(name)
     const rule = caught && (caught.rule === 'crash' ? 'an unhandled error' : `\`[${caught.rule}]\``)
-    return `| ${name} | ${what} | ${rule ?? '**nobody**'} | ${caught?.seeds ?? '–'} | ${within} |`
+    return `| ${name} | ${what} | ${rule ?? '**nobody**'} | ${caught?.seed ?? '–'} | ${within} |`
   })
   return {
-    table: [
-      '| bug | what it does | noticed by | after seeds | must be within |',
-      '|---|---|---|---:|---:|',
-      ...rows,
-    ].join('\n'),
+    table: ['| bug | what it does | noticed by | at seed | must be within |', '|---|---|---|---:|---:|', ...rows].join(
+      '\n',
+    ),
     allCaught: ![...results.values()].includes(undefined),
   }
 }

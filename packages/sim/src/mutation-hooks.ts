@@ -1,26 +1,12 @@
 /** Hands out a mutated file in the place of the real one. */
 import type { InitializeHook, LoadHook } from 'node:module'
-import { ARRAY_MUTATIONS } from './arrays/mutations.js'
-import { CLIENT_MUTATIONS } from './client-mutations.js'
-import { EVENT_MUTATIONS } from './events/mutations.js'
-import { LOGIN_MUTATIONS } from './login-mutations.js'
-import { type Edit, MUTATIONS } from './mutations.js'
-import { PROCESS_MUTATIONS } from './processes/mutations.js'
+import { ALL_MUTATIONS } from './mutants.js'
+import type { Edit } from './mutations.js'
 
 let active: readonly Edit[] = []
 
 export const initialize: InitializeHook<{ name: string } | { edits: readonly Edit[] }> = (data) => {
-  const edits =
-    'edits' in data
-      ? data.edits
-      : [
-          ...MUTATIONS,
-          ...ARRAY_MUTATIONS,
-          ...CLIENT_MUTATIONS,
-          ...LOGIN_MUTATIONS,
-          ...PROCESS_MUTATIONS,
-          ...EVENT_MUTATIONS,
-        ].find(({ name }) => name === data.name)?.edits
+  const edits = 'edits' in data ? data.edits : ALL_MUTATIONS.find(({ name }) => name === data.name)?.edits
   if (edits === undefined) throw new Error(`no mutation is called ${'name' in data && data.name}`)
   active = edits
 }
