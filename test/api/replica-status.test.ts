@@ -47,7 +47,7 @@ describe('status', () => {
           nextTryAt: undefined,
           failures: expect.any(Object),
           version: 3,
-          capabilities: ['digest', 'options', 'events', 'format'],
+          capabilities: ['digest', 'options', 'events', 'format', 'split'],
           differingOptions: [],
         },
       },

@@ -17,7 +17,7 @@ describe('links', () => {
   it('[WIRE-4] speak the latest version that both sides know, and say which', async () => {
     expect(a.status().links.c).toMatchObject({
       version: LINK_DIALECT.newest,
-      capabilities: ['digest', 'options', 'events', 'format'],
+      capabilities: ['digest', 'options', 'events', 'format', 'split'],
     })
     expect(a.status().links.b).toMatchObject({ version: undefined, capabilities: [] })
     const peers = { a: `ws://127.0.0.1:${a.address!.port}`, c: null }

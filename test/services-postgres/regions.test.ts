@@ -69,7 +69,7 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
     await first.create({})
     await first.close()
     await using next = await open()
-    const { events } = await next.replicas.get(0)!.outbox.read({ time: 1 })
+    const { events } = await next.replicas.get(0)!.runtime.outbox.read({ time: 1 })
     expect(events.map(({ event }) => event.type)).toEqual(['sojourn.session.created'])
   })
 

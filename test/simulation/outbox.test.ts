@@ -139,7 +139,7 @@ it('[EVENT-6] a run without the option is a gap', async () => {
   expect(eu().status().events).toBeUndefined()
   await restart({ events: [sink] })
   expect(sink.kinds()).toEqual(['gap', 'state'])
-  expect((await run(eu().outbox.read({ time: 0 }))).events).toMatchObject([{ event: { type: 'sojourn.session.gap' } }])
+  expect((await run(eu().runtime.outbox.read({ time: 0 }))).events).toMatchObject([{ event: { type: 'sojourn.session.gap' } }])
 })
 
 it('[EVENT-4] a region takes over a minute after the other is gone, and not while only its sink fails', async () => {
@@ -201,7 +201,7 @@ it('[EVENT-9] reading from a time starts at the first event of that time', async
   }
   await restart({ events: {} })
   for (const [at, { createdAt: time }] of sessions.entries()) {
-    const { events } = await run(eu().outbox.read({ time }))
+    const { events } = await run(eu().runtime.outbox.read({ time }))
     expect(events.map(({ event }) => event.subject)).toEqual(sessions.slice(at).map(({ handle }) => handle))
   }
 })

@@ -68,7 +68,8 @@ const inForce = ({ settings, from }: Config, { path, secret, kind }: Setting): I
   const source = from.get(path) ?? 'default'
   if (path === 'events.sinks') return { path, value: settings.events.sinks.map(shownDestination), from: source }
   if (path === 'archive.to') return { path, value: shownDestination(value), from: source }
-  if (secret) return { path, value: 'set, and not shown', from: source }
+  if (secret || (path === 'movedFrom' && String(value).includes('://')))
+    return { path, value: 'set, and not shown', from: source }
   return { path, value: kind === 'duration' ? durationText(value as number) : withoutPasswords(value), from: source }
 }
 

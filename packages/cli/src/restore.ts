@@ -16,7 +16,7 @@ export interface RestoreTarget {
   readonly location?: string | readonly string[] | undefined
   /** Decrypts the backup and encrypts the store. */
   readonly keys: KeyRing | undefined
-  /** For a topic. A backup keeps its number of shards. */
+  /** Default: as in the backup. */
   readonly shards?: number | undefined
   /** The region of the backup, if it is another one. */
   readonly fromRegion?: string | undefined
@@ -84,13 +84,13 @@ export const restore = async (
 
 /** Fills the directory or the database, and returns its name. */
 export const fillTarget = async (
-  { region, data, location, keys }: RestoreTarget,
+  { region, data, location, keys, shards: newShards }: RestoreTarget,
   copy: { readonly isForeign: boolean; readonly shards: number; readonly takenAt: number },
   rows: AsyncIterable<readonly Row[]>,
 ): Promise<string> => {
   const around = (engine: StorageEngine) => new SealedEngine(engine, { encryption: keys, random: systemRandom })
   const fill = async (into: string | readonly string[]) =>
-    void (await fillRegion(into, rows, { ...copy, region, around }))
+    void (await fillRegion(into, rows, { ...copy, newShards, region, around }))
   await (location === undefined ? intoDirectory(data, copy.takenAt, fill) : fill(location))
   // The address of a database contains a password.
   return location === undefined ? data : 'the database'

@@ -39,7 +39,11 @@ const CHOICES: { readonly [kind in Setting['kind']]?: readonly string[] } = {
 const offerOf = ({ kind, path, allowed }: Setting): Pick<Flag, 'choices' | 'files'> => {
   const choices = CHOICES[kind] ?? /^one of ([\w-]+(?:, [\w-]+)+)$/.exec(allowed)?.[1]?.split(', ')
   if (choices !== undefined) return { choices }
-  return path.endsWith('File') ? { files: 'file' } : path === 'data' ? { files: 'directory' } : {}
+  return path.endsWith('File')
+    ? { files: 'file' }
+    : path === 'data' || path === 'movedFrom'
+      ? { files: 'directory' }
+      : {}
 }
 
 /** `--clients-tls-cert-file` → `clientsTlsCertFile` */

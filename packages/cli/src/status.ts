@@ -1,5 +1,6 @@
 /** `sojourn status` and `sojourn top`. */
 import { type Clock, isSojournError } from '@sojourn/core/internal'
+import { moveText } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
 import type { Paint, Style } from './colour.js'
 import { EXIT } from './exit-codes.js'
@@ -149,6 +150,16 @@ const formatText = (asked: readonly RegionReport[], paint: Paint): string | unde
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
+/** Undefined if no region moves. */
+const movesText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
+  const lines = asked.flatMap(({ region, status: { move } = {} }) =>
+    move
+      ? paint(move.state === 'done' ? 'green' : 'yellow', `${region}: ${moveText(move).replace(/\p{C}/gu, '?')}`)
+      : [],
+  )
+  return lines.length > 0 ? lines.join('\n') : undefined
+}
+
 const statusText = (asked: readonly RegionReport[], { paint }: Output): string =>
   [
     regionTable(asked, paint),
@@ -159,6 +170,7 @@ const statusText = (asked: readonly RegionReport[], { paint }: Output): string =
     encryptionTable(asked, paint),
     differenceText(asked, paint),
     formatText(asked, paint),
+    movesText(asked, paint),
     lossText(asked, paint),
   ]
     .filter((part) => part !== undefined)

@@ -33,6 +33,7 @@ const ERRORS = {
   STORE_CORRUPT: [500, 'Stored data is damaged, and no peer had a good copy. Delete the directory: peers fill it again.'],
   STORE_FAILED: [500, 'The disk refused the operation, usually because it is full. `cause` has the error.'],
   STORE_FENCED: [500, 'Another process wrote to the store. Stop one of them, and restart the other.'],
+  STORE_MOVED: [500, 'The region has left this location, or has not arrived yet. Give the new `location`, with `movedFrom` until the move is done.'],
   STORE_FORMAT: [500, 'A version of Sojourn wrote the directory that this one cannot read. Upgrade.'],
   ENCRYPTION_KEY: [500, 'A key of the key ring is missing or wrong, or the store is not encrypted. Nothing was changed.'],
   SINK_FAILED: [503, 'A sink or the archive cannot be reached, or refused a request. Events wait in the journal; the message has the cause.'],

@@ -51,6 +51,11 @@ interface RegionNotes {
   readonly read: (name: string) => Promise<string | undefined>
   /** @param text undefined to remove the note */
   readonly write: (name: string, text: string | undefined) => Promise<void>
+  /**
+   * Writes a note unless it exists, and returns the stored text: all callers get the same one. Without it, the region
+   * cannot move.
+   */
+  readonly claim?: (name: string, text: string) => Promise<string>
 }
 
 /**
@@ -58,7 +63,7 @@ interface RegionNotes {
  * process that holds its lease.
  */
 export interface SharedStorage {
-  /** A power of two, fixed when the region was created. */
+  /** A power of two, fixed when the storage was created. */
   readonly shards: number
   /** How long a lease lasts after it was renewed. Undefined if it lasts as long as its process. */
   readonly leaseMs: number | undefined
@@ -79,6 +84,8 @@ export interface SharedStorage {
   readonly notes?: RegionNotes | undefined
   /** For storage without leases. Without it, a write waits until other processes have dropped their copies. */
   readonly marks?: MarkFiles | undefined
+  /** The space that is left, if the storage can tell. */
+  freeBytes?(): Promise<number | undefined>
   /** Removes this process from the roster. Call it when all shards are closed. */
   close(): Promise<void>
 }
@@ -102,13 +109,12 @@ export interface SharedStorageOptions {
 
 /** Opens locations that several processes share. */
 export interface SharedEngine {
-  /**
-   * @throws INVALID_OPTION if `shards` differs from the number of an existing region; STORE_FOREIGN if the location
-   * belongs to another region; STORE_FORMAT, STORE_FAILED
-   */
+  /** @throws STORE_FOREIGN if the location belongs to another region; INVALID_OPTION, STORE_FORMAT, STORE_FAILED */
   connect(location: string, options: SharedStorageOptions): Promise<SharedStorage>
   /** The name of the region in a location; undefined if there is none. Creates nothing. @throws STORE_FAILED */
   regionAt?(location: string, ports: Pick<SharedStorageOptions, 'clock' | 'random'>): Promise<string | undefined>
+  /** A further location inside this one, for the region after a split. Without it, more shards need another location. */
+  splitLocation?(location: string, shards: number): string
   /** The IP address from which this machine reaches the storage. Undefined if it is unknown. */
   sourceAddress?(location: string, clock: Clock): Promise<string | undefined>
 }

@@ -1,6 +1,6 @@
 /** Shares a directory between the processes of one machine. */
-import { existsSync, linkSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, linkSync, readdirSync, renameSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import {
   type Clock,
   isSojournError,
@@ -8,7 +8,6 @@ import {
   type Member,
   type OpenedStorage,
   type Roster,
-  refuseOption,
   type SharedEngine,
   type SharedStorage,
   type SharedStorageOptions,
@@ -29,6 +28,7 @@ import {
   restoredNoteOf,
   shardsAt,
   shardsFileOf,
+  syncDirectory,
   writeWhole,
 } from '@sojourn/store'
 import { MARK_FILE, markFilesIn } from './mark-files.js'
@@ -48,6 +48,9 @@ const STARTING_MS = 3_000
 
 /** The folder of a region's directory with the sockets of its processes. */
 export const processesIn = (location: string): string => join(location, PROCESSES)
+
+/** The folder in which a region goes on after a split. */
+export const splitDirectory = (location: string, shards: number): string => join(location, `shards-${shards}`)
 
 /**
  * The lock of each store decides which process runs it. A process that ends loses its locks, so the leases do not
@@ -70,7 +73,27 @@ export const notesIn = (location: string, writer?: string): NonNullable<SharedSt
     read: async (name) => readIfThere(pathOf(name)),
     write: async (name, text) =>
       text === undefined ? rmSync(pathOf(name), { force: true }) : writeWhole(pathOf(name), text, writer),
+    claim: async (name, text) => writeOnce(pathOf(name), text, writer),
   }
+}
+
+/** Writes a file unless it exists, and returns its text. @throws STORE_FAILED */
+const writeOnce = (file: string, text: string, writer = 'new'): string => {
+  if (!existsSync(file)) {
+    const draft = `${file}.${writer}`
+    writeWhole(draft, text)
+    try {
+      linkSync(draft, file)
+    } catch {
+      // Another process was faster.
+    }
+    rmSync(draft, { force: true })
+  }
+  // The other process may not have done it yet.
+  syncDirectory(dirname(file))
+  const stored = readIfThere(file)
+  if (stored === undefined) throw new SojournError('STORE_FAILED', `${file} cannot be created as a hard link`)
+  return stored
 }
 
 /** Storage that one process uses alone: in memory, or in an engine of the application. */
@@ -226,6 +249,12 @@ class SharedDirectory implements SharedStorage {
     return { journal, rows, place: files, isEmptied, isReleased: formerOwner === undefined, formerOwner, close }
   }
 
+  async freeBytes(): Promise<number | undefined> {
+    const { bavail, blocks, bsize } = statfsSync(this.#location)
+    // Some file systems report no size.
+    return blocks > 0 ? bavail * bsize : undefined
+  }
+
   async close(): Promise<void> {
     rmSync(this.#addressFile(this.#member.id), { force: true })
   }
@@ -248,22 +277,9 @@ const identityOf = (location: string): string | undefined => {
   return stats && `${stats.ino} ${stats.mtimeNs}`
 }
 
-/** The number of shards of a directory, recorded at the first opening. @throws INVALID_OPTION if another one is given */
+/** The number of shards of a directory, recorded at the first opening. */
 const shardsIn = (location: string, { shards: given, member }: SharedStorageOptions): number => {
   const file = shardsFileOf(location)
-  if (!existsSync(file)) {
-    const draft = `${file}.${member.id}`
-    writeWhole(draft, String(shardsAt(location) ?? given ?? 1))
-    try {
-      linkSync(draft, file)
-    } catch {
-      // Another process was faster.
-    }
-    rmSync(draft, { force: true })
-  }
-  const shards = shardsAt(location)
-  if (shards === undefined) throw new SojournError('STORE_FAILED', `${file} cannot be created as a hard link`)
-  if (given !== undefined && given !== shards)
-    refuseOption('shards', `is ${given}, but ${location} was created with ${shards}. The number cannot change`)
-  return shards
+  if (!existsSync(file)) writeOnce(file, String(shardsAt(location) ?? given ?? 1), member.id)
+  return shardsAt(location)!
 }

@@ -26,9 +26,7 @@ const ADVICE = 'If its location has changed, open an empty one with movedFrom se
 
 /** True if an empty region is no surprise. Tests make many. */
 export const isExpected = (options: RegionOptions): boolean =>
-  options.expectEmpty === true ||
-  (options as { movedFrom?: unknown }).movedFrom !== undefined ||
-  process.env.NODE_ENV === 'test'
+  options.expectEmpty === true || options.movedFrom !== undefined || process.env.NODE_ENV === 'test'
 
 export class EmptyStart {
   readonly #settings: RegionSettings
@@ -48,10 +46,12 @@ export class EmptyStart {
 
   /** Called in the process that creates the first shard. */
   async begin({ notes, leaseMs }: SharedStorage): Promise<void> {
-    const { region, location, replica, clock } = this.#settings
+    const { region, place, replica, clock } = this.#settings
     if (Object.keys(replica.peers ?? {}).length > 0) return
     // The address of a database contains a password.
-    this.#notice(`the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : location}`)
+    this.#notice(
+      `the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : place.location}`,
+    )
     await notes?.write(NOTE, String(clock.now()))
   }
 

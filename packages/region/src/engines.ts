@@ -22,9 +22,13 @@ const ENGINES: { readonly [scheme: string]: () => Promise<{ readonly engine: Sha
   ignites: ignite,
 }
 
+/** Undefined for a directory. */
+export const schemeOf = (location: string | readonly string[]): string | undefined =>
+  SCHEME.exec(typeof location === 'string' ? location : location[0]!)?.[1]?.toLowerCase()
+
 /** Undefined for a directory. @throws INVALID_OPTION for an unknown database */
 export const databaseEngine = async (location: string | readonly string[]): Promise<SharedEngine | undefined> => {
-  const scheme = SCHEME.exec(typeof location === 'string' ? location : location[0]!)?.[1]?.toLowerCase()
+  const scheme = schemeOf(location)
   if (scheme === undefined) return undefined
   const load = Object.hasOwn(ENGINES, scheme) ? ENGINES[scheme] : undefined
   if (load === undefined)

@@ -8,15 +8,19 @@ import {
   systemClock,
   systemRandom,
 } from '@sojourn/core/internal'
-import { copiesIn, type FillOptions, fillStore, levelEngine } from '@sojourn/store'
+import { copiesIn, type FillOptions, fillStore, levelEngine, reshard } from '@sojourn/store'
+import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
+import { readArrival } from './moving/move-notes.js'
 import { isRestored, noteRestored } from './restored-region.js'
 
 export interface FillRegionOptions extends FillOptions {
   readonly region: string
-  /** The number of shards in the copy, which the new region keeps. */
+  /** The number of shards in the copy. */
   readonly shards: number
+  /** The number of shards of the new region. Default: the same. */
+  readonly newShards?: number | undefined
   /** Wraps the storage of each shard, for example to encrypt it. */
   readonly around: (engine: StorageEngine) => StorageEngine
   /** For a database: the time of the copy, milliseconds since the epoch. */
@@ -46,7 +50,24 @@ const refuseUsed = async (storage: SharedStorage): Promise<void> => {
     return refuseOption('location', 'the region is running, or has crashed. Stop it, and give an empty location')
   const hasRun = first.journal.head > 0
   await first.close()
-  if (hasRun || (await isRestored(storage))) refuseOption('location', 'the database contains a region already')
+  if (hasRun || (await isRestored(storage)) || (await readArrival(storage)))
+    refuseOption('location', 'the database contains a region already')
+}
+
+const fillEach = async (
+  rows: AsyncIterable<readonly Row[]>,
+  shards: number,
+  engineOf: (shard: number) => Promise<StorageEngine>,
+  name: string,
+  options: FillOptions,
+): Promise<number> => {
+  let [count, shard] = [0, 0]
+  for await (const copy of copiesIn(rows)) {
+    if (shard++ === shards) break
+    count += await fillStore(await engineOf(shard - 1), name, copy, options)
+  }
+  if (shard !== shards) throw new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${shards}`)
+  return count
 }
 
 /**
@@ -59,15 +80,15 @@ const refuseUsed = async (storage: SharedStorage): Promise<void> => {
 export const fillRegion = async (
   location: string | readonly string[],
   rows: AsyncIterable<readonly Row[]>,
-  { shards, around, takenAt, ...options }: FillRegionOptions,
+  { shards, newShards = shards, around, takenAt, ...options }: FillRegionOptions,
 ): Promise<number> => {
   const database = await databaseEngine(location)
-  if (!database && shards === 1) return fillStore(around(levelEngine), `${location}`, rows, options)
+  if (!database && shards === 1 && newShards === 1) return fillStore(around(levelEngine), `${location}`, rows, options)
   // The address of a database contains a password.
   const name = database ? 'the database' : `${location}`
   const storage = await (database ?? directoryEngine()).connect(`${location}`, {
     region: options.region,
-    shards,
+    shards: newShards,
     member: { id: 'copy', address: '' },
     leaseMs: LEASE_MS,
     clock: systemClock,
@@ -78,15 +99,20 @@ export const fillRegion = async (
       await refuseUsed(storage)
       await noteRestored(storage)
     }
-    let [count, shard] = [0, 0]
-    for await (const copy of copiesIn(rows)) {
-      const opening = shard < shards ? await storage.open(shard) : undefined
-      if (opening === undefined) break
-      count += await fillStore(around({ open: async () => opening }), name, renewing(copy, storage), options)
-      shard++
+    if (storage.shards !== newShards)
+      refuseOption('location', `${name} was created with ${storage.shards} shards. Give an empty location`)
+    const engineOf = async (shard: number): Promise<StorageEngine> => {
+      const opening = await storage.open(shard)
+      return opening ? around({ open: async () => opening }) : refuseOption('location', `${name} is in use`)
     }
-    if (shard !== shards)
-      throw new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${shards}`)
+    const count =
+      newShards === shards
+        ? await fillEach(renewing(rows, storage), shards, engineOf, name, options)
+        : await reshard(renewing(rows, storage), {
+            ...{ from: shards, to: newShards, name, isForeign: options.isForeign === true },
+            shardOf: (key) => shardOf(key, newShards),
+            open: async (shard) => (await engineOf(shard)).open(name, options.region),
+          })
     if (database) await noteRestored(storage, takenAt)
     return count
   } finally {

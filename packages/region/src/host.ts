@@ -23,6 +23,8 @@ export interface RegionHost {
   readonly notice?: (text: string) => void
   /** Called for each shard that this process opens. */
   readonly shardHost?: (shard: number, storage: SharedStorage, failed: (error: unknown) => void) => ShardHost
+  /** True if it logs the event `move`. Default: the region prints the main steps. */
+  readonly reportsMoves?: boolean
   /** Called when this process begins to hand a shard over, and no longer hears of changes of its sessions. */
   readonly leaving?: () => void
   /** Called whenever the roster was read, which is at least every few seconds. */

@@ -9,11 +9,12 @@ import type { Region } from './region.js'
  * @example
  * const sessions = await openRegion({ region: 'eu', location: './data/eu' })
  * const { id } = await sessions.create({ user: 'ada' })
- * @throws INVALID_OPTION, STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED, ENCRYPTION_KEY,
- * UNAVAILABLE
+ * @throws INVALID_OPTION, STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED, STORE_MOVED,
+ * ENCRYPTION_KEY, UNAVAILABLE
  */
 export const openRegion = async (options: RegionOptions): Promise<Region> => hostRegion(options, {})
 
+export type { MoveStatus } from '@sojourn/wire'
 export { fillRegion } from './fill-region.js'
 export type { RegionHost } from './host.js'
 export { hostRegion } from './opening.js'

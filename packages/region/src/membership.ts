@@ -1,133 +1,259 @@
-/** Makes this process a member of a region: listens for the other members, and connects to the storage. */
-import type { Clock, Member, SharedStorage } from '@sojourn/core/internal'
-import { openShard } from '@sojourn/replica'
+/** A process as a member of a region in one place: its listener for the others, its shards, and the way of its calls. */
+import { Call, isSojournError, type SharedStorage, type Storage } from '@sojourn/core/internal'
+import { type MoveHost, openShard } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
-import { RegionLinks } from './links/region-links.js'
+import { type LinkHooks, RegionLinks } from './links/region-links.js'
+import type { Whereabouts } from './moving/locate.js'
+import { type Departure, decide, movedAway, noteDeparture, randomId } from './moving/move-notes.js'
 import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
-import { checkRestored } from './restored-region.js'
+import { AllShards } from './routing/all-shards.js'
 import { Grants } from './routing/grants.js'
+import type { AnswerRequest } from './routing/process-requests.js'
 import { Processes } from './routing/processes.js'
+import { Router } from './routing/router.js'
 import { ServedShards } from './routing/served-shards.js'
+import { SubjectLimit } from './routing/subject-limit.js'
+import type { NewPlace, Successors } from './routing/successors.js'
 import { idOfShard } from './shard-number.js'
 import { Guests } from './shards/guests.js'
 import type { OwnShard } from './shards/own-shard.js'
 import { marksOf, withMarks } from './shards/setting-marks.js'
 import { limitsOfShard } from './shards/shard-limits.js'
+import type { Reserved } from './shards/shard-state.js'
 import { Shards } from './shards/shards.js'
 
-interface MemberHooks {
+export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard'> {
   /** The current options for a shard that opens. */
   readonly replicaOptions: () => RegionSettings['replica']
   readonly opened: (own: OwnShard) => void
+  /** The roster was read, or a shard was opened or closed. */
+  readonly changed: () => void
+  /** Answers requests of the other processes that are not session calls. */
+  readonly answer: AnswerRequest
+  /** The mark of a shard has shown that the region has moved. */
+  readonly left: (departure: Departure) => void
   readonly failed: (error: unknown) => void
 }
 
-/** Connects to the storage, unless this process must keep out of the region. */
-const enter = async (
-  settings: RegionSettings,
-  host: RegionHost,
-  member: Member,
-  failed: MemberHooks['failed'],
-): Promise<SharedStorage> => {
-  const location = String(settings.location)
-  const { currentLocation } = host
-  const storage = await settings.engine.connect(location, { ...settings, member, currentLocation, lost: failed })
-  try {
-    await checkRestored(storage, location, host.awaitsRestored)
-    return storage
-  } catch (error) {
-    await storage.close()
-    throw error
-  }
+/** What is known of a membership before its storage is connected. */
+interface Joining {
+  readonly settings: RegionSettings
+  readonly where: Whereabouts
+  readonly host: RegionHost
+  readonly hooks: MemberHooks
+  readonly links: RegionLinks
+  readonly processes: Processes
+  readonly served: ServedShards
+  readonly grants: Grants
+  readonly guests: Guests
+  readonly member: Shards['member']
 }
 
 /** A process that has crashed stays in the roster of a database for up to this many leases. */
 const LISTED_LEASES = 2
 
-/** Resolves when all shards run. @throws INVALID_OPTION if the settings conflict with those of live processes */
-const admitted = async (shards: Shards, guests: Guests, clock: Clock, untilMs: number): Promise<void> => {
-  const waitMs = LISTED_LEASES * (shards.storage.leaseMs ?? 0)
-  const refuseAt = clock.monotonic() + waitMs
-  await shards.ready(untilMs)
-  if (!guests.refusal) return
-  while (guests.refusal) {
-    if (clock.monotonic() >= refuseAt) throw guests.refusal
-    await shards.changed()
-  }
-  await shards.ready(untilMs + waitMs)
-}
+export class Membership implements NewPlace {
+  readonly where: Whereabouts
+  readonly shards: Shards
+  readonly processes: Processes
+  readonly links: RegionLinks
+  readonly guests: Guests
+  readonly router: Router
+  readonly #joining: Joining
+  /** Undefined for a region of one shard. */
+  readonly #all: AllShards | undefined
+  /** Undefined if there is none, or if a single replica keeps it. */
+  readonly #limit: SubjectLimit | undefined
+  #closing: Promise<void> | undefined
 
-/** The process takes its first shards at `ready()`. */
-export const joinRegion = async (
-  settings: RegionSettings,
-  host: RegionHost,
-  { replicaOptions, opened, failed }: MemberHooks,
-) => {
-  let shards: Shards | undefined
-  const { clock, random } = settings
-  const { around = (engine) => engine } = host
-  const id = Buffer.from(random.bytes(8)).toString('hex')
-  const links = new RegionLinks(settings, () => shards!, failed)
-  const processes = new Processes({
-    ...settings,
-    sockets: links.sockets,
-    host: settings.host(id),
-    answer: links.answering(host.answer),
-    changed: () => shards?.poke(),
-    failed,
-  })
-  const served = new ServedShards(settings, () => shards)
-  const grants = new Grants(id, clock, settings.maxGrants)
-  // The next owner of a shard does not know the copies, so they end before the lease.
-  const mayGrant = () => shards?.isHeld(GRANT_MS) === true && shards.all.every(({ isOpen }) => isOpen)
-  const listening = await processes.listen(served, { watches: grants.watches, marks: grants.marks, mayGrant })
-  const member = { id, address: advertisedUrl(listening, settings.advertise) }
-  const marks = marksOf(settings.shared, host.isCommand === true)
-  const guests = new Guests({ marks, needsSecret: settings.secret !== '', isPatient: !!host.visit, clock, failed })
-  const storage = await enter(settings, host, withMarks(member, marks, settings.maxFormat), failed).catch(
-    (error: unknown) => processes.close().then(() => Promise.reject(error)),
-  )
-  grants.marks.use(storage.marks)
-  shards = new Shards({
-    storage,
-    member,
-    clock,
-    grants,
-    rolesIn: (roster) => guests.rolesIn(roster),
-    openReplica: (shard, opening, isOwner) =>
-      openShard(
-        {
-          ...replicaOptions(),
-          ...links.optionsOf(shard),
-          region: settings.region,
-          location: `${settings.location}`,
-          limits: limitsOfShard(settings.limits, shards!.fairShare),
-          ports: {
-            ...settings.replica.ports,
-            storage: around({ open: async () => opening }),
-            transport: links.transportOf(shard),
-          },
+  private constructor(joining: Joining, storage: SharedStorage) {
+    const { settings, processes, hooks } = joining
+    this.#joining = joining
+    ;({ where: this.where, processes: this.processes, links: this.links, guests: this.guests } = joining)
+    const shards = this.#makeShards(storage)
+    const router = new Router({ ...settings, shards, processes })
+    this.shards = shards
+    this.router = router
+    if (shards.count === 1) return
+    const { maxPerSubject: max, atLimit, clock } = settings
+    const isRefusing = max !== undefined && atLimit === 'refuse'
+    const all = new AllShards({
+      shards,
+      router,
+      checkLogin: isRefusing ? (call) => this.#limit!.check(call) : undefined,
+    })
+    this.#all = all
+    if (max !== undefined)
+      this.#limit = new SubjectLimit({
+        max,
+        atLimit,
+        clock,
+        sessionsOf: (subject) => all.sessionsOf(subject),
+        end: async (handle, options) => all.perform(new Call('endHandle', [handle, options])),
+        failed: hooks.failed,
+      })
+  }
+
+  /** Listens for the other members, and connects to the storage. The process takes its first shards at {@link ready}. */
+  static async join(settings: RegionSettings, where: Whereabouts, host: RegionHost, hooks: MemberHooks) {
+    let joined: Membership | undefined
+    const { clock, random, maxFormat } = settings
+    const { place, arrival, target } = where
+    const { failed } = hooks
+    const isCommand = host.isCommand === true
+    const id = randomId(random)
+    const path = (place.sockets?.hasPaths && arrival?.id) || ''
+    const here = { ...settings, ...place, sockets: place.sockets?.at(path), hasMoved: arrival !== undefined }
+    const links = new RegionLinks(here, () => joined!.shards, hooks)
+    const processes = new Processes({
+      ...here,
+      sockets: links.sockets,
+      host: place.host(id),
+      answer: hooks.port.answering(hooks.answer),
+      changed: () => joined?.shards.poke(),
+      failed,
+    })
+    const served = new ServedShards(settings, () => joined?.shards)
+    const grants = new Grants(id, clock, settings.maxGrants)
+    // The next owner of a shard does not know the copies, so they end before the lease.
+    const mayGrant = () => joined?.shards.isHeld(GRANT_MS) === true && joined.shards.all.every(({ isOpen }) => isOpen)
+    const listening = await processes.listen(served, { watches: grants.watches, marks: grants.marks, mayGrant })
+    const member = { id, address: advertisedUrl(listening, place.advertise) + (path && `/${path}`) }
+    const marks = marksOf(settings.shared, isCommand)
+    const guests = new Guests({ marks, needsSecret: place.secret !== '', isPatient: !!host.visit, clock, failed })
+    const wish = { shards: (!isCommand && settings.shards) || 0, isLeaving: !isCommand && target !== undefined }
+    const storage = await place.engine
+      .connect(String(place.location), { ...here, member: withMarks(member, marks, maxFormat, wish), lost: failed })
+      .catch((error: unknown) => processes.close().then(() => Promise.reject(error)))
+    grants.marks.use(storage.marks)
+    joined = new Membership({ settings, where, host, hooks, links, processes, served, grants, guests, member }, storage)
+    return joined
+  }
+
+  #makeShards(storage: SharedStorage): Shards {
+    const { settings, host, hooks, processes, served, grants, guests, member } = this.#joining
+    return new Shards({
+      storage,
+      member,
+      clock: settings.clock,
+      grants,
+      rolesIn: (roster) => guests.rolesIn(roster),
+      openReplica: (...opening) => this.#openReplica(...opening),
+      opened: (own) => {
+        own.replica.on('committed', (keys) => served.changed('committed', keys))
+        own.replica.on('refused', (keys) => served.changed('refused', keys))
+        hooks.opened(own)
+        this.#limit?.watch(own.replica)
+      },
+      leaving: () => this.router.isForwarding || host.leaving?.(),
+      changed: ({ members }) => {
+        processes.keep(this.router.isForwarding ? [] : members)
+        hooks.changed()
+      },
+      failed: (error) => isSojournError(error, 'STORE_MOVED') || hooks.failed(error),
+    })
+  }
+
+  #openReplica(shard: number, opening: Storage, isOwner: () => boolean, index: Reserved['index']) {
+    const { settings, where, host, hooks, links, guests } = this.#joining
+    const { around = (engine) => engine } = host
+    const { count, fairShare, storage } = this.shards
+    const checkStayed = async (attempt: string) => {
+      const departure = await decide(storage, attempt)
+      if (departure === undefined) return
+      await noteDeparture(storage, departure).catch(() => {})
+      hooks.left(departure)
+      throw movedAway(departure)
+    }
+    const { isSplitting, heard } = hooks
+    return openShard(
+      {
+        ...hooks.replicaOptions(),
+        ...links.optionsOf(shard),
+        region: settings.region,
+        location: `${where.place.location}`,
+        limits: limitsOfShard(settings.limits, fairShare),
+        ports: {
+          ...settings.replica.ports,
+          storage: around({ open: async () => opening }),
+          transport: links.transportOf(shard),
         },
-        (entropy) => idOfShard(shard, storage.shards, entropy),
-        isOwner,
-        { shard, shards: storage.shards },
-        settings.archive,
-        guests,
-        host.shardHost?.(shard, storage, failed),
-      ),
-    opened: (own) => {
-      own.replica.on('committed', (keys) => served.changed('committed', keys))
-      own.replica.on('refused', (keys) => served.changed('refused', keys))
-      opened(own)
-    },
-    leaving: () => host.leaving?.(),
-    changed: ({ members }) => {
-      processes.keep(members)
-      host.changed?.()
-    },
-    failed,
-  })
-  return { shards, processes, links, ready: (untilMs: number) => admitted(shards, guests, clock, untilMs) }
+      },
+      {
+        ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: guests },
+        newId: (entropy) => idOfShard(shard, count, entropy),
+        host: host.shardHost?.(shard, storage, hooks.failed),
+        move: { moves: where.arrival?.moves ?? 0, index, checkStayed, isSplitting, heard },
+      },
+    )
+  }
+
+  /** Resolves when all shards run. @throws INVALID_OPTION if the settings conflict with those of live processes */
+  async ready(untilMs: number): Promise<void> {
+    const { shards, guests } = this
+    const { clock } = this.#joining.settings
+    const waitMs = LISTED_LEASES * (shards.storage.leaseMs ?? 0)
+    const refuseAt = clock.monotonic() + waitMs
+    await shards.ready(untilMs)
+    if (!guests.refusal) return
+    while (guests.refusal) {
+      if (clock.monotonic() >= refuseAt) throw guests.refusal
+      await shards.changed()
+    }
+    await shards.ready(untilMs + waitMs)
+  }
+
+  get count(): number {
+    return this.shards.count
+  }
+
+  /** It may answer with a value, or throw. */
+  perform(call: Call): unknown {
+    return this.#all ? this.#all.perform(call) : this.router.perform(0, call)
+  }
+
+  performOn(numbers: readonly number[], call: Call): unknown {
+    return new AllShards({ shards: this.shards, router: this.router, checkLogin: undefined }, numbers).perform(call)
+  }
+
+  newId(shard: number): string {
+    return idOfShard(shard, this.count, this.#joining.settings.random)
+  }
+
+  /** The region has moved, so all calls go to the successors. */
+  forward(successors: Successors): void {
+    this.router.forward(successors)
+    this.shards.notify()
+  }
+
+  /** True while calls wait for earlier ones. */
+  get hasWaitingCalls(): boolean {
+    return this.router.hasWaitingCalls || this.#all?.hasWaitingLogins === true
+  }
+
+  answerOpenCalls(): Promise<void> {
+    this.#limit?.close()
+    return this.router.close()
+  }
+
+  /** Hands the shards over. @param closeLinks runs when they are closed */
+  close(closeLinks?: () => Promise<void>): Promise<void> {
+    this.#closing ??= this.#close(closeLinks)
+    return this.#closing
+  }
+
+  async #close(closeLinks?: () => Promise<void>): Promise<void> {
+    const answering = this.answerOpenCalls()
+    // Forwarded calls need no shard here.
+    if (!this.router.isForwarding) await answering
+    try {
+      await this.shards.close()
+      await closeLinks?.()
+    } finally {
+      await answering
+      await this.processes.close()
+    }
+  }
 }

@@ -16,7 +16,7 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
   const settings = await resolveRegion(options, host)
   const hasOwnPorts = options.ports?.storage !== undefined || options.ports?.processes !== undefined
   // A command can reach neither such a region, nor one in memory.
-  const isNoting = !host.isCommand && !hasOwnPorts && settings.sockets !== undefined
+  const isNoting = !host.isCommand && !hasOwnPorts && settings.place.sockets !== undefined
   const start = isNoting && !isExpected(options) ? new EmptyStart(settings, host.notice) : undefined
   let region: Region | undefined
   region = await Region.open(settings, {

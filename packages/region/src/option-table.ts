@@ -45,10 +45,14 @@ export const REGION_OPTIONS = {
     LOCATION_RULE,
     'The storage of the region, shared by all its processes: a directory on one machine, or a database. An array of databases shares the sessions between them',
   ),
+  movedFrom: optional(
+    LOCATION_RULE,
+    'The former `location`, from which the region moves while it serves. Remove it when the move is done',
+  ),
   shards: optional(
     SHARDS_RULE,
-    'The number of parts that processes can run independently. Fixed when the region is created, and the same in all regions',
-    '1 in a directory, 16 in a database',
+    'The number of parts that processes can run independently. The same in all regions. A higher number splits the region while it serves',
+    'the present number; for a new region, 1 in a directory and 16 in a database',
   ),
   expectEmpty: option(
     FLAG_RULE,
@@ -87,6 +91,11 @@ export const REGION_OPTIONS = {
         typedOption<SharedEngine>('SharedEngine', portRule('connect')),
         'The storage that all processes share',
         'by `location`',
+      ),
+      movedFrom: optional(
+        typedOption<SharedEngine>('SharedEngine', portRule('connect')),
+        'The storage from which the region moves',
+        'by `movedFrom`',
       ),
       processes: optional(
         typedOption<ProcessSockets>('ProcessSockets', portRule('listen', 'dial')),

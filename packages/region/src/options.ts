@@ -1,5 +1,4 @@
 /** Turns the options of a region into settings. */
-import { resolve } from 'node:path'
 import {
   type Clock,
   type EventSink,
@@ -9,42 +8,33 @@ import {
   type Limits,
   type Random,
   refuseOption,
-  type SharedEngine,
-  type StorageEngine,
   settingsReader,
   systemClock,
   systemRandom,
-  warnOnce,
 } from '@sojourn/core/internal'
 import { archiveSink } from '@sojourn/events'
 import { eventSettings, type Ports, type ReplicaOptions } from '@sojourn/replica'
 import { withinLifetime } from '@sojourn/replica/options'
 import { IN_MEMORY } from '@sojourn/store'
 import { LINK_DIALECT } from '@sojourn/wire'
-import { aloneEngine, directoryEngine, processesIn } from './directory.js'
-import { databaseEngine } from './engines.js'
 import type { RegionHost } from './host.js'
 import { type LinkSettings, linkSettings } from './links/settings.js'
 import { REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
-import { ownAddress } from './own-address.js'
-import { localSockets, networkSockets, type ProcessSockets } from './process-sockets.js'
+import { aboutMovedFrom, absolute, type Place, placeOf } from './place.js'
+import { networkSockets, type SharedSockets } from './process-sockets.js'
 import type { SharedSettings } from './shards/setting-marks.js'
+import { sharing } from './shared-listener.js'
 
 export interface RegionSettings {
   readonly region: string
-  readonly location: string | readonly string[]
-  /** Undefined if the region was created with a number, or gets the default of its storage. */
+  /** That of the option `location`. */
+  readonly place: Place
+  /** Resolved only when it is needed, because it may be gone. */
+  readonly movedFrom: (() => Promise<Place>) | undefined
+  /** Undefined if the region keeps its number, or gets the default of its storage. */
   readonly shards: number | undefined
-  readonly engine: SharedEngine
-  /** Undefined for a region of one process. */
-  readonly sockets: ProcessSockets | undefined
-  readonly host: (id: string) => string
   readonly port: number
-  /** Undefined if the others dial the address of the listener. */
-  readonly advertise?: string | undefined
-  /** Authenticates the processes to each other. Empty if only they can reach the sockets. */
-  readonly secret: string
   readonly leaseMs: number
   readonly timeoutMs: number
   /** Sessions of one other process of which this one keeps copies, and the bytes of their data. */
@@ -74,10 +64,7 @@ export interface RegionSettings {
 
 const read = settingsReader(REGION_OPTIONS, 'openRegion')
 
-/**
- * @param engine stores the shards of a directory
- * @throws INVALID_OPTION, which names the option
- */
+/** @throws INVALID_OPTION, which names the option */
 export const resolveRegion = async (given: RegionOptions, host: RegionHost = {}): Promise<RegionSettings> => {
   const settings = read(given)
   const { to, keep, data } = settings.archive ?? {}
@@ -89,6 +76,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
   const {
     location: _location,
+    movedFrom: _movedFrom,
     region: _region,
     shards: _shards,
     processes: _processes,
@@ -96,14 +84,13 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     expectEmpty: _expectEmpty,
     ...replica
   } = given
-  const { shared: _shared, processes: _sockets, storage: _storage, ...others } = given.ports ?? {}
+  const { shared: _shared, movedFrom: _origin, processes: _sockets, storage: _storage, ...others } = given.ports ?? {}
   const links = linkSettings(settings, clock)
   const sockets = ports.processes ?? networkSockets(clock, host.tls ?? links.certificates?.files)
-  const place = await placeOf(settings, sockets, host.engine)
   return {
     region,
     shards,
-    ...place,
+    ...(await placesOf(settings, sharing(sockets), host)),
     port: processes.port,
     leaseMs: processes.lease,
     timeoutMs: processes.timeout,
@@ -135,42 +122,23 @@ const dataOf = (readers: readonly Pick<EventSink, 'data'>[]): 'all' | string[] =
     ? 'all'
     : [...new Set(readers.flatMap(({ data }) => (Array.isArray(data) ? data : [])))]
 
-type Place = Pick<RegionSettings, 'location' | 'engine' | 'sockets' | 'host' | 'advertise' | 'secret'>
-
-/**
- * Chooses the storage, and the sockets that fit it, by the location.
- * @param sockets between machines
- * @throws INVALID_OPTION
- */
-const placeOf = async (
-  { location, processes, ports, secret }: ReturnType<typeof read>,
-  sockets: ProcessSockets,
-  engine?: StorageEngine,
-): Promise<Place> => {
-  // At once, because the app may change its working directory.
-  const directory = resolve(String(location))
-  const database = ports.shared ?? (await databaseEngine(location))
-  if (database) {
-    if (secret === undefined && !ports.shared)
-      refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
-    if (secret === undefined && ports.processes === undefined)
-      warnOnce(
-        'SOJOURN_NO_SECRET',
-        'secret is not set, so anybody who can reach processes.port has all sessions. Set it',
-      )
-    const own = async () => ownAddress(await database.sourceAddress?.(String(location), ports.clock ?? systemClock))
-    const host = processes.host ?? (await own())
-    const advertise = processes.advertise ?? (['0.0.0.0', '::'].includes(host) ? await own() : undefined)
-    return { location, engine: database, sockets, host: () => host, advertise, secret: secret ?? '' }
+/** @throws INVALID_OPTION */
+const placesOf = async (
+  settings: ReturnType<typeof read>,
+  sockets: SharedSockets,
+  { engine, currentLocation }: RegionHost,
+): Promise<Pick<RegionSettings, 'place' | 'movedFrom'>> => {
+  const { location, movedFrom, ports } = settings
+  const options = { ...settings, sockets, engine }
+  const directory = movedFrom === undefined ? undefined : absolute(movedFrom)
+  const place = await placeOf(location, { ...options, shared: ports.shared, currentLocation })
+  if (movedFrom === undefined) return { place, movedFrom }
+  if (movedFrom === IN_MEMORY || place.sockets === undefined)
+    refuseOption('movedFrom', 'only regions in a directory or a database can move, and only to one of these')
+  let origin: Promise<Place> | undefined
+  const resolve = () => {
+    origin ??= placeOf(movedFrom, { ...options, shared: ports.movedFrom }, directory).catch(aboutMovedFrom)
+    return origin
   }
-  if (typeof location !== 'string') refuseOption('location', 'is an array, and only databases can share a region')
-  if (location === IN_MEMORY || ports.storage)
-    return { location, engine: aloneEngine(ports.storage), sockets: undefined, host: (id) => id, secret: '' }
-  return {
-    location: directory,
-    engine: directoryEngine(engine),
-    sockets: localSockets(processesIn(directory)),
-    host: (id) => id,
-    secret: '',
-  }
+  return { place, movedFrom: resolve }
 }

@@ -7,18 +7,25 @@ import { dialLocally, dialWebSocket, listenForWebSockets, listenLocally, type Tl
 import { makePrivateDirectory } from '@sojourn/store'
 import { CLIENT_PROTOCOL } from '@sojourn/wire'
 
-/** The address that a listener reports reaches it from every process of the region. */
+/** The address that a listener reports reaches it from every process of the region. Moves need the `url` of connections. */
 export interface ProcessSockets {
   readonly listen: ListenForSockets
   readonly dial: Dial
 }
 
+/** The sockets of a place. While a region moves, a process listens once for each place. */
+export interface SharedSockets {
+  /** True if places share a port, and addresses tell them apart by a path. */
+  readonly hasPaths: boolean
+  at(path: string): ProcessSockets
+}
+
 const NOBODY = { connections: 0, evicted: 0 }
 
 /** @param directory only processes that may enter it can connect */
-export const localSockets = (directory: string): ProcessSockets => {
+export const localSockets = (directory: string): SharedSockets => {
   const pathOf = (name: string) => join(directory, `${name}.sock`)
-  return {
+  const sockets: ProcessSockets = {
     async listen({ host, maxFrameBytes }, accept) {
       makePrivateDirectory(directory)
       const listener = await listenLocally(pathOf(host), maxFrameBytes, accept)
@@ -26,6 +33,7 @@ export const localSockets = (directory: string): ProcessSockets => {
     },
     dial: (url, handler, { maxFrameBytes }) => dialLocally(pathOf(new URL(url).hostname), handler, maxFrameBytes),
   }
+  return { hasPaths: false, at: () => sockets }
 }
 
 /** @param tls the certificates of links. All processes of a region have the same one */

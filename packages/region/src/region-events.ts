@@ -1,36 +1,62 @@
-/** The events of a region: those of the shards that this process runs, and its own faults. */
-import { isSojournError } from '@sojourn/core/internal'
+/** The events of a region: those of the shards that this process runs, its own faults, and the progress of a move. */
+import { checkOption, FUNCTION_RULE, isSojournError, quoted, warnOnce } from '@sojourn/core/internal'
 import type { Fault, Replica, ReplicaEvents } from '@sojourn/replica'
+import { type MoveStatus, moveText } from '@sojourn/wire'
 
-type Listener = readonly [name: keyof ReplicaEvents, listener: (...event: never) => void]
+export interface RegionEventMap extends ReplicaEvents {
+  /** A move or split has another state or other reasons to wait, or has copied another tenth. */
+  move: [MoveStatus]
+}
+
+type Listener = readonly [name: keyof RegionEventMap, listener: (...event: never) => void]
+
+const TENTHS = 10
 
 export class RegionEvents {
   readonly #listeners: Listener[] = []
   readonly #replicas: () => Iterable<Replica>
+  /** Stands for the last event `move`. */
+  #moveNews = ''
 
   /** @param replicas those that run now. Call {@link watch} for later ones */
   constructor(replicas: () => Iterable<Replica>) {
     this.#replicas = replicas
   }
 
-  on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
+  on<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
+    if (name === 'move') checkOption(listener, 'listener', FUNCTION_RULE)
+    else for (const replica of this.#replicas()) replica.on(name as never, listener as never)
     this.#listeners.push([name, listener as Listener[1]])
-    for (const replica of this.#replicas()) replica.on(name, listener)
   }
 
-  off<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
+  off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
     const at = this.#listeners.findIndex(([known, each]) => known === name && each === listener)
     if (at >= 0) this.#listeners.splice(at, 1)
-    for (const replica of this.#replicas()) replica.off(name, listener)
+    if (name !== 'move') for (const replica of this.#replicas()) replica.off(name as never, listener as never)
   }
 
   watch(replica: Replica): void {
-    for (const [name, listener] of this.#listeners) replica.on(name, listener as never)
+    for (const [name, listener] of this.#listeners) if (name !== 'move') replica.on(name, listener as never)
   }
 
   failed(error: unknown): void {
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
     const fault = { code, message: error instanceof Error ? error.message : String(error) }
     for (const [name, listener] of this.#listeners) if (name === 'fault') (listener as (fault: Fault) => void)(fault)
+  }
+
+  /** @param isPrinted true to print the first line of each state, unless somebody listens */
+  moving(region: string, status: MoveStatus | undefined, isPrinted: boolean): void {
+    if (status === undefined) return
+    const { state, shards, copied, total, reasons } = status
+    const news = `${state} ${shards} ${reasons} ${state === 'copying' && Math.floor((TENTHS * copied) / (total || 1))}`
+    if (news === this.#moveNews) return
+    this.#moveNews = news
+    const listeners = this.#listeners.flatMap(([name, listener]) => (name === 'move' ? listener : []))
+    // A listener that throws must not stop the move.
+    for (const listener of listeners) void Promise.resolve(status).then(listener as (status: MoveStatus) => void)
+    const isWorthALine = reasons.length > 0 || state === 'copying' || state === 'done'
+    if (isPrinted && isWorthALine && listeners.length === 0)
+      warnOnce(`SOJOURN_MOVE: ${state} ${shards}`, `region ${quoted(region)}: ${moveText(status)}`, 'SojournNotice')
   }
 }

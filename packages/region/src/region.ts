@@ -21,87 +21,53 @@ import {
 import { checkPeer, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
-import type { RegionLinks } from './links/region-links.js'
-import { joinRegion } from './membership.js'
 import type { RegionSettings } from './options.js'
+import type { Place } from './place.js'
 import type { Probes } from './probes.js'
-import { RegionEvents } from './region-events.js'
-import { AllShards } from './routing/all-shards.js'
-import type { Processes } from './routing/processes.js'
-import { type AskOwner, Router } from './routing/router.js'
-import { SubjectLimit } from './routing/subject-limit.js'
+import { type RegionEventMap, RegionEvents } from './region-events.js'
+import { OPEN_TIMEOUT_MS, Residence } from './residence.js'
+import type { AskOwner } from './routing/router.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
 import { type RegionStatus, statusOf } from './status.js'
-
-/** How long the first opening of the shards may take, and how long closing keeps the process alive. */
-const OPEN_TIMEOUT_MS = 60_000
 
 export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal */
   readonly probes: Probes = { meter: undefined, wrote: undefined, closed: [] }
   readonly #settings: RegionSettings
-  readonly #shards: Shards
-  readonly #processes: Processes
-  readonly #links: RegionLinks
-  readonly #router: Router
+  readonly #residence: Residence
   readonly #events: RegionEvents
-  /** Undefined for a region of one shard. */
-  readonly #all: AllShards | undefined
-  /** Undefined if there is none, or if a single replica keeps it. */
-  readonly #limit: SubjectLimit | undefined
   /** The options of shards that this process opens from now on. */
   #replica: RegionSettings['replica']
   #closing: Promise<void> | undefined
 
-  private constructor(settings: RegionSettings, shards: Shards, processes: Processes, links: RegionLinks) {
+  private constructor(settings: RegionSettings, host: RegionHost) {
     super((call) => this.#perform(call))
     this.#settings = settings
     this.#replica = settings.replica
-    this.#shards = shards
-    this.#processes = processes
-    this.#links = links
     this.#events = new RegionEvents(() => this.replicas.values())
-    const router = new Router({ ...settings, shards, processes })
-    this.#router = router
-    if (shards.count === 1) return
-    const { maxPerSubject: max, atLimit, clock } = settings
-    const isRefusing = max !== undefined && atLimit === 'refuse'
-    const all = new AllShards({
-      shards,
-      router,
-      checkLogin: isRefusing ? (call) => this.#limit!.check(call) : undefined,
+    this.#residence = new Residence(settings, host, {
+      replicaOptions: () => this.#replica,
+      opened: (own) => this.#watch(own),
+      moving: (status) => this.#events.moving(settings.region, status, host.reportsMoves !== true),
+      failed: (error) => this.#events.failed(error),
     })
-    this.#all = all
-    if (max !== undefined)
-      this.#limit = new SubjectLimit({
-        max,
-        atLimit,
-        clock,
-        sessionsOf: (subject) => all.sessionsOf(subject),
-        end: (handle, options) => this.endHandle(handle, options),
-        failed: (error) => this.#events.failed(error),
-      })
   }
 
   /** @internal Use `openRegion`. */
   static async open(settings: RegionSettings, host: RegionHost = {}): Promise<Region> {
-    let region: Region | undefined
-    const { shards, processes, links, ready } = await joinRegion(settings, host, {
-      replicaOptions: () => region!.#replica,
-      opened: (own) => region!.#watch(own),
-      failed: (error) => (region ? region.#events.failed(error) : undefined),
-    })
-    region = new Region(settings, shards, processes, links)
+    const region = new Region(settings, host)
     try {
-      await links.listen()
-      await ready(settings.clock.monotonic() + OPEN_TIMEOUT_MS)
-      await links.check((...asked) => processes.ask(...asked))
+      await region.#residence.open()
       return region
     } catch (error) {
       await region.close()
       throw error
     }
+  }
+
+  get #shards(): Shards {
+    return this.#residence.current.shards
   }
 
   /** A session in memory is answered with a value, because promises would cost more than the read. */
@@ -112,7 +78,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   readonly #route = (call: Call): unknown => {
     if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the region ${JSON.stringify(this.region)} was closed`)
-    return this.#all ? this.#all.perform(call) : this.#router.perform(0, call)
+    return this.#residence.perform(call)
   }
 
   /** @internal See `AtOnce`. */
@@ -153,24 +119,35 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** The processes of the region, and its shards. */
   status(): RegionStatus {
-    const { unauthenticated, certificateExpiresAt } = this.#links
-    return { ...statusOf(this.#settings.region, this.#shards), unauthenticated, certificateExpiresAt }
+    const { unauthenticated, certificateExpiresAt } = this.#residence.port
+    const { move } = this
+    const shards = statusOf(this.#settings.region, this.#shards)
+    return { ...shards, unauthenticated, certificateExpiresAt, ...(move && { move }) }
   }
 
-  /** Listens to the events of the shards that this process runs. Each event is emitted in one process of the region. */
-  on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this {
+  /** @internal See `RegionStatus`. */
+  get move(): RegionStatus['move'] {
+    return this.#residence.move
+  }
+
+  /** Listens to the events of the shards that this process runs. Each is emitted in one process of the region. */
+  on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this
+  /** Listens to the progress of a move or split, in every process. */
+  on(name: 'move', listener: (...event: RegionEventMap['move']) => void): this
+  on<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
     this.#events.on(name, listener)
     return this
   }
 
-  off<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this {
+  off<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this
+  off(name: 'move', listener: (...event: RegionEventMap['move']) => void): this
+  off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
     this.#events.off(name, listener)
     return this
   }
 
   #watch({ replica }: OwnShard): void {
     this.#bringUpToDate(replica)
-    this.#limit?.watch(replica)
     this.#events.watch(replica)
   }
 
@@ -184,9 +161,8 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     // The connections to other processes, which take over, do not keep this one alive.
     const alive = this.#settings.clock.after(OPEN_TIMEOUT_MS, () => {})
     alive.hold()
-    this.#limit?.close()
     try {
-      for (const part of [this.#router, this.#shards, this.#links, this.#processes]) await part.close()
+      await this.#residence.close()
     } finally {
       alive.cancel()
       for (const closed of this.probes.closed) closed()
@@ -208,7 +184,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** The address of the link listener; undefined without `listen`. */
   get address(): Replica['address'] {
-    return this.#links.address
+    return this.#residence.port.address
   }
 
   /** The replicas that this process runs, by the number of their shard. */
@@ -240,7 +216,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** @internal False while the storage does not answer, so that other processes may have taken the shards of this one over. */
   get isMember(): boolean {
-    return this.#shards.isHeld()
+    return this.#residence.isMember
   }
 
   /** @internal */
@@ -251,6 +227,11 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal */
   get settings(): RegionSettings {
     return this.#settings
+  }
+
+  /** @internal The place in which the region is now. */
+  get place(): Place {
+    return this.#residence.current.where.place
   }
 
   /** @internal The other regions, with their addresses. */
@@ -300,15 +281,16 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   async rekey(encryption?: Encryption): Promise<void> {
     if (encryption !== undefined) this.#replica = { ...this.#replica, encryption }
     await Promise.all(this.#staying.map((replica) => replica.rekey(encryption)))
+    await this.#residence.restartCopies()
   }
 
   /** @internal Sends a request to another process, which answers it with `RegionHost.answer`. */
   ask(process: Member, request: unknown): AsyncIterable<Uint8Array> {
-    return this.#processes.ask(process, request)
+    return this.#residence.current.processes.ask(process, request)
   }
 
   /** @internal See `Router.askOwners`. */
   askOwners<T>(shards: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
-    return this.#router.askOwners(shards, ask, timeoutMs)
+    return this.#residence.current.router.askOwners(shards, ask, timeoutMs)
   }
 }

@@ -1,5 +1,5 @@
 /** Builds the status of a region. */
-import type { ReplicaStatus } from '@sojourn/wire'
+import type { MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Shards } from './shards/shards.js'
 
 export interface ShardStatus {
@@ -19,6 +19,8 @@ export interface RegionStatus {
   readonly unauthenticated: { readonly connections: number; readonly evicted: number }
   /** When the certificate of the links expires, milliseconds since 1970. Undefined without one. */
   readonly certificateExpiresAt: number | undefined
+  /** The progress of a move or split of the whole region. Missing if this process knows of none. */
+  readonly move?: MoveStatus
 }
 
 export const statusOf = (region: string, shards: Shards): Pick<RegionStatus, 'region' | 'processes' | 'shards'> => {

@@ -1,10 +1,11 @@
 /** Joins a region as a command: a guest while an app runs, and otherwise a stand-in that changes little (ADR 55). */
-import { refuseOption, systemClock, systemRandom } from '@sojourn/core/internal'
+import { refuseOption, type SharedStorage, systemClock, systemRandom } from '@sojourn/core/internal'
 import { regionIn } from '@sojourn/store'
 import { type AppNotes, readAppNotes } from './app-notes.js'
-import { notesIn } from './directory.js'
+import { notesIn, splitDirectory } from './directory.js'
 import { databaseEngine } from './engines.js'
 import type { RegionHost } from './host.js'
+import { readDeparture } from './moving/move-notes.js'
 import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
 import type { Region } from './region.js'
@@ -35,12 +36,23 @@ export const regionAt = async (location: Location): Promise<string | undefined> 
   return database ? database.regionAt?.(String(location), PORTS) : regionIn(String(location))
 }
 
-const notesAt = async (location: Location, region: string | undefined): Promise<AppNotes> => {
-  const database = await databaseEngine(location)
-  if (!database) return readAppNotes(notesIn(String(location)))
-  if (region === undefined) return {}
-  const storage = await database.connect(String(location), { ...READER, region })
-  return readAppNotes(storage.notes).finally(() => storage.close())
+/** Those of the place in which the region is now, or else of the last one that has any. */
+const notesAt = async (root: Location, region: string | undefined): Promise<AppNotes> => {
+  const database = await databaseEngine(root)
+  if (database && region === undefined) return {}
+  const split = database ? database.splitLocation : splitDirectory
+  const read = async (storage: Pick<SharedStorage, 'notes'>) => ({
+    notes: await readAppNotes(storage.notes),
+    departure: await readDeparture(storage),
+  })
+  const follow = async (location: string, shards: number): Promise<AppNotes> => {
+    const storage = await database?.connect(location, { ...READER, region: region! })
+    const { notes, departure } = await read(storage ?? { notes: notesIn(location) }).finally(() => storage?.close())
+    if (!split || !departure?.isSplit || departure.shards <= shards) return notes
+    const later = await follow(split(String(root), departure.shards), departure.shards)
+    return later.session ? later : notes
+  }
+  return follow(String(root), 0)
 }
 
 /**

@@ -1,13 +1,9 @@
 /** The entry point of `@sojourn/replica`. */
 /// <reference types="node" preserve="true" />
-import type { EventSink, Random } from '@sojourn/core'
-import type { LinkShard } from '@sojourn/wire'
-import type { ReplicaOptions } from './options.js'
+import type { ReplicaOptions, ShardRole } from './options.js'
 import { resolveOptions } from './options.js'
-import type { FormatHost } from './peering/format-gate.js'
 import { Replica } from './replica.js'
 import { Runtime } from './runtime.js'
-import type { ShardHost } from './shard-host.js'
 
 /**
  * Opens a replica: its store, then its links. It serves calls while it connects to its peers.
@@ -21,25 +17,12 @@ export const openReplica = async (options: ReplicaOptions): Promise<Replica> =>
 
 /**
  * @internal Opens a replica that runs a part of a region's sessions.
- * @param newId creates ids of that part
- * @param isOwner returns false if another process may have taken the part over. Then peers get no answers
- * @example const shard = await openShard(options, (random) => idOfShard(3, random), () => true)
+ * @example const replica = await openShard(options, { shard: 3, shards: 16, newId, isOwner: () => true })
  */
-export const openShard = async (
-  options: ReplicaOptions,
-  newId: (random: Random) => string,
-  isOwner: () => boolean,
-  shard?: LinkShard,
-  archiveSink?: EventSink,
-  formatHost?: FormatHost,
-  host?: ShardHost,
-): Promise<Replica> => {
-  const runtime = await Runtime.open(
-    resolveOptions(options, newId, isOwner, shard, archiveSink, formatHost, host),
-    true,
-  )
+export const openShard = async (options: ReplicaOptions, role: ShardRole): Promise<Replica> => {
+  const runtime = await Runtime.open(resolveOptions(options, role), true)
   const { incarnation, head } = runtime.store.recovered
-  host?.opened(incarnation === undefined && head === 0)
+  role.host?.opened(incarnation === undefined && head === 0)
   return new Replica(runtime)
 }
 
@@ -84,6 +67,10 @@ export type { Encryption, EncryptionStatus, KeyProvider, KeyRing, RingKey } from
 export type { EventsStatus, LinkFailure, LinkReason, LinkStatus, ReplicaStatus, SinkStatus } from '@sojourn/wire'
 export type { HeldState } from './calls/held-states.js'
 export type { Fault, ReplicaEvents, SessionEvent } from './events.js'
+/** @internal */
+export { proveOwnership, ShardCopy } from './moving/shard-copy.js'
+/** @internal */
+export type { MoveHost } from './moving/split-gate.js'
 export type { EventOptions, Ports, ReplicaOptions } from './options.js'
 /** @internal Used by `openRegion`, whose shards share one listener. */
 export { type Certificates, certificatesOf, checkPeer } from './options.js'

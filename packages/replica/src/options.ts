@@ -7,6 +7,7 @@ import {
   newSessionId,
   optionalDuration,
   parseDuration,
+  type Random,
   refuseFaults,
   refuseOption,
   regionsNeeded,
@@ -19,8 +20,9 @@ import {
 } from '@sojourn/core/internal'
 import { TlsFiles } from '@sojourn/net'
 import { SealedEngine } from '@sojourn/store'
-import { hostOfRegion, LINK_DIALECT, ONLY_SHARD, speechOf } from '@sojourn/wire'
+import { hostOfRegion, LINK_DIALECT, type LinkShard, ONLY_SHARD, speechOf } from '@sojourn/wire'
 import { TrustedClock } from './agreement/trusted-clock.js'
+import type { MoveHost } from './moving/split-gate.js'
 import { optionFaults, withinLifetime } from './option-faults.js'
 import { ENCRYPTION_RULE, MIN_SECRET_CHARS, PEERS_RULE, REPLICA_OPTIONS } from './option-table.js'
 import { eventSettings } from './outbox/settings.js'
@@ -134,20 +136,28 @@ const linkSettings = (links: ReturnType<typeof read>['links']) => ({
   speech: speechOf(LINK_DIALECT, links.maxVersion),
 })
 
-/**
- * @param newId creates ids of sessions
- * @param isOwner returns false if another process may have taken the store over
- * @throws INVALID_OPTION, which names the option
- */
-export const resolveOptions = (
-  given: Given,
-  newId = newSessionId,
-  isOwner = () => true,
-  { shard, shards } = ONLY_SHARD,
-  archiveSink?: EventSink,
-  formatHost?: FormatHost,
-  host?: ShardHost,
-) => {
+/** The place of a replica in a region of shards. */
+export interface ShardRole extends LinkShard {
+  /** Creates the id of a session of the shard. */
+  readonly newId: (random: Random) => string
+  /** Returns false if another process may have taken the shard over. Then peers get no answers. */
+  readonly isOwner: () => boolean
+  /** The sink of the option `archive`, which the shards of a process share. */
+  readonly archive?: EventSink | undefined
+  readonly formatHost?: FormatHost | undefined
+  readonly host?: ShardHost | undefined
+  readonly move?: MoveHost | undefined
+}
+
+const WHOLE_REGION: ShardRole = { ...ONLY_SHARD, newId: newSessionId, isOwner: () => true }
+
+/** Journals never get so long, so positions of events from before a move stand out. They have 15 digits. */
+const ENTRIES_A_MOVE = 1e12
+const MAX_OFFSETS = 1_000
+
+/** @throws INVALID_OPTION, which names the option */
+export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
+  const { shard, shards, newId, isOwner, formatHost, host, move } = role
   const settings = read(given)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
   warnOfShort(shortTimeout(given.session ?? {}) ?? shortPeriod(given))
@@ -161,7 +171,8 @@ export const resolveOptions = (
   return {
     region,
     shard,
-    events: eventSettings(settings, archiveSink, shards),
+    events: eventSettings(settings, role.archive, shards),
+    entryOffset: ((move?.moves ?? 0) % MAX_OFFSETS) * ENTRIES_A_MOVE,
     location: others.location,
     listen,
     /** A live map: regions can be added and removed. */
@@ -182,7 +193,6 @@ export const resolveOptions = (
     merge: session.merge,
     /** Creates an id whose session this replica runs. */
     newId: () => newId(random),
-    isOwner,
     maxPerSubject: session.maxPerSubject,
     atLimit: session.atLimit,
     /** Undefined without subjects. */
@@ -197,8 +207,7 @@ export const resolveOptions = (
     purgeGraceMs: others.purgeGrace,
     ...linkSettings(links),
     maxFormat: others.maxFormat,
-    formatHost,
-    host,
+    ...{ isOwner, formatHost, host, move },
     limits,
     ports: {
       clock: new TrustedClock({

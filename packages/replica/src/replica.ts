@@ -313,9 +313,9 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     return feedEnd(this.#open.bind(this), () => this.#closing !== undefined)
   }
 
-  /** @internal Reads and replays durable events. */
-  get outbox(): Pick<Runtime['outbox'], 'read' | 'replay'> {
-    return this.#open().outbox
+  /** @internal For moves, and for reading durable events. */
+  get runtime(): Runtime {
+    return this.#open()
   }
 
   /**

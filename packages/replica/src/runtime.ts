@@ -242,6 +242,7 @@ export class Runtime {
       location,
       region: settings.region,
       isShard,
+      move: settings.move,
       clock: ports.clock,
       random: ports.random,
       fsync,
@@ -311,13 +312,19 @@ export class Runtime {
 
   /** Stops answering at once. The owner of the replica then closes it. */
   fence(error: SojournError): void {
+    if (this.fenced) return
     this.failed(error)
+    this.retire(error)
+    this.events.emit('fenced', { code: error.code, message: error.message })
+  }
+
+  /** Like {@link fence}, but nothing is reported. */
+  retire(error: SojournError): void {
     this.fenced = error
     this.links.isolate()
     void this.outbox.stop()
     this.reads.close()
     this.writes.close()
-    this.events.emit('fenced', { code: error.code, message: error.message })
   }
 
   failed(error: unknown): void {

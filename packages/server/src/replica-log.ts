@@ -1,7 +1,9 @@
 /** Logs the links and faults of a replica. */
 import type { Clock, ErrorCode, StorageEngine } from '@sojourn/core/internal'
+import type { Region } from '@sojourn/region'
 import type { OwnShards } from '@sojourn/region/admin'
 import { reportingLevelEngine } from '@sojourn/store'
+import { type MoveStatus, moveText } from '@sojourn/wire'
 import type { Logger } from './log.js'
 import { LogThrottle } from './log-throttle.js'
 
@@ -27,7 +29,6 @@ export const logReplica = (
   clock: Clock,
 ): LogThrottle => {
   const throttle = new LogThrottle(log, clock)
-  const isOneLink = replica.shards === undefined || replica.shards === 1
   /** The last logged state of each link. Several shards have a link with each peer, and the worst one counts. */
   const logged = new Map<string, string>()
   const isNews = (peer: string): boolean => {
@@ -45,7 +46,7 @@ export const logReplica = (
       // The name comes from an unauthenticated caller.
       if (!Object.hasOwn(replica.status().links, peer)) return
       throttle.write({ name: `refused ${peer} ${code}`, level: levelOf(code), body, message: 'link refused' })
-    } else if (isOneLink || isNews(peer)) {
+    } else if (replica.shards === undefined || replica.shards === 1 || isNews(peer)) {
       const line = { body: isDown ? body : { peer }, message: `link ${state}` }
       throttle.writeState({ name: `link ${peer}`, level: isDown ? 'warn' : 'info', ...line }, LINK_CHANGES_A_MINUTE)
     }
@@ -54,6 +55,13 @@ export const logReplica = (
     throttle.write({ name: `fault ${code}`, level: levelOfFault(code), body: { code }, message }),
   )
   return throttle
+}
+
+/** Logs each state of a move, each reason why it waits, and each tenth of its copy. */
+export const logMoves = (region: Region, log: Logger): void => {
+  const write = (move: MoveStatus) => log[move.reasons.length > 0 ? 'warn' : 'info']({ move }, moveText(move))
+  if (region.move) write(region.move)
+  region.on('move', write)
 }
 
 /** The interval of progress lines, because converting a large store takes time. Milliseconds. */

@@ -23,7 +23,7 @@ import { type Places, placesIn } from './places.js'
 import { ProtocolListeners } from './protocols/listeners.js'
 import { Readiness } from './readiness.js'
 import { Reloader } from './reloader.js'
-import { logReplica } from './replica-log.js'
+import { logMoves, logReplica } from './replica-log.js'
 import { type OpenedRegion, openServedRegion } from './shards/open-region.js'
 import { OwnerAddresses } from './shards/owner-addresses.js'
 import { Owners } from './shards/owners.js'
@@ -223,6 +223,7 @@ class Server {
       calls: { ...meter.totals },
       members: this.#regions.members.list(),
       replica: meter.own.status(),
+      move: region.move,
       clients: listener?.status(),
       protocols: this.#protocols.status(),
       unauthenticated: this.#unauthenticated(),
@@ -249,6 +250,7 @@ class Server {
       start: async () => {
         this.#open = await this.#openRegion()
         replicaLog = logReplica(this.#open.meter.own, this.#log, this.#clock)
+        logMoves(this.#open.region, this.#log)
         this.#metrics.show(this.#open.meter)
       },
       stop: async () => {

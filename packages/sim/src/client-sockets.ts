@@ -74,6 +74,10 @@ class SimulatedSocket implements SocketConnection {
     this.#burn(true)
   }
 
+  get url(): string | undefined {
+    return this.#connection.url
+  }
+
   get bufferedBytes(): number {
     return this.#connection.bufferedBytes
   }

@@ -1,4 +1,4 @@
-/** Worlds of one real directory, which is opened in every way and by every path, backed up and restored. */
+/** Worlds of one real directory, which is opened in every way and by every path, split, backed up and restored. */
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -49,10 +49,10 @@ class DirectoryWorld {
   readonly transcript: string[] = []
   readonly #random: Prng
   readonly #root: string
-  readonly #shards: number
+  #shards: number
   /** True for each session that lives, by its id. */
   readonly #sessions = new Map<string, boolean>()
-  #backup: { readonly rows: (readonly Row[])[]; readonly ids: ReadonlySet<string> } | undefined
+  #backup: { readonly rows: (readonly Row[])[]; readonly ids: ReadonlySet<string>; readonly shards: number } | undefined
   /** The names that lead to the sessions. The first is the data directory. */
   #paths: readonly string[] = ['data']
   #restores = 0
@@ -103,6 +103,7 @@ class DirectoryWorld {
     this.transcript.push(`${what}: open`)
     try {
       if (way === 'server') await this.#catchUp(opened as Region)
+      if ('replicas' in opened) await this.#awaitSplit(opened)
       await this.#check(opened, what)
       await this.#use(opened)
     } finally {
@@ -117,6 +118,13 @@ class DirectoryWorld {
     for (const [id, isLive] of this.#sessions) if (!isLive) await region.end(id)
     await forgetRestored(region.storage)
     this.#isBehind = false
+  }
+
+  /** A restored region is split only after it has caught up. */
+  async #awaitSplit(region: Region): Promise<void> {
+    if (region.move && region.move.state !== 'done')
+      await new Promise<void>((resolve) => region.on('move', ({ state }) => state === 'done' && resolve()))
+    this.#shards = region.status().shards.length
   }
 
   async #check(opened: Region | Replica, what: string): Promise<void> {
@@ -135,25 +143,27 @@ class DirectoryWorld {
       const rows: (readonly Row[])[] = []
       for (const replica of 'replicas' in opened ? opened.replicas.values() : [opened])
         for await (const chunk of replica.rows()) rows.push(chunk)
-      this.#backup = { rows, ids: new Set(this.#sessions.keys()) }
+      this.#backup = { rows, ids: new Set(this.#sessions.keys()), shards: this.#shards }
     }
     await opened.end(ending.id)
   }
 
   /** Fills a new data directory as `sojourn restore` does. */
   async #restore(): Promise<void> {
-    const { rows, ids } = this.#backup!
+    const { rows, ids, shards } = this.#backup!
     const data = `restored-${++this.#restores}`
     mkdirSync(join(this.#root, data))
     const { store, restored } = placesIn(join(this.#root, data))
     const chunks = async function* () {
       yield* rows
     }
-    await fillRegion(store, chunks(), { region: 'eu', shards: this.#shards, takenAt: 0, around: (engine) => engine })
+    this.#shards = this.#random.pick([1, 2])
+    const copy = { region: 'eu', shards, newShards: this.#shards, takenAt: 0 }
+    await fillRegion(store, chunks(), { ...copy, around: (engine) => engine })
     writeFileSync(restored!, '{"takenAt":0}')
     for (const id of this.#sessions.keys()) if (!ids.has(id)) this.#sessions.delete(id)
     this.#moveTo(data)
     this.#isBehind = true
-    this.transcript.push(`the backup is restored into ${data}`)
+    this.transcript.push(`the backup is restored into ${data}, with ${this.#shards} shards`)
   }
 }

@@ -12,6 +12,7 @@ export {
   type SubjectOf,
 } from '@sojourn/express'
 export {
+  type MoveStatus,
   openRegion,
   type ProcessSockets,
   Region,

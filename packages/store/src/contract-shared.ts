@@ -36,10 +36,18 @@ const SHARED: SharedCases = {
   'the number of shards and the region are fixed': async (bench) => {
     const { storage } = await bench.process()
     assert.ok(Number.isInteger(Math.log2(storage.shards)))
-    await assert.rejects(bench.process({ shards: 2 * storage.shards }), hasCode('INVALID_OPTION'))
+    assert.equal((await bench.process({ shards: 2 * storage.shards })).storage.shards, storage.shards)
     await assert.rejects(bench.process({ region: 'us' }), hasCode('STORE_FOREIGN'))
     assert.equal((await bench.process({ shards: storage.shards })).storage.shards, storage.shards)
     assert.equal((await bench.process()).storage.shards, storage.shards)
+  },
+
+  'of processes that claim a note together, one decides its text': async (bench) => {
+    const all = await Promise.all(Array.from({ length: 4 }, () => bench.process()))
+    const claim = ({ id, storage }: (typeof all)[number]) => needs(storage.notes?.claim, '`notes.claim`')('first', id)
+    const texts = await Promise.all(all.map(claim))
+    assert.ok(all.some(({ id }) => id === texts[0]))
+    assert.deepEqual(new Set([...texts, await all[0]!.storage.notes!.read('first')]), new Set([texts[0]]))
   },
 
   'a shard has one owner, and the next one continues where it ended': async (bench) => {

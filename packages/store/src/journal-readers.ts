@@ -38,6 +38,20 @@ export interface JournalReader {
   remove(): Promise<void>
 }
 
+/** The positions of readers, by their names. */
+export type ReaderPositions = ReadonlyMap<string, Pick<JournalReader, 'through' | 'bookmark'>>
+
+/** The write that stores positions. */
+export const readerWrite = (positions: ReaderPositions): RowWrite => {
+  if (positions.size === 0) return { type: 'del', key: READERS_KEY }
+  const out = new ByteWriter().u8(WITH_BOOKMARKS)
+  for (const [name, { through, bookmark }] of positions) {
+    out.text(name).uint(through).uint(bookmark.length)
+    for (const number of bookmark) out.f64(number)
+  }
+  return { type: 'put', key: READERS_KEY, value: seal(READERS_KEY, out.finish()) }
+}
+
 /** The position of a reader. */
 interface ReaderPosition {
   through: number
@@ -163,21 +177,18 @@ export class JournalReaders {
       for (const { number, bytes } of entries) yield { through: number, commits: bytes && commitsIn(bytes) }
   }
 
+  get positions(): ReaderPositions {
+    return this.#places
+  }
+
   /** The writes that note the positions. */
   noted(): RowWrite[] {
-    if (this.#places.size === 0) return []
-    const out = new ByteWriter().u8(WITH_BOOKMARKS)
-    for (const [name, { through, bookmark }] of this.#places) {
-      out.text(name).uint(through).uint(bookmark.length)
-      for (const number of bookmark) out.f64(number)
-    }
-    return [{ type: 'put', key: READERS_KEY, value: seal(READERS_KEY, out.finish()) }]
+    return this.#places.size === 0 ? [] : [readerWrite(this.#places)]
   }
 
   /** Stores the positions, as every checkpoint does. @throws STORE_FAILED, STORE_FENCED */
   async save(sync: boolean): Promise<void> {
-    const noted = this.noted()
-    await this.#options.storage.rows.write(noted.length > 0 ? noted : [{ type: 'del', key: READERS_KEY }], sync)
+    await this.#options.storage.rows.write([readerWrite(this.#places)], sync)
   }
 
   /** True if the last {@link drop} kept entries for a reader. */

@@ -128,13 +128,16 @@ export const rowOf = (
   encoded,
 })
 
-/** The data of a committed row in the index. */
-export const indexChangeOf = (row: RecordRow, now: number): IndexChange => {
-  // A late commit may have expired already. The next check reports it.
-  const dueAt = row.isEnded ? row.dueAt : row.expiresAt
-  const { sequence, origin, version, isEnded, isCutoff, subject } = row
-  // Written field by field, in the same order as in the recovery: copying the row takes a tenth of a commit's time.
-  return { sequence, origin, version, isEnded, isExpired: false, isDue: row.dueAt <= now, isCutoff, subject, dueAt }
+/**
+ * The data of a row in the index.
+ * @param expiredThrough expiries up to this time have been reported. A late commit is reported by the next check
+ */
+export const indexChangeOf = (row: RecordRow, now: number, expiredThrough = Number.NEGATIVE_INFINITY): IndexChange => {
+  const { sequence, origin, version, isEnded, isCutoff, subject, expiresAt } = row
+  const isExpired = !isEnded && expiresAt <= Math.min(now, expiredThrough)
+  const dueAt = isEnded || isExpired ? row.dueAt : expiresAt
+  // Written field by field: copying the row takes a tenth of a commit's time.
+  return { sequence, origin, version, isEnded, isExpired, isDue: row.dueAt <= now, isCutoff, subject, dueAt }
 }
 
 /** Flags for optional parts of a row. */

@@ -98,6 +98,11 @@ export class RecordStore {
     return store
   }
 
+  /** @internal For `StoreCopy`. */
+  get parts(): Parts<Pending> {
+    return this.#parts
+  }
+
   get head(): number {
     return this.#head
   }

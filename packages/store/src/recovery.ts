@@ -17,6 +17,7 @@ import { decodeEntry, type EntryContent, type JournalCommit } from './journal-en
 import { ReadAhead } from './read-ahead.js'
 import {
   decodeRecordRow,
+  indexChangeOf,
   isRecordRow,
   keyOfRecordRow,
   type RecordRow,
@@ -57,12 +58,8 @@ interface NotedState extends StoreState {
   readonly unreached: number
 }
 
-/**
- * Reads the store's state; undefined if there is none or it is corrupt.
- * @throws STORE_FORMAT, STORE_FAILED
- */
-export const readState = async ({ rows, journal }: Storage): Promise<NotedState | undefined> => {
-  const row = await rows.get(STATE_KEY)
+/** The store's state; undefined if there is none or it is corrupt. @throws STORE_FORMAT */
+export const stateIn = (row: Uint8Array | undefined, journal: Storage['journal']): NotedState | undefined => {
   if (row === undefined) return undefined
   try {
     const state = decodeState(row)
@@ -100,6 +97,8 @@ const partsOf = function* (entries: readonly JournalEntry[]): Iterable<readonly 
 interface RecoveryOptions {
   readonly storage: Storage
   readonly index: SessionIndex
+  /** True if the index has all records of the rows already. */
+  readonly isIndexed: boolean
   readonly checkpoint: Checkpoint
   readonly writeIds: WriteIds
   readonly format: StoreFormat
@@ -173,14 +172,14 @@ class Recovery {
 
   /** Loads the copy of the last clean close if it is current, or scans the records. */
   async index(): Promise<void> {
-    const { storage, index, state } = this.#options
+    const { storage, index, isIndexed, state } = this.#options
     const isFresh = state?.isIndexCurrent && state.indexRows > 0 && storage.journal.head === state.checkpoint
-    if (!isFresh) {
+    if (!isFresh && !isIndexed) {
       // Later entries, which the rows lack, are lost as well.
       this.#loseEntries(state?.unreached ?? 0)
       return this.#scan()
     }
-    if (await readIndexCopy(storage.rows, index, state.indexRows)) {
+    if (isIndexed || (await readIndexCopy(storage.rows, index, state!.indexRows))) {
       for (const key of index.corruptKeys()) {
         this.#corrupt.add(key)
         this.#options.doubts.add(key)
@@ -205,21 +204,8 @@ class Recovery {
 
   #index(key: SessionKey, row: RecordRow): void {
     const { index, now } = this.#options
-    const { sequence, origin, version, isEnded, isCutoff, subject, expiresAt, dueAt } = row
-    this.#head = Math.max(this.#head, sequence)
-    const isExpired = !isEnded && expiresAt <= Math.min(now, this.#progress.expiredThrough)
-    const isDue = dueAt <= now
-    index.put(key, {
-      sequence,
-      origin,
-      version,
-      isEnded,
-      isExpired,
-      isDue,
-      isCutoff,
-      subject,
-      dueAt: isEnded || isExpired ? dueAt : expiresAt,
-    })
+    this.#head = Math.max(this.#head, row.sequence)
+    index.put(key, indexChangeOf(row, now, this.#progress.expiredThrough))
   }
 
   /** An unreadable record is kept in the index, so that it is requested from peers, and finally removed. */

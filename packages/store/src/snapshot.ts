@@ -1,5 +1,5 @@
 /** Copies a running store key by key, and fills a new store from a copy. */
-import type { Clock, MaybePromise, Row, RowWrite, SessionKey, StorageEngine } from '@sojourn/core/internal'
+import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
 import { FORMATS, SojournError } from '@sojourn/core/internal'
 import type { IndexView } from './index/index-view.js'
 import { isFlat, migratedRows } from './migration/flat-rows.js'
@@ -97,20 +97,12 @@ export const fillStore = async (
 ): Promise<number> => {
   const storage = await engine.open(location, region)
   try {
-    for await (const found of storage.rows.scan())
-      if (found.length > 0)
-        throw new SojournError('INVALID_OPTION', `${location} already contains a store; give an empty location`, {
-          option: 'location',
-        })
+    await refuseFilled(storage, location)
     let count = 0
     // One chunk is held back, so that the last write can be synced, which includes all earlier ones.
     let last: RowWrite[] = []
-    for await (const chunk of presentRows(rows)) {
-      const writes = chunk.flatMap(([key, value]): RowWrite[] => {
-        if (!isRowKey(key)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
-        if (Buffer.compare(key, FORMAT_KEY) === 0) formatIn(value, 'the copy')
-        return isForeign && Buffer.compare(key, STATE_KEY) === 0 ? [] : [{ type: 'put', key, value }]
-      })
+    for await (const chunk of checkedRows(rows, isForeign)) {
+      const writes = chunk.map(([key, value]): RowWrite => ({ type: 'put', key, value }))
       count += writes.length
       if (last.length > 0) await storage.rows.write(last, false)
       last = writes
@@ -120,6 +112,28 @@ export const fillStore = async (
   } finally {
     await storage.close()
   }
+}
+
+/** @throws INVALID_OPTION if the storage has rows */
+export const refuseFilled = async ({ rows }: Storage, location: string): Promise<void> => {
+  for await (const found of rows.scan())
+    if (found.length > 0)
+      throw new SojournError('INVALID_OPTION', `${location} already contains a store; give an empty location`, {
+        option: 'location',
+      })
+}
+
+/** The rows of a copy that go into a new store. @throws STORE_FORMAT */
+export const checkedRows = async function* (
+  rows: AsyncIterable<readonly Row[]>,
+  isForeign: boolean,
+): AsyncGenerator<readonly Row[]> {
+  for await (const chunk of presentRows(rows))
+    yield chunk.filter(([key, value]) => {
+      if (!isRowKey(key)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
+      if (Buffer.compare(key, FORMAT_KEY) === 0) formatIn(value, 'the copy')
+      return !isForeign || Buffer.compare(key, STATE_KEY) !== 0
+    })
 }
 
 /** Converts rows to the current format. */

@@ -22,8 +22,10 @@ import type { JournalCommit } from './journal-entry.js'
 import { JournalNotes } from './journal-notes.js'
 import { JournalReaders } from './journal-readers.js'
 import { type Fsync, JournalWriter } from './journal-writer.js'
+import { removeMark, type StoreMove, unmarked } from './moving/move-mark.js'
+import { WriteGate } from './moving/write-gate.js'
 import { STATE_KEY, WRITE_IDS_KEY } from './record-row.js'
-import { type Recovered, readState, recover } from './recovery.js'
+import { type Recovered, recover, stateIn } from './recovery.js'
 import { formatRows, StoreFormat } from './store-format.js'
 import { encodeState, type Incarnation, nextIncarnation, type Progress, type StoreState } from './store-state.js'
 import { WriteIds } from './write-ids.js'
@@ -37,6 +39,8 @@ export interface PartsOptions {
   readonly region?: string | undefined
   /** True for a shard of a region, whose checkpoints keep the ids of writes. Default: false. */
   readonly isShard?: boolean | undefined
+  /** Undefined if the store is no shard, and cannot take part in a move. */
+  readonly move?: StoreMove | undefined
   readonly clock: Clock
   readonly random: Random
   readonly fsync: Fsync
@@ -74,6 +78,7 @@ export interface PartsOwner<C> {
 
 export interface Parts<C extends JournalCommit> {
   readonly storage: CompleteStorage
+  readonly gate: WriteGate
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
   readonly doubts: Doubts
@@ -98,7 +103,7 @@ export const openParts = async <C extends JournalCommit>(
 ): Promise<Parts<C>> => {
   const storage = completeStorage(await options.engine.open(options.location, options.region))
   try {
-    return await partsOf(storage, options, owner)
+    return await partsOf(new WriteGate(storage), options, owner)
   } catch (error) {
     await storage.close()
     throw error
@@ -109,20 +114,22 @@ const formatWrites = ({ current }: StoreFormat): RowWrite[] =>
   formatRows(current).map(([key, value]) => ({ type: 'put', key, value }))
 
 const partsOf = async <C extends JournalCommit>(
-  storage: CompleteStorage,
+  gate: WriteGate,
   options: PartsOptions,
   owner: PartsOwner<C>,
 ): Promise<Parts<C>> => {
   const { clock, random, fsync, limits, maxLifetimeMs, isShard, failed, fenced } = options
+  const { storage } = gate
   const { journal, rows } = storage
   rows.limitBuffer?.(limits.maxWriteBufferBytes)
-  const state = await readState(storage)
+  const found = await unmarked(storage, options.move)
+  const state = stateIn(found.stateRow, journal)
   const format = await StoreFormat.open(rows)
   format.raise(state?.format ?? 0)
   const writeIds = new WriteIds(clock)
   if (isShard) writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
   const beside = (through: number) => [...formatWrites(format), ...(isShard ? [writeIds.noted(through)] : [])]
-  const index = new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
+  const index = found.index ?? new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
   const notes = new JournalNotes<Annotator>({ journal, clock, maxBytes: limits.maxRecentBytes, writer: () => writer })
   const writer: JournalWriter<C> = new JournalWriter<C>({
     journal,
@@ -148,7 +155,9 @@ const partsOf = async <C extends JournalCommit>(
   )
   const now = clock.now()
   const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
-  const recovered = await recover({ storage, index, checkpoint, doubts, writeIds, format, state, now, corruptDueAt })
+  const known = { storage: found.storage, index, isIndexed: index === found.index, state, now, corruptDueAt }
+  const recovered = await recover({ ...known, checkpoint, doubts, writeIds, format })
+  if (found.isMarked) await removeMark(rows)
   const inherited = await takeOver(storage, index, recovered)
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
@@ -164,7 +173,7 @@ const partsOf = async <C extends JournalCommit>(
   })
   await erasure.start()
   const parts = { storage, index, checkpoint, doubts, readers, notes, writeIds, format, beside, erasure, writer }
-  return { ...parts, recovered, incarnation, inherited }
+  return { ...parts, gate, recovered, incarnation, inherited }
 }
 
 /**

@@ -267,6 +267,20 @@ const server = struct({
   shards: list(count),
 })
 
+const move = struct({
+  /** `waiting`: see `reasons`. `erasing`: the region has arrived, and deletes its sessions in the old place. */
+  state: word('waiting', 'copying', 'switching', 'erasing', 'done'),
+  /** The number of shards afterwards. */
+  shards: count,
+  /** The new location, without passwords. Undefined for a split, and if this process does not know it. */
+  to: maybe(text()),
+  /** Records, which include logouts. */
+  copied: count,
+  total: count,
+  /** The reasons why it does not go on. */
+  reasons: list(text()),
+})
+
 export const adminStatus = struct({
   region: text(),
   role,
@@ -283,6 +297,8 @@ export const adminStatus = struct({
   replica,
   /** The number of shards. Undefined if there is only one. */
   shards: maybe(count),
+  /** Undefined if the process knows of no move or split. */
+  move: maybe(move),
   /** The servers and apps of the region that answer. Undefined if there is only one. */
   servers: maybe(list(server)),
   /** Undefined if there is no client listener, or not yet. */
@@ -298,6 +314,7 @@ export const adminStatus = struct({
 
 export type AdminStatus = JsonOf<typeof adminStatus>
 export type ReplicaStatus = JsonOf<typeof replica>
+export type MoveStatus = JsonOf<typeof move>
 export type EventsStatus = JsonOf<typeof events>
 export type SinkStatus = JsonOf<typeof sink>
 export type LinkStatus = JsonOf<typeof link>

@@ -36,6 +36,7 @@ export type {
   LinkReason,
   LinkStatus,
   Member,
+  MoveStatus,
   ReplicaStatus,
   SinkStatus,
 } from './admin-status.js'
@@ -128,7 +129,15 @@ export {
   itemToJson,
   resultToJson,
 } from './json-requests.js'
-export { type LinkShard, linkShard, ONLY_SHARD, shardRefusal, shardUrl } from './link-shard.js'
+export {
+  type LinkShard,
+  linkShard,
+  ONLY_SHARD,
+  refusingShards,
+  shardRefusal,
+  shardUrl,
+  splitProofIn,
+} from './link-shard.js'
 export { FIRST_MARK, GRANTED_FLAG, MARK_FILE_LENGTH, markIndexOf } from './mark-layout.js'
 export { type Agreement, checkAgreement, meet, type Speech, speechOf } from './meeting.js'
 export {
@@ -164,6 +173,7 @@ export {
   type Versions,
   type Want,
 } from './message.js'
+export { moveText } from './move-text.js'
 export { prove, sameProof, type Transcript } from './proof.js'
 export { hostOfRegion, isRegionHost, REGION_HOSTS } from './region-host.js'
 export { isRegionName, MAX_REGION_BYTES, REGION_NAMES } from './region-name.js'

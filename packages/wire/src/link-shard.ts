@@ -15,14 +15,19 @@ const NUMBER = /^\d{1,4}$/
 /**
  * The address of the same shard of another region. A region with one shard is dialed like a replica.
  * @example shardUrl('wss://us.example.net', { shard: 3, shards: 16 }) // 'wss://us.example.net/?shard=3&shards=16'
+ * @param proof shows that the dialing region has been split, so that the other one follows
  */
-export const shardUrl = (url: string, { shard, shards }: LinkShard): string => {
+export const shardUrl = (url: string, { shard, shards }: LinkShard, proof?: string): string => {
   if (shards === 1) return url
   const address = new URL(url)
   address.searchParams.set('shard', String(shard))
   address.searchParams.set('shards', String(shards))
+  if (proof !== undefined) address.searchParams.set('split', proof)
   return address.href
 }
+
+/** The proof in the path and query of a request. */
+export const splitProofIn = (url = ''): string | undefined => /[?&]split=([0-9a-f]{64})(?:&|$)/.exec(url)?.[1]
 
 /**
  * The shard that a connection is for.
@@ -40,3 +45,7 @@ export const shardRefusal = (dialing: LinkShard, dialed: LinkShard): string | un
   dialing.shards === dialed.shards
     ? undefined
     : `OPTIONS_DIFFER: the dialed region has ${dialed.shards} shards, the dialing one ${dialing.shards}. Set the same \`shards\``
+
+/** The number of shards of a dialed region, by the reason with which it has closed the link; undefined for other reasons. */
+export const refusingShards = (why: string): number | undefined =>
+  Number(/^OPTIONS_DIFFER: the dialed region has (\d{1,4}) shards/.exec(why)?.[1]) || undefined

@@ -18,6 +18,8 @@ export const LINK_DIALECT = {
     events: 2,
     /** Reads format 5, and sends and takes `format`. */
     format: 3,
+    /** Sends and takes `split`. */
+    split: 3,
   },
 } as const satisfies Dialect<string>
 export type LinkCapability = keyof typeof LINK_DIALECT.capabilities
@@ -211,6 +213,9 @@ const messages = union({
       allowed: uint,
     },
   ],
+
+  /** On the links of shard 0, at their start and after each change: the sender's region wants this number of shards. */
+  split: [19, { shards: uint, isReady: flag }],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -221,6 +226,7 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   options: 'options',
   delivered: 'events',
   format: 'format',
+  split: 'split',
 }
 
 type Typed<T extends Message['type']> = Extract<Message, { type: T }>

@@ -38,7 +38,10 @@ export const restoring = command({
   flags: {
     ...CONFIG_FLAG,
     from: text({ about: 'A Kafka topic with records, instead of a file: kafka://broker:9092/sessions' }, '<url>'),
-    shards: text({ about: 'For a topic: the number of shards, as in the other regions [SOJOURN_SHARDS]' }, '<number>'),
+    shards: text(
+      { about: 'The number of shards, as in the other regions. Default: that of the backup [SOJOURN_SHARDS]' },
+      '<number>',
+    ),
     region: text({ about: 'The region to restore, if it is not the region of the backup [SOJOURN_REGION]' }, '<name>'),
     data: SETTING_FLAGS.data!,
     locationFile: SETTING_FLAGS.locationFile!,
@@ -66,7 +69,6 @@ export const restoring = command({
       const { restoreTopic } = await import('../topic-restore.js')
       return restoreTopic(source, loadPart(configInput(flags, env)), { isJson: json, isQuiet: quiet }, out)
     }
-    if (flags.shards !== undefined) refuseOption('shards', 'a backup keeps its number of shards')
     const identities = await AgeIdentities.of(flags.ageIdentity)
     const known = fromRegion === undefined ? await regionOf(source, identities) : undefined
     const target = loadPart(configInput(flags, env), known)

@@ -1,6 +1,6 @@
 /** Judges the state of a cluster: which regions and links work, and what needs attention. */
 import type { Activity, AdminStatus, EventsStatus, LinkStatus } from '@sojourn/wire'
-import { callRate } from '@sojourn/wire/edge'
+import { callRate, moveText } from '@sojourn/wire/edge'
 import { bytes, count, duration, list, sentence } from './format.js'
 
 export interface Region extends Activity {
@@ -61,7 +61,7 @@ export const regionState = ({ name, status }: Region, regions: readonly Region[]
 const finding = (tone: Tone, title: string, detail: string): Finding => ({ tone, title, detail })
 
 const statusFindings = function* (name: string, status: AdminStatus, now: number): Generator<Finding> {
-  const { replica, servers, shards = 1 } = status
+  const { replica, servers, move, shards = 1 } = status
   const reasons = [...new Set((servers ?? [status]).flatMap(({ reasons }) => reasons))]
   if (reasons.length > 0)
     yield finding(
@@ -79,6 +79,10 @@ const statusFindings = function* (name: string, status: AdminStatus, now: number
   const { current, reasons: waits = [] } = replica.format ?? {}
   if (waits.length > 0)
     yield finding('muted', `${name} keeps format ${current}`, `Arrays do not merge yet: ${waits.join('; ')}.`)
+  if (move) {
+    const title = `${name} ${move.state === 'done' ? 'has moved' : move.reasons.length > 0 ? 'waits to move' : 'is moving'}`
+    yield finding(move.reasons.length > 0 ? 'warn' : 'muted', title, sentence(moveText(move)))
+  }
   if (replica.encryption?.failure)
     yield finding('warn', `The rekey of ${name} failed`, sentence(replica.encryption.failure))
   for (const [listener, at] of Object.entries(status.certificates)) {

@@ -98,6 +98,12 @@ export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
       this.#transact('reads', async (_read, changes) => {
         changes.set(`note/${name}`, text === undefined ? undefined : Buffer.from(text))
       }),
+    claim: (name, text) =>
+      this.#transact('reads', async (read, changes) => {
+        const [stored = Buffer.from(text)] = await read([`note/${name}`])
+        changes.set(`note/${name}`, stored)
+        return `${stored}`
+      }),
   }
 
   /** Each heartbeat has its own key, so that processes conflict only when the list of terms changes. */

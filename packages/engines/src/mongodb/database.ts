@@ -96,6 +96,12 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
         if (text === undefined) await notes(session).deleteOne(note)
         else await notes(session).updateOne(note, { $set: { text } }, { upsert: true })
       }),
+    claim: (name, text) =>
+      this.#run('reads', async (session) => {
+        const note = { _id: `note/${name}` }
+        await session.insert('notes', [{ ...note, text }])
+        return (await notes(session).findOne(note))!.text
+      }),
   }
 
   /** The write comes first, because it proves that the server which is read has not been replaced. */

@@ -82,6 +82,8 @@ export class PostgresDatabase implements Database {
       if (text === undefined) await this.#query('reads', this.#sql.removeNote, [name])
       else await this.#query('reads', this.#sql.writeNote, [name, text])
     },
+    claim: async (name, text) =>
+      (await this.#query<{ text: string }>('reads', this.#sql.claimNote, [name, text]))[0]!.text,
   }
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {

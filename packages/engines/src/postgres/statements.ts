@@ -127,6 +127,8 @@ const regionStatements = (tables: Tables, { members, leases, heads, journal, not
       from mine join ${heads} j using (shard) join ${heads} r using (shard) where j.part = ${JOURNAL} and r.part = ${ROWS}`,
   readNote: `select text from ${notes} where name = $1`,
   writeNote: `insert into ${notes} values ($1, $2) on conflict (name) do update set text = excluded.text`,
+  /** The update changes nothing, and waits for a concurrent insert. */
+  claimNote: `insert into ${notes} as note values ($1, $2) on conflict (name) do update set text = note.text returning text`,
   removeNote: `delete from ${notes} where name = $1`,
   leave: `delete from ${members} where id = $1 or expires < clock_timestamp()`,
 })

@@ -61,6 +61,7 @@ export class RedisDatabase implements Database, HeartbeatStore<Opening> {
   readonly notes: Database['notes'] = {
     read: async (name) => (await this.#run<Buffer | null>('reads', SCRIPTS.readNote, 'region', [name]))?.toString(),
     write: (name, text) => this.#run('reads', SCRIPTS.writeNote, 'region', text === undefined ? [name] : [name, text]),
+    claim: async (name, text) => `${await this.#run('reads', SCRIPTS.claimNote, 'region', [name, text])}`,
   }
 
   async post(own: Heartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {

@@ -144,6 +144,14 @@ export const SCRIPTS = {
   ),
   find: script('reads', ['notes'], `return call('HGET', notes, 'region')`),
   readNote: script('reads', ['notes'], `return call('HGET', notes, 'note:' .. ARGV[1])`),
+  /** Always writes, so that WAIT has something to wait for. */
+  claimNote: script(
+    'writes',
+    ['notes'],
+    `local text = call('HGET', notes, 'note:' .. ARGV[1]) or ARGV[2]
+    call('HSET', notes, 'note:' .. ARGV[1], text)
+    return text`,
+  ),
   writeNote: script(
     'writes',
     ['notes'],

@@ -74,7 +74,7 @@ export interface Database<O extends Opening = Opening> {
   /** The data of the region, for messages: `the tables sojourn_…`. */
   readonly name: string
   readonly leases: Leases<O>
-  readonly notes: NonNullable<SharedStorage['notes']>
+  readonly notes: Required<NonNullable<SharedStorage['notes']>>
   /** The note of the region; undefined if there is none. Creates nothing. */
   find(): Promise<RegionNote | undefined>
   /** Creates the region unless it exists, and returns the stored note. Many processes may call it at once. */

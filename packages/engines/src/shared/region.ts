@@ -28,7 +28,21 @@ const NOBODY = { region: '', member: { id: '', address: '' }, shards: undefined,
 /** Several addresses are joined with commas, which also separate the hosts of one address. */
 const NEXT_ADDRESS = /,(?=[a-z+]+:\/\/)/i
 
-export const engineOf = <L extends Login & { readonly hosts: readonly Host[] }>(
+/** Follows the location of a region that was split. No address has a fragment. */
+const SPLIT = /#(\d{1,3})$/
+
+/** The addresses in a location, and the end of their prefix. */
+const partsOf = (location: string) => {
+  const split = SPLIT.exec(location)?.[1]
+  return { addresses: location.replace(SPLIT, '').split(NEXT_ADDRESS), infix: split === undefined ? '' : `${split}_` }
+}
+
+const withInfix = <L extends { readonly prefix: string }>(location: L, infix: string): L => ({
+  ...location,
+  prefix: location.prefix + infix,
+})
+
+export const engineOf = <L extends Login & { readonly hosts: readonly Host[]; readonly prefix: string }>(
   limits: EngineSettings,
   parse: (address: string) => L,
   databaseAt: (place: Place<L>, region: SharedStorageOptions) => Promise<Database>,
@@ -41,7 +55,8 @@ export const engineOf = <L extends Login & { readonly hosts: readonly Host[] }>(
   },
 
   async regionAt(location, ports) {
-    const place = parse(location.split(NEXT_ADDRESS)[0]!)
+    const { addresses, infix } = partsOf(location)
+    const place = withInfix(parse(addresses[0]!), infix)
     const database = await databaseAt(
       placeOf(place, () => place, limits, ports.clock),
       { ...NOBODY, ...ports },
@@ -49,18 +64,23 @@ export const engineOf = <L extends Login & { readonly hosts: readonly Host[] }>(
     return (await database.find().finally(() => database.close()))?.region
   },
 
+  splitLocation: (location, shards) => `${location}#${shards}`,
+
   async connect(location, options) {
     const { region, shards = NEW_REGION_SHARDS } = options
     if (!Number.isInteger(Math.log2(shards)) || shards > MAX_SHARDS)
       throw wrongShards(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
-    const addresses = location.split(NEXT_ADDRESS)
-    return spreadOver(addresses.length, async ({ index, count }) => {
-      const latest = () => parse((options.currentLocation?.() ?? location).split(NEXT_ADDRESS)[index] ?? '')
-      const database = await databaseAt(placeOf(parse(addresses[index]!), latest, limits, options.clock), options)
+    const { addresses, infix } = partsOf(location)
+    let known: number | undefined
+    return spreadOver(addresses.length, shards, async ({ index, count }) => {
+      const latest = () => parse(partsOf(options.currentLocation?.() ?? location).addresses[index] ?? '')
+      const place = placeOf(withInfix(parse(addresses[index]!), infix), latest, limits, options.clock)
+      const database = await databaseAt(place, options)
       try {
-        const wanted = { format: FORMAT, region, shards, server: `${index + 1} of ${count}` }
+        const wanted = { format: FORMAT, region, shards: known ?? shards, server: `${index + 1} of ${count}` }
         const stored = await database.prepare(wanted)
-        checkNote(database.name, stored, { ...wanted, shards: options.shards ?? stored.shards })
+        known ??= stored.shards
+        checkNote(database.name, stored, { ...wanted, shards: known })
         return new DatabaseRegion(database, stored.shards, options, limits)
       } catch (error) {
         await database.close()
@@ -86,7 +106,7 @@ const checkNote = (name: string, { format, region, shards, server }: RegionNote,
       'location',
       `the database that is given as server ${wanted.server} was created as ${server}. Keep the order and the number`,
     )
-  if (shards !== wanted.shards) throw wrongShards(`is ${wanted.shards}, but the region was created with ${shards}`)
+  if (shards !== wanted.shards) throw wrongShards(`is ${shards} in ${name}, but ${wanted.shards} on another server`)
 }
 
 class DatabaseRegion implements SharedStorage {

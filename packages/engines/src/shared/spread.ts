@@ -12,9 +12,11 @@ type Connect = (part: ServerPart) => Promise<SharedStorage>
 
 /**
  * Connects to all servers. Those that fail are tried again while the others work.
+ * @param shards the number for a new region
  * @throws the first error if no server can be reached, or if one refuses the region
  */
-export const spreadOver = async (count: number, connect: Connect): Promise<SharedStorage> => {
+export const spreadOver = async (count: number, shards: number, connect: Connect): Promise<SharedStorage> => {
+  if (shards < count) refuseOption('shards', `is ${shards}, fewer than the ${count} servers`)
   if (count === 1) return connect({ index: 0, count })
   const servers = Array.from({ length: count }, (_, index) => new Server(() => connect({ index, count })))
   const results = await Promise.allSettled(servers.map((server) => server.connect()))
@@ -23,9 +25,7 @@ export const spreadOver = async (count: number, connect: Connect): Promise<Share
   const connected = servers.flatMap(({ storage }) => storage ?? [])
   try {
     if (error !== undefined) throw error
-    const [first] = connected
-    if (first!.shards < count) refuseOption('shards', `is ${first!.shards}, fewer than the ${count} servers`)
-    return new SpreadStorage(servers, first!)
+    return new SpreadStorage(servers, connected[0]!)
   } catch (refused) {
     await Promise.all(connected.map((storage) => storage.close()))
     throw refused

@@ -62,7 +62,7 @@ export class AppProcess {
   }
 
   #status({ own, totals }: Meter): AdminStatus {
-    const { region, address, peers, isMember } = this.#region
+    const { region, address, peers, isMember, move } = this.#region
     const listener = this.#region.status()
     const replica = own.status()
     const reasons = [
@@ -80,6 +80,7 @@ export class AppProcess {
       calls: { ...totals },
       members: Object.entries(peers).map(([name, url]) => ({ region: name, url, from: 'settings' })),
       replica,
+      move,
       unauthenticated: address ? { links: listener.unauthenticated } : {},
       listeners: { links: address },
       certificates: listener.certificateExpiresAt === undefined ? {} : { links: listener.certificateExpiresAt },

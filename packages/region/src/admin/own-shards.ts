@@ -36,6 +36,11 @@ export class OwnShards {
     return this.#region.replicas.size
   }
 
+  /** The progress of a move of the whole region. */
+  get move(): Region['move'] {
+    return this.#region.move
+  }
+
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
     this.#region.on(name, listener)
   }

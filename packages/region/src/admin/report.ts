@@ -46,5 +46,7 @@ export const regionStatus = (
     const figures = { uptimeSeconds, calls, clients: connectionsOf(status), sessions: replica.sessions, shards }
     return { id, host, role, version, ready, reasons, ...figures }
   })
-  return { ...own, replica, shards, servers }
+  // A process that has the new options knows most.
+  const moves = [own, ...[...reports.values()].map(({ status }) => status)].flatMap(({ move }) => move ?? [])
+  return { ...own, replica, shards, servers, move: moves.find(({ to }) => to !== undefined) ?? moves[0] }
 }

@@ -6,8 +6,8 @@ import { getHeapStatistics } from 'node:v8'
 import type { Region } from '../region.js'
 
 /** Undefined for a region in a database or in memory. */
-export const directoryOf = ({ settings, storage }: Region): string | undefined =>
-  settings.sockets && storage.leaseMs === undefined ? String(settings.location) : undefined
+export const directoryOf = ({ place, storage }: Region): string | undefined =>
+  place.sockets && storage.leaseMs === undefined ? String(place.location) : undefined
 
 export const processName = (): string => `${hostname()} (${process.pid})`
 

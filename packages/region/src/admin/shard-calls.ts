@@ -65,7 +65,7 @@ export const SHARD_CALLS = {
     replica.inspect(handle, pointers),
   latest,
   events: async (
-    { outbox }: Replica,
+    { runtime: { outbox } }: Replica,
     { shard }: ShardAt,
     { time, places, kinds, sink }: EventsAsked,
   ): Promise<EventPage> => {

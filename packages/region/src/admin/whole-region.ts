@@ -2,7 +2,7 @@
 import { isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import type { Region } from '../region.js'
-import { beginList, isMoved } from '../routing/router.js'
+import { type AskOwner, beginList, isMoved } from '../routing/router.js'
 import { moved } from '../shards/own-shard.js'
 import { encodeRows, rowsIn } from './row-chunks.js'
 import { SHARD_CALLS } from './shard-calls.js'
@@ -124,7 +124,19 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
       const request = { call, shards, of, args }
       return (await (owner ? this.#answerOf(owner.id, request) : this.#here(request))) as Record<number, ResultOf<S[N]>>
     }
-    return this.#region.askOwners(numbers, ask, MOVE_MS).finally(() => this.#checkCount(of))
+    return this.#askOwners(numbers, of, ask)
+  }
+
+  /** Follows a move that keeps the number of shards. */
+  async #askOwners<T>(numbers: readonly number[], of: number, ask: AskOwner<T>): Promise<ReadonlyMap<number, T>> {
+    const { place } = this.#region
+    this.#checkCount(of)
+    try {
+      return await this.#region.askOwners(numbers, ask, MOVE_MS)
+    } catch (error) {
+      if (!isSojournError(error, 'SHARD_MOVED') || place === this.#region.place) throw error
+      return this.#askOwners(numbers, of, ask)
+    }
   }
 
   async #answerOf(id: string, request: Request): Promise<unknown> {
@@ -202,11 +214,10 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   }
 
   async #beginRows(shard: number, of: number): Promise<AsyncIterable<readonly Row[]>> {
-    this.#checkCount(of)
     const begin = async (owner: Member | undefined) => ({
       [shard]: await beginList(owner ? this.#rowsAt(owner, shard, of) : this.#rowsHere(shard, of)),
     })
-    return (await this.#region.askOwners([shard], begin, MOVE_MS)).get(shard)!
+    return (await this.#askOwners([shard], of, begin)).get(shard)!
   }
 
   async *#rowsAt(owner: Member, shard: number, of: number): AsyncGenerator<readonly Row[]> {

@@ -1,34 +1,49 @@
 /** Links the shards that this process runs to those of other regions, and passes on links for shards that it does not run. */
 import { createHmac } from 'node:crypto'
-import type { Connection, ConnectionHandler, Listener, Transport } from '@sojourn/core/internal'
-import { sleep } from '@sojourn/core/internal'
-import { CertificateWatch, type ReplicaOptions } from '@sojourn/replica'
-import { type LinkShard, linkShard, shardRefusal, shardUrl } from '@sojourn/wire'
+import type { Connection, ConnectionHandler, Transport } from '@sojourn/core/internal'
+import type { ReplicaOptions } from '@sojourn/replica'
+import {
+  type LinkShard,
+  linkShard,
+  refusingShards,
+  sameProof,
+  shardRefusal,
+  shardUrl,
+  splitProofIn,
+} from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import type { ProcessSockets } from '../process-sockets.js'
-import type { AnswerRequest } from '../routing/process-requests.js'
 import { type ProcessToken, processToken } from '../routing/process-token.js'
 import { moved } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 import { IncomingLink, type LinkHost } from './incoming-link.js'
-import { LinkListener, RETRY_MS } from './link-listener.js'
-import { answeringPort, havePort } from './port-owner.js'
+import { type LinkPort, NOBODY } from './link-port.js'
 import type { RelayHeader } from './relay-header.js'
 import { relayedConnection, withRelayedLinks } from './relayed-links.js'
 
 type Accept = (connection: Connection) => ConnectionHandler
 
-/** Questions for the owner of the port, before another program must be it. */
-const MAX_ATTEMPTS = 5
+export interface LinkHooks {
+  readonly port: LinkPort
+  /** Called when a linked region turns out to have another number of shards. */
+  readonly met: (shards: number) => void
+}
 
-const NOBODY = { connections: 0, evicted: 0 }
+/** The settings of a region in one place. */
+interface LinksSettings extends RegionSettings {
+  readonly sockets: ProcessSockets | undefined
+  /** See `Place`. */
+  readonly secret: string
+  /** True if the region may have had fewer shards, as its peers may still have. */
+  readonly hasMoved: boolean
+}
+
 const IGNORED: ConnectionHandler = { opened() {}, received() {}, drained() {}, closed() {} }
 
 export class RegionLinks implements LinkHost {
-  readonly #settings: RegionSettings
+  readonly #settings: LinksSettings
   readonly #shards: () => Shards
-  readonly #listener: LinkListener | undefined
-  readonly #certificates: CertificateWatch
+  readonly #hooks: LinkHooks
   /** The replicas that run here, by the numbers of their shards. */
   readonly #replicas = new Map<number, Accept>()
   readonly #token: ProcessToken
@@ -36,65 +51,19 @@ export class RegionLinks implements LinkHost {
   /** The sockets between processes, which also carry links. Undefined for a region of one process. */
   readonly sockets: ProcessSockets | undefined
 
-  constructor(settings: RegionSettings, shards: () => Shards, failed: (error: unknown) => void) {
-    const { clock, sockets, links } = settings
-    const { listen: at, transport, transportOptions, certificates } = links
+  constructor(settings: LinksSettings, shards: () => Shards, hooks: LinkHooks) {
+    const { sockets } = settings
+    const { transportOptions } = settings.links
+    this.#hooks = hooks
     this.#settings = settings
     this.#shards = shards
     this.#token = processToken('links', settings)
     this.token = this.#token.own
     this.sockets =
       sockets &&
-      withRelayedLinks(sockets, transportOptions.maxFrameBytes, (header, connection) => this.#take(header, connection))
-    this.#listener =
-      at &&
-      new LinkListener({
-        at,
-        transport,
-        transportOptions,
-        clock,
-        failed,
-        accept: (connection) => this.#accept(connection),
-      })
-    this.#certificates = new CertificateWatch({ certificates, clock, failed })
-  }
-
-  /** Undefined if this process accepts no links. */
-  get address(): Listener['address'] | undefined {
-    return this.#listener?.address
-  }
-
-  /** Unauthenticated connections of other regions to this process, and those closed to make room for newer ones. */
-  get unauthenticated(): NonNullable<Listener['unauthenticated']> {
-    return this.#listener?.unauthenticated ?? NOBODY
-  }
-
-  get certificateExpiresAt(): number | undefined {
-    return this.#settings.links.certificates?.files.expiresAt
-  }
-
-  /** @throws INVALID_OPTION if it cannot listen on the address, unless another process does */
-  async listen(): Promise<void> {
-    this.#certificates.start()
-    await this.#listener?.open()
-  }
-
-  /** Answers requests of other processes. @param others answers those that are not about links */
-  answering(others?: AnswerRequest): AnswerRequest {
-    return answeringPort((port) => this.#listener?.has(port) === true, others)
-  }
-
-  /** Call it when the processes are known. @throws INVALID_OPTION if another program uses the port */
-  async check(ask: Parameters<typeof havePort>[2]): Promise<void> {
-    const { clock, links } = this.#settings
-    // While one process takes the port over from another one, none has it.
-    for (let attempt = 1; this.#listener?.inUse !== undefined; attempt++) {
-      const { roster, member } = this.#shards()
-      const others = roster.members.filter(({ id }) => id !== member.id)
-      if (await havePort(others, links.listen!.port, ask, clock)) return
-      if (others.length === 0 || attempt === MAX_ATTEMPTS) throw this.#listener.inUse
-      await sleep(clock, RETRY_MS, true)
-    }
+      withRelayedLinks(sockets, transportOptions.maxFrameBytes, (header, connection) =>
+        this.#takeRelayed(header, connection),
+      )
   }
 
   #nameOf(shard: number): LinkShard {
@@ -121,14 +90,14 @@ export class RegionLinks implements LinkHost {
   transportOf(shard: number): Transport {
     const { transport } = this.#settings.links
     const replicas = this.#replicas
-    const listener = this
+    const listener = this.#hooks.port
     return {
-      dial: (url, handler, options) => transport.dial(shardUrl(url, this.#nameOf(shard)), handler, options),
+      dial: (url, handler, options) => transport.dial(this.#urlOf(url, shard), this.#watching(handler), options),
       listen: async (at, accept) => {
         replicas.set(shard, accept)
         const isFirst = () => replicas.get(shard) === accept && shard === Math.min(...replicas.keys())
         return {
-          address: this.address ?? at,
+          address: listener.address ?? at,
           // The shards share the listener, so only one of them shows its figures.
           get unauthenticated() {
             return isFirst() ? listener.unauthenticated : NOBODY
@@ -141,10 +110,38 @@ export class RegionLinks implements LinkHost {
     }
   }
 
+  #urlOf(url: string, shard: number): string {
+    const { links, hasMoved } = this.#settings
+    const name = this.#nameOf(shard)
+    return shardUrl(url, name, hasMoved ? splitProofOf(links.secret!, name.shards) : undefined)
+  }
+
+  /** The same handler of a dialed connection. A region that refuses it may have been split. */
+  #watching(handler: ConnectionHandler): ConnectionHandler {
+    return {
+      opened: () => handler.opened(),
+      received: (frame) => handler.received(frame),
+      drained: () => handler.drained(),
+      closed: (why, code, fault) => {
+        const shards = refusingShards(why)
+        if (shards !== undefined) this.#hooks.met(shards)
+        handler.closed(why, code, fault)
+      },
+    }
+  }
+
+  /** True if a caller, who is not authenticated, proves that a region has been split into so many shards. */
+  #isSplit(url: string | undefined, shards: number): boolean {
+    const proof = splitProofIn(url)
+    const secrets = [this.#settings.links.secret, this.#settings.replica.acceptedSecret]
+    return proof !== undefined && secrets.some((secret) => secret && sameProof(proof, splitProofOf(secret, shards)))
+  }
+
   /** Accepts a connection from another region. */
-  #accept(connection: Connection): ConnectionHandler {
+  take(connection: Connection): ConnectionHandler {
     const { count } = this.#shards()
     const dialed = linkShard(connection.url)
+    if (dialed.shards > count && this.#isSplit(connection.url, dialed.shards)) this.#hooks.met(dialed.shards)
     const refusal = shardRefusal(dialed, { shard: 0, shards: count })
     // A replica refuses the link, when it knows the region, so that its status shows the reason.
     const shard = dialed.shard < count ? dialed.shard : 0
@@ -157,7 +154,7 @@ export class RegionLinks implements LinkHost {
   }
 
   /** Accepts a link from another process of this region. */
-  #take(header: RelayHeader, connection: Connection): ConnectionHandler {
+  #takeRelayed(header: RelayHeader, connection: Connection): ConnectionHandler {
     const isKnown = this.#token.accepts(header.token)
     if (isKnown) connection.authenticated?.()
     const handler = isKnown ? this.accept(header.shard, relayedConnection(connection, header)) : undefined
@@ -195,16 +192,14 @@ export class RegionLinks implements LinkHost {
   get maxBufferedBytes(): number {
     return this.#settings.limits.maxBufferedBytes
   }
-
-  async close(): Promise<void> {
-    this.#certificates.close()
-    await this.#listener?.close()
-  }
 }
 
 /** The secret of a shard, so that no link can join different shards. That of an undivided region is the region's. */
 const secretOf = (secret: string, { shard, shards }: LinkShard): string =>
   shards === 1 ? secret : createHmac('sha256', secret).update(`shard ${shard}/${shards}`).digest('base64url')
+
+const splitProofOf = (secret: string, shards: number): string =>
+  createHmac('sha256', secret).update(`split into ${shards}`).digest('hex')
 
 /** A connection whose shard is known, so that a replica accepts it as its own. */
 const forShard = (connection: Connection, refusalOf = connection.refusalOf): Connection => ({

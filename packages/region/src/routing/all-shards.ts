@@ -5,6 +5,7 @@ import {
   checkCall,
   type EndReceipt,
   IF_KNOWN,
+  isIfKnown,
   isSojournError,
   notFound,
   refuseOption,
@@ -31,10 +32,15 @@ export class AllShards {
   /** Sessions created by this process, to spread them evenly. */
   #created = 0
 
-  constructor(options: AllShardsOptions) {
+  /** @param numbers the shards that calls about many sessions go to. Default: all */
+  constructor(options: AllShardsOptions, numbers?: readonly number[]) {
     this.#options = options
     this.#router = options.router
-    this.#numbers = Array.from({ length: options.shards.count }, (_, shard) => shard)
+    this.#numbers = numbers ?? Array.from({ length: options.shards.count }, (_, shard) => shard)
+  }
+
+  get hasWaitingLogins(): boolean {
+    return this.#turns.size > 0
   }
 
   perform(call: Call): unknown {
@@ -151,6 +157,7 @@ export class AllShards {
       }
     }
     const known = (await this.#each<number[]>(endKnown, (results) => results.some(hasAny))).flat()
+    if (!hasAny(known) && isIfKnown(call.options!)) throw notFound().refusal
     const rest = hasAny(known) ? new Call('endSubject', [undefined, call.options]) : call.with({ sid: undefined })
     // The first step came after all earlier calls, and later logins wait for this one.
     const receipts = await this.#each<EndReceipt>(

@@ -30,7 +30,9 @@ export class OpenWrites {
   }
 
   settle(call: Call): void {
-    this.#open.delete(writeIdOf(call.options)?.number ?? 0)
+    const writeId = writeIdOf(call.options)
+    // A write from before a move has the id that it got there.
+    if (writeId?.caller === this.#caller) this.#open.delete(writeId.number)
   }
 }
 

@@ -27,6 +27,7 @@ import type { Shards } from '../shards/shards.js'
 import { OpenWrites, repeated } from './open-writes.js'
 import type { Processes } from './processes.js'
 import { isBarrier, type Place, ShardOrder } from './shard-order.js'
+import { Successors } from './successors.js'
 
 export interface RouterOptions {
   readonly shards: Shards
@@ -44,7 +45,7 @@ export interface RouterOptions {
  */
 export type AskOwner<T> = (owner: Member | undefined, shards: readonly number[]) => Promise<Record<number, T>>
 
-type Owner = OwnShard | Client | undefined
+type Owner = OwnShard | Client | Successors | undefined
 
 /** A call that is not answered at once. */
 interface RoutedCall {
@@ -74,6 +75,8 @@ export class Router {
   readonly #writes: readonly OpenWrites[]
   /** Unanswered calls that may still need another process. */
   readonly #calls = new OpenWork()
+  /** Set when the region has moved. They take all calls, in their order. */
+  #successors: Successors | undefined
   #isClosed = false
 
   constructor(options: RouterOptions) {
@@ -91,7 +94,8 @@ export class Router {
     // A call that waits for a turn must not delay the write of the holder.
     if (call.name === 'count' || call.name === 'turn') return this.performUnordered(shard, call)
     const owner = this.#ownerOf(shard)
-    if (owner === undefined || !this.#orders[shard]!.isClear(owner, call)) return this.#route(ordered(shard, call))
+    if (owner === undefined || owner instanceof Successors || !this.#orders[shard]!.isClear(owner, call))
+      return this.#route(ordered(shard, call))
     if (!(owner instanceof OwnShard)) {
       const copy = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
       return copy ?? this.#route(ordered(shard, call))
@@ -120,6 +124,20 @@ export class Router {
     return this.#route({ shard, call, place: undefined, wasLost: false })
   }
 
+  /** Call `Shards.notify` afterwards, for the calls that wait. */
+  forward(successors: Successors): void {
+    this.#successors = successors
+    for (const order of this.#orders) order.confirm(successors)
+  }
+
+  get isForwarding(): boolean {
+    return this.#successors !== undefined
+  }
+
+  get hasWaitingCalls(): boolean {
+    return this.#orders.some(({ hasWaiting }) => hasWaiting)
+  }
+
   /** Counts a call of several steps as open between its steps, too. */
   track<T>(steps: Promise<T>): Promise<T> {
     return this.#calls.track(steps)
@@ -127,7 +145,7 @@ export class Router {
 
   /**
    * Asks the owners of some shards, each process once, and again for shards that move meanwhile.
-   * @throws UNAVAILABLE, and the errors of `ask`
+   * @throws SHARD_MOVED if the region has moved, so that the numbers may mean other shards; UNAVAILABLE, and the errors of `ask`
    */
   async askOwners<T>(numbers: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
     const { shards, clock } = this.#options
@@ -142,6 +160,7 @@ export class Router {
       }
     }
     for (;;) {
+      if (this.#successors) throw new SojournError('SHARD_MOVED', 'the region has moved')
       const { changes } = shards
       await Promise.all(this.#byOwner(numbers.filter((shard) => !results.has(shard))).map(askOne))
       const moving = numbers.find((shard) => !results.has(shard))
@@ -169,6 +188,10 @@ export class Router {
 
   #ownerOf(shard: number): Owner {
     const { shards, processes } = this.#options
+    if (this.#successors) {
+      this.#orders[shard]!.confirm(this.#successors)
+      return this.#successors
+    }
     const own = shards.own(shard)
     if (own === undefined) {
       const other = this.#isClosed ? undefined : shards.otherOwner(shard)
@@ -239,8 +262,9 @@ export class Router {
     return owner.isLive(firstKeyOf(shard, this.#options.shards.count))
   }
 
-  #make(routed: RoutedCall, owner: OwnShard | Client): unknown {
+  #make(routed: RoutedCall, owner: NonNullable<Owner>): unknown {
     const { shard } = routed
+    if (owner instanceof Successors) return begun(routed.call, owner.perform(shard, routed.call))
     if (owner instanceof OwnShard) return begun(routed.call, owner.perform(routed.call))
     const { shards, processes } = this.#options
     routed.call = this.#writes[shard]!.begin(routed.call)
@@ -259,7 +283,7 @@ export class Router {
 
   /** @throws the error, unless the call was not made or may be repeated */
   #prepareRepeat(routed: RoutedCall, owner: Owner, error: unknown): void {
-    if (!isSojournError(error)) throw error
+    if (!isSojournError(error) || owner instanceof Successors) throw error
     const isUnmet = error.code === 'QUORUM_UNMET'
     if (isUnmet) this.#heard(routed, owner)
     if (!error.mayHaveApplied) {
@@ -277,8 +301,9 @@ export class Router {
   }
 
   /** @param changes of the shards, before the attempt that failed @throws UNAVAILABLE, REPLICA_CLOSED */
-  #nextOwner(shard: number, changes: number, until: number, timeoutMs: number): Promise<void> {
+  #nextOwner(shard: number, changes: number, until: number, timeoutMs: number): Promise<void> | undefined {
     const { shards, clock } = this.#options
+    if (this.#successors) return undefined
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
     if (clock.monotonic() >= until) throw this.#unavailable(shard, timeoutMs)
     shards.poke()

@@ -39,6 +39,10 @@ export class ShardOrder {
     return this.#owner !== undefined
   }
 
+  get hasWaiting(): boolean {
+    return this.#waiting.size > 0
+  }
+
   get hasBarrier(): boolean {
     return this.#barriers.length > 0
   }

@@ -81,7 +81,6 @@ export class Guests implements FormatHost {
   #others: Marks | undefined
   /** When to report the difference, monotonic. Infinite once it was reported. */
   #reportAt: number | undefined
-  /** Those of the last roster, with marks. */
   #members: readonly Member[] = []
   /** True if a shard has the newest format. */
   #isReached = false
@@ -123,6 +122,11 @@ export class Guests implements FormatHost {
     if (members.every(isCommand)) return isPatient === true && clock.monotonic() < this.#appSeenAt + RESTART_MS
     this.#appSeenAt = clock.monotonic()
     return true
+  }
+
+  /** Those of the last roster, with marks. */
+  get members(): readonly Member[] {
+    return this.#members
   }
 
   obstacle(): string | undefined {

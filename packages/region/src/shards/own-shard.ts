@@ -14,7 +14,8 @@ export class OwnShard {
   readonly #isHeld: () => boolean
   readonly #grants: Grants
   readonly #calls = new OpenWork()
-  #state: 'open' | 'leaving' | 'lost' = 'open'
+  /** `paused`: the region decides whether it moves. */
+  #state: 'open' | 'paused' | 'leaving' | 'lost' = 'open'
 
   /** Monotonic. An earlier roster does not show this process as the owner. */
   readonly openedAt: number
@@ -27,9 +28,20 @@ export class OwnShard {
     this.#grants = grants
   }
 
+  /** Sessions and ends. */
+  get records(): number {
+    const { sessions, expired, tombstones } = this.replica.status()
+    return sessions + expired + tombstones
+  }
+
   /** True if another process runs the shard already. */
   get isLost(): boolean {
     return this.#state === 'lost'
+  }
+
+  /** True once it will never take calls here again. */
+  get isLeaving(): boolean {
+    return this.#state === 'leaving' || this.isLost
   }
 
   get isOpen(): boolean {
@@ -65,14 +77,28 @@ export class OwnShard {
     this.#grants.leaving(this.number)
   }
 
+  /** Takes no calls until {@link resume}. Resolves when the open ones are answered, and no process has a copy. */
+  pause(): Promise<void> {
+    if (this.#state === 'open') this.#state = 'paused'
+    return this.#drain()
+  }
+
+  resume(): void {
+    if (this.#state === 'paused') this.#state = 'open'
+  }
+
   /** Answers the calls that were made, then closes the replica, so that another process can open the shard. */
   async close(): Promise<void> {
-    if (this.#state === 'open') this.#state = 'leaving'
+    if (!this.isLost) this.#state = 'leaving'
+    await this.#drain()
+    await this.replica.close()
+  }
+
+  async #drain(): Promise<void> {
     this.#grants.leaving(this.number)
     this.replica.turns.wake()
     await this.#calls.idle()
     // The next owner does not know them.
     await this.#grants.leaving(this.number)
-    await this.replica.close()
   }
 }

@@ -42,16 +42,36 @@ export const marksOf = (settings: SharedSettings, isCommand: boolean): Marks => 
   return { role: 'app', ...Object.fromEntries(marks) }
 }
 
+/** The options that may move the region. */
+interface WishMark {
+  /** 0 if the option is not set. */
+  readonly shards: number
+  /** True if this is the place of `movedFrom`. */
+  readonly isLeaving: boolean
+}
+
 const QUERY = '/?'
+const LEAVING = 'x'
 
 /**
  * The marks are the query of the address, which every engine stores and earlier versions ignore.
- * @param format the latest one that the process allows. It stands apart, because it makes no process a guest
+ * @param format the latest one that the process allows. It and the wish stand apart, because they make no process a guest
  */
-export const withMarks = ({ id, address }: Member, marks: Marks, format: number): Member => ({
+export const withMarks = ({ id, address }: Member, marks: Marks, format: number, wish: WishMark): Member => ({
   id,
-  address: [address, new URLSearchParams(marks as Record<string, string>), format].join(QUERY),
+  address: [
+    address,
+    new URLSearchParams(marks as Record<string, string>),
+    format,
+    `${wish.shards}${wish.isLeaving ? LEAVING : ''}`,
+  ].join(QUERY),
 })
+
+/** Undefined for a process whose version cannot move a region. */
+export const wishOf = ({ address }: Member): WishMark | undefined => {
+  const text = address.split(QUERY)[3]
+  return text === undefined ? undefined : { shards: Number.parseInt(text, 10), isLeaving: text.endsWith(LEAVING) }
+}
 
 /** The latest format that a process allows. Undefined if its version reads none after 4. */
 export const formatOf = ({ address }: Member): number | undefined => Number(address.split(QUERY)[2]) || undefined

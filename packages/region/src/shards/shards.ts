@@ -17,18 +17,24 @@ import { shardOf } from '@sojourn/wire'
 import type { Grants } from '../routing/grants.js'
 import type { Roles } from './guests.js'
 import { OwnShard } from './own-shard.js'
+import {
+  ELSEWHERE,
+  type Failure,
+  type Lease,
+  ORPHANED_MS,
+  pauseAfter,
+  RETRY_MS,
+  type Reserved,
+  ROSTER_MS,
+  releasing,
+  type ShardState,
+} from './shard-state.js'
 import { Handovers, hasSurplus, isShort, sharesOf } from './shares.js'
 
-/** How often the roster is read if leases do not expire. */
-const ROSTER_MS = 1_000
 /** A lease is renewed several times before it expires. */
-const RENEWALS = 3
+export const RENEWALS = 3
 /** The share of a lease that is not used, because clocks may run at slightly different speeds. */
 const MARGIN = 0.1
-/** The pause before the next attempt to take a free shard. */
-const RETRY_MS = 25
-/** After this time, a process takes free shards beyond its fair share. */
-const ORPHANED_MS = 250
 /** Shards that open or close at the same time. More would delay each other, and the renewal of the leases. */
 const MAX_MOVING = 4
 
@@ -38,7 +44,12 @@ export interface ShardsOptions {
   readonly clock: Clock
   readonly grants: Grants
   readonly rolesIn: (roster: Roster) => Roles
-  readonly openReplica: (shard: number, storage: Storage, isOwner: () => boolean) => Promise<Replica>
+  readonly openReplica: (
+    shard: number,
+    storage: Storage,
+    isOwner: () => boolean,
+    index: Reserved['index'],
+  ) => Promise<Replica>
   readonly opened: (shard: OwnShard) => void
   /** A shard takes no more calls, and another process will open it. */
   readonly leaving: () => void
@@ -46,28 +57,6 @@ export interface ShardsOptions {
   readonly changed: (roster: Roster) => void
   readonly failed: (error: unknown) => void
 }
-
-/** This process's lease on a shard, from the attempt to take it until it is closed. */
-interface Lease {
-  /** Another process may have had the shard since this one began to open it. */
-  isExpired: boolean
-}
-
-/** The last attempts of this process to open a shard, which failed. */
-interface Failure {
-  readonly error: unknown
-  readonly count: number
-}
-
-type ShardState =
-  /** Another process runs it, or the roster was not read since this one closed it. */
-  | { readonly name: 'elsewhere' }
-  /** @param since when the roster first showed it without an owner, or its last opening failed. Monotonic */
-  | { readonly name: 'free'; readonly since: number; readonly failure?: Failure | undefined }
-  | { readonly name: 'opening'; readonly lease: Lease; readonly failure?: Failure | undefined }
-  | { readonly name: 'open' | 'leaving'; readonly lease: Lease; readonly own: OwnShard }
-
-const ELSEWHERE: ShardState = { name: 'elsewhere' }
 
 export class Shards {
   readonly #options: ShardsOptions
@@ -87,6 +76,10 @@ export class Shards {
   /** When the roster was last read, monotonic. */
   #readAt = Number.NEGATIVE_INFINITY
   readonly #handovers = new Handovers()
+  /** They are opened when a roster has confirmed their leases. */
+  #reserved: ReadonlyMap<number, Reserved> = new Map()
+  /** False until `ready` or `adopt`: before, the region may still be in another place. */
+  #isStarted = false
   /** No shards are taken any more. */
   #isClosing = false
   #changes = 0
@@ -167,7 +160,7 @@ export class Shards {
 
   /** Reads the roster soon. Never more often than every {@link RETRY_MS}, however many calls wait for it. */
   poke(): void {
-    if (this.#isPoked) return
+    if (this.#isPoked || !this.#isStarted) return
     this.#isPoked = true
     if (!this.#isReading) this.#later(Math.max(0, this.#readAt + this.#retryMs - this.#options.clock.monotonic()))
   }
@@ -184,7 +177,7 @@ export class Shards {
     }
     this.#isReading = false
     this.#readAt = this.#options.clock.monotonic()
-    this.#notify()
+    this.notify()
     const isAwaited =
       this.#isPoked ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
@@ -207,7 +200,8 @@ export class Shards {
     if (this.#change) this.#task.timer?.hold()
   }
 
-  #notify(): void {
+  /** Wakes those who wait for a change. */
+  notify(): void {
     this.#changes++
     this.#options.changed(this.#roster)
     this.#change?.resolve()
@@ -234,8 +228,24 @@ export class Shards {
     }
     for (const [shard, owner] of owners.entries()) if (owner) this.#former.set(shard, owner.id)
     if (this.#isClosing) return
+    for (const [shard, reserved] of this.#takeReserved())
+      if (owners[shard]?.id === member.id) void this.#take(shard, askedAt, undefined, reserved)
+      else reserved.opening.close().catch(() => {})
     if (isGuest) this.#giveAway()
     else this.#balance()
+  }
+
+  /** Begins to run shards, and these first of all. */
+  adopt(reserved: ReadonlyMap<number, Reserved>): void {
+    this.#reserved = reserved
+    this.#isStarted = true
+    this.poke()
+  }
+
+  #takeReserved(): ReadonlyMap<number, Reserved> {
+    const reserved = this.#reserved
+    if (reserved.size > 0) this.#reserved = new Map()
+    return reserved
   }
 
   /** A guest runs no shard. */
@@ -272,31 +282,31 @@ export class Shards {
   }
 
   /** Opens a free shard, unless another process is faster. */
-  async #take(shard: number, since: number, failure: Failure | undefined): Promise<void> {
+  async #take(shard: number, since: number, failure: Failure | undefined, reserved?: Reserved): Promise<void> {
     const { clock, failed } = this.#options
     const lease = { isExpired: false }
     this.#states[shard] = { name: 'opening', lease, failure }
     try {
-      if (!(await this.#open(shard, lease))) this.#states[shard] = { name: 'free', since, failure }
+      if (!(await this.#open(shard, lease, reserved))) this.#states[shard] = { name: 'free', since, failure }
     } catch (error) {
       const count = (failure?.count ?? 0) + 1
       this.#states[shard] = { name: 'free', since: clock.monotonic(), failure: { error, count } }
       failed(error)
     }
-    this.#notify()
+    this.notify()
   }
 
   /** Returns false if another process has the lease. */
-  async #open(shard: number, lease: Lease): Promise<boolean> {
+  async #open(shard: number, lease: Lease, reserved: Reserved | undefined): Promise<boolean> {
     const { storage, openReplica, opened, clock, grants } = this.#options
     // The shard was free in this roster, so nobody who is missing in it has copies of its sessions.
     const isAlone = this.#roster.members.length <= 1
-    const opening = await storage.open(shard)
+    const opening = reserved?.opening ?? (await storage.open(shard))
     if (opening === undefined) return false
-    const isClear = opening.isReleased || grants.marks.endFormer(opening.formerOwner, shard)
+    const isClear = reserved || opening.isReleased || grants.marks.endFormer(opening.formerOwner, shard)
     let own: OwnShard | undefined
     const isOwner = () => this.isHeld() && !lease.isExpired && !own?.isLost
-    const replica = await releasing(opening, () => openReplica(shard, opening, isOwner))
+    const replica = await releasing(opening, () => openReplica(shard, opening, isOwner, reserved?.index))
     own = new OwnShard(shard, replica, clock.monotonic(), this.isHeld, grants)
     grants.opened(shard, replica, !this.mayLose && !isAlone && !isClear)
     if (this.#isClosing || lease.isExpired) {
@@ -323,7 +333,7 @@ export class Shards {
     const closing = this.#close(own)
     this.#options.leaving()
     await closing
-    this.#notify()
+    this.notify()
   }
 
   async #close(own: OwnShard): Promise<void> {
@@ -338,8 +348,9 @@ export class Shards {
   /** @throws UNAVAILABLE, or the error with which a shard could not be opened */
   async ready(untilMs: number): Promise<void> {
     const { clock } = this.#options
+    this.#isStarted = true
     this.poke()
-    for (;;) {
+    while (!this.#isClosing) {
       const missing = this.#states.findIndex((state, shard) => !('own' in state) && !this.otherOwner(shard))
       if (missing < 0 && this.#roster.members.length > 0) return
       const error = this.errorOf(missing)
@@ -360,6 +371,7 @@ export class Shards {
   /** Serves the other shards while some are handed over. */
   async close(): Promise<void> {
     this.#isClosing = true
+    for (const { opening } of this.#takeReserved().values()) await opening.close().catch(() => {})
     while (this.#moving > 0) await this.changed()
     const leaving = this.all.values()
     const leave = async () => {
@@ -369,26 +381,6 @@ export class Shards {
     while (this.#moving > 0) await this.changed()
     await this.#task.close()
     await this.#options.storage.close()
-    this.#notify()
-  }
-}
-
-/** The time until the next attempt to open a shard. Other processes get time to take it, because they may succeed. */
-const pauseAfter = ({ count }: Failure, { members }: Roster): number =>
-  Math.min(ROSTER_MS, (members.length > 1 ? ORPHANED_MS : RETRY_MS / 2) * 2 ** count)
-
-/** Releases the lease of a shard whose replica does not open. It may have failed before or after it took the storage. */
-const releasing = async (storage: Storage, open: () => Promise<Replica>): Promise<Replica> => {
-  const close = storage.close.bind(storage)
-  let closing: Promise<void> | undefined
-  storage.close = () => {
-    closing ??= close()
-    return closing
-  }
-  try {
-    return await open()
-  } catch (error) {
-    await storage.close().catch(() => {})
-    throw error
+    this.notify()
   }
 }

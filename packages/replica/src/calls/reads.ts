@@ -90,7 +90,8 @@ export class Reads {
   async #follow(key: SessionKey, after: string, options: ReadOptions): Promise<void> {
     const { settings, reads, progress, store, links } = this.#runtime
     const { feed, sequence } = parseWritten(after)
-    const isHere = () => (feed === store.actor ? store.head : progress.through(feed)) >= sequence
+    const inherited = store.lineage.find((each) => each.feed === feed)?.through ?? 0
+    const isHere = () => (feed === store.actor ? store.head : Math.max(inherited, progress.through(feed))) >= sequence
     if (isHere()) return
     const { clock } = settings.ports
     const until = clock.monotonic() + callTimeout(settings, options.timeout)

@@ -16,6 +16,8 @@ export const BATCH_BYTES = 512 * 1024
 export interface DeliveryOptions {
   readonly region: string
   readonly shard: number
+  /** Added to the numbers of entries in positions. */
+  readonly entryOffset: number
   readonly store: RecordStore
   readonly clock: Clock
   readonly reader: JournalReader

@@ -35,6 +35,8 @@ export interface EventPage {
 export interface HistoryOptions {
   readonly region: string
   readonly shard: number
+  /** Added to the numbers of entries in places. */
+  readonly entryOffset: number
   readonly store: RecordStore
   readonly clock: Clock
   readonly envelopes: Envelopes
@@ -50,6 +52,17 @@ export class History {
 
   /** @throws STORE_FAILED */
   async page({ place, time }: EventStart, filter: Filter): Promise<EventPage> {
+    const { entryOffset } = this.#options
+    const shifted = ({ entry, index }: EventPlace, by: number) => ({ entry: entry + by, index })
+    // A lower place is one from before the region moved.
+    const own = place && place.entry > entryOffset ? shifted(place, -entryOffset) : undefined
+    const page = await this.#page({ place: own, time }, filter)
+    if (entryOffset === 0) return page
+    const events = page.events.map((each) => ({ ...each, next: shifted(each.next, entryOffset) }))
+    return { events, next: shifted(page.next, entryOffset), head: page.head + entryOffset }
+  }
+
+  async #page({ place, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { store, clock, envelopes } = this.#options
     const { head } = store.notes
     // A place beyond the end is one of a journal that was lost.
@@ -78,11 +91,11 @@ export class History {
   }
 
   #eventsOf({ number: entry, notes }: NotedEntry, skipped: number, filter: Filter): EventPage['events'] {
-    const { region, shard, envelopes, regionOf } = this.#options
+    const { region, shard, entryOffset, envelopes, regionOf } = this.#options
     const { time, bytes } = notes!
     if (bytes.length === 0) return []
     const selection = selectionOf(filter)
-    const position = positionsIn(region, time, shard, entry)
+    const position = positionsIn(region, time, shard, entryOffset + entry)
     return factsIn(bytes).flatMap((fact, index) => {
       if (index < skipped || !wants(filter, fact.kind)) return []
       const event = envelopes.event(fact, selection, time, position + index)

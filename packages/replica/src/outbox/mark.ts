@@ -23,6 +23,10 @@ export const endOfJournal = (store: RecordStore, clock: Clock): Mark => ({
 export const bookmarkOf = (...marks: readonly Mark[]): number[] =>
   marks.flatMap(({ entry, sequence, expiredThrough, time }) => [entry, sequence, expiredThrough, time])
 
+/** The same bookmark in a journal whose entries have other numbers. */
+export const withEntries = (bookmark: readonly number[], entryOf: (entry: number) => number): number[] =>
+  bookmark.map((number, at) => (at % NUMBERS === 0 ? entryOf(number) : number))
+
 /** One mark of a stored bookmark. It is moved back if the journal has lost its end, whose numbers are used again. */
 export const markIn = (bookmark: readonly number[], index: number, store: RecordStore): Mark => {
   const [entry = 0, sequence = 0, expiredThrough = 0, markedAt = 0] = bookmark.slice(NUMBERS * index)

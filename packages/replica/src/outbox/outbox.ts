@@ -75,7 +75,15 @@ export class Outbox {
     const openSubject = (sealed: Uint8Array) => host.logins.openSubject(sealed)
     this.#envelopes = new Envelopes({ region, shard, openSubject, maxSubjects: limits.maxCacheEntries })
     const regionOf = (feed: string) => host.progress.regionOf(feed)
-    this.#history = new History({ region, shard, store, clock, envelopes: this.#envelopes, regionOf })
+    this.#history = new History({
+      region,
+      shard,
+      entryOffset: settings.entryOffset,
+      store,
+      clock,
+      envelopes: this.#envelopes,
+      regionOf,
+    })
     this.#reports = new PeerReports({ clock, peers, takeoverAfterMs: events.takeoverAfterMs })
   }
 
@@ -86,7 +94,15 @@ export class Outbox {
     store.notes.annotator = this.#recorder.committed
     store.readers.forgetAbsent([HISTORY, ...events.sinks.map(readerName)])
     const history = await store.readers.follow(HISTORY)
-    const shared = { ...events, ...ports, region, shard, store, failed: this.#failed }
+    const shared = {
+      ...events,
+      ...ports,
+      region,
+      shard,
+      entryOffset: settings.entryOffset,
+      store,
+      failed: this.#failed,
+    }
     for (const sink of events.sinks) {
       const reader = await store.readers.follow(readerName(sink))
       const courier = new Courier(sink, shared, sink.deadLetters)
@@ -228,15 +244,19 @@ export class Outbox {
     return page
   }
 
-  /** Gives working sinks a moment for the last events, and tells the peers. The rest is delivered after a restart. */
+  /** Gives working sinks a moment for the last events, and tells the peers. */
+  async flush(): Promise<void> {
+    if (this.#deliveries.length === 0 || this.#closed) return
+    // Calls wait while a shard moves, so sinks that fail or lag get no time.
+    const working = this.#deliveries.filter(({ status }) => !status.lastError && status.lagMs < TICK_MS + FLUSH_MS)
+    const flushed = Promise.all(working.map((delivery) => delivery.wake()))
+    await within(this.#host.settings.ports.clock, FLUSH_MS, flushed, true).catch(() => {})
+    this.#reportToAll()
+  }
+
+  /** The events that {@link flush} leaves are delivered after a restart. */
   async close(): Promise<void> {
-    if (this.#deliveries.length > 0 && !this.#closed) {
-      // Calls wait while a shard moves, so sinks that fail or lag get no time.
-      const working = this.#deliveries.filter(({ status }) => !status.lastError && status.lagMs < TICK_MS + FLUSH_MS)
-      const flushed = Promise.all(working.map((delivery) => delivery.wake()))
-      await within(this.#host.settings.ports.clock, FLUSH_MS, flushed, true).catch(() => {})
-      this.#reportToAll()
-    }
+    await this.flush()
     await this.stop()
   }
 

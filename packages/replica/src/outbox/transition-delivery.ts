@@ -80,7 +80,7 @@ export class TransitionDelivery extends Delivery {
 
   /** Adds the events of an entry, and returns the mark after it. */
   #collect({ number, notes }: NotedEntry, before: Mark, events: CloudEvent[]): Mark {
-    const { envelopes, courier, region, shard } = this.options
+    const { envelopes, courier, region, shard, entryOffset } = this.options
     if (notes === undefined) {
       this.#miss(before, events)
       return { ...before, entry: number }
@@ -90,7 +90,7 @@ export class TransitionDelivery extends Delivery {
     for (let index = 0; index < facts.length; index++) {
       const fact = facts[index]!
       if (!wants(courier.sink, fact.kind) || !this.#isDue(fact, before)) continue
-      position ??= positionsIn(region, notes.time, shard, number)
+      position ??= positionsIn(region, notes.time, shard, entryOffset + number)
       events.push(envelopes.event(fact, this.selection, notes.time, position + index))
     }
     const sequence = Math.max(before.sequence, notes.sequence)

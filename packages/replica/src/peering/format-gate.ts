@@ -8,6 +8,7 @@
 import { type Clock, FORMATS, quoted, SojournError, Task, warnOnce } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import { type Agreement, LINK_DIALECT, type Message, type ReplicaStatus, type Speech, speechOf } from '@sojourn/wire'
+import { Company } from './company.js'
 
 /** The link between a shard and the other processes of its region. */
 export interface FormatHost {
@@ -39,8 +40,6 @@ export interface FormatGateOptions {
 /** The first version of the link protocol whose builds read the newest format. */
 const LINK_VERSION = LINK_DIALECT.capabilities.format
 const CHECK_MS = 1_000
-/** A store that has had peers waits this long without any, because an app may add them after it has opened it. */
-const ALONE_MS = 60_000
 
 export class FormatGate {
   readonly #options: FormatGateOptions
@@ -49,15 +48,12 @@ export class FormatGate {
   readonly #theirs = new WeakMap<Link, number>()
   /** The last message that each link has sent. */
   readonly #told = new WeakMap<Link, string>()
-  /** When the replica last had peers, monotonic. */
-  #accompaniedAt: number
+  readonly #company: Company
 
   constructor(options: FormatGateOptions) {
-    const { clock, store } = options
     this.#options = options
-    this.#task = new Task(clock)
-    const hadPeers = store.recovered.progress.vector.length > 0
-    this.#accompaniedAt = hadPeers ? clock.monotonic() : Number.NEGATIVE_INFINITY
+    this.#task = new Task(options.clock)
+    this.#company = new Company(options)
   }
 
   get #isReached(): boolean {
@@ -93,11 +89,10 @@ export class FormatGate {
   }
 
   get #reasons(): string[] {
-    const { peers, links, clock } = this.#options
-    const own = this.#ownObstacle
+    const { peers, links } = this.#options
+    const { wait } = this.#company
+    const own = this.#ownObstacle ?? wait
     if (own) return [own]
-    if (peers.size === 0 && clock.monotonic() < this.#accompaniedAt + ALONE_MS)
-      return ['the region has had peers, and waits a minute for them to be added']
     return [...peers.keys()].flatMap((region) => {
       const link = links.get(region)
       const isHeard = link !== undefined && this.#theirs.has(link)
@@ -147,9 +142,8 @@ export class FormatGate {
   }
 
   #check(): void {
-    const { peers, links, clock } = this.#options
+    const { links } = this.#options
     if (this.#isReached || this.#task.isClosed) return
-    if (peers.size > 0) this.#accompaniedAt = clock.monotonic()
     if (this.#reasons.length === 0) this.#switch()
     else for (const link of links.values()) this.#tell(link)
   }

@@ -5,6 +5,7 @@ import type { Digests } from '../agreement/digests.js'
 import type { QuorumReads } from '../agreement/quorum-reads.js'
 import type { RecordRepair } from '../agreement/record-repair.js'
 import type { TrustedClock } from '../agreement/trusted-clock.js'
+import type { SplitGate } from '../moving/split-gate.js'
 import type { Outbox } from '../outbox/outbox.js'
 import type { FormatGate } from './format-gate.js'
 import type { Intake } from './intake.js'
@@ -41,6 +42,7 @@ export interface LinkHost<Link> {
   readonly outbox: Pick<Outbox, 'greet' | 'heard'>
   readonly options: SharedOptions
   readonly format: FormatGate
+  readonly split: SplitGate
   moved(link: Link, state: 'live' | 'lagging'): void
   failed(error: unknown): void
 }

@@ -150,6 +150,7 @@ export class Link {
     this.#host.learned(this)
     this.#host.options.greet(this)
     this.#host.outbox.greet(this)
+    this.#host.split.greet(this)
     this.#outbound.pump()
     this.#beat()
   }
@@ -226,6 +227,9 @@ export class Link {
         break
       case 'format':
         host.format.received(this, message)
+        break
+      case 'split':
+        host.split.received(this, message)
         break
       case 'delivered':
         host.outbox.heard(this, message)

@@ -2,6 +2,7 @@
 import type { Connection, ConnectionHandler, FeedId, Listener, Random, Transport } from '@sojourn/core/internal'
 import { messageOf, parseError, quoted, SojournError } from '@sojourn/core/internal'
 import type { Hello, LinkFailure, Speech } from '@sojourn/wire'
+import { SplitGate, type SplitGateOptions } from '../moving/split-gate.js'
 import { Dialers } from './dialers.js'
 import { DuplicateRegions } from './duplicate-regions.js'
 import { FirstLinks } from './first-links.js'
@@ -16,7 +17,9 @@ import { type OptionHashes, SharedOptions } from './shared-options.js'
 import { Stalls } from './stalls.js'
 import type { Succession } from './succession.js'
 
-export interface LinksOptions extends Pick<FormatGateOptions, 'maxFormat' | 'formatHost'> {
+export interface LinksOptions
+  extends Pick<FormatGateOptions, 'maxFormat' | 'formatHost'>,
+    Pick<SplitGateOptions, 'move'> {
   readonly region: string
   readonly peers: ReadonlyMap<string, string | null>
   readonly secret: string
@@ -30,7 +33,10 @@ export interface LinksOptions extends Pick<FormatGateOptions, 'maxFormat' | 'for
   readonly succession: Succession
   readonly hello: () => Omit<Hello, 'linked'>
   /** The part of the link host that this class does not provide. */
-  readonly host: Omit<LinkHost<Link>, 'options' | 'format' | 'linked' | 'moved' | 'learned' | 'settle' | 'delivered'>
+  readonly host: Omit<
+    LinkHost<Link>,
+    'options' | 'format' | 'split' | 'linked' | 'moved' | 'learned' | 'settle' | 'delivered'
+  >
   /** Called when a newer connection to the same region replaces a link. */
   readonly replaced: (old: Link, link: Link) => void
   readonly changed: (change: LinkChange) => void
@@ -61,6 +67,7 @@ export class Links {
   readonly #stalls: Stalls
   readonly first: FirstLinks
   readonly format: FormatGate
+  readonly split: SplitGate
   /** Unauthenticated connections, oldest first. */
   readonly #pending = new Set<PendingLink>()
   #listener: Listener | undefined
@@ -70,9 +77,11 @@ export class Links {
   constructor(options: LinksOptions) {
     this.#options = options
     this.format = new FormatGate({ ...options, ...options.host, links: this.#links })
+    this.split = new SplitGate({ ...options, ...options.host, links: this.#links })
     this.#host = {
       ...options.host,
       format: this.format,
+      split: this.split,
       options: new SharedOptions(options.sharedOptions, options.host.failed),
       linked: () => this.linked,
       settle: () => {
@@ -195,9 +204,9 @@ export class Links {
   }
 
   /** Closes all links and refuses new ones until {@link rejoin}. */
-  isolate(): void {
+  isolate(why = 'the region isolates itself'): void {
     this.#isolated = true
-    this.#hangUp(new SojournError('LINK_CLOSED', 'the region isolates itself'))
+    this.#hangUp(new SojournError('LINK_CLOSED', why))
   }
 
   rejoin(): void {
@@ -289,7 +298,8 @@ export class Links {
     const known = code ?? (isDialed ? 'LINK_UNREACHABLE' : undefined)
     if (known === undefined || (known === 'LINK_CLOSED' && !isDialed)) return
     // Reported once, because every attempt to dial fails alike.
-    if (known === 'OPTIONS_DIFFER' && this.#history.failuresOf(region).lastError?.code !== known)
+    const isRepeated = this.#history.failuresOf(region).lastError?.code === known
+    if (known === 'OPTIONS_DIFFER' && this.split.reports(region, isRepeated))
       this.#host.failed(new SojournError(known, `no link with ${quoted(region)}, because ${textOf(why)}`))
     const failure = this.#noted({ region, code: known, fault, why })
     this.#options.changed({ region, state: known === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused', ...failure })

@@ -91,7 +91,11 @@ export class Subjects {
   /** Loads all cutoffs, and ends the sessions that the previous process may have left. */
   async start(): Promise<void> {
     const { store } = this.#options
-    for (const key of [...store.index.cutoffKeys()]) this.#note(key, await store.read(key, 'scan'))
+    const keys = [...store.index.cutoffKeys()]
+    for (const [at, key] of keys.entries()) {
+      store.readAhead(keys, at)
+      this.#note(key, await store.read(key, 'scan'))
+    }
     for (const subject of this.#cutoffs.keys()) this.#look(subject)
   }
 

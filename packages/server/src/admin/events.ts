@@ -74,16 +74,23 @@ class Cursor {
     const { whole, clock } = this.#host
     const startedAt = clock.now()
     const ends = new Map<number, number>()
-    for (const left = Array.from({ length: whole.count }, (_, shard) => shard); left.length > 0; ) {
+    const { count } = whole
+    for (const left = Array.from({ length: count }, (_, shard) => shard); left.length > 0; ) {
       const asked = { time: this.#time, places: this.#places, kinds: this.#kinds, sink }
       // A sink takes one batch at a time, and the caller should hear of each.
-      const pages = await whole.onShards('events', [asked], left.splice(0, sink === undefined ? SHARDS_A_STEP : 1))
+      const numbers = left.splice(0, sink === undefined ? SHARDS_A_STEP : 1)
+      const pages = await whole.onShards('events', [asked], numbers).catch((error: unknown) => {
+        if (whole.count === count) throw error
+      })
+      // After a split, the successors continue at the time of the position.
+      if (!pages) return yield* this.steps(sink)
       yield this.#taking(pages)
       for (const [shard, { next, head }] of pages) {
         ends.set(shard, Math.min(head, ends.get(shard) ?? head))
         if (next.entry <= ends.get(shard)!) left.push(shard)
       }
       await nextTurn(clock)
+      if (whole.count !== count) return yield* this.steps(sink)
     }
     this.#time = startedAt
   }

@@ -28,9 +28,11 @@ export const deliveries = async function* (
   { region, shards, clock }: ReceiptHost,
   waitMs: number,
 ): AsyncGenerator<Delivery> {
-  const start = await shards()
+  let start = await shards()
   const until = clock.monotonic() + waitMs
   for (let now = start; ; now = await shards()) {
+    // The successors of a split have all commits up to then.
+    if (now.size !== start.size) start = now
     const links = [...now].flatMap(([shard, { head, links }]) =>
       Object.entries(links).map(([peer, { state, unacked }]) => ({
         peer,

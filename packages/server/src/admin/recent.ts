@@ -36,7 +36,7 @@ export const recentSessions = async (
 ): Promise<AdminAnswer<'recent'>> => {
   const shards = await whole.onShards('latest', [sequencesIn(before, whole.count), limit])
   const all = [...shards].flatMap(([shard, latest]) => ranked(shard, latest)).sort((a, b) => b.rank - a.rank)
-  const next = Array.from({ length: whole.count }, (_, shard) => shards.get(shard)!.rest)
+  const next = Array.from({ length: shards.size }, (_, shard) => shards.get(shard)!.rest)
   for (const { shard, sequence } of all.slice(limit)) next[shard] = Math.max(next[shard]!, sequence + 1)
   const sessions = all.slice(0, limit).map(({ session }) => session)
   return {

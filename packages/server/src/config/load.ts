@@ -18,7 +18,7 @@ import { isThere } from '../files.js'
 import { namesAt, SETTINGS, type Setting } from './catalogue.js'
 import { identityFaults } from './identity-faults.js'
 import { SERVER_OPTIONS, type Settings } from './schema.js'
-import { needTokens, readKeyRing, readLocation, readSecret } from './secrets.js'
+import { type FormerPlace, needTokens, readKeyRing, readLocation, readMovedFrom, readSecret } from './secrets.js'
 import { eventOptions, readArchiveUrl } from './sinks.js'
 import { fromEnvironment, fromFlags, fromYaml, type Source, type SourcedValue } from './sources.js'
 
@@ -29,6 +29,8 @@ export interface Config {
   readonly from: ReadonlyMap<string, string>
   /** The database that the servers of the region share; undefined for a directory. */
   readonly location: string | readonly string[] | undefined
+  /** Set while the region moves. */
+  readonly movedFrom?: FormerPlace | undefined
   /** The secret of the links; undefined without links. */
   readonly secret: string | undefined
   /** A second secret that others may use. */
@@ -134,13 +136,14 @@ export const loadConfig = (input: ConfigInput): Config => {
   const location = attempt(() => readLocation(settings))
   if (location !== undefined && secret === undefined)
     faults.push(`${from.get('location') ?? 'locationFile'} names a database, and secret is not set${SECRET_WAYS}`)
+  const movedFrom = attempt(() => readMovedFrom(settings, from.get('movedFrom')))
   attempt(readKeys)
   attempt(() => eventOptions(settings, from))
   const tokens = attempt(readTokens)
   if (tokens) attempt(() => needTokens(settings, new Tokens(tokens).size))
   for (const check of input.checks?.(settings) ?? []) attempt(check)
   if (faults.length > 0) refuse(faults)
-  return { settings, from, location, secret, acceptedSecret, subjectKey, readTokens, readKeys }
+  return { settings, from, location, movedFrom, secret, acceptedSecret, subjectKey, readTokens, readKeys }
 }
 
 /**
@@ -306,7 +309,15 @@ const contradictions = (settings: Settings, given: Source): string[] => {
     ...shared.map(({ option, what }) => `${where(option)} ${what}${option === 'secret' ? SECRET_WAYS : ''}`),
     ...profileFaults(settings, where),
     ...portFaults({ links, clients, admin, identity, redis, memcached }),
-    ...givenTwice(given, ['location', 'secret', 'acceptedSecret', 'subjectKey', 'tokens', 'encryptionKeys']),
+    ...givenTwice(given, [
+      'location',
+      'movedFrom',
+      'secret',
+      'acceptedSecret',
+      'subjectKey',
+      'tokens',
+      'encryptionKeys',
+    ]),
     ...identityFaults(identity, where),
   ]
 }

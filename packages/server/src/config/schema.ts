@@ -84,10 +84,12 @@ const flag = (about: string) => option(FLAG_RULE, false, about)
 /** The databases of a `location`, which are separated by spaces or lines. */
 export const databasesIn = (text: string): readonly string[] => text.split(/\s+/).filter((each) => each !== '')
 
+export const isDatabase = (text: string): boolean => /^[a-z][a-z0-9+.-]*:\/\/./i.test(text)
+
 const DATABASES: OptionRule<string, string> = secretOption(
   textRule(
     'an address such as postgres://user:password@db.example.net/sojourn, or several separated by spaces',
-    (text) => databasesIn(text).length > 0 && databasesIn(text).every((each) => /^[a-z][a-z0-9+.-]*:\/\/./i.test(each)),
+    (text) => databasesIn(text).length > 0 && databasesIn(text).every(isDatabase),
   ),
 )
 
@@ -124,6 +126,11 @@ export const SERVER_OPTIONS = {
     FILE_RULE,
     'A file with the `location`. Its user and password are read again for each connection',
   ),
+  movedFrom: optional(
+    textRule('the path of a directory, or the address of a database'),
+    'The former `data` or `location`, from which the region moves while it serves. Remove it when the move is done',
+  ),
+  movedFromFile: optional(FILE_RULE, 'A file with the `movedFrom`, for an address with a password'),
   shards: REGION_OPTIONS.shards,
   processes: REGION_OPTIONS.processes,
   peers: {

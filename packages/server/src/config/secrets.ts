@@ -1,11 +1,11 @@
 /** Loads secrets from settings or from the files that they name. */
-import { SojournError } from '@sojourn/core/internal'
+import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { MIN_SECRET_CHARS } from '@sojourn/replica/options'
 import type { KeyRing } from '@sojourn/store/keys'
 import { exposureOf, OTHERS } from '../files.js'
 import { parseKeys } from '../key-list.js'
-import { databasesIn, type Settings } from './schema.js'
+import { databasesIn, isDatabase, type Settings } from './schema.js'
 
 type KeySettings = Pick<Settings, 'encryptionKeys' | 'encryptionKeysFile' | 'encryptionActive'>
 
@@ -70,6 +70,26 @@ export const readLocation = ({
   if (databases.length === 0)
     throw new SojournError('INVALID_OPTION', 'locationFile is empty', { option: 'locationFile' })
   return databases.length === 1 ? databases[0]! : databases
+}
+
+/** Has one of the two. */
+export interface FormerPlace {
+  readonly data?: string
+  readonly location?: string | readonly string[] | undefined
+}
+
+/** @param source the flag, file or variable that has `movedFrom` */
+export const readMovedFrom = (
+  { movedFrom, movedFromFile }: Pick<Settings, 'movedFrom' | 'movedFromFile'>,
+  source: string | undefined,
+): FormerPlace | undefined => {
+  const text = movedFromFile === undefined ? movedFrom : readText(movedFromFile, 'movedFromFile').trim()
+  if (text === undefined) return undefined
+  if (text === '') refuseOption('movedFromFile', 'is empty')
+  if (!isDatabase(text)) return { data: text }
+  if (movedFrom !== undefined && source !== 'SOJOURN_MOVED_FROM' && /:[^/@]*@|password=/i.test(text))
+    refuseOption('movedFrom', `has a password in ${source}. Give it as SOJOURN_MOVED_FROM, or in a movedFromFile`)
+  return { location: readLocation({ location: text, locationFile: undefined }) }
 }
 
 export const needTokens = ({ clients, identity, redis, memcached }: Settings, tokens: number): void => {

@@ -18,6 +18,8 @@ export interface MembersOptions {
   readonly adminPeers: { readonly [region: string]: string }
   /** The file for added and removed regions; undefined if they are not stored. */
   readonly file: string | undefined
+  /** That of the data directory from which the region moves. */
+  readonly formerFile?: string | undefined
   /** Called after a region was added or removed, here or elsewhere. */
   readonly changed: (entries: readonly MemberEntry[]) => void
 }
@@ -34,9 +36,11 @@ export class Members {
   /** @throws STORE_CORRUPT, STORE_FAILED */
   constructor(options: MembersOptions) {
     this.#options = options
-    const { file } = options
-    const text = file === undefined ? undefined : readIfThere(file)
-    this.#entries = new Map((text === undefined ? [] : parseFile(text, file!)).map((entry) => [entry.region, entry]))
+    const { file, formerFile } = options
+    const former = entriesIn(formerFile)
+    const own = new Map(entriesIn(file).map((entry) => [entry.region, entry]))
+    this.#entries = joinEntries(own, former) ?? own
+    if (this.#entries !== own) this.#save()
   }
 
   /** The initial peers of the replica. */
@@ -141,12 +145,14 @@ export class Members {
   }
 }
 
-const parseFile = (text: string, file: string): readonly MemberEntry[] => {
+const entriesIn = (file: string | undefined): readonly MemberEntry[] => {
+  const text = file === undefined ? undefined : readIfThere(file)
+  if (text === undefined) return []
   const { format, regions } = (jsonIn(text) ?? {}) as { format?: unknown; regions?: unknown }
   if (format !== 1)
     throw new SojournError(
       'STORE_CORRUPT',
       `${file} is damaged. Without it, the server uses the regions of the settings`,
     )
-  return parseEntries(regions, 'STORE_CORRUPT', file)
+  return parseEntries(regions, 'STORE_CORRUPT', file!)
 }

@@ -9,6 +9,7 @@ import type { Config } from '../config/load.js'
 import type { Logger } from '../log.js'
 import type { LogThrottle } from '../log-throttle.js'
 import type { Part } from '../part.js'
+import { placesIn } from '../places.js'
 import { Gossip } from './gossip.js'
 import { Members } from './members.js'
 
@@ -42,12 +43,14 @@ export class Regions implements Part {
   /** @throws STORE_CORRUPT, STORE_FAILED */
   constructor(options: RegionsOptions) {
     const { region, peers, admin } = options.config.settings
+    const formerData = options.config.movedFrom?.data
     this.#options = options
     this.members = new Members({
       own: region,
       peers,
       adminPeers: admin.peers,
       file: options.file,
+      formerFile: formerData && placesIn(formerData).members,
       changed: (entries) => this.#changed(entries),
     })
   }

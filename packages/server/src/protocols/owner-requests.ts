@@ -8,7 +8,10 @@ const MAX_BATCH_BYTES = 3_000
 
 interface Batch {
   readonly requests: OwnerRequest[]
-  readonly answers: Promise<readonly unknown[]>
+  /** The number of shards by which the requests were sorted. */
+  readonly count: number
+  /** Undefined if the region was split meanwhile. */
+  readonly answers: Promise<readonly unknown[] | undefined>
   /** 0 once it is sent. */
   freeBytes: number
 }
@@ -19,23 +22,32 @@ export const askOwners = ({ whole }: OpenedRegion): AskOwner => {
   const begin = (shard: number): Batch => {
     const send = async () => {
       batch.freeBytes = 0
-      return (await whole.onShards('keyspace', [batch.requests], [shard])).get(shard)!
+      if (batch.count !== whole.count) return undefined
+      try {
+        return (await whole.onShards('keyspace', [batch.requests], [shard])).get(shard)!
+      } catch (error) {
+        if (batch.count === whole.count) throw error
+        return undefined
+      }
     }
     const batch: Batch = {
       requests: [],
+      count: whole.count,
       freeBytes: MAX_BATCH_BYTES,
       answers: Promise.allSettled([last.get(shard)?.answers]).then(send),
     }
     last.set(shard, batch)
     return batch
   }
-  return async (request) => {
+  const ask: AskOwner = async (request) => {
     const shard = shardOf(request.handle, whole.count)
     const bytes = Buffer.byteLength(JSON.stringify(request))
     const open = last.get(shard)
-    const batch = open && open.freeBytes >= bytes ? open : begin(shard)
+    const batch = open?.count === whole.count && open.freeBytes >= bytes ? open : begin(shard)
     batch.freeBytes -= bytes
     const index = batch.requests.push(request) - 1
-    return (await batch.answers)[index] as never
+    const answers = await batch.answers
+    return answers ? (answers[index] as never) : ask(request)
   }
+  return ask
 }

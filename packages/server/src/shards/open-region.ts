@@ -13,6 +13,7 @@ import { Meter, type ProcessState, WholeRegion } from '@sojourn/region/admin'
 import type { Config } from '../config/load.js'
 import { readLocation } from '../config/secrets.js'
 import type { Logger } from '../log.js'
+import { placesIn } from '../places.js'
 import { loggedEngine } from '../replica-log.js'
 import { replicaOptions } from '../replica-options.js'
 import { SERVER_SHARD_CALLS, type ServerCalls, type ServerRegion } from './server-calls.js'
@@ -59,10 +60,12 @@ export const openServedRegion = async ({
 }: OpenRegionOptions): Promise<OpenedRegion> => {
   let whole: ServerRegion | undefined
   const { shards, processes } = config.settings
+  const { data, location: movedFrom = data && placesIn(data).store } = config.movedFrom ?? {}
   const region = await hostRegion(
     {
       ...replicaOptions(config),
       location,
+      ...(movedFrom !== undefined && { movedFrom }),
       ...(shards !== undefined && { shards }),
       processes,
       peers,
@@ -74,6 +77,7 @@ export const openServedRegion = async ({
       tls,
       notice: (text) => log.info({}, text),
       awaitsRestored: true,
+      reportsMoves: true,
       leaving,
       changed,
       answer(request) {

@@ -64,8 +64,6 @@ class DatabaseStorage implements SharedStorage {
       return { owner: tables.region, count: tables.shards.length }
     })
     if (found.owner !== region) throw new SojournError('STORE_FOREIGN', `${location} belongs to region ${found.owner}`)
-    if (shards !== undefined && shards !== found.count)
-      throw new SojournError('INVALID_OPTION', `shards is ${shards}, and ${location} has ${found.count}`)
     this.#shards = found.count
   }
 

@@ -10,9 +10,10 @@ import { notesBy } from './tables.js'
 export class Directory {
   readonly disks: readonly Disk[]
   region: string | undefined
-  readonly members = new Map<Host, Member>()
+  /** A process that moves the region may be connected several times. */
+  readonly members = new Map<Member, Host>()
   readonly notes = new Map<string, string>()
-  readonly owners: (Host | undefined)[]
+  readonly owners: (Member | undefined)[]
   /** The id of the process that has opened each shard, until it closes it. */
   readonly named = new Map<number, string>()
   readonly marks = new MarkDisk()
@@ -25,11 +26,8 @@ export class Directory {
 
   /** Releases the locks of a process that has ended. */
   ended(host: Host): void {
-    this.members.delete(host)
-    for (const [shard, disk] of this.disks.entries()) {
-      disk.crashed(host)
-      if (this.owners[shard] === host) this.owners[shard] = undefined
-    }
+    for (const [member, its] of this.members) if (its === host) this.members.delete(member)
+    for (const disk of this.disks) disk.crashed(host)
   }
 }
 
@@ -45,25 +43,24 @@ export interface DirectoryEngineOptions {
 }
 
 export const directoryEngine = (options: DirectoryEngineOptions): SharedEngine => ({
-  async connect(location, { region, shards, member }) {
+  async connect(location, { region, member }) {
     const { directory, host } = options
     directory.region ??= region
-    const count = directory.disks.length
     if (directory.region !== region)
       throw new SojournError('STORE_FOREIGN', `${location} belongs to region ${directory.region}`)
-    if (shards !== undefined && shards !== count)
-      throw new SojournError('INVALID_OPTION', `shards is ${shards}, and ${location} has ${count}`)
-    directory.members.set(host, member)
-    return new DirectoryStorage(location, options)
+    directory.members.set(member, host)
+    return new DirectoryStorage(location, member, options)
   },
 })
 
 class DirectoryStorage implements SharedStorage {
   readonly leaseMs = undefined
   readonly #location: string
+  readonly #member: Member
   readonly #options: DirectoryEngineOptions
 
-  constructor(location: string, options: DirectoryEngineOptions) {
+  constructor(location: string, member: Member, options: DirectoryEngineOptions) {
+    this.#member = member
     this.#location = location
     this.#options = options
   }
@@ -85,8 +82,8 @@ class DirectoryStorage implements SharedStorage {
   async renew() {
     const { members, owners } = this.#options.directory
     return {
-      members: [...members.values()].sort((a, b) => (a.id < b.id ? -1 : 1)),
-      owners: owners.map((host) => host && members.get(host)),
+      members: [...members.keys()].sort((a, b) => (a.id < b.id ? -1 : 1)),
+      owners: owners.map((member) => (member && members.has(member) ? member : undefined)),
     }
   }
 
@@ -94,11 +91,11 @@ class DirectoryStorage implements SharedStorage {
     const { directory, host, opened } = this.#options
     try {
       const storage = await directory.disks[shard]!.engine(host).open(`${this.#location}/${shard}`)
-      directory.owners[shard] = host
+      directory.owners[shard] = this.#member
       const formerOwner = directory.named.get(shard)
-      directory.named.set(shard, directory.members.get(host)?.id ?? '')
+      directory.named.set(shard, this.#member.id)
       const closed = () => {
-        if (directory.owners[shard] !== host) return
+        if (directory.owners[shard] !== this.#member) return
         directory.owners[shard] = undefined
         directory.named.delete(shard)
       }
@@ -110,7 +107,7 @@ class DirectoryStorage implements SharedStorage {
   }
 
   async close(): Promise<void> {
-    this.#options.directory.members.delete(this.#options.host)
+    this.#options.directory.members.delete(this.#member)
   }
 }
 

@@ -73,4 +73,5 @@ export const notesBy = (
 ): NonNullable<SharedStorage['notes']> => ({
   read: (name) => use((notes) => notes.get(name)),
   write: (name, text) => use((notes) => void (text === undefined ? notes.delete(name) : notes.set(name, text))),
+  claim: (name, text) => use((notes) => notes.get(name) ?? notes.set(name, text).get(name)!),
 })

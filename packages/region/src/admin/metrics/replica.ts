@@ -51,6 +51,15 @@ export const readHoldings = (instruments: Instruments, replica: OwnShards): void
     () => status().format?.current,
     'min',
   )
+  instruments.gauge(
+    'sojourn_move_progress',
+    'The share of the records that a move or split has copied, by its state. No series without one',
+    (set) => {
+      const { state, copied = 0, total = 0 } = replica.move ?? {}
+      if (state) set({ state }, total > 0 ? copied / total : Number(state !== 'waiting' && state !== 'copying'))
+    },
+    'max',
+  )
   instruments.gauge('sojourn_tombstones', 'Tombstones of ended sessions', () => status().tombstones)
   instruments.gauge(
     'sojourn_cutoffs',

@@ -1,0 +1,154 @@
+/** Finds the place in which a region is now, by the notes of its earlier places. */
+import { isSojournError, refuseOption, type SharedStorage, SojournError, Task, warnOnce } from '@sojourn/core/internal'
+import type { RegionSettings } from '../options.js'
+import { aboutMovedFrom, type Place } from '../place.js'
+import { withMarks } from '../shards/setting-marks.js'
+import { RENEWALS } from '../shards/shards.js'
+import { type Arrival, type MoveNotes, movedAway, noteArrived, randomId, readMoveNotes } from './move-notes.js'
+
+/** Where a process joins the region. */
+export interface Whereabouts {
+  readonly place: Place
+  /** Set if the region has come here by a move. */
+  readonly arrival?: Arrival | undefined
+  /** The option `location`, while the region is still at `movedFrom`. */
+  readonly target?: Place | undefined
+  /** True if an earlier place may still have sessions. */
+  readonly mustErase?: boolean | undefined
+}
+
+/** A place on the way of a region. */
+export interface Stop extends MoveNotes {
+  readonly place: Place
+}
+
+/** Nothing listens there. */
+const NO_ADDRESS = 'ws://127.0.0.1:0'
+
+/** Renews the leases of a storage that runs no shards, until the task is closed. A lost one shows at the next write. */
+export const keepLeases = (storage: SharedStorage, task: Task): void => {
+  const renew = () => task.isBusy || void task.track(storage.renew().catch(() => {}))
+  if (storage.leaseMs !== undefined) task.every(storage.leaseMs / RENEWALS, renew)
+}
+
+/**
+ * Uses a place without being one of its processes. To those, this one is a command, and a sign that the region moves.
+ * @param shards the number if the place is created
+ */
+export const visit = async <T>(
+  settings: RegionSettings,
+  place: Place,
+  use: (storage: SharedStorage, keepLeases: () => void) => Promise<T>,
+  shards?: number,
+): Promise<T> => {
+  const { clock, random, maxFormat } = settings
+  const visitor = { id: randomId(random), address: NO_ADDRESS }
+  const member = withMarks(visitor, { role: 'command' }, maxFormat, { shards: 0, isLeaving: true })
+  const { location, engine, currentLocation } = place
+  const storage = await engine.connect(String(location), { ...settings, member, shards, currentLocation })
+  const renewing = new Task(clock)
+  try {
+    return await use(storage, () => keepLeases(storage, renewing))
+  } finally {
+    await renewing.close()
+    await storage.close()
+  }
+}
+
+/** A location, and the places of its splits. @throws STORE_CORRUPT if one is missing; STORE_FAILED, STORE_FOREIGN */
+export const stopsIn = async (settings: RegionSettings, root: Place): Promise<Stop[]> => {
+  const stops: Stop[] = [{ place: root, ...(await visit(settings, root, readMoveNotes)) }]
+  for (let { departure } = stops[0]!; departure?.isSplit; { departure } = stops.at(-1)!) {
+    const place = root.split?.(departure.shards)
+    const notes = place && (await place.exists()) ? await arrive(settings, place, departure) : undefined
+    if (notes === undefined || stops.some(({ id }) => id === notes.id))
+      throw new SojournError(
+        'STORE_CORRUPT',
+        `the region in ${root.placeName} was split into ${departure.shards} shards, whose files or tables are missing`,
+      )
+    stops.push({ place: place!, ...notes })
+  }
+  return stops
+}
+
+/** Notes a decided move in the new place, if a crash has kept it from there. Undefined if that is another place. */
+const arrive = (settings: RegionSettings, place: Place, departure: NonNullable<MoveNotes['departure']>) =>
+  visit(settings, place, async (storage): Promise<MoveNotes | undefined> => {
+    const notes = await readMoveNotes(storage)
+    if (notes.arrival?.id !== departure.to) return undefined
+    if (notes.arrived === undefined) await noteArrived(storage, departure)
+    return { ...notes, arrived: departure }
+  })
+
+/** @throws STORE_MOVED if the region has left the location */
+const lastOf = (stops: readonly Stop[], knowsOrigin: boolean): Whereabouts => {
+  const { place, arrival, departure } = stops.at(-1)!
+  if (departure) throw movedAway(departure)
+  const mustErase = stops.some((stop, at) => stop.arrived && !stop.isCleared && (at > 0 || knowsOrigin))
+  return { place, arrival, mustErase }
+}
+
+/** @throws STORE_MOVED, INVALID_OPTION, and the errors of the storage */
+export const locate = async (settings: RegionSettings): Promise<Whereabouts> => {
+  const { place, movedFrom } = settings
+  if (movedFrom) return locateMoving(settings, movedFrom)
+  const stops = await stopsIn(settings, place)
+  if (stops[0]!.arrival && !stops[0]!.arrived)
+    throw new SojournError(
+      'STORE_MOVED',
+      `a region is being moved to ${place.placeName}, and has not arrived yet. Set movedFrom to its present location. If the move was given up, delete what is here`,
+    )
+  return lastOf(stops, false)
+}
+
+const locateMoving = async (settings: RegionSettings, movedFrom: () => Promise<Place>): Promise<Whereabouts> => {
+  const { place: target } = settings
+  let there: Stop[] | undefined
+  let away: unknown
+  try {
+    if (await target.exists()) there = await stopsIn(settings, target)
+  } catch (error) {
+    if (!isSojournError(error, 'STORE_FAILED')) throw error
+    away = error
+  }
+  // The old place is not needed, and may be gone.
+  if (there && (there[0]!.arrived || there.at(-1)!.departure)) return lastOf(there, true)
+  const origin = await movedFrom()
+  if (!(await origin.exists().catch(aboutMovedFrom))) throw away ?? noRegionIn(origin, there?.[0])
+  const stops = await stopsIn(settings, origin)
+  const { departure, isLeaving } = stops.at(-1)!
+  // A region that is moving goes on in the old place while the new one is away.
+  if (away && (departure || !isLeaving)) throw away
+  if (departure === undefined) return { ...lastOf(stops, false), target }
+  if (!(await target.exists()) || !(await arrive(settings, target, departure)))
+    refuseOption('movedFrom', `the region has left it for ${departure.placeName}, which is not this location`)
+  return lastOf(await stopsIn(settings, target), true)
+}
+
+/** Reports a `movedFrom` that has no effect, although a region is there. One that cannot be reached is fine. */
+export const checkOrigin = async (settings: RegionSettings, failed: (error: unknown) => void): Promise<void> => {
+  try {
+    const origin = await settings.movedFrom!()
+    if (!(await origin.exists())) return
+    const [stops, [root]] = [await stopsIn(settings, origin), await stopsIn(settings, settings.place)]
+    const { id, departure } = stops.at(-1)!
+    if (departure || stops.some((stop) => stop.id === root!.id) || id === root!.arrival?.from) return
+    const text = `movedFrom: is ignored, because location has a region already. That in ${origin.placeName} is another one`
+    failed(new SojournError('INVALID_OPTION', text, { option: 'movedFrom' }))
+    warnOnce('SOJOURN_MOVED_FROM', text)
+  } catch {
+    // It may have been deleted.
+  }
+}
+
+const noRegionIn = ({ placeName }: Place, target: Stop | undefined): SojournError =>
+  target?.arrival
+    ? new SojournError(
+        'STORE_MOVED',
+        `the region is still moving, and ${placeName} is not its old place. Start processes on other machines when the move is done`,
+      )
+    : new SojournError(
+        'INVALID_OPTION',
+        `movedFrom: there is no region in ${placeName}. Give the former location, or remove the option to open location as it is`,
+        { option: 'movedFrom' },
+      )

@@ -1,0 +1,120 @@
+/** The notes by which places lead to each other, and by which a move is decided. Each is written once (ADR 52). */
+import { type Random, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
+import { jsonIn } from '@sojourn/net'
+
+type Noted = Pick<SharedStorage, 'notes'>
+
+/** In the old place: the decision to move. */
+export interface Departure {
+  readonly attempt: string
+  /** The id of the new place, and its name for people. */
+  readonly to: string
+  readonly placeName: string
+  readonly shards: number
+  /** True if the new place is inside the same location. */
+  readonly isSplit: boolean
+}
+
+/** In the new place, before anything is copied to it. */
+export interface Arrival {
+  readonly id: string
+  /** The id of the old place. */
+  readonly from: string
+  /** How often the region will have moved. */
+  readonly moves: number
+}
+
+const NOTE = {
+  /** A random name, by which a place is recognised however its location is spelt. */
+  id: 'id',
+  /** In the old place: a new one was reached once, so it may be away for a while now. */
+  leaving: 'leaving',
+  departure: 'moved',
+  arrival: 'arrival',
+  /** In the new place: the departure. It precedes the first call there. */
+  arrived: 'arrived',
+  /** In the new place: the old one has no sessions any more. */
+  cleared: 'cleared',
+} as const
+
+const STAYED = 'stayed'
+const outcomeNote = (attempt: string): string => `outcome-${attempt}`
+
+export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
+
+/** @throws INVALID_OPTION if the engine cannot decide a move; STORE_FAILED */
+export const claim = async ({ notes }: Noted, name: string, text = ''): Promise<string> =>
+  notes?.claim ? notes.claim(name, text) : refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
+
+export const hasNote = async ({ notes }: Noted, name: string): Promise<boolean> =>
+  (await notes?.read(name)) !== undefined
+
+/** @throws STORE_CORRUPT */
+const parsed = <T>(text: string | undefined, field: keyof T): T | undefined => {
+  if (text === undefined) return undefined
+  const value = jsonIn(text) as T | undefined
+  if (typeof value?.[field] !== 'string') throw new SojournError('STORE_CORRUPT', 'the note of a move is damaged')
+  return value
+}
+
+export const readDeparture = async ({ notes }: Noted): Promise<Departure | undefined> =>
+  parsed<Departure>(await notes?.read(NOTE.departure), 'to')
+
+export const readArrival = async ({ notes }: Noted): Promise<Arrival | undefined> =>
+  parsed<Arrival>(await notes?.read(NOTE.arrival), 'id')
+
+/** All that a place says about moves. */
+export interface MoveNotes {
+  readonly id: string | undefined
+  readonly isLeaving: boolean
+  readonly departure: Departure | undefined
+  readonly arrival: Arrival | undefined
+  /** The departure that led here, once it is decided. */
+  readonly arrived: Departure | undefined
+  readonly isCleared: boolean
+}
+
+export const readMoveNotes = async (storage: Noted): Promise<MoveNotes> => {
+  const [id, isLeaving, departure, arrival, arrived, isCleared] = await Promise.all([
+    storage.notes?.read(NOTE.id),
+    hasNote(storage, NOTE.leaving),
+    readDeparture(storage),
+    readArrival(storage),
+    storage.notes?.read(NOTE.arrived),
+    hasNote(storage, NOTE.cleared),
+  ])
+  return { id, isLeaving, departure, arrival, arrived: parsed<Departure>(arrived, 'to'), isCleared }
+}
+
+export const claimId = (storage: Noted, random: Random): Promise<string> => claim(storage, NOTE.id, randomId(random))
+
+export const claimArrival = async (storage: Noted, arrival: Arrival): Promise<Arrival> =>
+  parsed<Arrival>(await claim(storage, NOTE.arrival, JSON.stringify(arrival)), 'id')!
+
+export const noteLeaving = (storage: Noted) => claim(storage, NOTE.leaving)
+export const noteCleared = (storage: Noted) => claim(storage, NOTE.cleared)
+export const noteDeparture = (storage: Noted, moved: Departure) => claim(storage, NOTE.departure, JSON.stringify(moved))
+export const noteArrived = (storage: Noted, moved: Departure) => claim(storage, NOTE.arrived, JSON.stringify(moved))
+
+const outcomeIn = (text: string | undefined): Departure | undefined =>
+  text === STAYED ? undefined : parsed<Departure>(text, 'to')
+
+/**
+ * The point of commitment: proposes an outcome for an attempt, and returns the one that counts.
+ * @param proposal undefined to stay
+ */
+export const decide = async (storage: Noted, attempt: string, proposal?: Departure): Promise<Departure | undefined> =>
+  outcomeIn(await claim(storage, outcomeNote(attempt), proposal ? JSON.stringify(proposal) : STAYED))
+
+/** True if the region has left this very storage, and not a copy of it, in that attempt. */
+export const hasLeftBy = async ({ notes }: Noted, { attempt }: Departure): Promise<boolean> =>
+  outcomeIn(await notes?.read(outcomeNote(attempt))) !== undefined
+
+/** The error for a process that cannot follow. */
+export const movedAway = ({ placeName, shards, isSplit }: Departure): SojournError =>
+  new SojournError(
+    'STORE_MOVED',
+    isSplit
+      ? `the region was split into ${shards} shards`
+      : `the region has moved to ${placeName}, and cannot be opened here. Give that as location. To move it back, delete what is here, and give that as movedFrom`,
+  )

@@ -1,0 +1,307 @@
+/**
+ * A process's part in moving the region away from its present place (ADR 52).
+ *
+ * While nobody wants to move, nothing runs here. Otherwise a step runs twice a second: it looks for the note of a
+ * departure, joins the target, lets the copies begin, and coordinates if this process runs shard 0.
+ */
+import { isSojournError, type Member, refuseOption, SojournError, sleep, Task } from '@sojourn/core/internal'
+import { jsonIn } from '@sojourn/net'
+import type { MoveStatus } from '@sojourn/wire'
+import type { Membership } from '../membership.js'
+import type { RegionSettings } from '../options.js'
+import type { OwnShard } from '../shards/own-shard.js'
+import type { Reserved } from '../shards/shard-state.js'
+import { Attempt } from './attempt.js'
+import { Coordinator, type MoveRequest, type Report, type Summary } from './coordinator.js'
+import { Copies, closeAll, pauseAfter, textOf } from './copies.js'
+import { replaceSplitCopies } from './erase.js'
+import { type Departure, movedAway, noteArrived, noteDeparture, readDeparture, readMoveNotes } from './move-notes.js'
+import { Target, type TargetOptions, type Wish } from './target.js'
+import { wishesIn } from './wishes.js'
+
+const STEP_MS = 500
+/** The pause while the new place does not answer, and calls wait for it. Milliseconds. */
+const RETRY_MS = 100
+/** How often shards are checked for copies that were given up. Milliseconds. */
+const SWEEP_MS = 60_000
+
+export interface MoveOptions extends TargetOptions {
+  readonly isCommand: boolean
+  readonly encryption: () => RegionSettings['replica']['encryption']
+  /** See `RegionHost`. */
+  readonly leaving: () => void
+  /** The status may have changed. */
+  readonly changed: () => void
+  /** The region has moved. @param next an error if this process cannot follow */
+  readonly switched: (next: Membership | SojournError, reserved: Map<number, Reserved>) => void
+  readonly failed: (error: unknown) => void
+}
+
+/** Undefined if the options describe the present place. @throws INVALID_OPTION */
+const wishOf = ({ settings, from, isCommand }: MoveOptions): Wish | undefined => {
+  const { place, target } = from.where
+  const { count } = from.shards
+  const shards = Math.max(count, settings.shards ?? count)
+  // A region in memory, or in an engine of the application, has one shard.
+  if (isCommand || place.sockets === undefined) return undefined
+  if (target) return { place: target, shards, isSplit: false }
+  if (shards === count) return undefined
+  if (place.split) return { place: place.split(shards), shards, isSplit: true }
+  return refuseOption('shards', `is ${shards}, but the region has ${count}, and its engine cannot split it in place`)
+}
+
+export class Move {
+  readonly #options: MoveOptions
+  readonly #wish: Wish | undefined
+  readonly #task: Task
+  readonly #sweep: Task
+  readonly #swept = new WeakSet<OwnShard>()
+  readonly #coordinator: Coordinator
+  #target: Target | undefined
+  #copies: Copies | undefined
+  #attempt: Attempt | undefined
+  /** The last attempts to join the target, which failed. */
+  #failure: { readonly count: number; readonly text: string; readonly until: number } | undefined
+  /** As the coordinator has last reported it. */
+  #summary: Summary | undefined
+  #following: Promise<void> | undefined
+  #isStarted = false
+  #isPoked = false
+  #isBehind = false
+
+  /** @throws INVALID_OPTION */
+  constructor(options: MoveOptions) {
+    const { settings, from, failed } = options
+    this.#options = options
+    this.#wish = wishOf(options)
+    this.#task = new Task(settings.clock)
+    this.#sweep = new Task(settings.clock)
+    this.#coordinator = new Coordinator({
+      ...{ settings, shards: from.shards, failed },
+      ask: (process, request) => this.#ask(process, request),
+      disagreements: () => this.#wishes.disagreements,
+      processes: () => this.#wishes,
+    })
+  }
+
+  get #wishes() {
+    const { guests, shards } = this.#options.from
+    return wishesIn(guests.members, shards.count)
+  }
+
+  /** True if this process wants more shards. */
+  get isSplitting(): boolean {
+    return this.#wish !== undefined && this.#wish.shards > this.#options.from.shards.count
+  }
+
+  /** Undefined while no process wants to move. */
+  get status(): MoveStatus | undefined {
+    const wishes = this.#wishes
+    const shards = this.#wish?.shards ?? wishes.shards
+    if (shards === undefined) return undefined
+    const to = this.#wish && !this.#wish.isSplit ? this.#wish.place.placeName : undefined
+    const { state = 'copying', copied = 0, total = 0, reasons = [] } = this.#summary ?? {}
+    const own = [...wishes.disagreements, ...(this.#failure ? [this.#failure.text] : [])]
+    if (own.length > 0) return { state: 'waiting', shards, to, copied, total, reasons: own }
+    return { state: this.#following ? 'switching' : state, shards, to, copied, total, reasons }
+  }
+
+  /** Joins the target, so that a wrong one stops the first process that has it. @throws INVALID_OPTION, and the errors of the storage */
+  async prepare(): Promise<void> {
+    if (this.#wish === undefined) return
+    const { isLeaving } = await readMoveNotes(this.#options.from.shards.storage)
+    try {
+      await this.#join(this.#wish)
+    } catch (error) {
+      // Once a move has begun, the region goes on without its target.
+      if (!isLeaving || !isSojournError(error, 'STORE_FAILED')) throw error
+      this.#fail(error)
+    }
+  }
+
+  async #join(wish: Wish): Promise<void> {
+    const { settings, from, encryption, failed } = this.#options
+    const target = await Target.join(this.#options, wish)
+    const beginning = (own: OwnShard) => this.#replaceCopies(own)
+    this.#target = target
+    this.#failure = undefined
+    this.#copies = new Copies({
+      ...{ settings, shards: from.shards, target, encryption, beginning, failed },
+      changed: () => this.poke(),
+    })
+  }
+
+  #fail(error: unknown): void {
+    const count = (this.#failure?.count ?? 0) + 1
+    const text = textOf(error)
+    if (text !== this.#failure?.text) this.#options.failed(error)
+    this.#failure = { count, text, until: this.#options.settings.clock.monotonic() + pauseAfter(count) }
+  }
+
+  start(): void {
+    const { from, isCommand } = this.#options
+    this.#isStarted = true
+    if (from.where.place.split && !isCommand && this.#wish === undefined)
+      this.#sweep.every(SWEEP_MS, () => this.#sweep.isBusy || void this.#sweep.track(this.#sweepCopies()))
+    this.rosterChanged()
+  }
+
+  rosterChanged(): void {
+    if (!this.#task.timer && !this.#task.isBusy && (this.#wish || this.#wishes.isAnyoneMoving)) this.poke()
+  }
+
+  /** Makes the next step soon. */
+  poke(): void {
+    if (!this.#isStarted) return
+    if (this.#task.isBusy) this.#isPoked = true
+    else this.#task.after(0, () => this.#run())
+  }
+
+  /** A linked region has so many shards. If it has been split, this one must follow. */
+  met(shards: number): void {
+    if (this.#isBehind || shards !== this.#wish?.shards) return
+    this.#isBehind = true
+    this.poke()
+  }
+
+  async #run(): Promise<void> {
+    this.#isPoked = false
+    // The membership reports a storage that does not answer.
+    await this.#task.track(this.#step()).catch(() => {})
+    this.#options.changed()
+    if (this.#following === undefined && (this.#wish || this.#wishes.isAnyoneMoving))
+      this.#task.after(this.#isPoked ? 0 : STEP_MS, () => this.#run())
+  }
+
+  async #step(): Promise<void> {
+    const { settings, from } = this.#options
+    const departure = await readDeparture(from.shards.storage)
+    if (departure) return this.left(departure)
+    if (this.#wish === undefined || this.#task.isClosed || this.#following) return
+    if (this.#target === undefined && settings.clock.monotonic() >= (this.#failure?.until ?? 0))
+      await this.#join(this.#wish).catch((error: unknown) => this.#fail(error))
+    if (this.#target === undefined) return
+    const mayBegin = this.#wishes.disagreements.length === 0
+    if (mayBegin && !this.#copies!.mayBegin) this.#copies!.wake()
+    this.#copies!.mayBegin = mayBegin
+    const first = from.shards.own(0)
+    if (!first?.isOpen || this.#task.isClosed) return
+    await this.#coordinator.step(first, this.#target)
+    this.#summary = this.#coordinator.summary
+  }
+
+  async #ask(process: Member, request: MoveRequest): Promise<unknown> {
+    const { shards, processes } = this.#options.from
+    if (process.id === shards.member.id) return this.answer(request)
+    for await (const part of processes.ask(process, request)) return jsonIn(Buffer.from(part).toString())
+    return undefined
+  }
+
+  /** Answers the coordinator. */
+  async answer(request: MoveRequest): Promise<unknown> {
+    if (request.move === 'seal') return this.#seal(request.attempt)
+    if (request.move === 'decided') {
+      if (request.departure) this.left(request.departure)
+      else if (this.#attempt?.id === request.attempt) await this.#attempt.stay()
+      return null
+    }
+    this.#summary = request.summary
+    const failure = this.#failure?.text ?? this.#copies?.failure
+    const shards = this.#copies?.progress ?? []
+    return { target: this.#target?.id, shards, failure, isBehind: this.#isBehind } satisfies Report
+  }
+
+  #seal(id: string): Promise<number[]> {
+    const { settings, from, leaving } = this.#options
+    const [target, copies] = [this.#target, this.#copies]
+    const isFree = this.#attempt?.isOver !== false && !this.#task.isClosed && this.#following === undefined
+    if (!target || !copies || !isFree) throw new SojournError('UNAVAILABLE', 'a process is not ready for the switch')
+    const left = (departure: Departure) => this.left(departure)
+    this.#attempt = new Attempt({ id, settings, shards: from.shards, target, copies, leaving, left })
+    return this.#attempt.sealed
+  }
+
+  /** The region has moved. This process follows it, if it can. */
+  left(departure: Departure): void {
+    if (this.#isStarted) this.#following ??= this.#follow(departure, this.#attempt?.leave(departure) ?? new Map())
+  }
+
+  async #follow(departure: Departure, reserved: Map<number, Reserved>): Promise<void> {
+    const { settings, from, switched } = this.#options
+    // Whoever misses this note finds the decision in the marks of the shards.
+    noteDeparture(from.shards.storage, departure).catch(() => {})
+    // A step may be joining the target.
+    if (this.#target === undefined) await this.#task.idle()
+    for (;;)
+      try {
+        const target = await this.#targetOf(departure)
+        await noteArrived(target.storage, departure)
+        this.#target = undefined
+        void target.stop()
+        return switched(target.membership, reserved)
+      } catch (error) {
+        if (!isSojournError(error, 'STORE_FAILED') || this.#task.isClosed) {
+          await closeAll(new Map([...reserved].map(([shard, { opening }]) => [shard, opening])))
+          return switched(movedAway(departure), new Map())
+        }
+        this.#fail(error)
+        await sleep(settings.clock, RETRY_MS)
+      }
+  }
+
+  /** @throws STORE_MOVED if this process does not know the new place */
+  async #targetOf(departure: Departure): Promise<Target> {
+    const { to, shards, isSplit } = departure
+    if (this.#target?.id === to) return this.#target
+    await this.#leaveTarget()
+    const { where } = this.#options.from
+    const place = isSplit ? where.place.split?.(shards) : where.target
+    if (place && (await place.exists()))
+      this.#target = await Target.join(this.#options, { place, shards, isSplit }, isSplit ? where.target : undefined)
+    if (this.#target?.id !== to) throw movedAway(departure)
+    return this.#target
+  }
+
+  async #leaveTarget(): Promise<void> {
+    const target = this.#target
+    this.#target = undefined
+    await this.#copies?.close()
+    await target?.stop()
+    await target?.membership.close()
+  }
+
+  /** Begins the copies again, so that they need none of the former keys. */
+  async restartCopies(): Promise<void> {
+    const copies = this.#copies
+    await copies?.holding(() => copies.dropAll())
+  }
+
+  #replaceCopies(own: OwnShard): Promise<void> {
+    const { settings, from } = this.#options
+    const check = () => {
+      if (this.#task.isClosed || own.isLeaving) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+    }
+    return replaceSplitCopies(settings, from, own, this.#wish?.isSplit ? this.#wish.shards : undefined, check)
+  }
+
+  async #sweepCopies(): Promise<void> {
+    for (const own of this.#options.from.shards.all) {
+      if (this.#swept.has(own) || this.#wishes.isAnyoneMoving) continue
+      // Tried again in a minute.
+      await this.#replaceCopies(own).then(
+        () => this.#swept.add(own),
+        () => {},
+      )
+    }
+  }
+
+  /** Ends a running attempt. If the region has moved in it, this process still follows. */
+  async close(): Promise<void> {
+    const closing = [this.#task.close(), this.#sweep.close()]
+    await this.#attempt?.close()
+    await Promise.all(closing)
+    await this.#following
+    this.#isStarted = false
+    await this.#leaveTarget()
+  }
+}

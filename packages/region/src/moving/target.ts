@@ -1,0 +1,101 @@
+/** The place to which a region moves: checks it, joins it, and keeps the leases there until the switch. */
+import { refuseOption, type SharedStorage, SojournError, sleep, Task } from '@sojourn/core/internal'
+import type { Membership } from '../membership.js'
+import type { RegionSettings } from '../options.js'
+import type { Place } from '../place.js'
+import { RESTORED } from '../restored-region.js'
+import { keepLeases, visit, type Whereabouts } from './locate.js'
+import { type Arrival, claimArrival, claimId, hasNote, noteLeaving, readArrival, readDeparture } from './move-notes.js'
+
+/** Another process that checks the same place holds its first shard for less. Milliseconds. */
+const CHECK_MS = 2_000
+const RETRY_MS = 50
+
+export interface Wish {
+  readonly place: Place
+  readonly shards: number
+  /** True if the place is inside the present location. */
+  readonly isSplit: boolean
+}
+
+export interface TargetOptions {
+  readonly settings: RegionSettings
+  /** The present place. */
+  readonly from: Membership
+  readonly join: (where: Whereabouts) => Promise<Membership>
+}
+
+/** True if a region has run in a place to which none is moving. */
+const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promise<boolean> => {
+  if (await hasNote(storage, RESTORED)) return true
+  for (const until = clock.monotonic() + CHECK_MS; !(await readArrival(storage)); await sleep(clock, RETRY_MS, true)) {
+    const first = await storage.open(0)
+    const hasRun = first ? first.journal.head > 0 : clock.monotonic() > until
+    await first?.close()
+    if (first || hasRun) return hasRun && !(await readArrival(storage))
+  }
+  return false
+}
+
+/** Reserves the place for this region. @throws INVALID_OPTION, and the errors of the storage */
+const reserve = async ({ settings, from }: TargetOptions, { place, shards, isSplit }: Wish): Promise<Arrival> => {
+  const { random } = settings
+  const fromId = await claimId(from.shards.storage, random)
+  // Each doubling counts, so that the place of a split gets the same number on every way to it.
+  const moves = (from.where.arrival?.moves ?? 0) + (isSplit ? Math.log2(shards / from.count) : 1)
+  const check = async (storage: SharedStorage) => {
+    const refuse = (why: string) => refuseOption('location', `${place.placeName} ${why}`)
+    const id = await claimId(storage, random)
+    if (id === fromId) refuseOption('movedFrom', 'is the same place as location. Remove it')
+    if ((await readDeparture(storage)) || (await isUsed(storage, settings)))
+      refuse('holds a region already, which the move would replace. Delete it, or give another directory or ?prefix=')
+    const arrival = await claimArrival(storage, { id, from: fromId, moves })
+    if (!isSplit && arrival.from !== fromId) refuse('holds the copy of another region. Check movedFrom, or delete it')
+    if (storage.shards !== shards)
+      refuse(`was prepared for ${storage.shards} shards, not for ${shards}. Set that number, or delete it`)
+    return arrival
+  }
+  const arrival = await visit(settings, place, check, shards)
+  await noteLeaving(from.shards.storage)
+  return arrival
+}
+
+export class Target {
+  readonly wish: Wish
+  readonly id: string
+  /** It runs no shard yet. */
+  readonly membership: Membership
+  readonly #renewing: Task
+
+  private constructor(wish: Wish, id: string, membership: Membership, { clock }: RegionSettings) {
+    const { storage } = membership.shards
+    this.wish = wish
+    this.id = id
+    this.membership = membership
+    this.#renewing = new Task(clock)
+    keepLeases(storage, this.#renewing)
+  }
+
+  /** @param target see `Whereabouts` @throws INVALID_OPTION, and the errors of the storage */
+  static async join(options: TargetOptions, wish: Wish, target?: Place): Promise<Target> {
+    const arrival = await reserve(options, wish)
+    const membership = await options.join({ place: wish.place, arrival, target })
+    return new Target(wish, arrival.id, membership, options.settings)
+  }
+
+  get storage(): SharedStorage {
+    return this.membership.shards.storage
+  }
+
+  /** @throws STORE_FENCED unless this process has the leases of these shards; STORE_FAILED */
+  async check(numbers: readonly number[]): Promise<void> {
+    const { owners } = await this.storage.renew()
+    const lost = numbers.find((shard) => owners[shard]?.id !== this.membership.shards.member.id)
+    if (lost !== undefined) throw new SojournError('STORE_FENCED', `the lease of the new shard ${lost} has expired`)
+  }
+
+  /** From now on, the membership renews its leases itself, or is closed. */
+  stop(): Promise<void> | undefined {
+    return this.#renewing.close()
+  }
+}

@@ -1,0 +1,272 @@
+/** Keeps a process a member of its region, wherever that is: joins the present place, and follows moves (ADR 52). */
+import {
+  type Call,
+  deferred,
+  isSojournError,
+  OpenWork,
+  pause,
+  refuseOption,
+  SojournError,
+  Task,
+} from '@sojourn/core/internal'
+import type { MoveStatus } from '@sojourn/wire'
+import type { RegionHost } from './host.js'
+import { LinkPort } from './links/link-port.js'
+import { type MemberHooks, Membership } from './membership.js'
+import type { MoveRequest } from './moving/coordinator.js'
+import { textOf } from './moving/copies.js'
+import { eraseFormers } from './moving/erase.js'
+import { checkOrigin, locate, type Whereabouts } from './moving/locate.js'
+import { Move } from './moving/move.js'
+import { readArrival, readDeparture } from './moving/move-notes.js'
+import type { RegionSettings } from './options.js'
+import { checkRestored } from './restored-region.js'
+import { Successors } from './routing/successors.js'
+import type { Reserved } from './shards/shard-state.js'
+
+/** How long the first opening of the shards may take, and how long closing keeps the process alive. */
+export const OPEN_TIMEOUT_MS = 60_000
+/** A lone process moves a region of up to so many records before it is open, which takes about a second. */
+const SMALL_RECORDS = 10_000
+/** A region that moves again and again while a process starts is a fault. */
+const MAX_JOINS = 4
+/** For so long after a split, linked regions may still have the former number of shards. Milliseconds. */
+const SPLIT_MS = 10_000
+const MIN_ERASE_RETRY_MS = 250
+const MAX_ERASE_RETRY_MS = 10_000
+
+export interface ResidenceHooks extends Pick<MemberHooks, 'replicaOptions' | 'opened' | 'failed'> {
+  /** The status of a move may have changed. */
+  readonly moving: (status: MoveStatus | undefined) => void
+}
+
+export class Residence {
+  readonly port: LinkPort
+  /** Set by {@link open}. */
+  current!: Membership
+  readonly #settings: RegionSettings
+  readonly #host: RegionHost
+  readonly #hooks: ResidenceHooks
+  /** The membership before the last switch, while calls wait there that later ones must not overtake. */
+  #former: Membership | undefined
+  #move: Move | undefined
+  /** The last move, once the region has arrived. */
+  #arrived: MoveStatus | undefined
+  #switchedAt = Number.NEGATIVE_INFINITY
+  readonly #retiring = new OpenWork()
+  readonly #erasing: Task
+  /** Resolved when the status of a move may have changed. */
+  #change = deferred()
+
+  constructor(settings: RegionSettings, host: RegionHost, hooks: ResidenceHooks) {
+    this.#settings = settings
+    this.#host = host
+    this.#hooks = hooks
+    this.#erasing = new Task(settings.clock)
+    this.port = new LinkPort(settings, (connection) => this.current.links.take(connection), hooks.failed)
+  }
+
+  /** Call {@link close} also if it fails. @throws the errors of `openRegion` */
+  async open(): Promise<void> {
+    const settings = this.#settings
+    let where: Whereabouts = settings.movedFrom ? await locate(settings) : { place: settings.place }
+    for (let joins = 1; !(await this.#enter(where)); joins++) {
+      await this.#move?.close()
+      await this.current.close()
+      if (joins === MAX_JOINS) throw new SojournError('UNAVAILABLE', 'the region moved while this process started')
+      where = await locate(settings)
+    }
+    const { shards, processes } = this.current
+    const others = () => shards.roster.members.filter(({ id }) => id !== shards.member.id)
+    await this.port.check(others, (...asked) => processes.ask(...asked))
+    if (where.arrival && (where.mustErase || (settings.movedFrom && !where.target))) this.#arrive(where.mustErase)
+    if (settings.movedFrom && !where.target) void checkOrigin(settings, this.#hooks.failed)
+    this.#move!.start()
+    if (others().length === 0 && shards.all.reduce((sum, { records }) => sum + records, 0) <= SMALL_RECORDS)
+      await this.#moved()
+  }
+
+  /** Returns false if the region is elsewhere. */
+  async #enter(where: Whereabouts): Promise<boolean> {
+    const { shards: wanted, clock } = this.#settings
+    const membership = await this.#join(where)
+    const { storage, count } = membership.shards
+    this.current = membership
+    const [departure, arrival] = await Promise.all([readDeparture(storage), readArrival(storage)])
+    if (departure || (arrival && !where.arrival)) return false
+    await checkRestored(storage, String(where.place.location), this.#host.awaitsRestored)
+    if (wanted !== undefined && wanted < count && !this.#host.isCommand)
+      refuseOption(
+        'shards',
+        `is ${wanted}, but the region has ${count}, and shards can only be split. Set ${count}, or take a backup and run \`sojourn restore --shards ${wanted}\` in every region`,
+      )
+    this.#move = this.#moveFrom(membership)
+    await this.#move.prepare()
+    await this.port.listen()
+    try {
+      await membership.ready(clock.monotonic() + OPEN_TIMEOUT_MS)
+      return true
+    } catch (error) {
+      if (isSojournError(error, 'STORE_MOVED')) return false
+      throw error
+    }
+  }
+
+  async #join(where: Whereabouts): Promise<Membership> {
+    const { clock } = this.#settings
+    const host = this.#host
+    let joined: Membership | undefined
+    const move = () => (joined !== undefined && joined === this.current ? this.#move : undefined)
+    joined = await Membership.join(this.#settings, where, host, {
+      ...this.#hooks,
+      port: this.port,
+      changed() {
+        if (move() === undefined) return
+        move()!.rosterChanged()
+        host.changed?.()
+      },
+      async *answer(request) {
+        if (move() === undefined) throw new SojournError('SHARD_MOVED', 'the process is starting, or has moved on')
+        const isMove = typeof (request as Partial<MoveRequest> | undefined)?.move === 'string'
+        if (isMove) yield Buffer.from(JSON.stringify(await move()!.answer(request as MoveRequest)))
+        else if (host.answer) yield* host.answer(request)
+        else throw new SojournError('UNAVAILABLE', 'this process of the region answers no requests')
+      },
+      left: (departure) => move()?.left(departure),
+      met: (shards) => move()?.met(shards),
+      heard: () => move()?.poke(),
+      isSplitting: () => this.#move?.isSplitting === true || clock.monotonic() < this.#switchedAt + SPLIT_MS,
+    })
+    return joined
+  }
+
+  #moveFrom(from: Membership): Move {
+    return new Move({
+      settings: this.#settings,
+      from,
+      join: (where) => this.#join(where),
+      isCommand: this.#host.isCommand === true,
+      encryption: () => this.#hooks.replicaOptions().encryption,
+      leaving: () => this.#host.leaving?.(),
+      changed: () => this.#report(),
+      switched: (next, reserved) => this.#switch(next, reserved),
+      failed: this.#hooks.failed,
+    })
+  }
+
+  /** Waits until a move is done, or is delayed. */
+  async #moved(): Promise<void> {
+    const isUnderWay = () => (this.move?.state ?? 'done') !== 'done' && this.move!.reasons.length === 0
+    if (!isUnderWay()) return
+    const late = pause(this.#settings.clock, OPEN_TIMEOUT_MS)
+    const isLate = late.over.then(() => true)
+    late.timer.hold()
+    while (isUnderWay() && !(await Promise.race([this.#change.promise, isLate])));
+    late.end()
+  }
+
+  /** It may answer with a value, or throw. */
+  perform(call: Call): unknown {
+    if (this.#former?.hasWaitingCalls === false) this.#former = undefined
+    return (this.#former ?? this.current).perform(call)
+  }
+
+  /** False while the storage does not answer, and if the region has gone where this process cannot follow. */
+  get isMember(): boolean {
+    const { shards, router } = this.current
+    // A membership reads its first roster right after the switch.
+    return !router.isForwarding && (shards.isHeld() || shards.changes === 0)
+  }
+
+  /** Undefined if no process wants to move, and this one has seen no move. */
+  get move(): MoveStatus | undefined {
+    return this.#move?.status ?? this.#arrived
+  }
+
+  #report(): void {
+    this.#hooks.moving(this.move)
+    this.#change.resolve()
+    this.#change = deferred()
+  }
+
+  #switch(next: Membership | SojournError, reserved: Map<number, Reserved>): void {
+    const [old, move, last] = [this.current, this.#move, this.move]
+    old.forward(new Successors(old.shards.count, next))
+    this.#host.leaving?.()
+    this.#move = undefined
+    const retiring = Promise.all([move?.close(), old.close()]).catch(this.#hooks.failed)
+    void this.#retiring.track(retiring)
+    if (next instanceof SojournError) {
+      this.#hooks.failed(next)
+      this.#report()
+      return
+    }
+    this.#former = old
+    this.current = next
+    this.#switchedAt = this.#settings.clock.monotonic()
+    next.shards.adopt(reserved)
+    if (this.#erasing.isClosed) return
+    this.#move = this.#moveFrom(next)
+    this.#move.start()
+    this.#arrive(true, last, retiring)
+  }
+
+  /** Erases the earlier places. @param retiring resolves when this process has closed its shards there */
+  #arrive(mustErase = false, last?: MoveStatus, retiring?: Promise<unknown>): void {
+    const { shards, where } = this.current
+    const { to, total = 0 } = last ?? {}
+    const isErasing = mustErase && !this.#host.isCommand
+    this.#arrived = {
+      state: isErasing ? 'erasing' : 'done',
+      shards: shards.count,
+      to,
+      copied: total,
+      total,
+      reasons: [],
+    }
+    this.#report()
+    if (!isErasing) return
+    const running = shards.ready(this.#settings.clock.monotonic() + OPEN_TIMEOUT_MS)
+    void Promise.allSettled([retiring, running]).then(() => this.#eraseIn(0, where))
+  }
+
+  #eraseIn(delayMs: number, where: Whereabouts): void {
+    const task = this.#erasing
+    const check = () => {
+      if (task.isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
+    }
+    const erase = async () => {
+      // After a split at `movedFrom`, the region is not in its location yet.
+      const root = where.target ? await this.#settings.movedFrom!() : this.#settings.place
+      return eraseFormers(where.target ? { ...this.#settings, movedFrom: undefined } : this.#settings, root, check)
+    }
+    const step = async () => {
+      let reasons: string[] = []
+      const isDone = await erase().catch((error: unknown) => {
+        reasons = [`the old place cannot be erased: ${textOf(error)}`]
+        if (!task.isClosed && reasons[0] !== this.#arrived!.reasons[0]) this.#hooks.failed(error)
+        return false
+      })
+      if (task.isClosed || where !== this.current.where) return
+      this.#arrived = { ...this.#arrived!, state: isDone ? 'done' : 'erasing', reasons }
+      this.#report()
+      if (!isDone) this.#eraseIn(Math.min(MAX_ERASE_RETRY_MS, Math.max(MIN_ERASE_RETRY_MS, 2 * delayMs)), where)
+    }
+    task.after(delayMs, () => task.track(step()))
+  }
+
+  /** See `Move.restartCopies`. */
+  async restartCopies(): Promise<void> {
+    await this.#move?.restartCopies()
+  }
+
+  /** Answers the open calls, which may still follow a move, and leaves the region. */
+  async close(): Promise<void> {
+    const joined = this.current as Membership | undefined
+    await joined?.answerOpenCalls()
+    const erasing = this.#erasing.close()
+    await this.#move?.close()
+    await (this.current as Membership | undefined)?.close(() => this.port.close())
+    await Promise.all([this.port.close(), erasing, this.#retiring.idle()])
+  }
+}

@@ -1,0 +1,76 @@
+/**
+ * The mark of a shard that takes part in a move (ADR 52). It wraps the state row, and begins like a state of an unknown
+ * format, so that earlier versions refuse the shard.
+ */
+import { ByteReader, ByteWriter, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
+import type { CompleteStorage } from '../engines/complete.js'
+import type { SessionIndex } from '../index/session-index.js'
+import { STATE_KEY, seal, unseal } from '../record-row.js'
+
+const MARK_FORMAT = 99
+const MAX_ATTEMPT_BYTES = 64
+
+export interface MoveMark {
+  /** The attempt in which the shard was sealed. Undefined for a successor. */
+  readonly attempt: string | undefined
+  /** The wrapped row. Undefined before a shard's first checkpoint, and while a successor is filled. */
+  readonly stateRow: Uint8Array | undefined
+}
+
+/** The part that a region plays when one of its shards opens. */
+export interface StoreMove {
+  /** Ends an undecided attempt. @throws STORE_MOVED if the region has moved in it; STORE_FAILED */
+  readonly checkStayed: (attempt: string) => Promise<void>
+  /** The index of a successor that this process has filled. */
+  readonly index?: SessionIndex | undefined
+}
+
+export const markWrite = ({ attempt = '', stateRow = new Uint8Array(0) }: MoveMark): RowWrite => {
+  const body = new ByteWriter().uint(MARK_FORMAT).text(attempt).raw(stateRow).finish()
+  return { type: 'put', key: STATE_KEY, value: seal(STATE_KEY, body) }
+}
+
+/** Undefined for an ordinary state row. */
+export const markIn = (row: Uint8Array | undefined): MoveMark | undefined => {
+  const body = row && unseal(STATE_KEY, row)
+  if (body?.[0] !== MARK_FORMAT) return undefined
+  const from = new ByteReader(body.subarray(1), 'STORE_CORRUPT')
+  const attempt = from.text(MAX_ATTEMPT_BYTES) || undefined
+  return { attempt, stateRow: from.left > 0 ? from.raw(from.left) : undefined }
+}
+
+/** A successor without a state has lost its last writes, for example in a failover. That counts as a corrupt state. */
+const rowIn = ({ attempt, stateRow }: MoveMark): Uint8Array | undefined =>
+  stateRow ?? (attempt === undefined ? Uint8Array.of(0) : undefined)
+
+/** A store as it is without its mark. */
+interface Unmarked {
+  readonly isMarked: boolean
+  readonly stateRow: Uint8Array | undefined
+  /** For the recovery, before which nothing may be written. */
+  readonly storage: CompleteStorage
+  /** Set if the rows need not be scanned. */
+  readonly index?: SessionIndex | undefined
+}
+
+/** @throws STORE_MOVED, STORE_FAILED */
+export const unmarked = async (storage: CompleteStorage, move: StoreMove | undefined): Promise<Unmarked> => {
+  const { rows } = storage
+  const row = await rows.get(STATE_KEY)
+  const mark = markIn(row)
+  if (mark === undefined) return { isMarked: false, stateRow: row, storage }
+  if (move === undefined)
+    throw new SojournError('STORE_MOVED', 'the region was moved or split. Open its present location with openRegion')
+  if (mark.attempt !== undefined) await move.checkStayed(mark.attempt)
+  const stateRow = rowIn(mark)
+  const get: Rows['get'] = (key) => (Buffer.compare(key, STATE_KEY) === 0 ? stateRow : rows.get(key))
+  return { isMarked: true, stateRow, storage: { ...storage, rows: { ...rows, get } }, index: move.index }
+}
+
+/** Puts the wrapped row back, if the mark is still there. @throws STORE_FAILED, STORE_FENCED */
+export const removeMark = async (rows: Rows): Promise<void> => {
+  const mark = markIn(await rows.get(STATE_KEY))
+  if (mark === undefined) return
+  const value = rowIn(mark)
+  await rows.write([value ? { type: 'put', key: STATE_KEY, value } : { type: 'del', key: STATE_KEY }], true)
+}

@@ -1,0 +1,174 @@
+/** Fills a region from the copy of one with another number of shards (ADR 53). */
+import {
+  cutoffKey,
+  decodeRecord,
+  encodeRecord,
+  holderOf,
+  joinRecords,
+  OWN_LIMITS,
+  providerSessionOf,
+  type Row,
+  type RowWrite,
+  type SessionKey,
+  type SessionRecord,
+  SojournError,
+  type Storage,
+} from '@sojourn/core/internal'
+import {
+  decodeRecordRow,
+  encodeRecordRow,
+  isRecordRow,
+  keyOfRecordRow,
+  type RecordRow,
+  recordRowKey,
+  rowOf,
+} from '../record-row.js'
+import { checkedRows, copiesIn, refuseFilled } from '../snapshot.js'
+
+/** Rows of all shards that wait to be written. Bytes. */
+const MAX_QUEUED_BYTES = 4 * 1024 * 1024
+
+export interface ReshardOptions {
+  /** The numbers of shards of the copy and of the new region: powers of two that differ. */
+  readonly from: number
+  readonly to: number
+  /** The shard of a key in the new region. */
+  readonly shardOf: (key: SessionKey) => number
+  readonly open: (shard: number) => Promise<Storage>
+  /** The name of the new region's location, for errors. */
+  readonly name: string
+  /** See `FillOptions`. */
+  readonly isForeign: boolean
+}
+
+const recordIn = ({ encoded }: RecordRow): SessionRecord => decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT')
+
+/** The new shards of one range of keys: the successors of one shard, or the one that joins several. */
+class Range {
+  readonly #options: ReshardOptions
+  readonly #isJoined: boolean
+  readonly #shards = new Map<number, { readonly storage: Storage; readonly writes: RowWrite[] }>()
+  /** Cutoffs, and the records of providers' sessions. They belong to subjects, not to a range. */
+  readonly #shared = new Map<SessionKey, RecordRow>()
+  /** The shards with logins of a provider's session, by the key of its record. */
+  readonly #logins = new Map<SessionKey, Set<number>>()
+  #queuedBytes = 0
+  #sequence = 0
+  #written = 0
+
+  constructor(options: ReshardOptions) {
+    this.#options = options
+    this.#isJoined = options.to < options.from
+  }
+
+  async open(shard: number): Promise<void> {
+    const storage = await this.#options.open(shard)
+    this.#shards.set(shard, { storage, writes: [] })
+    await refuseFilled(storage, this.#options.name)
+  }
+
+  /** Takes the copy of one shard. */
+  async take(copy: AsyncIterable<readonly Row[]>): Promise<void> {
+    for await (const rows of checkedRows(copy, this.#isJoined || this.#options.isForeign)) {
+      for (const [rowKey, value] of rows)
+        if (isRecordRow(rowKey)) this.#takeRecord(rowKey, value)
+        else this.#put(this.#shards.keys(), rowKey, value)
+      if (this.#queuedBytes >= MAX_QUEUED_BYTES) await this.#flush(false)
+    }
+  }
+
+  #takeRecord(rowKey: Uint8Array, value: Uint8Array): void {
+    const key = keyOfRecordRow(rowKey)
+    const shard = this.#options.shardOf(key)
+    const row = decodeRecordRow(rowKey, value)
+    const record = row && (row.isEnded || (row.subject && !this.#isJoined)) ? recordIn(row) : undefined
+    if (record && (row!.isCutoff || holderOf(record))) {
+      this.#share(key, row!, record)
+      return
+    }
+    const provider = record?.kind === 'live' ? providerSessionOf(record) : undefined
+    const holder = provider && cutoffKey(provider)
+    if (holder) this.#logins.set(holder, (this.#logins.get(holder) ?? new Set<number>()).add(shard))
+    this.#put([shard], rowKey, row && this.#isJoined ? this.#encoded(rowKey, row) : value)
+  }
+
+  #share(key: SessionKey, row: RecordRow, record: SessionRecord): void {
+    const known = this.#isJoined ? this.#shared.get(key) : undefined
+    const joined = known ? joinRecords(recordIn(known), record) : record
+    // Encoded anew, because the row is a view of a large chunk.
+    this.#shared.set(key, rowOf(key, joined, encodeRecord(joined), row.sequence, row.origin))
+  }
+
+  /** Joined shards have used the same sequences, and their peers had other feeds. */
+  #encoded(rowKey: Uint8Array, row: RecordRow): Uint8Array {
+    return encodeRecordRow(rowKey, this.#isJoined ? { ...row, sequence: ++this.#sequence, origin: undefined } : row)
+  }
+
+  #put(shards: Iterable<number>, key: Uint8Array, value: Uint8Array): void {
+    for (const shard of shards) {
+      const writes = this.#shards.get(shard)?.writes
+      if (writes === undefined) throw new SojournError('STORE_CORRUPT', 'the copy has a record in the wrong shard')
+      writes.push({ type: 'put', key, value })
+      this.#queuedBytes += value.length
+      this.#written++
+    }
+  }
+
+  async #flush(sync: boolean): Promise<void> {
+    this.#queuedBytes = 0
+    await Promise.all(
+      [...this.#shards.values()].map(({ storage, writes }) => storage.rows.write(writes.splice(0), sync)),
+    )
+  }
+
+  /** Returns the number of rows. */
+  async finish(): Promise<number> {
+    const all = [...this.#shards.keys()]
+    for (const [key, row] of this.#shared) {
+      const rowKey = recordRowKey(key)
+      const shards = row.isCutoff ? all : (this.#logins.get(key) ?? all.slice(0, 1))
+      this.#put(shards, rowKey, this.#encoded(rowKey, row))
+      if (this.#queuedBytes >= MAX_QUEUED_BYTES) await this.#flush(false)
+    }
+    await this.#flush(true)
+    return this.#written
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#shards.values()].map(({ storage }) => storage.close()))
+  }
+}
+
+/**
+ * @example await reshard(rows, { from: 16, to: 4, shardOf: (key) => shardOf(key, 4), open, name, isForeign: false })
+ * @param rows the copies of all shards, in the order of their numbers
+ * @returns the number of rows
+ * @throws STORE_CORRUPT if a shard is missing, and the errors of `fillStore`
+ */
+export const reshard = async (rows: AsyncIterable<readonly Row[]>, options: ReshardOptions): Promise<number> => {
+  const { from, to } = options
+  const ranges = Math.min(from, to)
+  const copies = copiesIn(rows)
+  const wrongCount = () => new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${from}`)
+  let count = 0
+  try {
+    for (let number = 0; number < ranges; number++) {
+      const range = new Range(options)
+      try {
+        for (let at = 0; at < to / ranges; at++) await range.open((number * to) / ranges + at)
+        for (let at = 0; at < from / ranges; at++) {
+          const copy = await copies.next()
+          if (copy.done) throw wrongCount()
+          await range.take(copy.value)
+        }
+        count += await range.finish()
+      } finally {
+        await range.close()
+      }
+    }
+    if (!(await copies.next()).done) throw wrongCount()
+    return count
+  } finally {
+    await copies.return(undefined)
+  }
+}

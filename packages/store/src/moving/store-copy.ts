@@ -1,0 +1,196 @@
+/**
+ * Copies a running shard to its successors (ADR 52, 53).
+ *
+ * A cursor walks the feed, in which a record that changes moves to the end, so the same loop copies and then follows.
+ * Expiries and purges are in no feed: they are taken over when a record is due in its successor's index.
+ */
+import {
+  type Clock,
+  cutoffKey,
+  holderOf,
+  nextTurn,
+  providerSessionOf,
+  type SessionKey,
+  type SessionRecord,
+  SojournError,
+  sleep,
+} from '@sojourn/core/internal'
+import type { FeedCursor } from '../index/feed-order.js'
+import { type ReaderPositions, readerWrite } from '../journal-readers.js'
+import { rowOf, STATE_KEY } from '../record-row.js'
+import type { RecordStore } from '../record-store.js'
+import { markIn, markWrite, removeMark } from './move-mark.js'
+import type { Successor } from './successor.js'
+
+/** A step ends at either limit, and its rows are in memory until then. */
+const ROWS_A_STEP = 4_096
+const BYTES_A_STEP = 1024 * 1024
+/** Records read before other tasks run. */
+const ROWS_A_TURN = 64
+/** The space of a row besides its record. Bytes. */
+const ROW_OVERHEAD = 100
+/** An unreadable record that the predecessor has not given up yet is kept for so long. Milliseconds. */
+const CORRUPT_MS = 30 * 86_400_000
+/** The pause until a due record is compared again, if its predecessor has not purged it. Milliseconds. */
+const RECHECK_MS = 60_000
+
+export interface StoreCopyOptions {
+  readonly store: RecordStore
+  readonly clock: Clock
+  readonly successors: readonly Successor[]
+  /** The successor whose range has a key. */
+  readonly successorOf: (key: SessionKey) => Successor
+}
+
+/** @example const copy = new StoreCopy({ store, clock, successors, successorOf }); while (!(await copy.step())); */
+export class StoreCopy {
+  readonly #options: StoreCopyOptions
+  readonly #cursor: FeedCursor
+  readonly #totals = { rows: 0, bytes: 0 }
+  /** Records whose key is in the range of a successor, and that it has. */
+  #copied = 0
+
+  constructor(options: StoreCopyOptions) {
+    this.#options = options
+    this.#cursor = options.store.index.openFeed(-1)
+  }
+
+  /** Records, and an estimate of the space that the remaining ones need. */
+  get progress(): { readonly copied: number; readonly total: number; readonly bytesLeft: number } {
+    const { rows, bytes } = this.#totals
+    const total = this.#options.store.index.size
+    const copied = Math.min(total, this.#copied)
+    return { copied, total, bytesLeft: Math.round((total - copied) * (ROW_OVERHEAD + bytes / Math.max(1, rows))) }
+  }
+
+  /** Copies the next records. Returns true if it has reached the end of the feed. @throws STORE_FAILED, STORE_FENCED */
+  async step(): Promise<boolean> {
+    const isAtEnd = await this.#queue()
+    await Promise.all(this.#options.successors.map((successor) => successor.flush()))
+    return isAtEnd
+  }
+
+  async #queue(): Promise<boolean> {
+    const { store, clock } = this.#options
+    const untilBytes = this.#totals.bytes + BYTES_A_STEP
+    for (let count = 0; count < ROWS_A_STEP && this.#totals.bytes < untilBytes; count++) {
+      if (count % ROWS_A_TURN === ROWS_A_TURN - 1) await nextTurn(clock)
+      store.readAhead(this.#cursor, count)
+      const next = store.index.nextInFeed(this.#cursor)
+      if (next === undefined) return this.#takeOverDue()
+      await this.#copy(next.key)
+    }
+    return false
+  }
+
+  /** @param only the successor that needs the record, if the others have it or do not need it */
+  async #copy(key: SessionKey, only?: Successor): Promise<void> {
+    const { store, clock, successorOf } = this.#options
+    const held = await store.journaled(key)
+    const own = successorOf(key)
+    if (held.state === 'absent') return
+    if (only === undefined && !own.index.has(key)) this.#copied++
+    if (held.state === 'corrupt') {
+      // It may be a cutoff, which every successor needs. Comparisons with peers bring it to the others.
+      own.putCorrupt(key, store.index.get(key)?.sequence ?? 0, clock.now() + CORRUPT_MS)
+      return
+    }
+    const { record, encoded, sequence } = held
+    const row = rowOf(key, record, encoded, sequence, store.index.originOf(key))
+    for (const successor of only ? [only] : this.#successorsOf(key, record)) {
+      successor.put(key, row, clock.now(), store.expiredThrough)
+      this.#totals.bytes += encoded.length
+    }
+    this.#totals.rows++
+    // The record that names the subject of a provider's session may have been copied before this login.
+    const provider = record.kind === 'live' && record.others ? providerSessionOf(record) : undefined
+    if (provider !== undefined && !own.index.has(cutoffKey(provider))) await this.#copy(cutoffKey(provider), own)
+  }
+
+  #successorsOf(key: SessionKey, record: SessionRecord): Iterable<Successor> {
+    const { store, successors, successorOf } = this.#options
+    if (record.kind === 'ended' && record.cutoff) return successors
+    const subject = holderOf(record)
+    if (subject === undefined) return [successorOf(key)]
+    const withSessions = [key, ...store.index.keysOfSubject(subject)].map(successorOf)
+    return new Set([...withSessions, ...successors.filter(({ index }) => index.has(key))])
+  }
+
+  /** Takes over the expiries that were reported, and the purges. Returns false if more are left. */
+  #takeOverDue(): boolean {
+    const { store, successors, successorOf } = this.#options
+    const { expiredThrough } = store
+    let left = ROWS_A_STEP
+    for (const successor of successors) {
+      const { index } = successor
+      for (let key = index.firstDue(expiredThrough); key !== undefined; key = index.firstDue(expiredThrough)) {
+        if (left-- === 0) return false
+        const known = store.index.get(key)
+        if (known) {
+          index.markPassed(key, known.isExpired, known.isDue)
+          index.setDue(key, expiredThrough + RECHECK_MS)
+        } else {
+          successor.remove(key)
+          if (successor === successorOf(key)) this.#copied--
+        }
+      }
+    }
+    return true
+  }
+
+  /** Holds back all writes of the store. Resolves when its memory has those that the storage has taken. */
+  async hold(): Promise<void> {
+    const { gate, writer, storage } = this.#options.store.parts
+    await gate.shut()
+    while (writer.head < storage.journal.head && !writer.fenced) await sleep(this.#options.clock, 1, true)
+  }
+
+  /**
+   * Copies the rest of a store that is held, and its state.
+   * @param positionsIn the positions of the journal's readers in a successor
+   * @throws STORE_FAILED, STORE_FENCED
+   */
+  async finish(positionsIn: (successor: Successor) => ReaderPositions): Promise<void> {
+    const { store, successors } = this.#options
+    let state = store.stateAt(0)
+    // The reaper goes on, so the state is taken first: it must claim no more than the successors have.
+    while (!(await this.#queue())) {
+      await Promise.all(successors.map((successor) => successor.flush()))
+      state = store.stateAt(0)
+    }
+    const doubted = [...store.doubts.keys()]
+    await Promise.all(
+      successors.map((successor) => {
+        const beside = [...store.parts.beside(successor.journal.head), readerWrite(positionsIn(successor))]
+        const own = doubted.filter((key) => successor.index.has(key))
+        return successor.finish(state, beside, own)
+      }),
+    )
+  }
+
+  /** From now on, the store opens only if the region has stayed in this attempt. @throws STORE_FAILED, STORE_FENCED */
+  async mark(attempt: string): Promise<void> {
+    const { journal, rows } = this.#options.store.parts.gate.behind
+    const row = await rows.get(STATE_KEY)
+    await journal.sync()
+    await rows.write([markWrite({ attempt, stateRow: markIn(row) ? markIn(row)!.stateRow : row })], true)
+  }
+
+  /** Lets the store go on. A mark that cannot be removed does no harm, and goes with the next checkpoint. */
+  async release(isMarked: boolean): Promise<void> {
+    const { gate } = this.#options.store.parts
+    if (isMarked) await removeMark(gate.behind.rows).catch(() => {})
+    gate.open()
+  }
+
+  /** Refuses all writes of the store, so that closing it keeps its mark. */
+  retire(): SojournError {
+    const error = new SojournError('STORE_FENCED', 'the shard has been handed to its successors')
+    this.#options.store.parts.gate.refuse(error)
+    return error
+  }
+
+  close(): void {
+    this.#options.store.index.closeFeed(this.#cursor)
+  }
+}

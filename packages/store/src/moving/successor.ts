@@ -1,0 +1,112 @@
+/** A shard of the place to which a region moves, while it is filled (ADR 53). */
+import { type Random, type RowWrite, type SessionKey, SojournError, type Storage } from '@sojourn/core/internal'
+import { Doubts } from '../doubts.js'
+import type { Encryption } from '../encryption/key-ring.js'
+import { SealedEngine } from '../encryption/sealed-engine.js'
+import type { CompleteStorage } from '../engines/complete.js'
+import { SessionIndex } from '../index/session-index.js'
+import { encodeEntry, type JournalCommit, type Notes } from '../journal-entry.js'
+import { encodeRecordRow, indexChangeOf, type RecordRow, recordRowKey, STATE_KEY } from '../record-row.js'
+import { encodeState, type StoreState } from '../store-state.js'
+import { markIn, markWrite } from './move-mark.js'
+import { keysToWipe, wipe } from './wipe.js'
+
+/** Fails its checksum, so the successor asks its peers for the record. */
+const UNREADABLE = Uint8Array.of(0)
+
+/** The purge of a key that does not exist. An entry with a commit and without notes is a gap to readers of events. */
+const NOTHING: JournalCommit = { key: '0'.repeat(32), sequence: 1, base: 0, item: undefined, origin: undefined }
+
+export interface SuccessorOptions {
+  readonly encryption: Encryption | undefined
+  readonly random: Random
+  /** Throws if the copy is no longer wanted. */
+  readonly check: () => void
+}
+
+/** @example const successor = await Successor.begin(await target.open(3), { encryption, random, check }) */
+export class Successor {
+  /** Of the rows that are written or queued. */
+  readonly index: SessionIndex
+  readonly #storage: CompleteStorage
+  #writes: RowWrite[] = []
+
+  private constructor(storage: CompleteStorage, random: Random) {
+    this.#storage = storage
+    this.index = new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
+  }
+
+  /**
+   * Marks a shard as a successor, and removes what an earlier copy has left. The caller closes the storage.
+   * @throws STORE_FOREIGN if the shard is or was in use; ENCRYPTION_KEY, STORE_FAILED, STORE_FENCED
+   */
+  static async begin({ journal, rows }: Storage, { encryption, random, check }: SuccessorOptions): Promise<Successor> {
+    const opened = { journal, rows, close: async () => {} }
+    const engine = new SealedEngine({ open: async () => opened }, { encryption, random })
+    const storage = await engine.open('')
+    const row = await storage.rows.get(STATE_KEY)
+    const keys = await keysToWipe(storage, check)
+    const mark = markIn(row)
+    const isUsed = row === undefined ? journal.head > 0 || keys.length > 0 : !mark || mark.attempt !== undefined
+    if (isUsed)
+      throw new SojournError('STORE_FOREIGN', 'the new location has sessions of its own. Delete them, or give another')
+    // An earlier copy may have used a key that has been replaced since.
+    const stale = mark && engine.seal?.keys
+    await stale?.renew()
+    await storage.rows.write([markWrite({ attempt: undefined, stateRow: undefined })], true)
+    if (mark) await wipe(storage, check, keys)
+    await stale?.forgetBefore(stale.current)
+    return new Successor(storage, random)
+  }
+
+  put(key: SessionKey, row: RecordRow, now: number, expiredThrough: number): void {
+    const rowKey = recordRowKey(key)
+    const change = indexChangeOf(row, now, expiredThrough)
+    this.index.put(key, change)
+    this.index.setDue(key, change.dueAt)
+    this.#writes.push({ type: 'put', key: rowKey, value: encodeRecordRow(rowKey, row) })
+  }
+
+  putCorrupt(key: SessionKey, sequence: number, dueAt: number): void {
+    this.index.putCorrupt(key, sequence, dueAt)
+    this.#writes.push({ type: 'put', key: recordRowKey(key), value: UNREADABLE })
+  }
+
+  remove(key: SessionKey): void {
+    this.index.remove(key)
+    this.#writes.push({ type: 'del', key: recordRowKey(key) })
+  }
+
+  /** Writes the queued rows. @throws STORE_FAILED, STORE_FENCED */
+  async flush(): Promise<void> {
+    if (this.#writes.length > 0) await this.#storage.rows.write(this.#writes.splice(0), false)
+  }
+
+  get journal(): Pick<Storage['journal'], 'head' | 'bytes' | 'drop'> {
+    return this.#storage.journal
+  }
+
+  /** Appends an entry with events. @param notes undefined where events are missing */
+  async note(notes: Notes | undefined): Promise<void> {
+    const { journal } = this.#storage
+    const content = { incarnation: undefined, commits: notes ? [] : [NOTHING], progress: undefined }
+    await journal.append(journal.head, encodeEntry(content, notes))
+  }
+
+  compact(): Promise<void> {
+    return this.#storage.rows.compact()
+  }
+
+  /** Makes the successor ready to be opened, and durable. It may be filled further, and finished again. */
+  async finish(state: StoreState, beside: readonly RowWrite[], doubted: readonly SessionKey[]): Promise<void> {
+    const { journal, rows } = this.#storage
+    if (doubted.length > 0) {
+      const doubts = await Doubts.open(rows)
+      for (const key of doubted) doubts.add(key)
+      await doubts.save()
+    }
+    await journal.sync()
+    const stateRow = encodeState({ ...state, checkpoint: journal.head })
+    await rows.write([...this.#writes.splice(0), ...beside, markWrite({ attempt: undefined, stateRow })], true)
+  }
+}

@@ -1,0 +1,36 @@
+/** Deletes the sessions of a shard that is no longer needed. Its mark stays, and the keys with which that is read. */
+import { ByteReader, ByteWriter, type RowWrite, type Storage } from '@sojourn/core/internal'
+import { isDataKeyRow, STATE_KEY } from '../record-row.js'
+
+/**
+ * The keys of the rows to delete, packed. All are read first, because no scan may follow a write. They take a fifth of
+ * the memory of an index.
+ */
+export const keysToWipe = async ({ rows }: Storage, check: () => void): Promise<Uint8Array[]> => {
+  const chunks: Uint8Array[] = []
+  for await (const some of rows.scan()) {
+    check()
+    const out = new ByteWriter()
+    for (const [key] of some) if (!isDataKeyRow(key) && Buffer.compare(key, STATE_KEY) !== 0) out.bytes(key)
+    if (out.length > 0) chunks.push(out.finish())
+  }
+  return chunks
+}
+
+/**
+ * @example await wipe(await storage.open(3), () => {})
+ * @param check throws if the work is no longer wanted
+ * @throws STORE_FAILED, STORE_FENCED
+ */
+export const wipe = async (storage: Storage, check: () => void, keys?: readonly Uint8Array[]): Promise<void> => {
+  const { journal, rows } = storage
+  for (const chunk of keys ?? (await keysToWipe(storage, check))) {
+    check()
+    const writes: RowWrite[] = []
+    for (const from = new ByteReader(chunk, 'STORE_CORRUPT'); from.left > 0; )
+      writes.push({ type: 'del', key: from.bytes(from.left) })
+    await rows.write(writes, false)
+  }
+  await rows.write([], true)
+  await journal.drop(journal.head)
+}
