@@ -13,6 +13,7 @@ import { type Address, openProxy } from '../support/proxy.js'
 import { SECRET } from '../support/region.js'
 import { type MemberProcess, startMember } from '../support/region-member.js'
 import { closeOpened, open, temporary } from '../support/replica.js'
+import { EVERYTHING } from '../support/runs.js'
 import { Opened } from '../support/serve.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
@@ -163,7 +164,8 @@ it.each<[Build, Build]>([
 ])(
   '[GUAR-2] [UPGRADE-1] no process shows an outdated copy while the %s build hands a shard to the %s one',
   async (...builds) => {
-    for (const end of [(member: MemberProcess) => member.close(), stop]) {
+    const kill = (member: MemberProcess) => member.close()
+    for (const end of EVERYTHING ? [kill, stop] : [kill]) {
       const place = { region: 'eu', location: await temporary(), processes: { timeout: '60s' } } as const
       const enter = (build: Build) => start(build, build === 'current' ? { ...place, maxFormat: 4 } : place)
       const [owner, next] = [await enter(builds[0]), await enter(builds[1])]

@@ -270,7 +270,9 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
 
   push(message: Pushed): void {
     // A process that does not read would only get outdated states.
-    if (this.#socket.bufferedBytes === 0) this.#say(message)
+    if (this.#socket.bufferedBytes > 0) return
+    // After the answers of this turn, for which somebody waits.
+    this.#host.clock.endOfTurn(() => this.#say(message))
   }
 
   #say(message: FromServer): void {
