@@ -149,7 +149,8 @@ export class Copies {
         if (opening === undefined) return undefined
         openings.set(number, opening)
       }
-      const placeOf = (key: string) => shardOf(key, target.wish.shards) - numbers[0]!
+      // The keys of cutoffs and of providers' sessions may be in the range of another shard.
+      const placeOf = (key: string) => shardOf(key, target.wish.shards) % numbers.length
       const options = { storages: [...openings.values()], placeOf, encryption: encryption(), check }
       const copy = { own, openings, hasCaughtUp: false, shard: await ShardCopy.begin(own.replica.runtime, options) }
       this.#copies.set(own, copy)
