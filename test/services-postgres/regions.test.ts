@@ -1,9 +1,11 @@
 /** Regions whose processes share a PostgreSQL database. */
 import { readFileSync } from 'node:fs'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { EventSink } from '@sojourn/core/internal'
 import { openRegion, type RegionOptions } from '@sojourn/region'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { CertificateDirectory } from '../support/certificates.js'
 import { hasPostgres, PostgresServer } from '../support/postgres.js'
 import { runSnippet, snippetsOf } from '../support/snippets.js'
@@ -24,6 +26,33 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
   const location = (prefix: string) => server.at({ search: `?prefix=${prefix}_` })
   const open = (prefix: string) =>
     openRegion({ region: 'eu', location: location(prefix), secret: SECRET, processes: { host: '127.0.0.1' } })
+
+  it('[MOVE-2] [MOVE-4] moves in from a directory, splits, and moves out, while it serves', async () => {
+    const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
+    onTestFinished(() => rm(root, { recursive: true, force: true }))
+    const common = { region: 'eu', secret: SECRET, processes: { host: '127.0.0.1' } }
+    const [first, database, last] = [join(root, 'first'), location('moving'), join(root, 'last')]
+    let region = await openRegion({ ...common, location: first })
+    onTestFinished(() => region.close())
+    const ids = await Promise.all(Array.from({ length: 20 }, async () => (await region.create({ n: 0 })).id))
+    let rounds = 0
+    for (const options of [
+      { location: database, movedFrom: first, shards: 2 },
+      { location: database, shards: 4 },
+      { location: last, movedFrom: database },
+    ]) {
+      const old = region
+      region = await openRegion({ ...common, ...options })
+      const closing = old.close()
+      for (; region.status().move?.state !== 'done'; rounds++)
+        await Promise.all(ids.map((id) => region.increment(id, '/n', 1)))
+      await closing
+      expect(JSON.stringify(region.status())).not.toContain('password')
+    }
+    for (const id of ids) expect((await region.get(id))?.data.n).toBe(rounds)
+    expect(region.status().shards).toHaveLength(4)
+    await expect(open('moving')).rejects.toThrow(`the region has moved to ${last}`)
+  })
 
   it('[PACK-5] runs the example of the package', async () => {
     const [snippet] = snippetsOf(readFileSync(join(ROOT, 'packages/engines/README.md'), 'utf8'))
