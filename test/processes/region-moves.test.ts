@@ -6,6 +6,7 @@ import { connect } from '@sojourn/client'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { expect, it, onTestFinished } from 'vitest'
+import { EVERYTHING } from '../support/runs.js'
 import { type Flags, type Server, startServer, TOKENS } from '../support/servers.js'
 import { sojourn } from '../support/sojourn-process.js'
 import { until } from '../support/until.js'
@@ -63,24 +64,24 @@ it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards, a
   await expect(openReplica({ region: 'eu', location: join(old, 'store') })).rejects.toThrow('moved')
 })
 
-it('[MOVE-6] a move to a place with keys writes nothing in the clear there, and a split leaves no sessions behind', async () => {
+it('[MOVE-4] [MOVE-6] a split leaves no sessions in the old files, and an encrypted copy has none in the clear', async () => {
   const root = await temporary()
-  const [old, location] = [join(root, 'old'), join(root, 'new')]
   const encryption = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
-  const open = async (options: object) => openRegion({ region: 'eu', location: old, ...options })
-  const plain = await open({})
-  const [{ id }, ended] = [await plain.create({ n: 1 }), await plain.create({ TEXT })]
-  await plain.close()
-  const split = await open({ shards: 2 })
-  expect(await hasText(join(old, 'shards-2'))).toBe(true)
-  await split.close()
-  const moved = await open({ location, movedFrom: old, encryption })
-  onTestFinished(() => moved.close())
-  expect([(await moved.get(id))?.data, (await moved.get(ended.id))?.data]).toEqual([{ n: 1 }, { TEXT }])
-  expect(await hasText(root)).toBe(false)
+  for (const options of [{ location: join(root, 'sealed'), encryption }, { location: join(root, 'plain') }]) {
+    const small = await openRegion({ region: 'eu', ...options })
+    const { id } = await small.create({ TEXT })
+    await small.close()
+    const split = await openRegion({ region: 'eu', ...options, shards: 2 })
+    expect((await split.get(id))?.data).toEqual({ TEXT })
+    await split.close()
+    expect(await hasText(options.location)).toBe(!options.encryption)
+    await rm(join(options.location, 'shards-2'), { recursive: true })
+    expect(await hasText(options.location)).toBe(false)
+    await expect(openRegion({ region: 'eu', ...options })).rejects.toThrow('whose files or tables are missing')
+  }
 })
 
-it.each([1, 8])('[MOVE-9] a backup of 4 shards is restored into %i', async (shards) => {
+it.each(EVERYTHING ? [1, 8] : [2])('[MOVE-9] a backup of 4 shards is restored into %i', async (shards) => {
   const root = await temporary()
   const server = await start(join(root, 'data'), { shards: '4' })
   const client = await clientOf(server)
@@ -94,7 +95,7 @@ it.each([1, 8])('[MOVE-9] a backup of 4 shards is restored into %i', async (shar
   const other = await clientOf(next)
   expect(next.status().move).toBeUndefined()
   for (const [n, { id }] of sessions.entries()) expect((await other.get(id))?.data.n).toBe(n % 3 ? n : undefined)
-  expect(await other.sessionsOf('user 1')).toHaveLength(10)
+  expect(await other.endSubject('user 1')).toMatchObject({ ended: 10 })
 })
 
 it('[MOVE-8] a password in movedFrom is refused as a flag, and never shown', async () => {

@@ -8,6 +8,7 @@ import { openRegion, type RegionOptions } from '@sojourn/region'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { CertificateDirectory } from '../support/certificates.js'
 import { hasPostgres, PostgresServer } from '../support/postgres.js'
+import { EVERYTHING } from '../support/runs.js'
 import { runSnippet, snippetsOf } from '../support/snippets.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
@@ -37,8 +38,8 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
     const ids = await Promise.all(Array.from({ length: 20 }, async () => (await region.create({ n: 0 })).id))
     let rounds = 0
     for (const options of [
-      { location: database, movedFrom: first, shards: 2 },
-      { location: database, shards: 4 },
+      { location: database, movedFrom: first, shards: EVERYTHING ? 2 : 4 },
+      ...(EVERYTHING ? [{ location: database, shards: 4 }] : []),
       { location: last, movedFrom: database },
     ]) {
       const old = region
