@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
+import { createClient } from 'redis'
 import { expect, it, onTestFinished } from 'vitest'
 import { EVERYTHING } from '../support/runs.js'
 import { type Flags, type Server, startServer, TOKENS } from '../support/servers.js'
@@ -43,8 +44,12 @@ const hasText = async (directory: string): Promise<boolean> => {
 it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards, and say so', async () => {
   const root = await temporary()
   const [old, data] = [join(root, 'old'), join(root, 'new')]
-  const first = await start(old)
-  const second = await start(data, { movedFrom: old, shards: '4' })
+  const flags = { 'redis.port': '0', 'events.sinks': `file://${root}/events.ndjson` }
+  const first = await start(old, { ...flags, shards: '2' })
+  const second = await start(data, { ...flags, movedFrom: old, shards: '4' })
+  const redis = await createClient({ url: second.url('redis', 'redis'), password: TOKENS.write }).connect()
+  onTestFinished(() => redis.destroy())
+  const stream = (await second.ask('/events', { token: TOKENS.admin })).body!.getReader()
   const client = await clientOf(second)
   const ids = await Promise.all(Array.from({ length: 20 }, async () => (await client.create({ n: 0, TEXT })).id))
   const status = async () => (await sojourn(['status', '--admin', second.url('admin')], ADMIN)).stdout
@@ -53,15 +58,24 @@ it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards, a
 
   const stopping = first.stop()
   let rounds = 0
-  for (; second.status().move?.state !== 'done'; rounds++) await Promise.all(ids.map((id) => client.increment(id, '/n', 1)))
+  for (; second.status().move?.state !== 'done'; rounds++) {
+    await redis.set(`sess:${rounds % 8}`, `{"n":${rounds}}`, { EX: 60 })
+    await Promise.all(ids.map((id) => client.increment(id, '/n', 1)))
+    expect(await redis.get(`sess:${rounds % 8}`)).toBe(`{"n":${rounds}}`)
+  }
   await stopping
   for (const id of ids) expect((await client.get(id))?.data.n).toBe(rounds)
+  const unseen = new Set(await Promise.all(ids.map(async () => (await client.create({})).handle)))
+  for (let text = ''; unseen.size > 0; ) {
+    text = text.slice(-100) + Buffer.from((await stream.read()).value!)
+    for (const handle of unseen) if (text.includes(handle)) unseen.delete(handle)
+  }
+  await stream.cancel()
   expect(await status()).toContain('is done, so movedFrom can be removed')
   expect(second.log.join()).toContain('is done, so movedFrom can be removed')
   expect(await (await second.ask('/metrics', { token: TOKENS.admin })).text()).toMatch(/sojourn_move_progress\{state="done".*\} 1/)
   expect([await hasText(old), await hasText(data)]).toEqual([false, true])
   await expect(startServer('eu', old)).rejects.toThrow(`the region has moved to ${join(data, 'store')}`)
-  await expect(openReplica({ region: 'eu', location: join(old, 'store') })).rejects.toThrow('moved')
 })
 
 it('[MOVE-4] [MOVE-6] a split leaves no sessions in the old files, and an encrypted copy has none in the clear', async () => {
@@ -75,6 +89,7 @@ it('[MOVE-4] [MOVE-6] a split leaves no sessions in the old files, and an encryp
     expect((await split.get(id))?.data).toEqual({ TEXT })
     await split.close()
     expect(await hasText(options.location)).toBe(!options.encryption)
+    await expect(openReplica({ region: 'eu', ...options })).rejects.toMatchObject({ code: 'STORE_MOVED' })
     await rm(join(options.location, 'shards-2'), { recursive: true })
     expect(await hasText(options.location)).toBe(false)
     await expect(openRegion({ region: 'eu', ...options })).rejects.toThrow('whose files or tables are missing')

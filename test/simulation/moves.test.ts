@@ -118,7 +118,7 @@ describe('a region that serves', () => {
     const sink = memorySink()
     const encryption = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
     const session = { maxPerSubject: 8, atLimit: 'refuse' } as const
-    const a = await world.open('eu-1', { location: 'dir', secret, encryption, session, events: [sink] })
+    const a = await world.open('eu-1', { location: 'dir', shards: 2, secret, encryption, session, events: [sink] })
     const login = async ({ region }: Running, subject: string, sid?: string) =>
       region.elevate((await region.create({ card: 'plain text' })).id, { subject, auth: { sid } })
     const adas = []
