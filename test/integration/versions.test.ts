@@ -33,7 +33,7 @@ describe('links', () => {
   })
 
   it.each([
-    ['a later version', { max: 9 }, LINK_DIALECT.newest, ['digest', 'options', 'events', 'format']],
+    ['a later version', { max: 9 }, LINK_DIALECT.newest, ['digest', 'options', 'events', 'format', 'split']],
     ['a capability that is unknown here', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
     ['an older version', OLDER, 1, []],
   ] as const)('[WIRE-4] %s of a peer is met', async (_what, speech, version, capabilities) => {

@@ -7,14 +7,18 @@ const IS_WHOLE = process.env.SOJOURN_STEPS === 'all'
 const STRIDE = IS_WHOLE ? 1 : 7
 
 describe.each(Object.keys(MOVES) as (keyof typeof MOVES)[])('[MOVE-3] %s ends whole, in one place', (move) => {
-  it.runIf(EVERYTHING || IS_WHOLE).each(FAULTS)('after the fault "%s" at any step', { timeout: 300_000 }, async (fault) => {
-    const failures: string[] = []
-    for (let at = FAULTS.indexOf(fault) % STRIDE, steps = at + 1; at < steps; at += STRIDE)
-      try {
-        steps = (await moveWithFault(move, fault, at)).steps
-      } catch (error) {
-        steps = failures.push(String(error)) < 3 ? at + STRIDE + 1 : 0
-      }
-    expect(failures).toEqual([])
-  })
+  it.runIf(EVERYTHING || IS_WHOLE).each(FAULTS)(
+    'after the fault "%s" at any step',
+    { timeout: 300_000 },
+    async (fault) => {
+      const failures: string[] = []
+      for (let at = FAULTS.indexOf(fault) % STRIDE, steps = at + 1; at < steps; at += STRIDE)
+        try {
+          steps = (await moveWithFault(move, fault, at)).steps
+        } catch (error) {
+          steps = failures.push(String(error)) < 3 ? at + STRIDE + 1 : 0
+        }
+      expect(failures).toEqual([])
+    },
+  )
 })

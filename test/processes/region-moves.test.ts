@@ -73,7 +73,9 @@ it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards, a
   await stream.cancel()
   expect(await status()).toContain('is done, so movedFrom can be removed')
   expect(second.log.join()).toContain('is done, so movedFrom can be removed')
-  expect(await (await second.ask('/metrics', { token: TOKENS.admin })).text()).toMatch(/sojourn_move_progress\{state="done".*\} 1/)
+  expect(await (await second.ask('/metrics', { token: TOKENS.admin })).text()).toMatch(
+    /sojourn_move_progress\{state="done".*\} 1/,
+  )
   expect([await hasText(old), await hasText(data)]).toEqual([false, true])
   await expect(startServer('eu', old)).rejects.toThrow(`the region has moved to ${join(data, 'store')}`)
 })
@@ -116,7 +118,10 @@ it.each(EVERYTHING ? [1, 8] : [2])('[MOVE-9] a backup of 4 shards is restored in
 it('[MOVE-8] a password in movedFrom is refused as a flag, and never shown', async () => {
   const address = 'postgres://app:hunter2@127.0.0.1:1/shop'
   const check = (args: string[], env = {}) => sojourn(['config', 'check', '--region', 'eu', ...args], env)
-  const [flag, variable] = await Promise.all([check(['--moved-from', address]), check([], { SOJOURN_MOVED_FROM: address })])
+  const [flag, variable] = await Promise.all([
+    check(['--moved-from', address]),
+    check([], { SOJOURN_MOVED_FROM: address }),
+  ])
   expect(flag.stderr).toContain('Give it as SOJOURN_MOVED_FROM')
   expect(variable.code).toBe(0)
   expect(JSON.stringify([flag, variable])).not.toContain('hunter2')

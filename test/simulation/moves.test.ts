@@ -48,7 +48,8 @@ describe('a region that serves', () => {
     load.start(1, 100)
     const b = await world.open('eu-2', { location: 'db', movedFrom: 'dir', shards: 4 })
     await world.after(2_000)
-    for (const each of [a, b]) expect(reasonsAt(each)).toMatch(/process \w+ has not been restarted with the new options/)
+    for (const each of [a, b])
+      expect(reasonsAt(each)).toMatch(/process \w+ has not been restarted with the new options/)
     await expect(world.open('eu-3', { location: 'db' })).rejects.toThrow('has not arrived yet. Set movedFrom')
     await world.restart(b, before)
     await world.after(2_000)
@@ -180,7 +181,9 @@ describe('linked regions', () => {
     const all: Running[] = []
     for (const name of REGIONS) all.push(await world.open(`${name}-1`, optionsOf(name)))
     const isLinked = ({ region }: Running) =>
-      region.status().shards.every(({ replica }) => replica && Object.values(replica.links).every(({ state }) => state === 'live'))
+      region
+        .status()
+        .shards.every(({ replica }) => replica && Object.values(replica.links).every(({ state }) => state === 'live'))
     const linked = () => world.until(() => [...world.running].every(isLinked))
     await linked()
     await load.fill(all[0]!.region, 30)

@@ -7,10 +7,22 @@ import { MovingWorld, type Step } from './moving-world.js'
 type Options = Partial<RegionOptions>
 
 export const MOVES = {
-  'a split of a directory': [{ location: 'dir', shards: 2 }, { location: 'dir', shards: 4 }],
-  'a split of a database': [{ location: 'db', shards: 2 }, { location: 'db', shards: 4 }],
-  'a move to a database': [{ location: 'dir', shards: 2 }, { location: 'db', movedFrom: 'dir', shards: 4 }],
-  'a move to a directory': [{ location: 'db', shards: 2 }, { location: 'dir', movedFrom: 'db', shards: 2 }],
+  'a split of a directory': [
+    { location: 'dir', shards: 2 },
+    { location: 'dir', shards: 4 },
+  ],
+  'a split of a database': [
+    { location: 'db', shards: 2 },
+    { location: 'db', shards: 4 },
+  ],
+  'a move to a database': [
+    { location: 'dir', shards: 2 },
+    { location: 'db', movedFrom: 'dir', shards: 4 },
+  ],
+  'a move to a directory': [
+    { location: 'db', shards: 2 },
+    { location: 'dir', movedFrom: 'db', shards: 2 },
+  ],
 } as const satisfies Record<string, readonly [Options, Options]>
 
 export const FAULTS = ['kill', 'kill all', 'hang', 'full', 'lost answer'] as const

@@ -84,7 +84,8 @@ export class MovingLoad {
       this.sessions.map(async (session) => {
         const { acknowledged, unknown, state } = session
         const n = (await region.get(session.id))?.data.n as number | undefined
-        const isRight = n === undefined ? state !== 'live' : state !== 'ended' && n >= acknowledged && n <= acknowledged + unknown
+        const isRight =
+          n === undefined ? state !== 'live' : state !== 'ended' && n >= acknowledged && n <= acknowledged + unknown
         return isRight ? [] : { ...session, n }
       }),
     )

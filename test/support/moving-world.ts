@@ -62,7 +62,9 @@ export class MovingWorld {
   async until(isTrue: () => boolean, limitMs = 120_000): Promise<void> {
     for (const end = this.time.now + limitMs; !isTrue(); await this.after(20))
       if (this.time.now > end)
-        throw new Error(`not in time: ${JSON.stringify([...this.running].map((each) => [each.region.move, each.faults]))}`)
+        throw new Error(
+          `not in time: ${JSON.stringify([...this.running].map((each) => [each.region.move, each.faults]))}`,
+        )
   }
 
   /** Waits until the open processes have arrived with so many shards, and have erased the old place. */

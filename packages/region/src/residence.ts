@@ -214,7 +214,9 @@ export class Residence {
   /** Erases the earlier places. @param retiring resolves when this process has closed its shards there */
   #arrive(mustErase = false, last?: MoveStatus, retiring?: Promise<unknown>): void {
     const { shards, where } = this.current
-    const { to, total = 0 } = last ?? {}
+    const hasMovedIn = this.#settings.movedFrom !== undefined && where.target === undefined
+    const to = hasMovedIn ? where.place.placeName : undefined
+    const total = last?.total ?? 0
     const isErasing = mustErase && !this.#host.isCommand
     this.#arrived = {
       state: isErasing ? 'erasing' : 'done',
