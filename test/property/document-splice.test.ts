@@ -16,6 +16,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { tokensOf } from '../../packages/core/src/document/identity.js'
 import { decodeDocument } from '../../packages/core/src/document-codec.js'
+import { spliceText } from '../../packages/core/src/document-text.js'
 import { restIn } from '../../packages/core/src/record-codec.js'
 import { mapWorlds } from '../support/map-worlds.js'
 import { newRecordOf } from '../support/records.js'
@@ -98,6 +99,53 @@ const expectSplicedChange = (fold: Fold, delta: ChangeDelta): boolean => {
   if (view) expect(view).toEqual(materialize(plain))
   return true
 }
+
+/** Returns the next document; undefined if the edit is not for `spliceText`. */
+const expectSplicedText = (document: Uint8Array, actor: ActorId, edit: Edit, now?: number): Uint8Array | undefined => {
+  const timeAfter = now === undefined ? undefined : (latest: number) => Math.max(latest + 1, now)
+  const spliced = spliceText(document, () => actor, edit, timeAfter)
+  if (spliced) expect(spliced).toEqual(spliceEdits(document, () => actor, [edit], timeAfter))
+  return spliced?.document
+}
+
+/** Around the lengths at which an integer gets another byte, or the way of copying changes. */
+const texts = fc
+  .tuple(fc.constantFrom(0, 7, 47, 126, 191, 1_022, 7_900), fc.string({ unit: 'binary', maxLength: 3 }))
+  .map(([length, end]) => 'x'.repeat(length) + end)
+const times = fc.option(fc.constantFrom(1, 63, 64, 1_800_000_000_000), { nil: undefined })
+
+describe('a text that replaces a top-level field', () => {
+  test('[REC-2] gives the change and the bytes of any other edit', () => {
+    let count = 0
+    fc.assert(
+      fc.property(both(20), texts, times, fc.nat(99), ({ states }, value, now, pick) => {
+        for (const { fold } of states) {
+          const actors = [ACTOR, ...fold.seen.keys()]
+          for (const key of [...fold.registers.keys(), 'new']) {
+            const edit: Edit = { kind: 'set', path: pointerTo([key]), value }
+            if (value.length < 200 || pick === count % 100)
+              count += Number(!!expectSplicedText(bytesOf(fold), actors[(pick + count) % actors.length]!, edit, now))
+          }
+        }
+      }),
+      { numRuns: runs(40) },
+    )
+    expect(count).toBeGreaterThan(runs(40))
+  })
+
+  test('[REC-2] does so through a long history of several actors, and leaves earlier results as they were', () => {
+    const keys = ['value', '', 'a/~', 'k'.repeat(130)]
+    const steps = fc.tuple(fc.constantFrom(...keys), texts, times, fc.constantFrom('0a', '0a', '0a', '0b', 'ff'))
+    const kept: (readonly [Uint8Array, string])[] = []
+    let document = bytesOf(createdFold(Object.fromEntries(keys.map((key) => [key, 1])), '0b'.repeat(16)))
+    for (const [key, text, now, actor] of fc.sample(steps, runs(300))) {
+      const edit: Edit = { kind: 'set', path: pointerTo([key]), value: text.slice(-1_100) }
+      document = expectSplicedText(document, actor.repeat(16), edit, now)!
+      kept.push([document, document.join()])
+    }
+    expect(kept.every(([bytes, joined]) => bytes.join() === joined)).toBe(true)
+  })
+})
 
 describe('a change on the bytes of a document', () => {
   test('[REC-2] that edits fields is the change, and gives the bytes and the view, that it gives on maps', () => {

@@ -7,6 +7,7 @@ import { ROOT } from './document/place.js'
 import type { Data } from './document/value.js'
 import type { FieldSet } from './document/view.js'
 import { spliceEdits } from './document-splice.js'
+import { spliceText } from './document-text.js'
 import { SojournError } from './errors.js'
 import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from './identity.js'
 import type { Item } from './item.js'
@@ -163,8 +164,11 @@ const editRecord = (
   edits: readonly Edit[],
   writing: Writing,
 ): Edited | undefined => {
+  const { timeAfter } = writing
   const spliced =
-    current instanceof RestingRecord ? spliceEdits(current.bytes, actorFor, edits, writing.timeAfter) : undefined
+    current instanceof RestingRecord &&
+    ((edits.length === 1 && spliceText(current.bytes, actorFor, edits[0]!, timeAfter)) ||
+      spliceEdits(current.bytes, actorFor, edits, timeAfter))
   if (spliced) {
     const { document, change, sets } = spliced
     return { record: new RestingRecord(document, current), changes: [change], sets }

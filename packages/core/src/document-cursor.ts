@@ -124,7 +124,9 @@ export class DocumentCursor {
     this.at += keyLength
     const count = this.uint()
     const opsAt = this.at
-    let [actor, counter, type] = [0, 0, 0]
+    let actor = 0
+    let counter = 0
+    let type = 0
     for (let left = count; left > 0; left--) {
       actor = this.uint()
       counter = this.uint()

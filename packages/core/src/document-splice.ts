@@ -35,6 +35,10 @@ export interface Spliced {
   readonly sets: readonly FieldSet[]
 }
 
+export interface SplicedEdits extends Spliced {
+  readonly change: ChangeDelta
+}
+
 /** Larger changes take the general path, because each field of the document is compared with each operation. */
 const MAX_USUAL_OPS = 4
 
@@ -112,7 +116,7 @@ export const spliceEdits = (
   actorFor: (actors: readonly ActorId[]) => ActorId,
   edits: readonly Edit[],
   timeAfter?: Writing['timeAfter'],
-): (Spliced & { readonly change: ChangeDelta }) | undefined => {
+): SplicedEdits | undefined => {
   if (edits.length === 0 || edits.length > MAX_USUAL_OPS) return undefined
   const preamble = preambleOf(document)
   const { cursor, actors, heads } = preamble

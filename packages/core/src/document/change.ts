@@ -23,10 +23,10 @@ const MAGIC = [0x85, 0x6f, 0x4a, 0x83] as const
 const CHUNK_CHANGE = 1
 const CHUNK_DEFLATED = 2
 /** The hash does not include the magic bytes and the checksum. */
-const UNHASHED = 8
+export const UNHASHED = 8
 const ACTOR_BYTES = 16
 /** The start of a change chunk. The checksum replaces the zeros. */
-const HEAD = Uint8Array.of(...MAGIC, 0, 0, 0, 0, CHUNK_CHANGE)
+export const HEAD = Uint8Array.of(...MAGIC, 0, 0, 0, 0, CHUNK_CHANGE)
 
 const hashOf = (bytes: Uint8Array): ChangeHash => digest('sha256', bytes.subarray(UNHASHED), 'hex')
 

@@ -21,6 +21,7 @@ import {
   NULL,
   OBJECT_ACTOR,
   OBJECT_COUNTER,
+  ONE_VALUE,
   PRED_ACTOR,
   PRED_COUNT,
   PRED_COUNTER,
@@ -243,9 +244,6 @@ const writeColumns = (header: ByteWriter, columns: ByteWriter, lists: ColumnList
     close(PRED_COUNTER)
   }
 }
-
-/** Precedes the single value of a column: `-1`, a run of one value. */
-const ONE_VALUE = 0x7f
 
 /** Fast path for the most common change: a single operation with at most one predecessor. */
 const writeOp = (header: ByteWriter, columns: ByteWriter, op: Op, others: readonly ActorId[]): void => {
