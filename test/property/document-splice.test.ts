@@ -7,6 +7,7 @@ import {
   isPlainObject,
   materialize,
   mutate,
+  runDraft,
   setInView,
   spliceChange,
   spliceEdits,
@@ -113,6 +114,22 @@ const texts = fc
   .tuple(fc.constantFrom(0, 7, 47, 126, 191, 1_022, 7_900), fc.string({ unit: 'binary', maxLength: 3 }))
   .map(([length, end]) => 'x'.repeat(length) + end)
 const times = fc.option(fc.constantFrom(1, 63, 64, 1_800_000_000_000), { nil: undefined })
+
+test('[REC-2] a draft equals the data that was read, and shares no object with it', () => {
+  const objectsIn = (value: unknown): object[] =>
+    typeof value === 'object' && value !== null ? [value, ...Object.values(value).flatMap(objectsIn)] : []
+  fc.assert(
+    fc.property(both(20), ({ states }) => {
+      const { data } = materialize(states.at(-1)!.fold)
+      const { next, isAssigned } = runDraft(data, () => {})
+      const read = new Set(objectsIn(data))
+      expect(next).toStrictEqual(data)
+      expect(objectsIn(next).filter((object) => read.has(object) || Object.isFrozen(object))).toEqual([])
+      expect(diff(data, next, { maxDepth: MAX_DEPTH, isAssigned })).toEqual([])
+    }),
+    { numRuns: runs(30) },
+  )
+})
 
 describe('a text that replaces a top-level field', () => {
   test('[REC-2] gives the change and the bytes of any other edit', () => {

@@ -215,13 +215,32 @@ export interface Drafted {
 export const runDraft = <T extends object>(data: Data, change: (draft: T) => unknown): Drafted => {
   // Each copy is followed by its original.
   const pairs: object[] = []
-  const draft = thaw(data, (copy, original) => pairs.push(copy, original)) as unknown as T
+  const draft = draftOf(data, pairs) as T
   const result = change(draft)
   if (isThenable(result))
     throw new SojournError('INVALID_OPTION', 'update: the draft function must not be async. Read first, then update', {
       option: 'update',
     })
   return { next: checkTop(result === undefined ? draft : result), isAssigned: assignedBy(lookupIn(pairs), itself) }
+}
+
+/**
+ * Like `thaw`, for stored data, which has no symbols, getters or holes. So it can be spread, which copies a frozen object
+ * or array several times faster.
+ */
+const draftOf = (value: unknown, pairs: object[]): unknown => {
+  if (Array.isArray(value)) {
+    const items = [...value]
+    for (let at = 0; at < items.length; at++) if (typeof items[at] === 'object') items[at] = draftOf(items[at], pairs)
+    pairs.push(items, value)
+    return items
+  }
+  if (!isPlainObject(value)) return thaw(value)
+  const out = { ...value }
+  for (const key in out)
+    if (typeof out[key] === 'object' && Object.hasOwn(out, key)) out[key] = draftOf(out[key], pairs)
+  pairs.push(out, value)
+  return out
 }
 
 /** Up to this length, searching a list is faster than building a map. */

@@ -337,8 +337,12 @@ export const sameValue = (a: unknown, b: unknown, depth = 0): boolean => {
   if (Object.is(a, b)) return true
   if (depth > MAX_STORED_DEPTH) return false
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
-  if (Array.isArray(a))
-    return Array.isArray(b) && a.length === b.length && a.every((item, index) => sameValue(item, b[index], depth + 1))
+  if (Array.isArray(a)) {
+    if (!Array.isArray(b) || a.length !== b.length) return false
+    // `every` is slow on a frozen array.
+    for (let at = 0; at < a.length; at++) if (!sameValue(a[at], b[at], depth + 1)) return false
+    return true
+  }
   if (isDate(a)) return isDate(b) && a.getTime() === b.getTime()
   if (isBytes(a)) return isBytes(b) && a.length === b.length && a.every((byte, at) => byte === b[at])
   if (!isPlainObject(a) || !isPlainObject(b)) return false
