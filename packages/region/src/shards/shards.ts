@@ -276,7 +276,8 @@ export class Shards {
     }
     if (free.length > 0 || this.#moving > 0 || this.#handovers.isPaused(now)) return
     const last = this.all.at(-1)
-    if (last === undefined || !hasSurplus(member.id, this.#runners)) return
+    // Giving a paused shard away would end the switch to another place.
+    if (!last?.isOpen || !hasSurplus(member.id, this.#runners)) return
     this.#handovers.gave(last.number, now)
     void this.#leave(last)
   }
