@@ -228,14 +228,15 @@ export class Move {
 
   async #follow(departure: Departure, reserved: Map<number, Reserved>): Promise<void> {
     const { settings, from, switched } = this.#options
-    // Whoever misses this note finds the decision in the marks of the shards.
-    noteDeparture(from.shards.storage, departure).catch(() => {})
+    const note = () => noteDeparture(from.shards.storage, departure)
+    // The old location may be gone. Only the place of a split cannot be found without the note.
+    if (!departure.isSplit) note().catch(() => {})
     // A step may be joining the target.
     if (this.#target === undefined) await this.#task.idle()
     for (;;)
       try {
         const target = await this.#targetOf(departure)
-        await noteArrived(target.storage, departure)
+        await Promise.all([noteArrived(target.storage, departure), departure.isSplit && note()])
         this.#target = undefined
         void target.stop()
         return switched(target.membership, reserved)
