@@ -40,6 +40,18 @@ describe('a region that serves', () => {
     for (let run = 0; run < runs(5); run++) await moveWithFault(NAMES[(run + fault.length) % 4]!, fault, 14 + run * 3)
   })
 
+  it('[MOVE-4] erases the old place of a split whose storage was full right after the decision', async () => {
+    const { world, load } = start('full')
+    const a = await world.open('eu-1', { location: 'dir' })
+    await load.fill(a.region, 5)
+    let refusals = 2
+    world.stepping = ({ what }) => (what === 'claim moved' && refusals-- > 0 ? 'refused' : undefined)
+    const b = await replace(world, a, { shards: 2 })
+    await world.moved(2)
+    expect(world.recordsIn('dir')).toBe(0)
+    await load.check(b.region)
+  })
+
   it('[MOVE-1] waits for a process with the old options, and stays if the options are taken back', async () => {
     const { world, load } = start('back')
     const before = { location: 'dir' }

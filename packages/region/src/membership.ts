@@ -123,7 +123,9 @@ export class Membership implements NewPlace {
     const member = { id, address: advertisedUrl(listening, place.advertise) + (path && `/${path}`) }
     const marks = marksOf(settings.shared, isCommand)
     const guests = new Guests({ marks, needsSecret: place.secret !== '', isPatient: !!host.visit, clock, failed })
-    const wish = { shards: (!isCommand && settings.shards) || 0, isLeaving: !isCommand && target !== undefined }
+    // A region of one process has one shard, whatever its options say.
+    const maySplit = !isCommand && place.sockets !== undefined
+    const wish = { shards: (maySplit && settings.shards) || 0, isLeaving: !isCommand && target !== undefined }
     const storage = await place.engine
       .connect(String(place.location), { ...here, member: withMarks(member, marks, maxFormat, wish), lost: failed })
       .catch((error: unknown) => processes.close().then(() => Promise.reject(error)))
