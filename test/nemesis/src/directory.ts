@@ -58,7 +58,7 @@ export class Directory {
     if (!this.#isMounted) return
     const kept = `${this.#root}-kept`
     if (keep && existsSync(this.path)) cpSync(this.path, kept, { recursive: true })
-    execFileSync('umount', [this.#root], { stdio: 'ignore' })
+    execFileSync('umount', ['--lazy', this.#root], { stdio: 'ignore' })
     this.#isMounted = false
     if (existsSync(kept)) {
       cpSync(kept, this.path, { recursive: true })

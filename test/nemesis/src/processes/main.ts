@@ -4,7 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { RegionOptions } from '@sojourn/region'
+import { pause } from '../pause.js'
 import { Member } from './member.js'
+import { randomFrom } from './random.js'
 import { Service } from './service.js'
 import { Visitors } from './visitors.js'
 
@@ -54,18 +56,6 @@ const CALM_MS = 1_500
 /** Within this time after a fault, every visitor must get an answer again. */
 const RECOVERY_MS = 120_000
 
-/** Numbers between 0 and 1 from a seed (mulberry32). */
-const randomFrom = (seed: number) => {
-  let state = seed
-  return () => {
-    state = (state + 0x6d2b79f5) | 0
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state)
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
-  }
-}
-
-const pause = (ms: number) => new Promise<void>((resolve) => void setTimeout(resolve, ms))
 const say = (text: string) => void process.stdout.write(`${text}\n`)
 
 type Fault = 'kill' | 'pause' | 'close' | 'scale' | 'crash'

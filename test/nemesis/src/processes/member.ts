@@ -1,49 +1,75 @@
 /** Starts, pauses and ends a process of a region, and passes calls to it. */
 import { type ChildProcess, fork } from 'node:child_process'
+import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import type { RegionOptions } from '@sojourn/region'
-import type { Answered, Asked } from './worker.js'
+import type { Answered, Asked, Facts, Told } from './worker.js'
 
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
 
 /** The answer of a process that ended before it answered. */
 const NOT_ANSWERED = { number: 0, error: 'the process ended', isOpen: true } as const
 
+/** Hears what a process reports by itself. The process stays at a step until the promise is resolved. */
+export type Listener = (told: Told, member: Member) => Promise<void> | void
+
 export class Member {
+  readonly options: RegionOptions
+  /** Resolves when the process takes part in the region, or with false if it has ended before. */
+  readonly started: Promise<boolean>
+  readonly ended: Promise<void>
   readonly #process: ChildProcess
   readonly #waiting = new Map<number, (answer: Answered) => void>()
   #number = 0
+  #state: 'starting' | 'serving' | 'stopped' = 'starting'
 
-  private constructor(options: RegionOptions) {
-    this.#process = fork(WORKER, [], {
-      env: { ...process.env, NEMESIS_REGION: JSON.stringify(options) },
+  constructor(options: RegionOptions, listener?: Listener) {
+    const child = fork(WORKER, [], {
+      env: { ...process.env, NEMESIS_REGION: JSON.stringify(options), ...(listener && { NEMESIS_TELLS: '1' }) },
+      execArgv: ['--expose-gc'],
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     })
-    this.#process.on('message', (answer: Answered) => {
-      this.#waiting.get(answer.number)?.(answer)
-      this.#waiting.delete(answer.number)
-    })
-    const kill = () => this.#process.kill('SIGKILL')
-    process.once('exit', kill)
-    this.#process.once('exit', () => {
+    const kill = () => child.kill('SIGKILL')
+    this.options = options
+    this.#process = child
+    process.setMaxListeners(0).once('exit', kill)
+    this.ended = once(child, 'close').then(() => {
       process.off('exit', kill)
       for (const resolve of this.#waiting.values()) resolve(NOT_ANSWERED)
       this.#waiting.clear()
+    })
+    this.started = new Promise((resolve) => {
+      void this.ended.then(() => resolve(false))
+      child.on('message', async (message: Answered | Told | 'ready') => {
+        if (message === 'ready') {
+          if (this.#state === 'starting') this.#state = 'serving'
+          resolve(true)
+        } else if ('number' in message) {
+          this.#waiting.get(message.number)?.(message)
+          this.#waiting.delete(message.number)
+        } else {
+          await listener?.(message, this)
+          if ('step' in message) child.send('go on', () => {})
+        }
+      })
     })
   }
 
   /** Resolves when the process takes part in the region. */
   static async start(options: RegionOptions): Promise<Member> {
     const member = new Member(options)
-    await new Promise<void>((resolve, reject) => {
-      member.#process.once('message', () => resolve())
-      member.#process.once('exit', () => reject(new Error('a process of the region did not start')))
-    })
+    if (!(await member.started)) throw new Error('a process of the region did not start')
     return member
   }
 
+  /** True while it takes calls. */
   get isRunning(): boolean {
-    return this.#process.exitCode === null && this.#process.signalCode === null && this.#process.connected
+    return this.#state === 'serving' && this.#process.connected
+  }
+
+  /** True if it was killed or closed. */
+  get isStopped(): boolean {
+    return this.#state === 'stopped'
   }
 
   make(call: Asked['call'], ...args: readonly unknown[]): Promise<Answered> {
@@ -59,22 +85,23 @@ export class Member {
     })
   }
 
-  #ended(): Promise<void> {
-    return new Promise((resolve) => {
-      if (this.#process.exitCode !== null || this.#process.signalCode !== null) resolve()
-      else this.#process.once('exit', () => resolve())
-    })
+  /** Undefined if the process does not answer. */
+  async facts(): Promise<Facts | undefined> {
+    return (await this.make('facts')).value as Facts | undefined
   }
 
-  async kill(): Promise<void> {
+  kill(): Promise<void> {
+    this.#state = 'stopped'
     this.#process.kill('SIGKILL')
-    await this.#ended()
+    return this.ended
   }
 
   /** Hands its shards over and ends. */
   async close(): Promise<void> {
-    this.#process.send('close')
-    await this.#ended()
+    await this.started
+    this.#state = 'stopped'
+    this.#process.send('close', () => {})
+    await this.ended
   }
 
   pause(): void {

@@ -1,4 +1,5 @@
 /** Visitors of a region, who count their own requests and check what they are shown. */
+import { pause } from '../pause.js'
 import type { Member } from './member.js'
 
 interface Visit {
@@ -60,13 +61,22 @@ export class Visitors {
     while (this.#answeredAt.some((at) => at < start)) {
       if (performance.now() - start > withinMs)
         return void this.#broken.push(`no answer for ${withinMs} ms after: ${this.fault}`)
-      await new Promise((resolve) => setTimeout(resolve, 20))
+      await pause(20)
     }
   }
 
-  /** Runs until `stop`. */
-  async run(): Promise<void> {
-    await Promise.all(this.#answeredAt.map((_, visitor) => this.#visit(visitor)))
+  /** Leaves sessions behind that only `settle` reads again, and ends every fourth. */
+  async populate(count: number): Promise<void> {
+    const leave = async (_: unknown, number: number) => {
+      const visit = await this.#begin(this.#pick()!, 0)
+      if (visit) await (number % 4 === 0 ? this.#end(visit, this.#pick()!, 0) : this.#count(visit, this.#pick()!, 0))
+    }
+    await Promise.all(Array.from({ length: count }, leave))
+  }
+
+  /** Runs until `stop`. @param thinkMs the pause between two calls of a visitor */
+  async run(thinkMs = 0): Promise<void> {
+    await Promise.all(this.#answeredAt.map((_, visitor) => this.#visit(visitor, thinkMs)))
   }
 
   stop(): void {
@@ -90,9 +100,10 @@ export class Visitors {
     this.#failed.set(text, (this.#failed.get(text) ?? 0) + 1)
   }
 
-  async #visit(visitor: number): Promise<void> {
+  async #visit(visitor: number, thinkMs: number): Promise<void> {
     let visit: Visit | undefined
     while (!this.#isOver) {
+      if (thinkMs > 0) await pause(thinkMs)
       const member = this.#pick()
       if (member === undefined) await new Promise((resolve) => setImmediate(resolve))
       else if (visit === undefined || visit.isEnded) visit = await this.#begin(member, visitor)
@@ -149,10 +160,10 @@ export class Visitors {
       this.#broken.push(`${what} ${value}, after ${made} answered increments and ${open} without an answer`)
   }
 
-  /** Reads every session once more. */
-  async settle(): Promise<void> {
+  /** Reads every session once more. @param at a process of any region */
+  async settle(at?: Member): Promise<void> {
     for (const visit of this.#visits) {
-      const { value, error } = await this.#pick()!.make('get', visit.id)
+      const { value, error } = await (at ?? this.#pick()!).make('get', visit.id)
       if (error !== undefined) this.#broken.push(`at the end, a session could not be read: ${error}`)
       else if (visit.isEnded && value !== undefined) this.#broken.push('at the end, an ended session was shown')
       else if (!visit.isEnded) this.#check(visit, value, 'at the end, a read showed')

@@ -1,46 +1,117 @@
 /** A process of a region, which makes the calls that its parent sends. */
-import { isSojournError, type SessionApi } from '@sojourn/core/internal'
-import { openRegion, type RegionOptions } from '@sojourn/region'
+import { isSojournError, messageOf } from '@sojourn/core/internal'
+import { type MoveStatus, openRegion, type RegionOptions } from '@sojourn/region'
+import { type Step, watchSteps } from './steps.js'
 
-/** A call of the session API, by its number. */
 export interface Asked {
   readonly number: number
-  readonly call: 'create' | 'get' | 'increment' | 'end'
+  readonly call: keyof typeof CALLS
   readonly args: readonly unknown[]
 }
 
 export interface Answered {
   readonly number: number
-  /** The count in the session; its id if it is new; undefined if there is none. */
-  readonly value?: number | string | undefined
+  /** Of a session call: the count in the session; its id if it is new; undefined if there is none. */
+  readonly value?: unknown
   readonly error?: string
   /** True if a failed write may have been executed. */
   readonly isOpen?: boolean
 }
 
-const region = await openRegion(JSON.parse(process.env.NEMESIS_REGION!) as RegionOptions)
+/** A message that answers no call. */
+export type Told = { readonly step: Step } | { readonly fault: string } | { readonly move: MoveStatus }
 
-const resultOf = async ({ call, args }: Asked): Promise<Answered['value']> => {
-  const make = region[call].bind(region) as (...args: readonly unknown[]) => ReturnType<SessionApi['get']>
-  const session = await make(...args)
-  return call === 'create' ? session!.id : call === 'end' ? undefined : (session?.data as { n: number } | undefined)?.n
+export interface Facts {
+  readonly shards: number
+  /** The number of shards that this process runs. */
+  readonly own: number
+  readonly isMoving: boolean
+  /** True if all links of those shards are live. */
+  readonly isLinked: boolean
 }
 
-process.on('message', async (asked: Asked | 'close') => {
+interface Counted {
+  n: number
+}
+
+const FILL_CALLERS = 256
+
+const send = (message: Answered | Told | 'ready') => void (process.connected && process.send!(message, () => {}))
+
+/** The steps that wait for the parent, which answers in their order. */
+const held: (() => void)[] = []
+const reach = (step: Step) =>
+  new Promise<void>((resolve) => {
+    held.push(resolve)
+    send({ step })
+  })
+process.on('message', (message) => message === 'go on' && held.shift()!())
+
+const tells = process.env.NEMESIS_TELLS !== undefined
+const watchRegion = tells ? await watchSteps(reach) : undefined
+const region = await openRegion(JSON.parse(process.env.NEMESIS_REGION!) as RegionOptions).catch((error: unknown) => {
+  if (!tells) throw error
+  const fault = `a process cannot start: ${messageOf(error)}`
+  return new Promise<never>(() => process.send!({ fault } satisfies Told, () => process.exit(1)))
+})
+if (watchRegion) {
+  watchRegion(region)
+  region.on('fault', ({ code, message }) => send({ fault: `${code}: ${message}` }))
+  region.on('move', (move) => send({ move }))
+}
+
+const CALLS = {
+  create: async (data: Counted) => (await region.create(data)).id,
+  get: async (id: string) => (await region.get<Counted>(id))?.data.n,
+  increment: async (id: string, path: string) => (await region.increment<Counted>(id, path)).data.n,
+  end: async (id: string) => void (await region.end(id)),
+
+  /** Creates sessions whose ids are a prefix and a number. */
+  async fill(prefix: string, count: number, data: Counted) {
+    let next = 0
+    const create = async () => {
+      while (next < count) await region.create(data, { id: `${prefix}${next++}` })
+    }
+    await Promise.all(Array.from({ length: FILL_CALLERS }, create))
+  },
+
+  /** The number of sessions, and the sum of their counts. */
+  async totals() {
+    const totals = { sessions: 0, sum: 0 }
+    for await (const { data } of region.sessions()) {
+      totals.sessions++
+      totals.sum += data.n as number
+    }
+    return totals
+  },
+
+  /** Bytes of the objects and buffers in use. */
+  memory() {
+    globalThis.gc!()
+    const { heapUsed, arrayBuffers } = process.memoryUsage()
+    return heapUsed + arrayBuffers
+  },
+
+  facts(): Facts {
+    const { shards, move } = region.status()
+    const own = shards.flatMap(({ replica }) => replica ?? [])
+    const isLinked = own.every(({ links }) => Object.values(links).every(({ state }) => state === 'live'))
+    return { shards: shards.length, own: own.length, isMoving: (move?.state ?? 'done') !== 'done', isLinked }
+  },
+}
+
+process.on('message', async (asked: Asked | 'close' | 'go on') => {
+  if (asked === 'go on') return
   if (asked === 'close') {
     await region.close()
     process.disconnect()
     return
   }
-  const { number } = asked
-  const answer = await resultOf(asked).then(
-    (value): Answered => ({ number, value }),
-    (error: unknown): Answered => ({
-      number,
-      error: error instanceof Error ? error.message : String(error),
-      isOpen: !isSojournError(error) || error.mayHaveApplied === true,
-    }),
-  )
-  if (process.connected) process.send!(answer)
+  const { number, call, args } = asked
+  try {
+    send({ number, value: await (CALLS[call] as (...args: readonly unknown[]) => unknown)(...args) })
+  } catch (error) {
+    send({ number, error: messageOf(error), isOpen: !isSojournError(error) || error.mayHaveApplied === true })
+  }
 })
-process.send!('ready')
+send('ready')

@@ -1,0 +1,89 @@
+/** The command `npm run nemesis:moves`: moves and splits regions of real processes, under load and faults. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { randomFrom } from '../processes/random.js'
+import { Service } from '../processes/service.js'
+import { faults } from './faults.js'
+import { large } from './large.js'
+import { linked } from './linked.js'
+import type { Figure, Run } from './run.js'
+
+const USAGE = `Moves and splits regions on this machine, with a PostgreSQL that it starts. Prints each figure beside its target.
+
+  npm run nemesis:moves -- [scenario…] [--seed 1] [--verbose]
+
+  large     from one shard in a directory to 16 on PostgreSQL, under 1,000 calls a second
+              --sessions 1000000   --keep DIRECTORY, to create them only once
+  linked    three linked regions, from 1 to 4 to 16 shards
+  kills     kill -9 at each step of a move
+              --kills 200
+  outages   a full disk or a killed PostgreSQL at each step. Filling needs the right to mount a tmpfs
+              --outages 40
+
+Without a scenario it runs all. Ends with 1 if a target is missed.
+`
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    seed: { type: 'string', default: '1' },
+    sessions: { type: 'string', default: '1000000' },
+    keep: { type: 'string' },
+    kills: { type: 'string', default: '200' },
+    outages: { type: 'string', default: '40' },
+    verbose: { type: 'boolean' },
+    help: { type: 'boolean' },
+  },
+})
+
+const SCENARIOS: { readonly [name: string]: (run: Run) => Promise<Figure[]> } = {
+  large: (run) => large(run, Number(values.sessions), values.keep),
+  linked,
+  kills: (run) => faults(run, 'kills', Number(values.kills)),
+  outages: (run) => faults(run, 'outages', Number(values.outages)),
+}
+
+const say = (text: string) => void process.stdout.write(`${text}\n`)
+const trace = (text: string) => void (values.verbose && say(`${(performance.now() / 1000).toFixed(2)} ${text}`))
+
+/** Returns false if the figure misses its target. */
+const report = ({ name, value, unit = '', atMost, details = [] }: Figure): boolean => {
+  const text = (number: number) => `${Math.round(number).toLocaleString('en-US')} ${unit}`.trim()
+  const isMet = atMost === undefined || value <= atMost
+  const target = atMost === undefined ? '' : `   at most ${text(atMost)}${isMet ? '' : '   MISSED'}`
+  say(`  ${name.padEnd(46)}${text(value).padStart(10)}${target}`)
+  for (const detail of details) say(`      ${detail}`)
+  return isMet
+}
+
+const play = async (names: readonly string[]): Promise<void> => {
+  const postgres = await Service.start('postgres')
+  const directory = mkdtempSync(join(tmpdir(), 'sojourn-moves-'))
+  // The last listener, so that the processes are killed and the disks unmounted before.
+  const exit = async (code: number) => {
+    await postgres[Symbol.asyncDispose]()
+    process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 })).exit(code)
+  }
+  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => exit(1))
+  let isFine = true
+  try {
+    for (const name of names) {
+      say(`${name}, seed ${values.seed}`)
+      const figures = await SCENARIOS[name]!({ random: randomFrom(Number(values.seed)), directory, postgres, trace })
+      if (figures.map(report).includes(false)) isFine = false
+    }
+  } catch (error) {
+    say(`  FAILED: ${(error as Error).stack}`)
+    isFine = false
+  }
+  await exit(isFine ? 0 : 1)
+}
+
+const numbers = [values.seed, values.sessions, values.kills, values.outages]
+if (values.help) say(USAGE)
+else if (positionals.some((name) => !Object.hasOwn(SCENARIOS, name)) || numbers.some((text) => !/^\d+$/.test(text))) {
+  say(`Unknown scenario, or not a whole number.\n\n${USAGE}`)
+  process.exitCode = 2
+} else await play(positionals.length > 0 ? positionals : Object.keys(SCENARIOS))

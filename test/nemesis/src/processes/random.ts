@@ -1,0 +1,14 @@
+/** Seeded choices. */
+
+/** Numbers between 0 and 1 from a seed (mulberry32). */
+export const randomFrom = (seed: number) => {
+  let state = seed
+  return () => {
+    state = (state + 0x6d2b79f5) | 0
+    let mixed = Math.imul(state ^ (state >>> 15), 1 | state)
+    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed
+    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
+  }
+}
+
+export const oneOf = <T>(items: readonly T[], random: () => number): T => items[Math.floor(random() * items.length)]!
