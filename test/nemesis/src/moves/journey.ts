@@ -1,5 +1,5 @@
 /** Moves a small region four times, and brings faults at chosen steps of each move. */
-import { isSojournError, messageOf } from '@sojourn/core/internal'
+import { isSojournError } from '@sojourn/core/internal'
 import { openRegion, type RegionOptions } from '@sojourn/region'
 import { Directory } from '../directory.js'
 import { pause } from '../pause.js'
@@ -94,7 +94,7 @@ export class Journey {
       await visiting
       await visitors.settle()
     } catch (error) {
-      tally.broken.push(`${this.#name}, ${visitors.fault}: ${messageOf(error)}`)
+      tally.broken.push(`${this.#name}, ${visitors.fault}: ${(error as Error).message}`)
     }
     visitors.stop()
     await fleet.stop()
@@ -136,7 +136,7 @@ export class Journey {
         await (this.#kind === 'kills' ? this.#kill(step, member) : this.#cutOff(step, goOn))
       }
       this.#fault = bring()
-        .catch((error: unknown) => void this.#tally.broken.push(`${this.#name}, ${step}: ${messageOf(error)}`))
+        .catch((error: unknown) => void this.#tally.broken.push(`${this.#name}, ${step}: ${(error as Error).message}`))
         .finally(() => {
           this.#fault = undefined
           goOn()
@@ -158,7 +158,10 @@ export class Journey {
       'the other process': members.filter((each) => each !== member),
       'all processes': [...members],
     }
-    const what = oneOf(['that process', 'that process', 'the other process', 'all processes'] as const, this.#run.random)
+    const what = oneOf(
+      ['that process', 'that process', 'the other process', 'all processes'] as const,
+      this.#run.random,
+    )
     this.#note(step, what)
     const killing = Promise.all(victims[what].map((victim) => victim.kill()))
     const isProbed = what === 'all processes' && step !== 'starting' && options.movedFrom && this.#run.random() < 0.7

@@ -14,6 +14,7 @@ const INCREMENTS = 0.3
 const LOGOUTS = 0.01
 const TICK_MS = 10
 const WARM_UP_MS = 3_000
+const SLOW_MS = 300
 const MAX_WAIT_MS = 2_000
 const MAX_MOVE_S = 600
 const MEMORY_EVERY_MS = 3_000
@@ -41,6 +42,7 @@ class Load {
   /** Sessions with an open call, so that each answer is certain. */
   readonly #busy = new Set<number>()
   readonly #timer: NodeJS.Timeout
+  #tracedAt = 0
 
   constructor(run: Run, fleet: Fleet, sessions: number) {
     const start = performance.now()
@@ -65,7 +67,10 @@ class Load {
     const member = oneOf(this.#fleet.running(), random)
     const { value = ENDED, error } = await member.make(call, `${PREFIX}${number}`, '/n')
     const ms = performance.now() - start
-    if (ms > this.longestMs + 100) trace(`a call has waited ${Math.round(ms)} ms`)
+    if (ms > SLOW_MS && start > this.#tracedAt + SLOW_MS) {
+      this.#tracedAt = start
+      trace(`a call has waited ${Math.round(ms)} ms`)
+    }
     this.longestMs = Math.max(this.longestMs, ms)
     this.#busy.delete(number)
     if (error !== undefined) return void this.failed.push(error)

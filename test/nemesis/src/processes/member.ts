@@ -26,7 +26,7 @@ export class Member {
   constructor(options: RegionOptions, listener?: Listener) {
     const child = fork(WORKER, [], {
       env: { ...process.env, NEMESIS_REGION: JSON.stringify(options), ...(listener && { NEMESIS_TELLS: '1' }) },
-      execArgv: ['--expose-gc'],
+      execArgv: ['--expose-gc', ...(listener ? ['--no-warnings'] : [])],
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     })
     const kill = () => child.kill('SIGKILL')

@@ -52,8 +52,8 @@ export const watchSteps = async (reach: (step: Step) => Promise<void>): Promise<
   after(StoreCopy.prototype, 'mark', () => reach('marked'))
   await reach('starting')
   return (region) => {
-    const notes = region.storage.notes!
-    const claim = notes.claim!.bind(notes)
+    const notes = region.storage.notes as { claim: (name: string, text: string) => Promise<string> }
+    const claim = notes.claim.bind(notes)
     notes.claim = async (name, text) => {
       const isProposal = name.startsWith('outcome-') && text !== 'stayed'
       if (isProposal) await reach('deciding')

@@ -1,5 +1,5 @@
 /** A process of a region, which makes the calls that its parent sends. */
-import { isSojournError, messageOf } from '@sojourn/core/internal'
+import { isSojournError } from '@sojourn/core/internal'
 import { type MoveStatus, openRegion, type RegionOptions } from '@sojourn/region'
 import { type Step, watchSteps } from './steps.js'
 
@@ -51,12 +51,12 @@ const tells = process.env.NEMESIS_TELLS !== undefined
 const watchRegion = tells ? await watchSteps(reach) : undefined
 const region = await openRegion(JSON.parse(process.env.NEMESIS_REGION!) as RegionOptions).catch((error: unknown) => {
   if (!tells) throw error
-  const fault = `a process cannot start: ${messageOf(error)}`
+  const fault = `a process cannot start: ${(error as Error).message}`
   return new Promise<never>(() => process.send!({ fault } satisfies Told, () => process.exit(1)))
 })
 if (watchRegion) {
   watchRegion(region)
-  region.on('fault', ({ code, message }) => send({ fault: `${code}: ${message}` }))
+  region.on('fault', ({ message }) => send({ fault: message }))
   region.on('move', (move) => send({ move }))
 }
 
@@ -111,7 +111,7 @@ process.on('message', async (asked: Asked | 'close' | 'go on') => {
   try {
     send({ number, value: await (CALLS[call] as (...args: readonly unknown[]) => unknown)(...args) })
   } catch (error) {
-    send({ number, error: messageOf(error), isOpen: !isSojournError(error) || error.mayHaveApplied === true })
+    send({ number, error: (error as Error).message, isOpen: !isSojournError(error) || error.mayHaveApplied === true })
   }
 })
 send('ready')
