@@ -28,13 +28,14 @@ const nameOf = ({ page, line }: PageSnippet): string => `${page}:${line}`
 const marked = (mark: string) =>
   snippets.filter((snippet) => snippet.mark === mark).map((snippet) => [nameOf(snippet), snippet] as const)
 
-/** How a test runs a snippet, here and in docs-shell.test.ts. */
+/** How a test runs a snippet, here, in docs-shell.test.ts and in services-postgres/scaling.test.ts. */
 const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: script': ['js', 'ts'],
   'run: page': ['js'],
   'run: region': ['js', 'ts'],
   'run: app': ['js', 'ts'],
   'run: second region of the app': ['js'],
+  'run: path of growth': ['js'],
   'run: login app': ['js'],
   'run: framework': ['js', 'ts'],
   'run: client': ['js', 'ts'],
