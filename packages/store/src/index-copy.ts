@@ -15,6 +15,7 @@ export const writeIndexCopy = async (rows: Rows, index: SessionIndex): Promise<n
 
 /** Loads the index from a copy. Returns false if a row is missing or corrupt; then the index must be rebuilt. */
 export const readIndexCopy = async (rows: Rows, index: SessionIndex, count: number): Promise<boolean> => {
+  index.reserve(count)
   for (let part = 0; part < count; part++) {
     const key = indexRowKey(part)
     const row = await rows.get(key)

@@ -86,27 +86,27 @@ export class Columns {
   }
 
   /** Writes a slot and its due time to a copy, little endian. */
-  pack(slot: number, dueAt: number, into: Buffer, start: number): void {
-    let at = start
-    for (let word = 0; word < KEY_WORDS; word++) at = into.writeUInt32LE(this.words[slot * KEY_WORDS + word]!, at)
-    at = into.writeDoubleLE(this.sequences[slot]!, at)
-    at = into.writeUInt32LE(this.versions[2 * slot]!, at)
-    at = into.writeUInt32LE(this.versions[2 * slot + 1]!, at)
-    at = into.writeUInt16LE(this.#originFeeds[slot]!, at)
-    at = into.writeDoubleLE(this.#originSequences[slot]!, at)
-    at = into.writeUInt8(this.flags[slot]!, at)
-    into.writeDoubleLE(dueAt, at)
+  pack(slot: number, dueAt: number, into: DataView, start: number): void {
+    for (let word = 0; word < KEY_WORDS; word++)
+      into.setUint32(start + 4 * word, this.words[slot * KEY_WORDS + word]!, true)
+    into.setFloat64(start + 16, this.sequences[slot]!, true)
+    into.setUint32(start + 24, this.versions[2 * slot]!, true)
+    into.setUint32(start + 28, this.versions[2 * slot + 1]!, true)
+    into.setUint16(start + 32, this.#originFeeds[slot]!, true)
+    into.setFloat64(start + 34, this.#originSequences[slot]!, true)
+    into.setUint8(start + 42, this.flags[slot]!)
+    into.setFloat64(start + 43, dueAt, true)
   }
 
   /** Returns the flags without setting them. */
-  unpack(slot: number, from: Buffer, start: number): { readonly flags: number; readonly dueAt: number } {
+  unpack(slot: number, from: DataView, start: number): { readonly flags: number; readonly dueAt: number } {
     for (let word = 0; word < KEY_WORDS; word++)
-      this.words[slot * KEY_WORDS + word] = from.readUInt32LE(start + 4 * word)
-    this.sequences[slot] = from.readDoubleLE(start + 16)
-    this.versions[2 * slot] = from.readUInt32LE(start + 24)
-    this.versions[2 * slot + 1] = from.readUInt32LE(start + 28)
-    this.#originFeeds[slot] = from.readUInt16LE(start + 32)
-    this.#originSequences[slot] = from.readDoubleLE(start + 34)
-    return { flags: from[start + 42]!, dueAt: from.readDoubleLE(start + 43) }
+      this.words[slot * KEY_WORDS + word] = from.getUint32(start + 4 * word, true)
+    this.sequences[slot] = from.getFloat64(start + 16, true)
+    this.versions[2 * slot] = from.getUint32(start + 24, true)
+    this.versions[2 * slot + 1] = from.getUint32(start + 28, true)
+    this.#originFeeds[slot] = from.getUint16(start + 32, true)
+    this.#originSequences[slot] = from.getFloat64(start + 34, true)
+    return { flags: from.getUint8(start + 42), dueAt: from.getFloat64(start + 43, true) }
   }
 }

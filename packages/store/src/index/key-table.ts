@@ -7,6 +7,7 @@ export const KEY_WORDS = 4
 /** Above this load, searches take too long. */
 const MAX_LOAD = 0.8
 const MIN_PLACES = 1_024
+const GROWTH = 1.25
 
 const DIGITS = Uint8Array.from({ length: 128 }, (_, code) => {
   const digit = Number.parseInt(String.fromCharCode(code), 16)
@@ -59,7 +60,7 @@ export class KeyTable {
 
   /** Adds a new key, whose words must already be at its slot. */
   add(slot: number, words: Uint32Array): void {
-    if (this.#count + 1 > this.#places.length * MAX_LOAD) this.#grow(words)
+    if (this.#count + 1 > this.#places.length * MAX_LOAD) this.#grow(this.#places.length * GROWTH, words)
     this.#count++
     this.#put(slot, words)
   }
@@ -116,9 +117,14 @@ export class KeyTable {
     this.#places[place] = slot + 1
   }
 
-  #grow(words: Uint32Array): void {
+  /** Makes room for this many keys. */
+  reserve(count: number, words: Uint32Array): void {
+    if (count > this.#places.length * MAX_LOAD) this.#grow(count / MAX_LOAD, words)
+  }
+
+  #grow(places: number, words: Uint32Array): void {
     const before = this.#places
-    this.#places = new Int32Array(Math.ceil(before.length * 1.25))
+    this.#places = new Int32Array(Math.ceil(places))
     for (const found of before) if (found !== 0) this.#put(found - 1, words)
   }
 }

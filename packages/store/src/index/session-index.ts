@@ -264,28 +264,33 @@ export class SessionIndex {
    */
   *dump(): Iterable<Uint8Array> {
     yield this.#columns.packFeeds()
-    let chunk = Buffer.alloc(SLOTS_A_CHUNK * SLOT_BYTES)
-    let at = 0
-    for (let slot = this.#order.first; slot >= 0; slot = this.#order.after(slot)) {
-      this.#columns.pack(slot, this.#due.timeOf(slot), chunk, at)
-      chunk.writeUInt32LE(this.#subjects.wordAt(slot), at + SUBJECT_AT)
-      at += SLOT_BYTES
-      if (at < chunk.length) continue
-      yield chunk
-      chunk = Buffer.alloc(SLOTS_A_CHUNK * SLOT_BYTES)
-      at = 0
+    for (let slot = this.#order.first; slot >= 0; ) {
+      const chunk = new DataView(new ArrayBuffer(SLOTS_A_CHUNK * SLOT_BYTES))
+      let at = 0
+      for (; slot >= 0 && at < chunk.byteLength; at += SLOT_BYTES, slot = this.#order.after(slot)) {
+        this.#columns.pack(slot, this.#due.timeOf(slot), chunk, at)
+        chunk.setUint32(at + SUBJECT_AT, this.#subjects.wordAt(slot), true)
+      }
+      yield new Uint8Array(chunk.buffer, 0, at)
     }
-    if (at > 0) yield chunk.subarray(0, at)
+  }
+
+  /** Makes room for a {@link dump} of so many parts. Growing in steps would take most of the time of loading it. */
+  reserve(parts: number): void {
+    // The first part has no sessions, and the last one may have few.
+    const capacity = Math.ceil((parts - 2) * SLOTS_A_CHUNK * GROWTH)
+    if (capacity > this.#capacity) this.#grow(capacity)
+    this.#table.reserve(capacity, this.#columns.words)
   }
 
   /** Loads a part of a {@link dump}, in order, into an empty index. */
   load(part: Uint8Array, isFirst: boolean): void {
-    const from = Buffer.from(part.buffer, part.byteOffset, part.byteLength)
     if (isFirst) {
-      this.#columns.unpackFeeds(from)
+      this.#columns.unpackFeeds(Buffer.from(part.buffer, part.byteOffset, part.byteLength))
       return
     }
-    for (let at = 0; at < from.length; at += SLOT_BYTES) {
+    const from = new DataView(part.buffer, part.byteOffset, part.byteLength)
+    for (let at = 0; at < from.byteLength; at += SLOT_BYTES) {
       if (this.#unused === this.#capacity) this.#grow(Math.ceil(this.#capacity * GROWTH))
       const slot = this.#unused++
       const { flags, dueAt } = this.#columns.unpack(slot, from, at)
@@ -293,20 +298,20 @@ export class SessionIndex {
       this.#order.append(slot)
       this.#count(slot, flags)
       this.#due.set(slot, dueAt)
-      this.#subjects.setWord(slot, from.readUInt32LE(at + SUBJECT_AT))
+      this.#subjects.setWord(slot, from.getUint32(at + SUBJECT_AT, true))
     }
   }
 
   /** Sorts the feed by sequence, after records were added in any order. */
   sortFeed(): void {
-    const slots: number[] = []
+    const { sequences } = this.#columns
+    const slots = new Int32Array(this.size)
     let isSorted = true
-    for (let slot = this.#order.first; slot >= 0; slot = this.#order.after(slot)) {
-      isSorted &&=
-        slots.length === 0 || this.#columns.sequences[slots[slots.length - 1]!]! < this.#columns.sequences[slot]!
-      slots.push(slot)
+    for (let at = 0, slot = this.#order.first; slot >= 0; at++, slot = this.#order.after(slot)) {
+      isSorted &&= at === 0 || sequences[slots[at - 1]!]! < sequences[slot]!
+      slots[at] = slot
     }
-    if (!isSorted) this.#order.rebuild(sortedBySequence(Int32Array.from(slots), this.#columns.sequences))
+    if (!isSorted) this.#order.rebuild(sortedBySequence(slots, sequences))
   }
 
   /** Opens a cursor after all sessions whose last commit is at or before a sequence. Takes time for each later one. */
