@@ -12,6 +12,8 @@ export const COMMON = {
 } as const
 
 const RESTART_MS = 500
+/** More starts in a row than fail during an outage. */
+const MAX_FAILED_STARTS = 10
 
 export class Fleet {
   /** Those of the processes that start from now on. */
@@ -21,11 +23,16 @@ export class Fleet {
   crashes = 0
   readonly #listener: Listener
   #held: Promise<unknown> | undefined
+  #failedStarts = 0
+  #lastFault = ''
   #isClosed = false
 
   constructor(options: RegionOptions, listener: Listener) {
     this.options = options
-    this.#listener = listener
+    this.#listener = (told, member) => {
+      if ('fault' in told) this.#lastFault = told.fault
+      return listener(told, member)
+    }
   }
 
   readonly running = (): readonly Member[] => this.members.filter(({ isRunning }) => isRunning)
@@ -35,7 +42,7 @@ export class Fleet {
     for (let left = count; left > 0; left--) {
       const at = this.members.length
       void this.#supervise(at)
-      await until('a process to start', () => this.members[at]!.isRunning)
+      await until('a process to start', () => this.#isUp(at))
     }
   }
 
@@ -43,13 +50,21 @@ export class Fleet {
     while (!this.#isClosed) {
       const member = new Member(this.options, this.#listener)
       this.members[at] = member
+      if (await member.started) this.#failedStarts = 0
       await member.ended
       if (!member.isStopped) {
         this.crashes++
+        this.#failedStarts++
         await pause(RESTART_MS)
       }
       await this.#held
     }
+  }
+
+  /** @throws if processes keep failing to start */
+  #isUp(at: number): boolean {
+    if (this.#failedStarts > MAX_FAILED_STARTS) throw new Error(this.#lastFault)
+    return this.members[at]!.isRunning && this.members[at]!.options === this.options
   }
 
   /** Starts no process until the work is done. */
@@ -63,13 +78,14 @@ export class Fleet {
     this.options = options
     for (const at of this.members.keys()) {
       if (this.members[at]!.options !== options) await this.members[at]!.close()
-      await until('a process to restart', () => this.members[at]!.isRunning && this.members[at]!.options === options)
+      await until('a process to restart', () => this.#isUp(at))
     }
   }
 
   /** True if the region is as its options say, and its shards are evenly divided. */
   async isSettled(): Promise<boolean> {
     const { shards = 1 } = this.options
+    if (!this.members.every((_, at) => this.#isUp(at))) return false
     const all = await Promise.all(this.members.map((member) => member.facts()))
     const isFine = (facts: Facts | undefined) =>
       facts?.shards === shards && !facts.isMoving && facts.isLinked && facts.own <= Math.ceil(shards / all.length)

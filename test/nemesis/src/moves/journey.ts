@@ -33,6 +33,8 @@ const VISITORS = 6
 const THINK_MS = 25
 const IDLE_SESSIONS = 300
 const RECOVERY_MS = 30_000
+/** The longest time for a move with all its faults. */
+const MOVE_MS = 60_000
 
 const isDatabase = (location: unknown): boolean => String(location).startsWith('postgres:')
 
@@ -112,7 +114,7 @@ export class Journey {
     const early = Array.from({ length: this.#kind === 'kills' ? 4 : 2 }, () => oneOf(BEFORE, random))
     this.#plan = [...early, oneOf(['decided', 'opening'] as const, random), 'erasing']
     await fleet.restart({ ...before, shards, ...(location && { location, movedFrom: before.location }) })
-    await until('the end of the move', async () => (await fleet.isSettled()) && this.#fault === undefined)
+    await until('the end of the move', async () => (await fleet.isSettled()) && !this.#fault, MOVE_MS)
     this.#plan = []
     await this.#fault
     await this.#visitors.recovered(RECOVERY_MS)
