@@ -261,11 +261,12 @@ export class SessionIndex {
 
   /**
    * A copy of the index in parts, for {@link load}: first the feeds of its origins, then the sessions in feed order.
+   * Each part is overwritten by the next one.
    */
   *dump(): Iterable<Uint8Array> {
     yield this.#columns.packFeeds()
+    const chunk = new DataView(new ArrayBuffer(SLOTS_A_CHUNK * SLOT_BYTES))
     for (let slot = this.#order.first; slot >= 0; ) {
-      const chunk = new DataView(new ArrayBuffer(SLOTS_A_CHUNK * SLOT_BYTES))
       let at = 0
       for (; slot >= 0 && at < chunk.byteLength; at += SLOT_BYTES, slot = this.#order.after(slot)) {
         this.#columns.pack(slot, this.#due.timeOf(slot), chunk, at)

@@ -1,4 +1,5 @@
 /** Moves a large region from one shard in a directory to 16 on PostgreSQL, under a steady load. */
+import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { RegionOptions } from '@sojourn/region'
@@ -28,6 +29,7 @@ const INDEX_BYTES = 2 * 80
 const PREFIX = 'session-'
 const DATA = { n: 0, user: 'somebody@example.com', roles: ['customer'], cart: { tea: 2 }, token: 'x'.repeat(70) }
 const ENDED = -1
+const NOBODY = { value: undefined, error: 'no process runs' }
 
 /** Calls random sessions at a fixed rate, however long the answers take. */
 class Load {
@@ -36,7 +38,9 @@ class Load {
   /** For each session, its count or `ENDED`. */
   readonly counts: Int32Array
   calls = 0
-  longestMs = 0
+  /** The longest call, by the phase in which it began. */
+  readonly longestMs = { restarts: 0, move: 0 }
+  phase: keyof Load['longestMs'] = 'restarts'
   readonly #run: Run
   readonly #fleet: Fleet
   /** Sessions with an open call, so that each answer is certain. */
@@ -60,18 +64,18 @@ class Load {
     let number: number
     do number = Math.floor(random() * this.counts.length)
     while (this.#busy.has(number))
-    const [count, draw, start] = [this.counts[number]!, random(), performance.now()]
+    const [count, draw, start, phase] = [this.counts[number]!, random(), performance.now(), this.phase]
     const call = count === ENDED || draw > INCREMENTS + LOGOUTS ? 'get' : draw < LOGOUTS ? 'end' : 'increment'
     const expected = { get: count, increment: count + 1, end: ENDED }[call]
     this.#busy.add(number)
-    const member = oneOf(this.#fleet.running(), random)
-    const { value = ENDED, error } = await member.make(call, `${PREFIX}${number}`, '/n')
+    const member: Member | undefined = oneOf(this.#fleet.running(), random)
+    const { value = ENDED, error } = (await member?.make(call, `${PREFIX}${number}`, '/n')) ?? NOBODY
     const ms = performance.now() - start
     if (ms > SLOW_MS && start > this.#tracedAt + SLOW_MS) {
       this.#tracedAt = start
       trace(`a call has waited ${Math.round(ms)} ms`)
     }
-    this.longestMs = Math.max(this.longestMs, ms)
+    this.longestMs[phase] = Math.max(this.longestMs[phase], ms)
     this.#busy.delete(number)
     if (error !== undefined) return void this.failed.push(error)
     if (value !== expected) this.wrong.push(`${call} answered ${value}, not ${expected}`)
@@ -116,6 +120,8 @@ export const large = async (run: Run, sessions: number, kept: string | undefined
   const before = { ...COMMON, region: 'eu', location, limits: { maxCacheEntries: 5_000 } }
   const after = { ...before, location: addressOf(run, 'large'), movedFrom: location, shards: 16 }
   await fill(before, sessions, kept)
+  // Otherwise, the first hand-over would wait until the disk has all these files.
+  execFileSync('sync')
   const fleet = new Fleet(before, (told) => traceTold(run, 'eu', told))
   await fleet.start(2)
   const load = new Load(run, fleet, sessions)
@@ -123,7 +129,7 @@ export const large = async (run: Run, sessions: number, kept: string | undefined
   await pause(WARM_UP_MS)
   const start = performance.now()
   await fleet.restart({ ...after, processes: { host: '127.0.0.1' } })
-  run.trace('both processes have the new options')
+  load.phase = 'move'
   await until('the move', () => fleet.isSettled(), 2 * MAX_MOVE_S * 1000)
   const seconds = (performance.now() - start) / 1000
   await pause(WARM_UP_MS)
@@ -146,7 +152,8 @@ export const large = async (run: Run, sessions: number, kept: string | undefined
     none('wrong answers', load.wrong),
     none('differences afterwards', found === expected ? [] : [`${found}, not ${expected}`]),
     { name: 'processes that crashed', value: fleet.crashes, atMost: 0 },
-    { name: 'longest call', value: load.longestMs, unit: 'ms', atMost: MAX_WAIT_MS },
+    { name: 'longest call during the restarts', value: load.longestMs.restarts, unit: 'ms', atMost: MAX_WAIT_MS },
+    { name: 'longest call during the move', value: load.longestMs.move, unit: 'ms', atMost: MAX_WAIT_MS },
     { name: 'restarts, move and erasure', value: seconds, unit: 's', atMost: MAX_MOVE_S },
     { name: 'objects and buffers of a process', value: memory / MB, unit: 'MB', atMost: allowed / MB },
   ]
