@@ -94,6 +94,15 @@ it('[KEYS-2] of concurrent Memcached values, one wins with its flags, which say 
   for (const key of keys) expect([`VA 3 f${key[0]}\r\nraw`, 'VA 3 f2\r\nzip']).toContain(await a.say(`mg ${key} f v`))
 })
 
+it('[KEYS-2] Memcached values that follow each other are no conflict', async () => {
+  const { eu } = await serveRegions()
+  const client = await memcachedOf(eu)
+  for (const item of ['1 old', '1 new', '2 new', '0 raw', '2 zip'])
+    await client.say(`set key ${item[0]} 0 3`, item.slice(2))
+  expect(await client.say('mg key f v')).toBe('VA 3 f2\r\nzip')
+  expect(eu.status().replica.conflicts).toEqual({})
+})
+
 describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
   it('for concurrent requests, and the fields that nobody has changed keep their text', async () => {
     const { a, b } = await oneServer(MERGE)

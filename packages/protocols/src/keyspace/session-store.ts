@@ -22,10 +22,14 @@ import { type Bytes, type Hash, type Stored, toStored, valueIn } from './values.
 const OUTDATED = new Error('another server has changed the key')
 
 /**
- * As the base of a write, it makes both fields count as changed. Flags say how to decode a value, so between regions
- * they must win or lose with it.
+ * A base with which both fields of an item count as changed. Flags say how to decode a value, so between regions they
+ * must win or lose with it. A field that does change keeps its base, or the write would be reported as a conflict.
  */
-const UNLIKE_ANY_ITEM = { flags: null, value: null }
+const baseOfItem = (read: Stored, next: Stored) => ({
+  ...read,
+  flags: read.flags === next.flags ? null : read.flags,
+  value: sameValue(read.value, next.value) ? null : read.value,
+})
 
 /** Computes its parts on demand, because most commands need one of them. */
 class SessionEntry implements Entry {
@@ -202,7 +206,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
       return sessions.replaceNow(id, next, {
         touch,
         idleTimeout,
-        base: next.flags === undefined ? read : { ...read, ...UNLIKE_ANY_ITEM },
+        base: next.flags === undefined ? read : baseOfItem(read, next),
       })
     }
     const swap = (draft: Stored) => {
