@@ -5,13 +5,13 @@ import { Journey, type Kind, type Tally } from './journey.js'
 import { type Figure, none, type Run } from './run.js'
 
 /** Journeys at the same time. Outages would hit the others' database, too. */
-const AT_ONCE = { kills: 2, outages: 1 }
+const AT_ONCE = { kills: 3, outages: 1 }
 
 const countsOf = (names: readonly string[], all: readonly string[]): string =>
   names.map((name) => `${name} ${all.filter((each) => each === name).length}`).join(', ')
 
 export const faults = async (run: Run, kind: Kind, count: number): Promise<Figure[]> => {
-  const tally: Tally = { faults: [], broken: [], inBoth: [], moves: 0, calls: 0 }
+  const tally: Tally = { enough: count, faults: [], broken: [], inBoth: [], moves: 0, calls: 0 }
   let journeys = 0
   const travel = async () => {
     while (tally.faults.length < count && tally.broken.length === 0) {

@@ -74,9 +74,10 @@ export class Fleet {
   }
 
   /** Restarts the processes one by one. */
-  async restart(options: RegionOptions): Promise<void> {
+  async restart(options: RegionOptions, betweenMs = 0): Promise<void> {
     this.options = options
     for (const at of this.members.keys()) {
+      if (at > 0) await pause(betweenMs)
       if (this.members[at]!.options !== options) await this.members[at]!.close()
       await until('a process to restart', () => this.#isUp(at))
     }

@@ -15,6 +15,8 @@ export type Kind = 'kills' | 'outages'
 
 /** What all journeys of a scenario have found. */
 export interface Tally {
+  /** No move begins after so many faults. */
+  readonly enough: number
   readonly faults: { readonly step: Step; readonly what: string }[]
   readonly broken: string[]
   /** Times at which the old and the new place both opened. */
@@ -30,7 +32,7 @@ const SPREAD_MS: { readonly [step in Step]?: number } = { starting: 300, opening
 const OUTAGE_MS = [300, 1_500, 4_000]
 const LEASE_MS = 1_000
 const VISITORS = 6
-const THINK_MS = 25
+const THINK_MS = 50
 const IDLE_SESSIONS = 300
 const RECOVERY_MS = 30_000
 /** The longest time for a move with all its faults. */
@@ -108,6 +110,7 @@ export class Journey {
 
   /** @param location undefined for a split in place */
   async #move(shards: number, location?: string): Promise<void> {
+    if (this.#tally.faults.length >= this.#tally.enough) return
     const { random } = this.#run
     const fleet = this.#fleet
     const { movedFrom: _, ...before } = fleet.options

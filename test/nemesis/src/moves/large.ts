@@ -14,7 +14,8 @@ const CALLS_A_SECOND = 1_000
 const INCREMENTS = 0.3
 const LOGOUTS = 0.01
 const TICK_MS = 10
-const WARM_UP_MS = 3_000
+/** Before the first restart, between the two, and after the move. */
+const CALM_MS = 3_000
 const SLOW_MS = 300
 const MAX_WAIT_MS = 2_000
 const MAX_MOVE_S = 600
@@ -114,6 +115,15 @@ const watchMemory = ({ trace }: Run, fleet: Fleet): (() => number) => {
   }
 }
 
+/** Reads all sessions in a new process, which has nothing of the move in its memory. */
+const totalsIn = async ({ movedFrom: _, ...options }: RegionOptions): Promise<string> => {
+  const reader = await Member.start(options)
+  await until('the leases of the killed processes', async () => (await reader.facts())?.own === options.shards)
+  const { value, error } = await reader.make('totals')
+  await reader.kill()
+  return error ?? JSON.stringify(value)
+}
+
 export const large = async (run: Run, sessions: number, kept: string | undefined): Promise<Figure[]> => {
   const location = join(run.directory, 'large')
   // A small cache, so that it does not hide what else grows.
@@ -126,24 +136,19 @@ export const large = async (run: Run, sessions: number, kept: string | undefined
   await fleet.start(2)
   const load = new Load(run, fleet, sessions)
   const mostMemory = watchMemory(run, fleet)
-  await pause(WARM_UP_MS)
+  await pause(CALM_MS)
   const start = performance.now()
-  await fleet.restart({ ...after, processes: { host: '127.0.0.1' } })
+  await fleet.restart({ ...after, processes: { host: '127.0.0.1' } }, CALM_MS)
   load.phase = 'move'
   await until('the move', () => fleet.isSettled(), 2 * MAX_MOVE_S * 1000)
   const seconds = (performance.now() - start) / 1000
-  await pause(WARM_UP_MS)
+  await pause(CALM_MS)
   await load.stop()
   const memory = mostMemory()
   const live = load.counts.filter((count) => count !== ENDED)
   const expected = JSON.stringify({ sessions: live.length, sum: live.reduce((sum, count) => sum + count, 0) })
-  // Processes that start now have nothing of the move in their memory.
   await fleet.stop()
-  const { movedFrom: _, ...options } = fleet.options
-  const reader = await Member.start(options)
-  const totals = await reader.make('totals')
-  const found = totals.error ?? JSON.stringify(totals.value)
-  await reader.kill()
+  const found = await totalsIn(fleet.options)
   const allowed = BASE_BYTES + INDEX_BYTES * sessions
   return [
     { name: 'sessions', value: sessions },
