@@ -14,7 +14,7 @@ export const faults = async (run: Run, kind: Kind, count: number): Promise<Figur
   const tally: Tally = { enough: count, faults: [], broken: [], inBoth: [], moves: 0, calls: 0 }
   let journeys = 0
   const travel = async () => {
-    while (tally.faults.length < count && tally.broken.length === 0) {
+    while (tally.faults.length < count && tally.broken.length + tally.inBoth.length === 0) {
       const random = randomFrom(Math.floor(run.random() * 2 ** 31))
       await new Journey({ ...run, random }, `${kind}${++journeys}`, kind, tally).travel()
     }
