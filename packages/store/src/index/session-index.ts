@@ -259,10 +259,7 @@ export class SessionIndex {
     return this.#due.earliest <= now ? this.#columns.keyAt(this.#due.top) : undefined
   }
 
-  /**
-   * A copy of the index in parts, for {@link load}: first the feeds of its origins, then the sessions in feed order.
-   * Each part is overwritten by the next one.
-   */
+  /** A copy for {@link load}: the feeds of its origins, then the sessions in feed order. The parts share one buffer. */
   *dump(): Iterable<Uint8Array> {
     yield this.#columns.packFeeds()
     const chunk = new DataView(new ArrayBuffer(SLOTS_A_CHUNK * SLOT_BYTES))
