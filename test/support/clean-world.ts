@@ -1,5 +1,5 @@
 /** Runs simulated worlds, and reports violated rules. */
-import type { Plan, RunResult } from '@sojourn/sim'
+import { flagOf, type RunResult } from '@sojourn/sim'
 import { runs } from './runs.js'
 
 const IN_A_TEST = 10
@@ -13,14 +13,14 @@ export const worldSeeds = (n: number): { readonly first: number; readonly seeds:
   }))
 }
 
-const flagsOf = ({ clients, processes, seed }: Plan): string =>
-  `${clients ? '--clients ' : processes ? '--processes ' : ''}--seed ${seed}`
-
 /**
  * Fails after a violation, with the first violations, the command that repeats the world, and the end of its
  * transcript.
  */
-export const expectClean = ({ plan, violations, transcript }: RunResult, flags = flagsOf(plan)): void => {
+export const expectClean = (
+  { plan, violations, transcript }: RunResult,
+  flags = `${flagOf(plan)}--seed ${plan.seed}`,
+): void => {
   if (violations.length === 0) return
   const broken = violations.slice(0, 3).map(({ rule, what }) => `[${rule}] ${what}`)
   const again = `npm run sim -- ${flags}`

@@ -1,4 +1,5 @@
 /** Situations that some seeded bugs need, and that only one random world in hundreds has. */
+import { AIMED_AT_MOVES, aimedAtMoves } from './moves/aims.js'
 import { waysBetween } from './network.js'
 import type { FaultStep, OperationKind, OperationStep, Plan, Step } from './plan.js'
 import { AIMED_AT_MARKS, aimedAtMarks } from './processes/mark-swarm.js'
@@ -61,11 +62,12 @@ const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
   },
 }
 
-export const AIMED_BUGS: readonly string[] = [...Object.keys(AIMS), ...AIMED_AT_MARKS]
+export const AIMED_BUGS: readonly string[] = [...Object.keys(AIMS), ...AIMED_AT_MARKS, ...AIMED_AT_MOVES]
 
 /** The world of a plan, with the steps that a bug needs in place of its own. The same plan for other bugs. */
 export const aimedAt = (bug: string, plan: Plan): Plan => {
   if (AIMED_AT_MARKS.includes(bug)) return aimedAtMarks(bug, plan)
+  if (AIMED_AT_MOVES.includes(bug)) return aimedAtMoves(bug, plan)
   const aimed = AIMS[bug]?.(plan, plan.regions.at(-1)!)
   if (aimed === undefined) return plan
   const steps = [call(1_000, 'ap', 'create', EVERYWHERE), ...aimed].sort((a, b) => a.at - b.at)

@@ -1,5 +1,6 @@
 /** The history of a world, which checkers judge. */
 import type { Level } from '@sojourn/core/internal'
+import type { MovesHistory } from './moves/history.js'
 import type { ArrayEdit, OperationKind } from './plan.js'
 import type { ErrandStep, Role } from './processes/plan.js'
 
@@ -188,6 +189,8 @@ export interface ClientHistory {
 /** A process has opened a shard of its region. */
 export interface Opening {
   readonly region: string
+  /** The location, or a split in it. */
+  readonly place: string
   readonly shard: number
   readonly incarnation: number
   readonly at: number
@@ -308,6 +311,8 @@ export interface History {
   /** For worlds in which regions have several processes, in the order of their times. */
   readonly openings?: readonly Opening[] | undefined
   readonly options?: OptionsHistory | undefined
+  /** For worlds of moves. */
+  readonly moves?: MovesHistory | undefined
   readonly formats?: {
     /** Until then, all processes of some region held the new format back. */
     readonly heldUntil: number

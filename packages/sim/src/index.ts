@@ -20,6 +20,7 @@ export type {
   Violation,
 } from './history.js'
 export { type LoginsResult, runLogins } from './logins.js'
+export { movePlanOf } from './moves/swarm.js'
 export { ALL_MUTATIONS, tryMutation } from './mutants.js'
 export { type Edit, type FoundWorld, MUTATIONS } from './mutations.js'
 export { type FaultKind, OPERATIONS, type OperationKind, type OperationStep, type Plan, type Step } from './plan.js'
@@ -32,4 +33,4 @@ export { runScenario, ScenarioError } from './scenario.js'
 export { planOf } from './swarm.js'
 export { Users } from './users.js'
 export { boundsOf, LIMITS } from './world.js'
-export { PLANS, type WorldKind } from './worlds.js'
+export { flagOf, PLANS, type WorldKind } from './worlds.js'

@@ -29,6 +29,7 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --soak         go on until stopped
   --clients      worlds with apps in them, whose clients call servers over the network
   --processes    worlds whose regions have several processes each, on one directory or database
+  --moves        such worlds, whose regions get more shards or another location while they serve
   --logins       worlds of users who log in, get new ids, and end their sessions on other devices
   --events       worlds that deliver events to unreliable sinks
   --directories  worlds of one real directory, which is opened in every way, and restored
@@ -51,6 +52,7 @@ const OPTIONS = {
   soak: { type: 'boolean' },
   clients: { type: 'boolean' },
   processes: { type: 'boolean' },
+  moves: { type: 'boolean' },
   events: { type: 'boolean' },
   directories: { type: 'boolean' },
   logins: { type: 'boolean' },
@@ -95,7 +97,7 @@ const main = async (): Promise<number> => {
     return values.seed === undefined
       ? playStories(story, from, count(values.seeds, 'seeds', 1_000))
       : replayStory(story, count(values.seed, 'seed', 1))
-  const kind: WorldKind = values.clients ? 'clients' : values.processes ? 'processes' : 'regions'
+  const kind: WorldKind = (['clients', 'processes', 'moves'] as const).find((each) => values[each]) ?? 'regions'
   const plan = PLANS[kind]
   if (values.seed !== undefined) return show(await runPlan(plan(count(values.seed, 'seed', 1))))
   const seeds = values.soak ? Number.POSITIVE_INFINITY : count(values.seeds, 'seeds', 1_000)

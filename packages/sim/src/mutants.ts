@@ -6,6 +6,7 @@ import { ARRAY_MUTATIONS } from './arrays/mutations.js'
 import { CLIENT_MUTATIONS } from './client-mutations.js'
 import { EVENT_MUTATIONS } from './events/mutations.js'
 import { LOGIN_MUTATIONS } from './login-mutations.js'
+import { MOVE_MUTATIONS } from './moves/mutations.js'
 import { MUTATIONS, type Mutation } from './mutations.js'
 import { PROCESS_MUTATIONS } from './processes/mutations.js'
 
@@ -16,6 +17,7 @@ export const ALL_MUTATIONS: readonly Mutation[] = [
   ...CLIENT_MUTATIONS,
   ...LOGIN_MUTATIONS,
   ...PROCESS_MUTATIONS,
+  ...MOVE_MUTATIONS,
   ...EVENT_MUTATIONS,
 ]
 

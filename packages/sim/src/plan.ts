@@ -4,6 +4,7 @@ import type { Level } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
 import type { ClientLimits } from '@sojourn/server'
 import type { DiskSpeed } from './disk.js'
+import type { AccountStep, AmbushStep } from './moves/plan.js'
 import type { Wire } from './network.js'
 import type { ErrandStep, ProcessesPlan, ProcessFaultStep } from './processes/plan.js'
 
@@ -209,7 +210,15 @@ export interface ClientsPlan {
   readonly speaksOld: boolean
 }
 
-export type Step = OperationStep | FaultStep | ClientFaultStep | ProcessFaultStep | ErrandStep | UpgradeStep
+export type Step =
+  | OperationStep
+  | FaultStep
+  | ClientFaultStep
+  | ProcessFaultStep
+  | ErrandStep
+  | UpgradeStep
+  | AccountStep
+  | AmbushStep
 
 /** Options that may differ between regions, and between starts of a region. */
 export type RegionOptions = Partial<

@@ -1,5 +1,6 @@
 /** Plays a plan and lets its world settle. */
 import type { FinalState } from './history.js'
+import { MoveWorld } from './moves/world.js'
 import type { Plan } from './plan.js'
 import { ProcessWorld } from './processes/world.js'
 import { RegionWorld } from './region-world.js'
@@ -9,9 +10,15 @@ import type { World } from './world.js'
 /** Rounds of one second for regions to agree after all repairs. */
 const MAX_ROUNDS = 90
 
+const worldOf = (plan: Plan): World => {
+  const { processes } = plan
+  if (processes === undefined) return new RegionWorld(plan)
+  return processes.rollouts ? new MoveWorld(plan, processes) : new ProcessWorld(plan, processes)
+}
+
 /** Plays the plan, and judges what happened. An error that the world throws counts as a violation of the rule `crash`. */
 export const runPlan = async (plan: Plan): Promise<RunResult> => {
-  const world = plan.processes ? new ProcessWorld(plan, plan.processes) : new RegionWorld(plan)
+  const world = worldOf(plan)
   const { time, trace } = world
   trace.report('world', `seed ${plan.seed}: ${world.title}`)
   const { violations, rounds } = await play(world).catch((error: unknown) => ({

@@ -88,16 +88,23 @@ export abstract class World {
   /** The rows of a region by the first byte of their key. */
   abstract rowsOf(region: string): FinalState['diskRows']
 
+  /** The number of shards of each region at the end. */
+  protected get shardCount(): number {
+    return this.plan.processes?.shards ?? 1
+  }
+
   start(): void {
     for (const program of this.programs) program.start()
   }
 
   schedule(step: Step): void {
-    this.time.schedule(step.at - this.time.now, () => {
-      if (step.do === 'upgrade') this.#upgrade(step)
-      else if ('fault' in step || step.do === 'errand') this.inject(step)
-      else this.call(step, (door) => void this.users.perform(step, door))
-    })
+    this.time.schedule(step.at - this.time.now, () => this.take(step))
+  }
+
+  protected take(step: Step): void {
+    if (step.do === 'upgrade') this.#upgrade(step)
+    else if ('slot' in step) this.call(step, (door) => void this.users.perform(step, door))
+    else this.inject(step)
   }
 
   #upgrade({ region, process, at }: UpgradeStep): void {
@@ -163,8 +170,7 @@ export abstract class World {
     this.time.schedule(SAMPLE_MS, () => {
       this.#newStores.clear()
       this.observe()
-      const { regions, processes } = this.plan
-      if (this.#newStores.size === regions.length * (processes?.shards ?? 1)) this.#allNewAt.push(this.time.now)
+      if (this.#newStores.size === this.plan.regions.length * this.shardCount) this.#allNewAt.push(this.time.now)
       this.#sampleLater()
     })
   }

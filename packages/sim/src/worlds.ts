@@ -3,6 +3,7 @@ import { clientPlanOf } from './client-swarm.js'
 import { runDirectories } from './directories.js'
 import { runEvents } from './events/world.js'
 import { runLogins } from './logins.js'
+import { movePlanOf } from './moves/swarm.js'
 import type { Plan } from './plan.js'
 import { processPlanOf } from './processes/swarm.js'
 import { planOf } from './swarm.js'
@@ -12,6 +13,7 @@ export const PLANS = {
   regions: planOf,
   clients: clientPlanOf,
   processes: processPlanOf,
+  moves: movePlanOf,
 } as const satisfies Record<string, (seed: number) => Plan>
 
 export type WorldKind = keyof typeof PLANS
@@ -23,4 +25,4 @@ export type StoryKind = keyof typeof STORIES
 
 /** The flag of `npm run sim` for worlds like this one. */
 export const flagOf = ({ clients, processes }: Plan): string =>
-  clients ? '--clients ' : processes ? '--processes ' : ''
+  clients ? '--clients ' : processes?.rollouts ? '--moves ' : processes ? '--processes ' : ''

@@ -1,5 +1,6 @@
 /** The list of all checkers. */
 import type { Checker } from '../history.js'
+import { accounts } from './accounts.js'
 import { acknowledgedWrites } from './acknowledged-writes.js'
 import { answers } from './answers.js'
 import { arrays } from './arrays.js'
@@ -13,6 +14,7 @@ import { formats } from './formats.js'
 import { laterWrites } from './later-writes.js'
 import { majorityReads } from './majority-reads.js'
 import { merges } from './merges.js'
+import { moves } from './moves.js'
 import { nearCache } from './near-cache.js'
 import { nothingLeft } from './nothing-left.js'
 import { objects } from './objects.js'
@@ -39,6 +41,8 @@ export const CHECKERS: readonly Checker[] = [
   sessionGuarantees,
   uniqueness,
   processes,
+  moves,
+  accounts,
   callOrder,
   regionOptions,
   boundedness,

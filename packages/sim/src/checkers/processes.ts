@@ -17,8 +17,8 @@ export const processes: Checker = function* (history) {
 const formerOwners = function* (openings: readonly Opening[]) {
   const last = new Map<string, Opening>()
   for (const opening of openings) {
-    const { region, shard, incarnation, at } = opening
-    const name = `shard ${shard} of ${region}`
+    const { place, shard, incarnation, at } = opening
+    const name = `shard ${shard} of ${place}`
     const former = last.get(name)
     last.set(name, opening)
     if (former?.lastWriteAt !== undefined && former.lastWriteAt > at)
@@ -54,6 +54,8 @@ const unseenUpdates = function* (history: History, session: SessionName) {
 /** A later call in the same region must show everything that an answered call has shown. */
 const olderAnswers = function* (history: History, session: SessionName, answers: readonly Answer[]) {
   const deeds = deedsOf(history, session)
+  // [GUAR-1] An answer may show a write that a full disk then refuses.
+  const refused = deeds.all.filter(({ outcome, code }) => outcome === 'refused' && code === 'STORE_FAILED')
   for (const op of deeds.all) {
     if (op.returnedAt === undefined || (op.seen === undefined && op.outcome !== 'absent')) continue
     const before = answers.filter(
@@ -61,7 +63,8 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
         other.region === op.region &&
         other.returnedAt! < op.invokedAt &&
         !mayBePurged(history, other, op.wallHigh) &&
-        !isLostBetween(history, other, op),
+        !isLostBetween(history, other, op) &&
+        !refused.some((write) => write.region === op.region && overlap(write, other)),
     )
     for (const answer of before) {
       const what = op.seen ? lacking(deeds, answer, op, op.seen) : missing(history, deeds, answer, op)
@@ -74,6 +77,8 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
     }
   }
 }
+
+const overlap = (a: Operation, b: Operation): boolean => a.invokedAt <= b.returnedAt! && b.invokedAt <= a.returnedAt!
 
 type Deeds = ReturnType<typeof deedsOf>
 

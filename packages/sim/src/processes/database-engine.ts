@@ -5,7 +5,7 @@ import type { Host } from '../network.js'
 import type { Database, Statement } from './database.js'
 import { DatabaseLine, LineLost } from './database-line.js'
 import { hex, ShardStorage } from './shard-storage.js'
-import { bytesOf, headOf, newShard, notesBy, type Tables } from './tables.js'
+import { bytesOf, headOf, newShard, notesBy, splitOf, type Tables } from './tables.js'
 
 const DEFAULT_SHARDS = 4
 
@@ -23,12 +23,26 @@ export interface DatabaseEngineOptions {
 export const databaseEngine = (options: DatabaseEngineOptions): SharedEngine => ({
   async connect(location, shared) {
     const { database, host, timeoutMs } = options
-    const line = new DatabaseLine(database, host, shared.clock, timeoutMs)
+    const line = new DatabaseLine(database, host, shared.clock, timeoutMs, splitOf(location))
     const storage = new DatabaseStorage(line, options, shared)
     await storage.enter(location)
     return storage
   },
+  regionAt(location, { clock }) {
+    const { database, host, timeoutMs } = options
+    return askOn(new DatabaseLine(database, host, clock, timeoutMs, splitOf(location)), ({ region }) => region)
+  },
 })
+
+/** @throws STORE_FAILED */
+const askOn = async <T>(line: DatabaseLine, statement: Statement<T>, executed?: (value: T) => void): Promise<T> => {
+  try {
+    return await line.ask(statement, executed)
+  } catch (cause) {
+    if (!(cause instanceof LineLost)) throw cause
+    throw new SojournError('STORE_FAILED', `the database does not answer: ${cause.message}`, { cause })
+  }
+}
 
 class DatabaseStorage implements SharedStorage {
   readonly leaseMs: number
@@ -67,13 +81,8 @@ class DatabaseStorage implements SharedStorage {
     this.#shards = found.count
   }
 
-  async #ask<T>(statement: Statement<T>, executed?: (value: T) => void): Promise<T> {
-    try {
-      return await this.#line.ask(statement, executed)
-    } catch (cause) {
-      if (!(cause instanceof LineLost)) throw cause
-      throw new SojournError('STORE_FAILED', `the database does not answer: ${cause.message}`, { cause })
-    }
+  #ask<T>(statement: Statement<T>, executed?: (value: T) => void): Promise<T> {
+    return askOn(this.#line, statement, executed)
   }
 
   renew(): Promise<Roster> {

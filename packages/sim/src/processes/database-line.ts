@@ -2,6 +2,7 @@
 import type { Clock } from '@sojourn/core/internal'
 import type { Host } from '../network.js'
 import type { Database, Statement } from './database.js'
+import { tablesOf } from './tables.js'
 
 /** The connection ended before the answer. The statement may have been executed, or may still be. */
 export class LineLost extends Error {}
@@ -31,10 +32,15 @@ export class DatabaseLine {
   readonly #host: Host
   readonly #clock: Clock
   readonly #timeoutMs: number
+  readonly #split: string | undefined
   #session: Session | undefined
 
-  /** @param timeoutMs a statement without an answer after this time breaks the connection */
-  constructor(database: Database, host: Host, clock: Clock, timeoutMs: number) {
+  /**
+   * @param timeoutMs a statement without an answer after this time breaks the connection
+   * @param split selects the tables
+   */
+  constructor(database: Database, host: Host, clock: Clock, timeoutMs: number, split?: string) {
+    this.#split = split
     this.#database = database
     this.#host = host
     this.#clock = clock
@@ -48,6 +54,7 @@ export class DatabaseLine {
    */
   ask<T>(statement: Statement<T>, executed?: (value: T) => void): Promise<T> {
     const session = this.#open()
+    const inTables: Statement<T> = (root, now) => statement(tablesOf(root, this.#split), now)
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(this.#timeoutMs, () => this.#break(session, 'no answer'))
       const done = (run: () => void) => {
@@ -57,7 +64,7 @@ export class DatabaseLine {
       }
       const asked: Asked = {
         execute: () =>
-          this.#database.run(statement, (value) => {
+          this.#database.run(inTables, (value) => {
             executed?.(value)
             session.answers.push(() => done(() => resolve(value)))
             this.#travel('back', () => {

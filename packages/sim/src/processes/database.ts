@@ -2,7 +2,7 @@
 import type { Network } from '../network.js'
 import type { Prng } from '../prng.js'
 import type { MachineClock, WorldTime } from '../time.js'
-import { copyOf, newTables, type Tables } from './tables.js'
+import { copyOf, newTables, type Tables, tablesOf } from './tables.js'
 
 /** Reads or changes the tables at once. The standby repeats it, so it depends on nothing but its arguments. */
 export type Statement<T> = (tables: Tables, now: number) => T
@@ -82,8 +82,8 @@ export class Database {
   }
 
   /** The first byte of the key of each row, as a character. */
-  kinds(): string[] {
-    return this.#tables.shards.flatMap(({ rows }) =>
+  kinds(split?: string): string[] {
+    return tablesOf(this.#tables, split).shards.flatMap(({ rows }) =>
       [...rows.keys()].map((key) => String.fromCharCode(Number.parseInt(key.slice(0, 2), 16))),
     )
   }
@@ -172,7 +172,7 @@ export class Database {
     return (notes) => {
       const { timeline, promotedAt } = this.#tables
       const free = shards.map((shard) => ({ ...shard, lease: undefined }))
-      this.#tables = copyOf({ region, shards: free, members: new Map(), notes, timeline, promotedAt })
+      this.#tables = copyOf({ ...newTables(), region, shards: free, notes, timeline, promotedAt })
       this.#standby = copyOf(this.#tables)
       this.#behind = []
       this.#queue = []

@@ -6,6 +6,9 @@ import type { Host } from '../network.js'
 import { MarkDisk } from './mark-disk.js'
 import { notesBy } from './tables.js'
 
+/** The address of a process that only visits a place. */
+const NO_SOCKET = 'ws://127.0.0.1:0'
+
 /** Each shard has a directory of its own, whose lock ends with its process. */
 export class Directory {
   readonly disks: readonly Disk[]
@@ -48,7 +51,8 @@ export const directoryEngine = (options: DirectoryEngineOptions): SharedEngine =
     directory.region ??= region
     if (directory.region !== region)
       throw new SojournError('STORE_FOREIGN', `${location} belongs to region ${directory.region}`)
-    directory.members.set(member, host)
+    // Members are found by their sockets, and a visitor has none.
+    if (!member.address.startsWith(NO_SOCKET)) directory.members.set(member, host)
     return new DirectoryStorage(location, member, options)
   },
 })
@@ -114,9 +118,12 @@ class DirectoryStorage implements SharedStorage {
 /** The same storage, which reports accepted writes and its end. */
 const watched = (storage: Storage, accepted: () => void, closed: () => void): Storage => {
   const { journal, rows } = storage
+  /** A closed journal does not see the entries of the next owner. */
+  let lastHead: number | undefined
   return {
     ...storage,
     journal: Object.create(journal, {
+      head: { get: () => lastHead ?? journal.head },
       append: {
         value: (after: number, bytes: Uint8Array) => {
           const appending = journal.append(after, bytes)
@@ -127,6 +134,7 @@ const watched = (storage: Storage, accepted: () => void, closed: () => void): St
     }),
     rows: { ...rows, write: (writes, sync) => rows.write(writes, sync).then(accepted) },
     close: async () => {
+      lastHead ??= journal.head
       await storage.close()
       closed()
     },

@@ -4,9 +4,10 @@ import { waysBetween } from '../network.js'
 import { Remedies } from '../remedies.js'
 import { WireFaults } from '../wire-faults.js'
 import type { World } from '../world.js'
+import type { Location } from './location.js'
 import type { MarkFaultKind, ProcessFaultKind, ProcessFaultStep } from './plan.js'
 import type { RegionProcess } from './region-process.js'
-import { databaseOf, type Site } from './site.js'
+import type { Site } from './site.js'
 
 /** How much longer statements take on a slow database. */
 const SLOWNESS = 50
@@ -37,9 +38,10 @@ export class ProcessFaults {
   }
 
   /** Returns false if the fault has nothing to affect. */
-  #apply({ fault, ms, reset, region }: ProcessFaultStep, site: Site, process: RegionProcess): boolean {
-    const { database } = site
-    if (isOfMarks(fault)) return this.#spoilMarks(fault, ms, site, process)
+  #apply(step: ProcessFaultStep, site: Site, process: RegionProcess): boolean {
+    const { fault, ms, reset } = step
+    const location = site.locations[step.location ?? 0]!
+    if (isOfMarks(fault)) return this.#spoilMarks(fault, ms, location, process)
     const others = site.processes.filter((other) => other !== process)
     switch (fault) {
       case 'process-kill':
@@ -57,7 +59,10 @@ export class ProcessFaults {
         site.backUp()
         return false
       case 'region-restore':
-        if (!site.restore()) return false
+      case 'region-power':
+      case 'region-kill':
+        if (fault === 'region-kill') for (const each of site.processes) each.kill()
+        else if (!(fault === 'region-power' ? site.losePower() : site.restore())) return false
         for (const each of site.processes) this.#remedies.restart(each, ms)
         return true
       case 'process-apart':
@@ -71,20 +76,34 @@ export class ProcessFaults {
         for (const other of this.#sites.values())
           if (other !== site) this.#wires.cut(waysBetween(names(others), names(other.processes)), reset, ms)
         return true
+      case 'sink-down':
+        return this.#spoil(ms, (isDown) => (site.isSinkDown = isDown))
+      case 'storage-full':
+        return !location.database && this.#spoil(ms, (isFull) => location.fill(isFull))
       default:
-        if (database === undefined) return false
+        return this.#spoilDatabase(step, location, process)
     }
+  }
+
+  #spoil(ms: number, set: (isSpoilt: boolean) => void): true {
+    set(true)
+    this.#remedies.later(ms, () => set(false))
+    return true
+  }
+
+  #spoilDatabase(
+    { fault, ms, reset, region }: ProcessFaultStep,
+    { database }: Location,
+    process: RegionProcess,
+  ): boolean {
+    if (database === undefined) return false
     switch (fault) {
       case 'process-cut':
         if (reset) database.reset(process.name)
-        this.#wires.cut(waysBetween([process.name], [databaseOf(region)]), false, ms)
+        this.#wires.cut(waysBetween([process.name], [database.name]), false, ms)
         return true
       case 'storage-slow':
-        database.slowness = SLOWNESS
-        this.#remedies.later(ms, () => {
-          database.slowness = 1
-        })
-        return true
+        return this.#spoil(ms, (isSlow) => (database.slowness = isSlow ? SLOWNESS : 1))
       case 'storage-hang':
         database.hang(ms)
         return true
@@ -95,11 +114,12 @@ export class ProcessFaults {
         this.#world.lost(region, database.failOver(ms), 'failover')
         return true
       default:
-        return fault satisfies never
+        throw new Error(`${fault} is no fault of a database`)
     }
   }
 
-  #spoilMarks(fault: MarkFaultKind, ms: number, { marks }: Site, process: RegionProcess): boolean {
+  #spoilMarks(fault: MarkFaultKind, ms: number, { directories }: Location, process: RegionProcess): boolean {
+    const marks = [...directories.values()].at(-1)?.marks
     if (marks === undefined) return false
     if (fault === 'marks-delete') marks.deleteAll()
     else if (fault !== 'marks-crash') marks.state = fault === 'marks-full' ? 'full' : 'broken'
@@ -123,7 +143,7 @@ export class ProcessFaults {
     const startAll = () => {
       for (const { processes } of this.#sites.values()) for (const process of processes) process.start()
     }
-    for (const { database } of this.#sites.values()) database?.heal()
+    for (const { locations } of this.#sites.values()) for (const { database } of locations) database?.heal()
     startAll()
     // A closing process is started after it has ended.
     this.#world.time.schedule(10_000, startAll)

@@ -8,12 +8,12 @@ import type { ErrandCall, ErrandStep, ProcessesPlan, ProcessFaultStep, Role, Sit
 /** Fields of session data that a layer could take for options of the call. */
 const FIELDS = [...new Set(Object.values(CALL_OPTIONS).flatMap((options) => Object.keys(options)))]
 
-/** A third of the worlds stays as it is. */
-export const withOptions = (plan: Plan, processes: ProcessesPlan): Plan => {
+/** A third of the worlds stays as it is. @param restores the share of the others in which a region is restored */
+export const withOptions = (plan: Plan, processes: ProcessesPlan, restores = 0.25): Plan => {
   const random = new Prng(`options of processes ${plan.seed}`)
   if (random.chance(0.3)) return plan
   const options = drawOptions(random)
-  const restored = random.chance(0.25) ? random.pick(plan.regions) : undefined
+  const restored = random.chance(restores) ? random.pick(plan.regions) : undefined
   const sites = Object.fromEntries(
     Object.entries(processes.sites).map(([region, site]) => [region, withRoles(random, site, region === restored)]),
   )
@@ -24,7 +24,7 @@ export const withOptions = (plan: Plan, processes: ProcessesPlan): Plan => {
   ]
   return {
     ...plan,
-    processes: { ...processes, sites, options, hasNotes: restored !== undefined },
+    processes: { ...processes, sites, options, hasNotes: processes.hasNotes ?? restored !== undefined },
     steps: steps.sort((a, b) => a.at - b.at),
   }
 }
@@ -33,7 +33,7 @@ export const withOptions = (plan: Plan, processes: ProcessesPlan): Plan => {
 const withRoles = (random: Prng, site: SitePlan, isRestored: boolean): SitePlan => {
   const last = site.processes.length - 1
   const roleOf = (number: number): Role => {
-    if (number === last && random.chance(0.4)) return random.pick(['script', 'command'] as const)
+    if (number === last && last > 0 && random.chance(0.4)) return random.pick(['script', 'command'] as const)
     return isRestored && number % 2 === 0 ? 'server' : 'app'
   }
   return { ...site, processes: site.processes.map((process, number) => ({ ...process, role: roleOf(number) })) }

@@ -1,4 +1,5 @@
 /** The part of a plan about regions of several processes. */
+import type { Rollout } from '../moves/plan.js'
 
 /** Faults of processes, and of the storage that they share. */
 export const PROCESS_FAULTS = [
@@ -16,8 +17,14 @@ export const PROCESS_FAULTS = [
 ] as const
 /** Faults of the files of marks. `marks-crash` kills a process between a commit and its mark. */
 export type MarkFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
+/** Faults that only worlds of moves draw. `region-power` and `storage-full` need a directory. */
+export const REGION_FAULTS = ['region-kill', 'region-power', 'storage-full', 'sink-down'] as const
 /** A backup, and later its restore, are drawn together. */
-export type ProcessFaultKind = (typeof PROCESS_FAULTS)[number] | MarkFaultKind | 'region-backup' | 'region-restore'
+export type ProcessFaultKind =
+  | (typeof PROCESS_FAULTS | typeof REGION_FAULTS)[number]
+  | MarkFaultKind
+  | 'region-backup'
+  | 'region-restore'
 
 export interface ProcessFaultStep {
   readonly do: 'process-fault'
@@ -26,6 +33,8 @@ export interface ProcessFaultStep {
   readonly region: string
   /** The number of the process in its region, from 0. Undefined for the process that runs the first shard. */
   readonly process: number | undefined
+  /** The number of the storage, if the region has several. Default: 0. */
+  readonly location?: number
   /** Duration, milliseconds. */
   readonly ms: number
   /** True if connections are reset at once instead of waiting. */
@@ -62,6 +71,8 @@ export const isGuest = (role: Role | undefined): boolean => role === 'script' ||
 export interface SitePlan {
   /** A directory on one machine, or a database that processes on several machines use. */
   readonly storage: 'directory' | 'database'
+  /** The locations to which the region moves, in their order. */
+  readonly later?: readonly SitePlan['storage'][]
   /** The initial error of each process's wall clock in milliseconds, and its drift. In a directory, all are equal. */
   readonly processes: readonly {
     readonly clock: number
@@ -88,4 +99,6 @@ export interface ProcessesPlan {
   readonly options?: { readonly [path: string]: string | number | boolean }
   /** True if the storage keeps notes, which a restore needs. */
   readonly hasNotes?: boolean
+  /** For worlds of moves: the changes of options in each region, in their order. */
+  readonly rollouts?: { readonly [region: string]: readonly Rollout[] }
 }

@@ -13,6 +13,7 @@ import { withDrawn } from './options.js'
 import { isGuest, type Role, type SitePlan } from './plan.js'
 
 const PROCESS_PORT = 7_300
+const LOOPBACK = '//127.0.0.1:'
 /** How often a server checks whether a restored region has caught up. */
 const READY_STEP_MS = 50
 
@@ -23,7 +24,7 @@ export interface ProcessHost {
   readonly wall: Door['wall']
   /** A number for a new process, unique in the region. */
   nextIncarnation(): number
-  engineFor(host: RunningHost, incarnation: number, role: Role, number: number): SharedEngine
+  engineFor(host: RunningHost, process: RegionProcess): SharedEngine
   newSink(): EventSink
   /** The status of all shards. Undefined while one moves. */
   readonly served: readonly ReplicaStatus[] | undefined
@@ -34,11 +35,13 @@ export interface ProcessHost {
 }
 
 export class RegionProcess extends Program<RunningHost, Region> {
-  protected override readonly expected = new Set(['STORE_FAILED', 'STORE_FENCED'])
-  protected override readonly number: number
+  override readonly expected = new Set(['STORE_FAILED', 'STORE_FENCED'])
+  override readonly number: number
   readonly role: Role
   /** Set as soon as the region is open, before the process takes calls. */
   hosted: Region | undefined
+  /** Worlds of moves change the options here. */
+  opener: typeof hostRegion = hostRegion
   readonly #host: ProcessHost
 
   constructor(number: number, role: Role, place: Place, world: World, host: ProcessHost) {
@@ -67,7 +70,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
     const { role } = this
     const { options = {} } = this.world.plan.processes!
     const given = withDrawn(this.#optionsFor(running), options, role, this.#host.newSink())
-    const opening = hostRegion(given, { awaitsRestored: role === 'server', isCommand: role === 'command' })
+    const opening = this.opener(given, { awaitsRestored: role === 'server', isCommand: role === 'command' })
     return opening.then((region) => {
       if (!running.isAlive()) return region
       this.hosted = region
@@ -111,11 +114,11 @@ export class RegionProcess extends Program<RunningHost, Region> {
         clock,
         random: random.fork(`process ${region} ${incarnation}`),
         transport,
-        shared: this.#host.engineFor(running, incarnation, this.role, this.number),
+        shared: this.#host.engineFor(running, this),
         processes: {
           listen: simulatedSockets({ clock, ports: { transport } }, { burn() {} }),
           dial: (url, handler, { connectTimeoutMs }) =>
-            this.place.network.dial(running, url, handler, connectTimeoutMs),
+            this.place.network.dial(running, url.replace(LOOPBACK, `//${name}:`), handler, connectTimeoutMs),
         },
       },
     }

@@ -45,6 +45,7 @@ export class ShardStorage implements Storage {
   /** Replaces the current claim, perhaps already. Until that is known, no write may follow. */
   #next: string | undefined
   #reclaiming: Promise<void> | undefined
+  #isClosed = false
   #head: number
   #bytes: number
   /** The last write of rows, because they count in the order of the calls. */
@@ -60,8 +61,9 @@ export class ShardStorage implements Storage {
     this.rows = this.#rowsOf()
   }
 
-  /** The claims that this process may have. */
+  /** The claims that this process may have, and renews. */
   get claims(): string[] {
+    if (this.#isClosed) return []
     return this.#next === undefined ? [this.#claim] : [this.#claim, this.#next]
   }
 
@@ -237,6 +239,7 @@ export class ShardStorage implements Storage {
   async close(): Promise<void> {
     const { line, shard } = this.#options
     const { claims } = this
+    this.#isClosed = true
     const release: Statement<void> = ({ shards }) => {
       const table = shards[shard]!
       if (table.lease && claims.includes(table.lease.claim)) table.lease = undefined

@@ -1,25 +1,17 @@
 /** A region of several processes on one storage. */
 import { type EventSink, eventKind, type SharedEngine } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/replica'
-import { Disk } from '../disk.js'
 import type { Opening } from '../history.js'
 import type { RunningHost } from '../host.js'
 import type { Prng } from '../prng.js'
 import { LINK_PORT } from '../region.js'
 import { MachineClock } from '../time.js'
 import type { World } from '../world.js'
-import { Database } from './database.js'
-import { databaseEngine } from './database-engine.js'
-import { Directory, directoryEngine } from './directory-engine.js'
-import type { MarkDisk } from './mark-disk.js'
-import type { ProcessesPlan, Role } from './plan.js'
+import { Location, locationsOf } from './location.js'
+import type { ProcessesPlan } from './plan.js'
 import { RegionProcess } from './region-process.js'
 
-/** A statement without an answer breaks the connection after this share of a lease. */
-const STATEMENT_SHARE = 0.3
-
 export const machineOf = (region: string, process: number): string => `${region}-p${process}`
-export const databaseOf = (region: string): string => `${region}-db`
 
 /** The state of a shard, as its owner reports it. */
 export interface ShardSeen {
@@ -31,43 +23,29 @@ export interface ShardSeen {
 export class Site {
   readonly name: string
   readonly processes: readonly RegionProcess[]
-  /** Undefined if the processes share a directory. */
-  readonly database: Database | undefined
-  readonly #directory: Directory | undefined
+  /** The first one, and those to which the region moves. */
+  readonly locations: readonly Location[]
+  /** The places in which replicas have run, in that order. Only worlds of moves add to it. */
+  readonly homes: string[]
   readonly #world: World
   readonly #sites: ReadonlyMap<string, Site>
-  readonly #timeoutMs: number
   readonly #balancer: Prng
   readonly openings: Opening[] = []
   /** The events that its sink has received, as `kind key`. */
   readonly events = new Set<string>()
+  isSinkDown = false
   #restore: (() => void) | undefined
   #incarnations = 0
 
-  constructor(name: string, world: World, { sites, shards, leaseMs }: ProcessesPlan, all: ReadonlyMap<string, Site>) {
+  constructor(name: string, world: World, { sites }: ProcessesPlan, all: ReadonlyMap<string, Site>) {
     this.name = name
     this.#world = world
     this.#sites = all
-    this.#timeoutMs = leaseMs * STATEMENT_SHARE
-    const { plan, time, network, random } = world
+    const { time, network, random } = world
     this.#balancer = random.fork(`balancer ${name}`)
-    const { storage, processes, statementMs, lagMs } = sites[name]!
-    if (storage === 'database')
-      this.database = new Database({
-        name: databaseOf(name),
-        time,
-        clock: new MachineClock(time, 0),
-        network,
-        random: random.fork(`database ${name}`),
-        statementMs,
-        lagMs,
-      })
-    else {
-      const speed = { ...plan.disks[name]!, appendMs: 0 }
-      this.#directory = new Directory(
-        Array.from({ length: shards }, (_, shard) => new Disk(time, random.fork(`disk ${name} ${shard}`), speed)),
-      )
-    }
+    const { processes } = sites[name]!
+    this.locations = locationsOf(name, sites[name]!).map((each) => new Location(name, each, world))
+    this.homes = [name]
     this.processes = processes.map(({ clock: errorMs, drift, role = 'app' }, number) => {
       const clock = new MachineClock(time, errorMs)
       clock.drift(1 + drift)
@@ -79,24 +57,16 @@ export class Site {
     return ++this.#incarnations
   }
 
-  /** The storage of the region for one of its processes. */
-  engineFor(host: RunningHost, incarnation: number, role: Role, number: number): SharedEngine {
-    const { database } = this
-    const { hasNotes, sites } = this.#world.plan.processes!
-    const { hasMarks = false } = sites[this.name]!.processes[number]!
-    const opened = (shard: number) => this.#opened(shard, incarnation, role)
-    return database
-      ? databaseEngine({ database, host, timeoutMs: this.#timeoutMs, hasNotes, opened })
-      : directoryEngine({ directory: this.#directory!, host, hasNotes, hasMarks, opened })
-  }
-
-  /** Undefined if the processes share a database. */
-  get marks(): MarkDisk | undefined {
-    return this.#directory?.marks
+  /** A storage of the region for one of its processes. */
+  engineFor(host: RunningHost, { incarnation, role, number }: RegionProcess, location = 0): SharedEngine {
+    const { hasMarks = false } = this.#world.plan.processes!.sites[this.name]!.processes[number]!
+    const opened = (place: string, shard: number) => this.#opened({ place, shard, incarnation, role })
+    return this.locations[location]!.engineFor(host, hasMarks, opened)
   }
 
   newSink(): EventSink {
     const send: EventSink['send'] = async (events) => {
+      if (this.isSinkDown) throw new Error('the sink is down')
       for (const event of events) this.events.add(`${eventKind(event)} ${event.subject}`)
     }
     return { name: this.name, open: async () => {}, send, close: async () => {} }
@@ -104,12 +74,9 @@ export class Site {
 
   backUp(): void {
     const takenAt = this.#world.time.now
-    const restoreTables = this.database?.backUp()
-    for (const disk of this.#directory?.disks ?? []) disk.copy()
+    const restore = this.locations[0]!.backUp()
     this.#restore = () => {
-      restoreTables?.(new Map([['restored', '0']]))
-      for (const disk of this.#directory?.disks ?? []) disk.restore()
-      this.#directory?.notes.set('restored', '0')
+      restore()
       this.#world.lost(this.name, takenAt, 'restore')
     }
   }
@@ -130,14 +97,26 @@ export class Site {
   }
 
   ended(host: RunningHost): void {
-    this.#directory?.ended(host)
+    for (const { directories } of this.locations) for (const directory of directories.values()) directory.ended(host)
   }
 
-  #opened(shard: number, incarnation: number, role: Role): () => void {
+  /** Stops the machine of a region with a directory. Returns false if it has none. */
+  losePower(): boolean {
+    const directories = this.locations.flatMap((each) => [...each.directories])
+    if (directories.length === 0) return false
+    for (const process of this.processes) process.kill(false)
+    for (const [place, { disks }] of directories)
+      for (const from of disks.map((disk) => disk.lostPower()))
+        if (place === this.homes.at(-1)) this.#world.lost(this.name, from, 'power')
+    return true
+  }
+
+  #opened(by: Pick<Opening, 'place' | 'shard' | 'incarnation' | 'role'>): () => void {
     const { time, trace } = this.#world
-    const opening: Opening = { region: this.name, shard, incarnation, role, at: time.now, lastWriteAt: undefined }
+    const { place, shard, incarnation } = by
+    const opening: Opening = { ...by, region: this.name, at: time.now, lastWriteAt: undefined }
     this.openings.push(opening)
-    trace.report(this.name, `shard ${shard} is opened by incarnation ${incarnation}`)
+    trace.report(place, `shard ${shard} is opened by incarnation ${incarnation}`)
     return () => {
       opening.lastWriteAt = time.now
     }
@@ -171,14 +150,11 @@ export class Site {
   }
 
   /** The number of rows by the first byte of their key. */
-  count(): { readonly [kind: string]: number } {
+  count(places: readonly string[] = this.homes): { readonly [kind: string]: number } {
     const out: Record<string, number> = {}
-    const add = (kind: string, count: number) => {
-      out[kind] = (out[kind] ?? 0) + count
-    }
-    for (const disk of this.#directory?.disks ?? [])
-      for (const [kind, count] of Object.entries(disk.count())) add(kind, count)
-    for (const kind of this.database?.kinds() ?? []) add(kind, 1)
+    for (const place of places)
+      for (const [kind, count] of this.locations.find((each) => each.has(place))!.rowsIn(place))
+        out[kind] = (out[kind] ?? 0) + count
     return out
   }
 }

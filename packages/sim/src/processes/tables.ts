@@ -32,6 +32,8 @@ export interface Tables {
   shards: ShardTable[]
   readonly members: Map<string, { readonly member: Member; readonly until: number }>
   readonly notes: Map<string, string>
+  /** The tables of the region after a split, by the number of shards. */
+  readonly splits: Map<string, Tables>
   /** The number of failovers that may have lost the last statements. Leases of an earlier timeline are void. */
   timeline: number
   /** The time of the last one, by the database's clock. */
@@ -43,6 +45,7 @@ export const newTables = (): Tables => ({
   shards: [],
   members: new Map(),
   notes: new Map(),
+  splits: new Map(),
   timeline: 0,
   promotedAt: Number.NEGATIVE_INFINITY,
 })
@@ -50,10 +53,11 @@ export const newTables = (): Tables => ({
 export const newShard = (): ShardTable => ({ lease: undefined, dropped: 0, entries: [], rows: new Map() })
 
 /** Values are never changed in place, so they are shared. */
-export const copyOf = ({ shards, members, notes, ...rest }: Tables): Tables => ({
+export const copyOf = ({ shards, members, notes, splits, ...rest }: Tables): Tables => ({
   ...rest,
   members: new Map(members),
   notes: new Map(notes),
+  splits: new Map([...splits].map(([split, tables]) => [split, copyOf(tables)])),
   shards: shards.map(({ lease, dropped, entries, rows }) => ({
     lease,
     dropped,
@@ -61,6 +65,18 @@ export const copyOf = ({ shards, members, notes, ...rest }: Tables): Tables => (
     rows: new Map(rows),
   })),
 })
+
+/** The tables of a split, which are on the same server. @param split undefined for the first ones */
+export const tablesOf = (root: Tables, split: string | undefined): Tables => {
+  if (split === undefined) return root
+  const tables = root.splits.get(split) ?? root.splits.set(split, newTables()).get(split)!
+  tables.timeline = root.timeline
+  tables.promotedAt = root.promotedAt
+  return tables
+}
+
+/** Engines name the place of a split `location#shards`. */
+export const splitOf = (place: string): string | undefined => place.split('#')[1]
 
 export const headOf = ({ dropped, entries }: ShardTable): number => dropped + entries.length
 

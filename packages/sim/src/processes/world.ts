@@ -7,9 +7,10 @@ import type { RunResult } from '../result.js'
 import { differenceOf, World } from '../world.js'
 import { CROWD, Errands } from './errands.js'
 import { ProcessFaults } from './faults.js'
+import { databaseOf, locationsOf } from './location.js'
 import { isGuest, type ProcessesPlan } from './plan.js'
 import type { RegionProcess } from './region-process.js'
-import { databaseOf, machineOf, type ShardSeen, Site } from './site.js'
+import { machineOf, type ShardSeen, Site } from './site.js'
 
 /** Guests start when the apps run. */
 const GUESTS_AFTER_MS = 250
@@ -91,7 +92,7 @@ export class ProcessWorld extends World {
   }
 
   /** If a process is down, a load balancer chooses the next one. */
-  protected call({ region, process }: OperationStep, make: (door: Door) => void): void {
+  protected call({ region, process }: Pick<OperationStep, 'region' | 'process'>, make: (door: Door) => void): void {
     const site = this.sites.get(region)!
     const first = site.processes.indexOf(site.process(process))
     const inTurn = [...site.processes.slice(first), ...site.processes.slice(0, first)]
@@ -115,7 +116,7 @@ export class ProcessWorld extends World {
     if (down) return `${down.name} is not open`
     if (this.users.operations.some(({ outcome }) => outcome === 'pending')) return 'some calls are not answered'
     const seen = [...this.sites.values()].flatMap((site) => site.shards.map((each) => ({ ...each, region: site.name })))
-    for (let shard = 0; shard < this.processes.shards; shard++) {
+    for (let shard = 0; shard < this.shardCount; shard++) {
       const owners = seen.filter((each) => each.shard === shard)
       const names = owners.map(({ region }) => region).sort()
       if (names.join() !== [...this.sites.keys()].sort().join()) return `shard ${shard} runs in: ${names.join(' ')}`
@@ -153,7 +154,7 @@ export class ProcessWorld extends World {
     const expired = [...sessions.values()].filter(({ expiresAt }) => expiresAt <= wall[1]).length
     const sum = (of: (seen: ShardSeen) => number) => shards.reduce((total, seen) => total + of(seen), 0)
     // Nobody counts the sessions of a shard that is moving.
-    const counted = shards.length < this.processes.shards ? sessions.size : sum(({ replica }) => replica.sessions)
+    const counted = shards.length < this.shardCount ? sessions.size : sum(({ replica }) => replica.sessions)
     return {
       region,
       sessions,
@@ -203,7 +204,7 @@ export class ProcessWorld extends World {
 const wiresOf = ({ regions, wires }: Plan, { sites, nearMs }: ProcessesPlan): { readonly [way: string]: Wire } => {
   const near: Wire = { latencyMs: nearMs / 2, jitterMs: nearMs / 2, bytesPerMs: 1e5, loss: 0, duplication: 0 }
   const machines = regions.flatMap((region) => [
-    { region, name: databaseOf(region) },
+    ...locationsOf(region, sites[region]!).map(({ name }) => ({ region, name: databaseOf(name) })),
     ...sites[region]!.processes.map((_, number) => ({ region, name: machineOf(region, number) })),
   ])
   const between = (from: string, to: string) => (from === to ? near : wires[`${from}>${to}`]!)

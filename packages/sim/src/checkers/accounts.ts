@@ -1,0 +1,48 @@
+/** Checks that logins, positions and cutoffs keep their meaning when a region moves. */
+import { violation } from '../expectations.js'
+import type { Checker, History } from '../history.js'
+import { ACCOUNT_MS } from '../moves/accounts.js'
+import type { AccountCall, Device } from '../moves/history.js'
+
+export const accounts: Checker = function* (history) {
+  const { moves, losses, unsettled } = history
+  if (moves === undefined || losses.length > 0) return
+  for (const call of moves.accountCalls) {
+    const { step, device, from, until, code } = call
+    if (device === undefined) continue
+    const isSettled = from >= moves.settledAt && unsettled === undefined
+    const what = `${step.call} of ${device.name} in ${step.region} at ${from.toFixed(0)} ms`
+    if (until !== undefined && code === undefined) yield* wrongAnswers(history, call, device, isSettled, what)
+    else if (isSettled) yield violation('MOVE-6', `${what} came to ${code ?? 'nothing'}, after all had settled`)
+  }
+}
+
+const wrongAnswers = function* (history: History, call: AccountCall, device: Device, isSettled: boolean, what: string) {
+  const { step, count, wanted, from, until } = call
+  const cutoffs = history.moves!.accountCalls.filter(
+    (each) => each.step.call === 'cutoff' && each.step.subject === device.subject && each.from <= until!,
+  )
+  if (count === undefined) {
+    const mayBeOver =
+      cutoffs.some((each) => (each.until ?? until!) + 2 * history.maxClockErrorMs >= device.from || each.code) ||
+      history.options?.maxPerSubject !== undefined ||
+      until! - device.from > ACCOUNT_MS - 2 * history.maxClockErrorMs
+    if (!mayBeOver && (step.call === 'read' || step.region === device.region))
+      yield violation('MOVE-6', `${what} finds no session`)
+    return
+  }
+  if (step.call === 'read' && count < wanted!)
+    yield violation('MOVE-6', `${what} shows the count ${count}, and its position is that of ${wanted}`)
+  const cutoff = cutoffs.find(
+    (each) =>
+      each.until! < from &&
+      each.code === undefined &&
+      each.wallLow > device.wallHigh + 1 &&
+      (isSettled || each.step.region === step.region),
+  )
+  if (cutoff)
+    yield violation(
+      'CUT-1',
+      `${what} shows a login of ${device.until.toFixed(0)} ms, which ${cutoff.step.region} has ended at ${cutoff.until!.toFixed(0)} ms`,
+    )
+}

@@ -1,0 +1,86 @@
+/** Checks that a region is in one place at a time, and that a move without faults goes unnoticed. */
+import { violation } from '../expectations.js'
+import type { Checker, History } from '../history.js'
+import type { MovesHistory } from '../moves/history.js'
+
+const MAX_WAIT_MS = 2_000
+const MAX_LINK_PAUSE_MS = 5_000
+
+/** Errors with which a process may fail to start during faults. */
+const PASSING = ['STORE_FAILED', 'STORE_FENCED', 'UNAVAILABLE']
+/** Errors for options that the region has left. */
+const REFUSALS = ['STORE_MOVED', 'INVALID_OPTION']
+
+/** A move that never completes shows as regions that do not agree. */
+export const moves: Checker = function* (history) {
+  if (history.moves === undefined) return
+  yield* secondPlaces(history.moves)
+  yield* wrongStarts(history.moves)
+  for (const [region, rows] of Object.entries(history.unsettled ? {} : history.moves.leftBehind))
+    if (rows > 0) yield violation('MOVE-4', `${region} has left ${rows} rows of sessions in its earlier places`)
+  if (history.moves.isCalm) yield* disturbances(history, history.moves)
+}
+
+/** Once a replica has run in a new place, no earlier place opens a replica or accepts an entry. */
+const secondPlaces = function* ({ runs, entries }: MovesHistory) {
+  const arrivals = runs.filter((run, at) => runs.findIndex(({ place }) => place === run.place) === at)
+  for (const [uses, what] of [
+    [runs, 'ran'],
+    [entries, 'wrote to'],
+  ] as const)
+    for (const { region, place, shard, incarnation, from } of uses) {
+      const own = arrivals.findIndex((each) => each.place === place)
+      const next = own < 0 ? undefined : arrivals.slice(own + 1).find((each) => each.region === region)
+      if (next && from > next.until)
+        yield violation(
+          'MOVE-3',
+          `process ${incarnation} ${what} shard ${shard} in ${place} at ${from.toFixed(0)} ms, and ${region} has run in ${next.place} since ${next.until.toFixed(0)} ms`,
+        )
+    }
+}
+
+const wrongStarts = function* ({ starts, isCalm }: MovesHistory) {
+  for (const { process, at, kind, error } of starts) {
+    const when = `${process} at ${at.toFixed(0)} ms`
+    const allowed = [
+      ...(isCalm ? [] : PASSING),
+      ...(kind === 'forward' || (isCalm && kind !== 'stale') ? [] : REFUSALS),
+    ]
+    if (error && !allowed.includes(error.code))
+      yield violation('MOVE-3', `${when} does not start: ${error.code}: ${error.message}`)
+    if (!error && kind === 'stale') yield violation('MOVE-4', `${when} opens with the options from before the move`)
+  }
+}
+
+/** Calls that need no other region succeed in time, and links pause briefly. */
+const disturbances = function* ({ operations, options }: History, { accountCalls, linkPause }: MovesHistory) {
+  const calls = [
+    ...operations.flatMap(({ kind, region, need, invokedAt, returnedAt, code, outcome }) =>
+      need > 1
+        ? []
+        : {
+            kind,
+            region,
+            from: invokedAt,
+            until: returnedAt,
+            code: outcome === 'absent' ? undefined : (code ?? (outcome === 'ok' ? undefined : outcome)),
+          },
+    ),
+    ...accountCalls.flatMap(({ step: { call, region, write }, from, until, code }) =>
+      call === 'read' || write !== 'local' ? [] : { kind: call, region, from, until, code },
+    ),
+    ...(options?.errands ?? []).flatMap(({ step: { region }, from, replies }) =>
+      replies.flatMap((reply) => ('code' in reply ? { kind: 'errand', region, from, until: from, ...reply } : [])),
+    ),
+  ]
+  for (const { kind, region, from, until = Number.POSITIVE_INFINITY, code } of calls) {
+    const what = `${kind} in ${region} at ${from.toFixed(0)} ms`
+    if (code !== undefined && !BY_THE_CALLER.includes(code)) yield violation('MOVE-2', `${what} came to ${code}`)
+    if (until - from > MAX_WAIT_MS) yield violation('MOVE-2', `${what} took ${(until - from).toFixed(0)} ms`)
+  }
+  if (linkPause.ms > MAX_LINK_PAUSE_MS)
+    yield violation('MOVE-7', `${linkPause.what}, had no link for ${linkPause.ms} ms`)
+}
+
+/** Refusals that any region would give. */
+const BY_THE_CALLER = ['SUBJECT_LIMIT', 'SESSION_EXISTS']

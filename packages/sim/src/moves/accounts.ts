@@ -1,0 +1,83 @@
+/** Users who log in on several devices, carry positions from region to region, and end all their sessions. */
+import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
+import type { Door } from '../calls.js'
+import type { World } from '../world.js'
+import type { AccountCall, Device } from './history.js'
+import type { AccountStep } from './plan.js'
+
+/** How long their sessions live. Milliseconds. */
+export const ACCOUNT_MS = 120_000
+
+type Counted = Session<{ n: number }>
+
+/** What a browser keeps. */
+interface Cookie {
+  readonly device: Device
+  written: string | undefined
+  /** The count at that position. */
+  count: number
+}
+
+export class Accounts {
+  readonly calls: AccountCall[] = []
+  readonly #world: World
+  readonly #wallHigh: () => number
+  /** The last login of each subject on each device. */
+  readonly #cookies = new Map<string, Cookie>()
+
+  /** @param wallHigh the highest wall clock of the world */
+  constructor(world: World, wallHigh: () => number) {
+    this.#world = world
+    this.#wallHigh = wallHigh
+  }
+
+  /** A read of every device. */
+  get reads(): Pick<AccountStep, 'subject' | 'device'>[] {
+    return [...this.#cookies.keys()].map((name) => JSON.parse(name))
+  }
+
+  async perform(step: AccountStep, { api, wall }: Door): Promise<void> {
+    const { time, trace, complaints } = this.#world
+    const name = JSON.stringify({ subject: step.subject, device: step.device })
+    const hasSession = step.call === 'count' || step.call === 'read'
+    const cookie = hasSession ? this.#cookies.get(name) : undefined
+    if (hasSession && cookie === undefined) return
+    const call: AccountCall = {
+      ...{ step, device: cookie?.device, wanted: cookie?.count, from: time.now, wallLow: wall[0] },
+      ...{ until: undefined, code: undefined, count: undefined },
+    }
+    this.calls.push(call)
+    const session = await make(api, step, cookie).catch((error: unknown) => {
+      if (!isSojournError(error)) complaints.push(`${step.call} failed with ${(error as Error).stack}`)
+      else if (error.code !== 'SESSION_NOT_FOUND' || error.mayHaveApplied) call.code = error.code
+    })
+    call.until = time.now
+    call.count = session ? session.data.n : undefined
+    const what = `user ${step.subject} ${step.call}${step.call === 'cutoff' ? '' : ` on device ${step.device}`}`
+    trace.report(step.region, `${what} → ${call.code ?? call.count ?? (hasSession ? 'absent' : 'ok')}`)
+    if (!session || step.call === 'read') return
+    const kept = { written: session.written, count: session.data.n }
+    if (cookie) Object.assign(cookie, kept)
+    else this.#cookies.set(name, { ...kept, device: this.#deviceOf(call, session) })
+  }
+
+  #deviceOf({ step: { subject, device, region }, from, until }: AccountCall, { id }: Counted): Device {
+    const name = `device ${device} of user ${subject}`
+    return { name, subject, id, region, from, until: until!, wallHigh: this.#wallHigh() }
+  }
+}
+
+const make = async (api: SessionApi, step: AccountStep, cookie: Cookie | undefined): Promise<Counted | undefined> => {
+  const { write } = step
+  const subject = `user ${step.subject}`
+  switch (step.call) {
+    case 'login':
+      return api.create({ n: 0 }, { subject, write, idleTimeout: ACCOUNT_MS })
+    case 'count':
+      return api.increment(cookie!.device.id, '/n', 1, { write })
+    case 'read':
+      return api.get(cookie!.device.id, { read: 'local', after: cookie!.written })
+    default:
+      return void (await api.endSubject(subject, { write }))
+  }
+}

@@ -1,0 +1,75 @@
+/** Small worlds of moves, for the seeded bugs that random ones rarely show. */
+import type { Plan, Step } from '../plan.js'
+import type { ProcessFaultStep } from '../processes/plan.js'
+import type { AccountStep, Moment, Placement } from './plan.js'
+
+interface Aim {
+  /** The start of each region's rollout. */
+  readonly starts: { readonly [region: string]: number }
+  readonly shards: number
+  readonly placement: Placement
+  readonly steps: readonly Step[]
+}
+
+const PROCESSES = [0, 1, 2]
+
+const account = (at: number, call: AccountStep['call'], region: string, device = 0): AccountStep => ({
+  ...{ do: 'account', at, call, region, subject: 0, device, write: 'local' },
+  process: device % PROCESSES.length,
+})
+
+/** A fault of ap at a moment of its move, and calls after it. */
+const ambush = (moment: Moment, fault: ProcessFaultStep['fault'], ms: number, calls: readonly Step[]): Step => ({
+  ...{ do: 'ambush', at: 0, region: 'ap', moment, skips: 0 },
+  steps: [{ do: 'process-fault', at: 0, fault, region: 'ap', process: undefined, ms, reset: false }, ...calls],
+})
+
+const DEVICES = [0, 1, 2, 3, 4, 5, 6, 7, 8]
+
+const AIMS: { readonly [bug: string]: Aim } = {
+  // The logins reach ap after its split, and the cutoff reaches eu after its own.
+  'cut-off-one-successor': {
+    ...{ starts: { ap: 3_000, eu: 1_000 }, shards: 1, placement: { shards: 4, location: 0 } },
+    steps: [
+      ambush('copy', 'regions-apart', 2_500, [
+        ...DEVICES.map((device) => account(0, 'login', 'eu', device)),
+        account(10, 'cutoff', 'ap'),
+      ]),
+    ],
+  },
+  // The coordinator hangs for longer than the other owners wait, and their last writes are not copied any more.
+  'stay-without-the-note': {
+    ...{ starts: { ap: 2_000 }, shards: 4, placement: { shards: 4, location: 1, movedFrom: 0 } },
+    steps: [
+      ...DEVICES.map((device) => account(1_500, 'login', 'ap', device)),
+      ambush(
+        'decide',
+        'process-pause',
+        4_000,
+        DEVICES.map((device) => account(3_995, 'count', 'ap', device)),
+      ),
+    ],
+  },
+}
+
+export const AIMED_AT_MOVES = Object.keys(AIMS)
+
+/** Only the seed and the settings of the plan remain. */
+export const aimedAtMoves = (bug: string, { seed, options }: Plan): Plan => {
+  const { starts, shards, placement, steps } = AIMS[bug]!
+  const regions = Object.keys(starts)
+  const each = <T>(make: (region: string) => T) => Object.fromEntries(regions.map((name) => [name, make(name)]))
+  const wire = { latencyMs: 2, jitterMs: 1, bytesPerMs: 10_000, loss: 0, duplication: 0 }
+  const processes = PROCESSES.map(() => ({ clock: 0, drift: 0, hasMarks: true }))
+  return {
+    ...{ seed, regions, steps, faults: [], endsAt: 10_000, wires: { 'ap>eu': wire, 'eu>ap': wire } },
+    options: each(() => options.ap!),
+    disks: each(() => ({ writeMs: 5, syncMs: 10, appendMs: 0 })),
+    clocks: each(() => 0),
+    processes: {
+      ...{ shards, leaseMs: 3_000, nearMs: 0.1, hasNotes: true, expires: false },
+      sites: each(() => ({ storage: 'directory', later: ['directory'], processes, statementMs: 0, lagMs: 0 })),
+      rollouts: each((name) => [{ at: starts[name]!, kind: 'forward', placement, processes: PROCESSES, pauseMs: 20 }]),
+    },
+  }
+}

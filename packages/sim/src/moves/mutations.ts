@@ -1,0 +1,73 @@
+/** Bugs that are put into moves and splits on purpose: worlds of moves must notice each. */
+import type { Edit, Mutation } from '../mutations.js'
+
+const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace })
+
+const bug = (name: string, what: string, within: number, ...edits: Edit[]): Mutation => ({
+  ...{ name, what, edits, within },
+  worlds: 'moves',
+})
+
+const ATTEMPT = 'region/dist/moving/attempt.js'
+const STORE_COPY = 'store/dist/moving/store-copy.js'
+
+const IGNORE_THE_MARK = edit('store/dist/moving/move-mark.js', 'await move.checkStayed(mark.attempt);', ';')
+
+export const MOVE_MUTATIONS: readonly Mutation[] = [
+  bug(
+    'write-after-the-last-copy',
+    'a shard takes writes until it hears that the region has moved',
+    10,
+    edit(ATTEMPT, 'const pausing = own.pause();', 'const pausing = Promise.resolve();'),
+    edit(STORE_COPY, 'await gate.shut();', ''),
+  ),
+  bug(
+    'cut-off-one-successor',
+    'a cutoff is copied like a session, to the successor that has its key',
+    10,
+    edit(STORE_COPY, "if (record.kind === 'ended' && record.cutoff)", 'if (false)'),
+  ),
+  bug(
+    'open-the-old-place-again',
+    'a process that starts in the old place heeds neither its note nor its marks',
+    10,
+    edit('region/dist/residence.js', 'if (departure || (arrival && !where.arrival))', 'if (arrival && !where.arrival)'),
+    IGNORE_THE_MARK,
+  ),
+  bug(
+    'open-a-sealed-shard',
+    'the next owner of a sealed shard does not ask how the attempt has ended',
+    30,
+    IGNORE_THE_MARK,
+  ),
+  bug(
+    'stay-without-the-note',
+    'an owner that hears nothing gives the attempt up without writing its note',
+    10,
+    edit(ATTEMPT, "this.#state === 'sealed' ? await decide(shards.storage, this.id) : undefined", 'undefined'),
+  ),
+  bug(
+    'switch-to-an-unsynced-copy',
+    'the last rows of a successor are not synced before the switch',
+    10,
+    edit('store/dist/moving/successor.js', 'stateRow })], true);', 'stateRow })], false);'),
+  ),
+  bug(
+    'wait-for-a-region-that-has-split',
+    'a region that has missed the switch waits for links that its peers refuse',
+    10,
+    edit('region/dist/moving/move.js', 'this.#isBehind = true;', ''),
+  ),
+  bug(
+    'leave-the-events-behind',
+    'sinks go on at the end of the journal of a successor',
+    10,
+    edit('replica/dist/moving/event-copy.js', 'base + countThrough(ends, entry)', 'base + ends.length'),
+  ),
+  bug(
+    'keep-the-old-sessions',
+    'the old place is noted as erased, and keeps its rows',
+    10,
+    edit('region/dist/moving/erase.js', 'await wipe(storage, check);', ''),
+  ),
+]

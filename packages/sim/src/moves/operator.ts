@@ -1,0 +1,126 @@
+/** Rolls new options out to the processes of a region, as docs/scaling.md tells operators to. */
+import { isSojournError } from '@sojourn/core/internal'
+import { hostRegion } from '@sojourn/region'
+import type { RegionProcess } from '../processes/region-process.js'
+import type { Site } from '../processes/site.js'
+import type { World } from '../world.js'
+import type { Start } from './history.js'
+import type { Places } from './places.js'
+import type { Placement, Rollout } from './plan.js'
+
+const LOOK_MS = 50
+/** A rollout goes on after this time, if a process does not stop or start. Milliseconds. */
+const PATIENCE_MS = 5_000
+
+export class Operator {
+  readonly starts: Start[] = []
+  readonly #site: Site
+  readonly #world: World
+  readonly #places: Places
+  /** The rollout from which each process has its options. */
+  readonly #given = new Map<RegionProcess, Pick<Rollout, 'placement' | 'kind'>>()
+  #current: Pick<Rollout, 'placement' | 'kind'>
+  #isOver = false
+
+  constructor(site: Site, world: World, places: Places) {
+    this.#site = site
+    this.#world = world
+    this.#places = places
+    this.#current = { kind: 'forward', placement: { shards: world.plan.processes!.shards, location: 0 } }
+    for (const process of site.processes) {
+      this.#given.set(process, this.#current)
+      process.opener = (options, host) => this.#open(process, options, host)
+    }
+  }
+
+  async #open(process: RegionProcess, ...[options, host]: Parameters<typeof hostRegion>) {
+    const given = this.#given.get(process)!
+    const { shards, keepsShards, location, movedFrom } = given.placement
+    const { locations } = this.#site
+    const running = process.running!
+    const engineOf = (number: number) => this.#places.engineFor(process, number)
+    const note = (error: Start['error']) => {
+      // A command takes the number of shards that it finds.
+      const mayOpen = host.isCommand && given.kind === 'stale' && locations[location]!.has(this.#site.homes.at(-1)!)
+      const kind = mayOpen || (given.kind === 'forward' && given !== this.#current) ? 'outdated' : given.kind
+      if (running.isAlive()) this.starts.push({ process: process.name, at: this.#world.time.now, kind, error })
+    }
+    const placed = {
+      ...options,
+      shards: keepsShards ? undefined : shards,
+      location: locations[location]!.name,
+      movedFrom: movedFrom === undefined ? undefined : locations[movedFrom]!.name,
+      ports: {
+        ...options.ports,
+        shared: engineOf(location),
+        ...(movedFrom !== undefined && { movedFrom: engineOf(movedFrom) }),
+      },
+    }
+    try {
+      const region = await hostRegion(placed, { ...host, reportsMoves: true, shardHost: this.#places.shardHost })
+      note(undefined)
+      return region.on('move', ({ state, reasons }) => process.report(`move: ${state} ${reasons.join('; ')}`))
+    } catch (error) {
+      note(isSojournError(error) ? error : { code: 'crash', message: String((error as Error).stack) })
+      throw error
+    }
+  }
+
+  async run(rollouts: readonly Rollout[]): Promise<void> {
+    const { time, trace } = this.#world
+    for (const rollout of rollouts) {
+      const { at, kind, placement, processes, pauseMs } = rollout
+      await this.#pass(at - time.now)
+      trace.report(this.#site.name, `=== rollout ${kind}: ${JSON.stringify(placement)}`)
+      this.#current = rollout
+      for (const number of processes) {
+        await this.#pass(pauseMs)
+        await this.#restart(this.#site.processes[number]!, rollout)
+      }
+      if (kind === 'forward') await this.#until(() => this.#lacking() === undefined, Number.POSITIVE_INFINITY)
+    }
+    this.#isOver = true
+  }
+
+  async #restart(process: RegionProcess, rollout: Rollout): Promise<void> {
+    const { time, faults } = this.#world
+    const from = time.now
+    this.#given.set(process, rollout)
+    process.report('*** restart with other options')
+    const { running } = process
+    if (process.state !== 'closing') process.stop()
+    await this.#until(() => !running?.isAlive(), PATIENCE_MS)
+    if (running?.isAlive()) process.kill()
+    await this.#pass(rollout.pauseMs)
+    const before = this.starts.length
+    process.start()
+    await this.#until(() => this.starts.slice(before).some((each) => each.process === process.name), PATIENCE_MS)
+    faults.troubles.push({ region: this.#site.name, ways: [], from, until: time.now })
+  }
+
+  /** Describes what the operator still waits for. */
+  get waiting(): string | undefined {
+    return this.#lacking() ?? (this.#isOver ? undefined : `the rollouts of ${this.#site.name} are not over`)
+  }
+
+  #lacking(): string | undefined {
+    const { placement } = this.#current
+    return this.#site.processes.map((process) => this.#lackingAt(process, placement)).find(Boolean)
+  }
+
+  #lackingAt({ name, opened }: RegionProcess, { shards, location }: Placement): string | undefined {
+    if (opened === undefined) return `${name} is not open`
+    const { move, roster, place } = opened
+    if (move && move.state !== 'done') return `the move at ${name} is ${move.state}: ${move.reasons.join('; ')}`
+    const isThere = roster.owners.length === shards && this.#site.locations[location]!.has(String(place.location))
+    return isThere ? undefined : `${name} has ${roster.owners.length} shards in ${place.location}`
+  }
+
+  #pass(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#world.time.schedule(ms, resolve))
+  }
+
+  async #until(isSo: () => boolean, maxMs: number): Promise<void> {
+    for (let waitedMs = 0; waitedMs < maxMs && !isSo(); waitedMs += LOOK_MS) await this.#pass(LOOK_MS)
+  }
+}

@@ -1,0 +1,73 @@
+/** The part of a plan about moves and splits. */
+import type { Level } from '@sojourn/core/internal'
+import type { Step } from '../plan.js'
+
+/** The options that say where a region is. Locations are given by their number. */
+export interface Placement {
+  readonly shards: number
+  readonly location: number
+  readonly movedFrom?: number
+  /** True if the option `shards` is left out, so that the region keeps its number. */
+  readonly keepsShards?: boolean
+}
+
+/** Processes restart one by one with other options. A rollout begins when the previous one of its region is over. */
+export interface Rollout {
+  /** The earliest start, milliseconds. */
+  readonly at: number
+  readonly placement: Placement
+  /** Their numbers, in the order of the restarts. */
+  readonly processes: readonly number[]
+  /** The pause before each restart, and the time for which the process is down. Milliseconds. */
+  readonly pauseMs: number
+  /**
+   * `forward` is over when the region has arrived. `trial` may be taken `back`, which a region that has moved meanwhile
+   * refuses. `stale` has the options of a place that the region has left.
+   */
+  readonly kind: 'forward' | 'trial' | 'back' | 'stale'
+}
+
+/**
+ * The steps of a move, as the storage sees them: the new place is reserved, a successor gets rows, and then its state,
+ * the old shard is marked, the note of the attempt is written to move or to stay, the notes of both places are written,
+ * a successor opens, the old place is erased, and that is noted.
+ */
+export const MOMENTS = [
+  'reserve',
+  'copy',
+  'finish',
+  'mark',
+  'decide',
+  'stay',
+  'depart',
+  'arrive',
+  'run',
+  'erase',
+  'clear',
+] as const
+export type Moment = (typeof MOMENTS)[number]
+
+/** Steps that wait for a moment of a move. Their times count from then. */
+export interface AmbushStep {
+  readonly do: 'ambush'
+  /** It waits from then on. */
+  readonly at: number
+  readonly region: string
+  readonly moment: Moment
+  /** So many such moments pass first. Each operation gives one when it begins, and one when it has ended. */
+  readonly skips: number
+  /** A fault without a process strikes the one that takes the step of the move. */
+  readonly steps: readonly Step[]
+}
+
+/** A call about a user with several devices. `count` increments, and `read` gives the position of the last count. */
+export interface AccountStep {
+  readonly do: 'account'
+  readonly at: number
+  readonly call: 'login' | 'count' | 'read' | 'cutoff'
+  readonly region: string
+  readonly process: number
+  readonly subject: number
+  readonly device: number
+  readonly write: Level
+}

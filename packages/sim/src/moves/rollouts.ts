@@ -1,0 +1,68 @@
+/** Draws the way of the regions of a world: their splits, their locations, and the rollouts that lead there. */
+import type { Prng } from '../prng.js'
+import type { Placement, Rollout } from './plan.js'
+
+/** The time for each change of the placement. Milliseconds. */
+export const STAGE_MS = 9_000
+/** Users have their sessions by then. Milliseconds. */
+export const FIRST_STAGE_MS = 2_000
+
+/** The numbers of shards in turn. Where one is repeated, regions only change their location. */
+const SHARDS = [
+  [1, 1],
+  [1, 2],
+  [1, 4],
+  [1, 4],
+  [2, 2],
+  [2, 4],
+  [4, 4],
+  [1, 1, 4],
+  [1, 2, 2],
+  [1, 2, 4],
+  [2, 2, 2],
+  [1, 4, 16],
+]
+
+export const drawShards = (random: Prng): readonly number[] => random.pick(SHARDS)
+
+/** The placements of one region, from its first. Linked regions have the same shards, but move by themselves. */
+export const drawWay = (random: Prng, shards: readonly number[]): Placement[] => {
+  const way: Placement[] = [{ shards: shards[0]!, location: 0 }]
+  for (const count of shards.slice(1)) {
+    const last = way.at(-1)!
+    const isSplit = count > last.shards
+    const moved = { shards: count, location: last.location + 1, movedFrom: last.location }
+    if (!isSplit) way.push({ ...moved, keepsShards: random.chance(0.5) })
+    else if (random.chance(0.4)) way.push(moved)
+    else way.push({ ...(random.chance(0.5) ? last : withoutOrigin(last)), shards: count, keepsShards: false })
+  }
+  return way
+}
+
+/** Without `shards`, a process could not tell a region that is empty from its own. */
+const withoutOrigin = ({ shards, location }: Placement): Placement => ({ shards, location })
+
+/** @param count the number of processes */
+export const drawRollouts = (random: Prng, way: readonly Placement[], count: number): Rollout[] => {
+  const all = Array.from({ length: count }, (_, process) => process)
+  const pauseMs = random.pick([0, 20, 300])
+  const rollout = (at: number, kind: Rollout['kind'], placement: Placement, processes = random.shuffled(all)) => ({
+    ...{ at, kind, placement, processes, pauseMs },
+  })
+  const rollouts = way.slice(1).flatMap((next, stage) => {
+    const [last, at] = [way[stage]!, FIRST_STAGE_MS + stage * STAGE_MS + random.between(0, 2_000)]
+    if (random.chance(0.75)) return rollout(at, 'forward', next)
+    const some = random.shuffled(all).slice(0, random.int(1, count))
+    // The first try may be another split.
+    const isOther = next.location === last.location && next.shards > 2 * last.shards && random.chance(0.5)
+    return [
+      rollout(at, 'trial', isOther ? { ...next, shards: 2 * last.shards } : next, some),
+      rollout(at + random.pick([0, 1_500]), 'back', last, some),
+      rollout(at + random.pick([0, 3_000]), 'forward', next),
+    ]
+  })
+  const [end, one] = [way.at(-1)!, [random.pick(all)]]
+  const former = withoutOrigin(random.pick(way.slice(0, -1)))
+  const last = random.chance(0.7) ? withoutOrigin(end) : end
+  return [...rollouts, rollout(0, 'stale', former, one), rollout(0, 'forward', last, [...new Set([...one, ...all])])]
+}

@@ -1,0 +1,155 @@
+/** A world of processes whose regions get more shards or another location. Faults and calls wait for the steps of moves. */
+import type { History } from '../history.js'
+import type { Plan, Step } from '../plan.js'
+import type { ProcessesPlan } from '../processes/plan.js'
+import type { RegionProcess } from '../processes/region-process.js'
+import { ProcessWorld } from '../processes/world.js'
+import type { RunResult } from '../result.js'
+import type { World } from '../world.js'
+import { Accounts } from './accounts.js'
+import type { MovesHistory } from './history.js'
+import { LinkPauses } from './link-pauses.js'
+import { Operator } from './operator.js'
+import { Places } from './places.js'
+import type { AmbushStep, Moment, Rollout } from './plan.js'
+
+/** Processes hand their shards over at shorter intervals, until each has its share. Milliseconds. */
+const HANDOVER_MS = 1_500
+/** Time for the last reads of accounts. Milliseconds. */
+const READS_MS = 3_000
+
+/** After a fault, a process may be unable to follow, and a peer may be late with its split. */
+const AFTER_FAULTS = ['STORE_MOVED', 'OPTIONS_DIFFER', 'SINK_FAILED']
+
+export class MoveWorld extends ProcessWorld {
+  readonly #places: Places[] = []
+  readonly #operators = new Map<string, Operator>()
+  readonly #accounts = new Accounts(this, () => Math.max(...[...this.sites.values()].map(({ wall }) => wall[1])))
+  readonly #pauses = new LinkPauses([...this.sites.values()], this.time)
+  /** With the number of moments that must still pass. */
+  readonly #ambushes = new Map<AmbushStep, number>()
+  readonly #counts: { [what: string]: number } = {}
+  #isHealed = false
+  #settledAt = Number.POSITIVE_INFINITY
+
+  constructor(plan: Plan, processes: ProcessesPlan) {
+    super(plan, processes)
+    for (const site of this.sites.values()) {
+      const places = new Places(site, this, (moment, process) => this.#reached(moment, process))
+      this.#places.push(places)
+      this.#operators.set(site.name, new Operator(site, this, places))
+    }
+    if (!this.#isCalm) for (const { expected } of this.programs) for (const code of AFTER_FAULTS) expected.add(code)
+  }
+
+  protected override get shardCount(): number {
+    return this.processes.rollouts![this.plan.regions[0]!]!.at(-1)!.placement.shards
+  }
+
+  /** False also if a process may be left with options that no longer lead to the region. */
+  get #isCalm(): boolean {
+    const isFault = (step: Step): boolean => 'fault' in step || (step.do === 'ambush' && step.steps.some(isFault))
+    const leavesBehind = (region: string) => {
+      const { processes, later = [] } = this.processes.sites[region]!
+      const apps = processes.flatMap(({ role }, number) => (role === 'command' ? [] : number))
+      const isWholeTrial = (each: Rollout) => each.kind === 'trial' && apps.every((app) => each.processes.includes(app))
+      // No move waits for a command.
+      return (
+        this.processes.rollouts![region]!.some(isWholeTrial) || (later.length > 0 && apps.length < processes.length)
+      )
+    }
+    return !this.plan.steps.some(isFault) && !this.plan.regions.some(leavesBehind)
+  }
+
+  override start(): void {
+    super.start()
+    for (const [region, operator] of this.#operators) void operator.run(this.processes.rollouts![region]!)
+    if (this.#isCalm) this.#pauses.watch(() => this.time.now >= this.#settledAt)
+  }
+
+  protected override take(step: Step): void {
+    if (step.do === 'ambush') this.#ambushes.set(step, step.skips)
+    else if (step.do === 'account') this.call(step, (door) => void this.#accounts.perform(step, door))
+    else super.take(step)
+  }
+
+  #reached(moment: Moment, { region, number }: RegionProcess): void {
+    for (const [ambush, skips] of this.#isHealed ? [] : this.#ambushes) {
+      if (ambush.moment !== moment || ambush.region !== region) continue
+      this.#ambushes.set(ambush, skips - 1)
+      if (skips > 0) continue
+      this.#ambushes.delete(ambush)
+      for (const step of ambush.steps) this.time.schedule(step.at, () => this.#strike(step, moment, number))
+    }
+  }
+
+  #strike(step: Step, moment: Moment, process: number): void {
+    if (this.#isHealed) return
+    const before = this.faults.troubles.length
+    if (step.do === 'process-fault') this.trace.report(step.region, `*** at the moment ${moment}:`)
+    this.take(step.do === 'process-fault' ? { ...step, process: step.process ?? process } : step)
+    if (this.faults.troubles.length === before || ('fault' in step && step.fault === 'sink-down')) return
+    const what = `faults at the moment "${moment}"`
+    this.#counts[what] = (this.#counts[what] ?? 0) + 1
+  }
+
+  override healAll(): void {
+    this.#isHealed = true
+    super.healAll()
+  }
+
+  override disagreement(): string | undefined {
+    const waiting = [...this.#operators.values()].map((operator) => operator.waiting).find(Boolean)
+    const isBusy = [...this.sites.values()].some(({ openings }) => openings.at(-1)!.at > this.time.now - HANDOVER_MS)
+    return waiting ?? (isBusy ? 'shards are still handed over' : super.disagreement())
+  }
+
+  /** Every device comes to every region, with its last position. */
+  override async settle(): Promise<void> {
+    await super.settle()
+    this.#settledAt = this.time.now
+    for (const region of this.sites.keys())
+      for (const device of this.#accounts.reads)
+        this.take({ do: 'account', at: this.time.now, call: 'read', region, process: 0, write: 'local', ...device })
+    await this.time.advance(READS_MS, () =>
+      this.#accounts.calls.every(({ from, until }) => until || from < this.#settledAt),
+    )
+  }
+
+  override get totals(): Pick<RunResult['totals'], 'faults' | 'clients'> {
+    const { faults, clients } = super.totals
+    const arrivals = [...this.sites.values()].flatMap(({ homes }) => homes.slice(1))
+    const splits = arrivals.filter((place) => place.includes('#')).length
+    const { starts, accountCalls, isCalm } = this.#history
+    const counts = {
+      'splits in a location': splits,
+      'moves to another location': arrivals.length - splits,
+      'starts that were refused, because the region had moved': starts.filter(({ error }) => isRefusal(error)).length,
+      'calls with logins, positions and cutoffs': accountCalls.length,
+      'worlds without faults': Number(isCalm),
+    }
+    return { faults, clients: { ...clients, ...counts, ...this.#counts } }
+  }
+
+  get #history(): MovesHistory {
+    const starts = [...this.#operators.values()].flatMap((operator) => operator.starts)
+    const left = [...this.sites.values()].map((site) => [site.name, site.count(site.homes.slice(0, -1)).r ?? 0])
+    return {
+      runs: this.#places.flatMap(({ runs }) => runs),
+      entries: this.#places.flatMap(({ entries }) => [...entries.values()]),
+      starts,
+      accountCalls: this.#accounts.calls,
+      settledAt: this.#settledAt,
+      leftBehind: Object.fromEntries(left),
+      isCalm: this.#isCalm,
+      linkPause: this.#pauses.longest,
+    }
+  }
+
+  override history(end: Parameters<World['history']>[0]): History {
+    return { ...super.history(end), moves: this.#history }
+  }
+}
+
+const isRefusal = (error: { readonly code: string } | undefined): boolean =>
+  error?.code === 'STORE_MOVED' || error?.code === 'INVALID_OPTION'

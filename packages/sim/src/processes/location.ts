@@ -1,0 +1,112 @@
+/** A directory or a database of a region, with the places of its splits. */
+import { type SharedEngine, SojournError } from '@sojourn/core/internal'
+import { Disk } from '../disk.js'
+import type { RunningHost } from '../host.js'
+import { MachineClock } from '../time.js'
+import type { World } from '../world.js'
+import { Database } from './database.js'
+import { databaseEngine } from './database-engine.js'
+import { Directory, directoryEngine } from './directory-engine.js'
+import type { SitePlan } from './plan.js'
+import { splitOf } from './tables.js'
+
+/** A statement without an answer breaks the connection after this share of a lease. */
+const STATEMENT_SHARE = 0.3
+
+interface LocationPlan {
+  readonly name: string
+  readonly storage: SitePlan['storage']
+}
+
+/** The first location has the name of the region. */
+export const locationsOf = (region: string, { storage, later = [] }: SitePlan): LocationPlan[] => [
+  { name: region, storage },
+  ...later.map((next, at) => ({ name: `${region}-${at + 2}`, storage: next })),
+]
+
+/** The name of a database's machine. */
+export const databaseOf = (location: string): string => `${location}-db`
+
+export class Location {
+  readonly name: string
+  /** Undefined for a directory. */
+  readonly database: Database | undefined
+  /** By the name of the place. Each is created by the first process that connects to it. */
+  readonly directories = new Map<string, Directory>()
+  readonly #region: string
+  readonly #world: World
+  #isFull = false
+
+  constructor(region: string, { name, storage }: LocationPlan, world: World) {
+    this.name = name
+    this.#region = region
+    this.#world = world
+    if (storage === 'directory') return
+    const { plan, time, network } = world
+    const { statementMs, lagMs } = plan.processes!.sites[region]!
+    const [clock, random] = [new MachineClock(time, 0), world.random.fork(`database ${name}`)]
+    this.database = new Database({ name: databaseOf(name), time, clock, network, random, statementMs, lagMs })
+  }
+
+  has(place: string): boolean {
+    return place === this.name || place.startsWith(`${this.name}#`)
+  }
+
+  /** @param opened called when a shard is opened. Returns what to call for each accepted write */
+  engineFor(host: RunningHost, hasMarks: boolean, opened: (place: string, shard: number) => () => void): SharedEngine {
+    const { database } = this
+    const { hasNotes, leaseMs } = this.#world.plan.processes!
+    const engineAt = (place: string, shards?: number): SharedEngine => {
+      const shared = { host, hasNotes, opened: (shard: number) => opened(place, shard) }
+      return database
+        ? databaseEngine({ ...shared, database, timeoutMs: leaseMs * STATEMENT_SHARE })
+        : directoryEngine({ ...shared, directory: this.#directoryAt(place, shards), hasMarks })
+    }
+    return {
+      connect: async (place, options) => engineAt(place, options.shards).connect(place, options),
+      regionAt: async (place, ports) =>
+        database ? engineAt(place).regionAt!(place, ports) : this.directories.get(place)?.region,
+    }
+  }
+
+  #directoryAt(place: string, shards = 1): Directory {
+    const known = this.directories.get(place)
+    if (known) return known
+    this.checkSpace()
+    const { plan, time, random } = this.#world
+    const speed = { ...plan.disks[this.#region]!, appendMs: 0 }
+    const disks = Array.from({ length: shards }, (_, at) => new Disk(time, random.fork(`disk ${place} ${at}`), speed))
+    return this.directories.set(place, new Directory(disks)).get(place)!
+  }
+
+  /** @throws STORE_FAILED while the disk is full */
+  checkSpace(): void {
+    if (this.#isFull) throw new SojournError('STORE_FAILED', 'no space left on device')
+  }
+
+  fill(isFull: boolean): void {
+    this.#isFull = isFull
+    for (const { disks } of this.directories.values())
+      for (const { full } of disks)
+        if (isFull) full.add('journal').add('rows')
+        else full.clear()
+  }
+
+  /** Returns a function that puts the backup in place. Splits are not part of it. */
+  backUp(): () => void {
+    const restoreTables = this.database?.backUp()
+    const directory = this.directories.get(this.name)
+    for (const disk of directory?.disks ?? []) disk.copy()
+    return () => {
+      restoreTables?.(new Map([['restored', '0']]))
+      for (const disk of directory?.disks ?? []) disk.restore()
+      directory?.notes.set('restored', '0')
+    }
+  }
+
+  /** Numbers of rows by the first byte of their key. A kind may appear several times. */
+  rowsIn(place: string): [kind: string, count: number][] {
+    if (this.database) return this.database.kinds(splitOf(place)).map((kind) => [kind, 1])
+    return (this.directories.get(place)?.disks ?? []).flatMap((disk) => Object.entries(disk.count()))
+  }
+}
