@@ -139,7 +139,9 @@ it('[EVENT-6] a run without the option is a gap', async () => {
   expect(eu().status().events).toBeUndefined()
   await restart({ events: [sink] })
   expect(sink.kinds()).toEqual(['gap', 'state'])
-  expect((await run(eu().runtime.outbox.read({ time: 0 }))).events).toMatchObject([{ event: { type: 'sojourn.session.gap' } }])
+  expect((await run(eu().runtime.outbox.read({ time: 0 }))).events).toMatchObject([
+    { event: { type: 'sojourn.session.gap' } },
+  ])
 })
 
 it('[EVENT-4] a region takes over a minute after the other is gone, and not while only its sink fails', async () => {

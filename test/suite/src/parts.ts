@@ -16,6 +16,7 @@ const WORLDS = {
   '': 300,
   ' --clients': 100,
   ' --processes': 60,
+  ' --moves': 60,
   ' --logins': 200,
   ' --events': 60,
   ' --directories': 30,

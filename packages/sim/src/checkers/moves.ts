@@ -1,6 +1,6 @@
 /** Checks that a region is in one place at a time, and that a move without faults goes unnoticed. */
 import { violation } from '../expectations.js'
-import type { Checker, History } from '../history.js'
+import type { Checker, History, Operation } from '../history.js'
 import type { MovesHistory } from '../moves/history.js'
 
 const MAX_WAIT_MS = 2_000
@@ -55,16 +55,8 @@ const wrongStarts = function* ({ starts, isCalm }: MovesHistory) {
 /** Calls that need no other region succeed in time, and links pause briefly. */
 const disturbances = function* ({ operations, options }: History, { accountCalls, linkPause }: MovesHistory) {
   const calls = [
-    ...operations.flatMap(({ kind, region, need, invokedAt, returnedAt, code, outcome }) =>
-      need > 1
-        ? []
-        : {
-            kind,
-            region,
-            from: invokedAt,
-            until: returnedAt,
-            code: outcome === 'absent' ? undefined : (code ?? (outcome === 'ok' ? undefined : outcome)),
-          },
+    ...operations.flatMap((op) =>
+      op.need > 1 ? [] : { ...op, from: op.invokedAt, until: op.returnedAt, code: failureOf(op) },
     ),
     ...accountCalls.flatMap(({ step: { call, region, write }, from, until, code }) =>
       call === 'read' || write !== 'local' ? [] : { kind: call, region, from, until, code },
@@ -75,12 +67,12 @@ const disturbances = function* ({ operations, options }: History, { accountCalls
   ]
   for (const { kind, region, from, until = Number.POSITIVE_INFINITY, code } of calls) {
     const what = `${kind} in ${region} at ${from.toFixed(0)} ms`
-    if (code !== undefined && !BY_THE_CALLER.includes(code)) yield violation('MOVE-2', `${what} came to ${code}`)
+    if (code !== undefined && code !== 'SUBJECT_LIMIT') yield violation('MOVE-2', `${what} came to ${code}`)
     if (until - from > MAX_WAIT_MS) yield violation('MOVE-2', `${what} took ${(until - from).toFixed(0)} ms`)
   }
   if (linkPause.ms > MAX_LINK_PAUSE_MS)
     yield violation('MOVE-7', `${linkPause.what}, had no link for ${linkPause.ms} ms`)
 }
 
-/** Refusals that any region would give. */
-const BY_THE_CALLER = ['SUBJECT_LIMIT', 'SESSION_EXISTS']
+const failureOf = ({ outcome, code }: Operation): string | undefined =>
+  outcome === 'ok' || outcome === 'absent' ? undefined : (code ?? outcome)

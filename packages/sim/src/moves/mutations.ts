@@ -24,7 +24,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
   bug(
     'cut-off-one-successor',
     'a cutoff is copied like a session, to the successor that has its key',
-    10,
+    20,
     edit(STORE_COPY, "if (record.kind === 'ended' && record.cutoff)", 'if (false)'),
   ),
   bug(

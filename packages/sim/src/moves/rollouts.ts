@@ -39,7 +39,7 @@ export const drawWay = (random: Prng, shards: readonly number[]): Placement[] =>
   return way
 }
 
-/** Without `shards`, a process could not tell a region that is empty from its own. */
+/** The options after a move is done. */
 const withoutOrigin = ({ shards, location }: Placement): Placement => ({ shards, location })
 
 /** @param count the number of processes */

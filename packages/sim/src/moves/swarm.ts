@@ -57,6 +57,7 @@ const drawSite = (random: Prng, way: readonly Placement[], clock: number): SiteP
     later,
     processes: Array.from({ length: Number(random.weighted({ 1: 1, 2: 4, 3: 3 })) }, drawProcess),
     statementMs: random.pick([0.2, 2]),
+    // [MOVE-3] holds only for a database that keeps confirmed writes.
     lagMs: 0,
   }
 }

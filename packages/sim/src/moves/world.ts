@@ -18,7 +18,7 @@ const HANDOVER_MS = 1_500
 /** Time for the last reads of accounts. Milliseconds. */
 const READS_MS = 3_000
 
-/** After a fault, a process may be unable to follow, and a peer may be late with its split. */
+/** After a fault, a process may be unable to follow, a peer may be late with its split, and a sink may be down. */
 const AFTER_FAULTS = ['STORE_MOVED', 'OPTIONS_DIFFER', 'SINK_FAILED']
 
 export class MoveWorld extends ProcessWorld {
