@@ -4,7 +4,7 @@ import type { Level } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
 import type { ClientLimits } from '@sojourn/server'
 import type { DiskSpeed } from './disk.js'
-import type { AccountStep, AmbushStep } from './moves/plan.js'
+import type { AccountStep, Moment } from './moves/plan.js'
 import type { Wire } from './network.js'
 import type { ErrandStep, ProcessesPlan, ProcessFaultStep } from './processes/plan.js'
 
@@ -208,6 +208,19 @@ export interface ClientsPlan {
   readonly wires: { readonly [way: string]: Wire }
   /** True if a client or server uses an older protocol version, which cannot mark objects as new. */
   readonly speaksOld: boolean
+}
+
+/** Steps that wait for a moment of a move. Their times count from then. */
+export interface AmbushStep {
+  readonly do: 'ambush'
+  /** It waits from then on. */
+  readonly at: number
+  readonly region: string
+  readonly moment: Moment
+  /** So many such moments pass first. Each operation gives one when it begins, and one when it has ended. */
+  readonly skips: number
+  /** A fault without a process strikes the one that takes the step of the move. */
+  readonly steps: readonly Step[]
 }
 
 export type Step =

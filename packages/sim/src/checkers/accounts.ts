@@ -1,8 +1,8 @@
 /** Checks that logins, positions and cutoffs keep their meaning when a region moves. */
 import { violation } from '../expectations.js'
 import type { Checker, History } from '../history.js'
-import { ACCOUNT_MS } from '../moves/accounts.js'
 import type { AccountCall, Device } from '../moves/history.js'
+import { ACCOUNT_MS } from '../moves/plan.js'
 
 export const accounts: Checker = function* (history) {
   const { moves, losses, unsettled } = history

@@ -3,10 +3,7 @@ import { isSojournError, type Session, type SessionApi } from '@sojourn/core/int
 import type { Door } from '../calls.js'
 import type { World } from '../world.js'
 import type { AccountCall, Device } from './history.js'
-import type { AccountStep } from './plan.js'
-
-/** How long their sessions live. Milliseconds. */
-export const ACCOUNT_MS = 120_000
+import { ACCOUNT_MS, type AccountStep } from './plan.js'
 
 type Counted = Session<{ n: number }>
 

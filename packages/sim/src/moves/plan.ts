@@ -1,6 +1,5 @@
 /** The part of a plan about moves and splits. */
 import type { Level } from '@sojourn/core/internal'
-import type { Step } from '../plan.js'
 
 /** The options that say where a region is. Locations are given by their number. */
 export interface Placement {
@@ -47,18 +46,8 @@ export const MOMENTS = [
 ] as const
 export type Moment = (typeof MOMENTS)[number]
 
-/** Steps that wait for a moment of a move. Their times count from then. */
-export interface AmbushStep {
-  readonly do: 'ambush'
-  /** It waits from then on. */
-  readonly at: number
-  readonly region: string
-  readonly moment: Moment
-  /** So many such moments pass first. Each operation gives one when it begins, and one when it has ended. */
-  readonly skips: number
-  /** A fault without a process strikes the one that takes the step of the move. */
-  readonly steps: readonly Step[]
-}
+/** How long the sessions of accounts live. Milliseconds. */
+export const ACCOUNT_MS = 120_000
 
 /** A call about a user with several devices. `count` increments, and `read` gives the position of the last count. */
 export interface AccountStep {

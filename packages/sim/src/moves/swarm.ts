@@ -1,12 +1,11 @@
 /** Draws worlds in which regions get more shards or another location. */
 import { drawLevels, drawWeights, USUAL } from '../habits.js'
-import type { OperationStep, Plan, Step } from '../plan.js'
+import type { AmbushStep, OperationStep, Plan, Step } from '../plan.js'
 import { Prng } from '../prng.js'
 import { withOptions } from '../processes/option-swarm.js'
 import type { ProcessesPlan, ProcessFaultKind, ProcessFaultStep, SitePlan } from '../processes/plan.js'
 import { regionPlanOf } from '../swarm.js'
-import { ACCOUNT_MS } from './accounts.js'
-import { type AccountStep, type AmbushStep, MOMENTS, type Moment, type Placement } from './plan.js'
+import { ACCOUNT_MS, type AccountStep, MOMENTS, type Moment, type Placement } from './plan.js'
 import { drawRollouts, drawShards, drawWay, FIRST_STAGE_MS, STAGE_MS } from './rollouts.js'
 
 /** Sessions that users share, and users with devices. */

@@ -1,6 +1,6 @@
 /** A world of processes whose regions get more shards or another location. Faults and calls wait for the steps of moves. */
 import type { History } from '../history.js'
-import type { Plan, Step } from '../plan.js'
+import type { AmbushStep, Plan, Step } from '../plan.js'
 import type { ProcessesPlan } from '../processes/plan.js'
 import type { RegionProcess } from '../processes/region-process.js'
 import { ProcessWorld } from '../processes/world.js'
@@ -11,7 +11,7 @@ import type { MovesHistory } from './history.js'
 import { LinkPauses } from './link-pauses.js'
 import { Operator } from './operator.js'
 import { Places } from './places.js'
-import type { AmbushStep, Moment, Rollout } from './plan.js'
+import type { Moment, Rollout } from './plan.js'
 
 /** Processes hand their shards over at shorter intervals, until each has its share. Milliseconds. */
 const HANDOVER_MS = 1_500

@@ -18,10 +18,11 @@ export const PROCESS_FAULTS = [
 /** Faults of the files of marks. `marks-crash` kills a process between a commit and its mark. */
 export type MarkFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** Faults that only worlds of moves draw. `region-power` and `storage-full` need a directory. */
-export const REGION_FAULTS = ['region-kill', 'region-power', 'storage-full', 'sink-down'] as const
+type MoveFaultKind = 'region-kill' | 'region-power' | 'storage-full' | 'sink-down'
 /** A backup, and later its restore, are drawn together. */
 export type ProcessFaultKind =
-  | (typeof PROCESS_FAULTS | typeof REGION_FAULTS)[number]
+  | (typeof PROCESS_FAULTS)[number]
+  | MoveFaultKind
   | MarkFaultKind
   | 'region-backup'
   | 'region-restore'
