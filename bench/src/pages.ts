@@ -38,50 +38,29 @@ export const showOrigin = (results: readonly Result[]): string => {
   return origins.map((origin) => `The figures of ${suitesOf(origin).join(', ')} are from ${origin}.`).join(' ')
 }
 
-interface Headline {
-  readonly name: string
-  readonly suite: SuiteName
-  readonly rows: readonly string[]
-  readonly unit: Row['unit']
-  readonly columns: readonly [sojourn: string, redis: string]
-}
+type Headline = readonly [name: string, suite: SuiteName, row: string, unit: Row['unit']]
 
 const HEADLINES: readonly Headline[] = [
-  {
-    name: 'one process: requests that read, and that write',
-    suite: 'process',
-    rows: ['Express: reads', 'Express: writes'],
-    unit: '/s',
-    columns: ['Sojourn', 'Redis'],
-  },
-  {
-    name: 'two workers: the same',
-    suite: 'workers',
-    rows: ['two workers: reads', 'two workers: writes'],
-    unit: '/s',
-    columns: ['`session()`', 'connect-redis'],
-  },
-  {
-    name: 'a write in a region 80 ms from Redis: median, 99th percentile',
-    suite: 'regions',
-    rows: ['second region: median', 'second region: 99th percentile'],
-    unit: 'ms',
-    columns: ['Sojourn', 'one Redis'],
-  },
-  {
-    name: 'failed requests while that region is cut off',
-    suite: 'regions',
-    rows: ['cut off, second region: failed requests'],
-    unit: '%',
-    columns: ['Sojourn', 'one Redis'],
-  },
+  ['one process, reads', 'process', 'Express: reads', '/s'],
+  ['one process, writes', 'process', 'Express: writes', '/s'],
+  ['two workers, reads', 'workers', 'two workers: reads', '/s'],
+  ['two workers, writes', 'workers', 'two workers: writes', '/s'],
+  ['median write in a region 80 ms from Redis', 'regions', 'second region: median', 'ms'],
+  ['failed requests while it is cut off', 'regions', 'cut off, second region: failed requests', '%'],
 ]
+
+/** The columns that the headlines compare. */
+const RIVALS: { readonly [suite in SuiteName]?: readonly [sojourn: string, redis: string] } = {
+  process: ['Sojourn', 'Redis'],
+  workers: ['`session()`', 'connect-redis'],
+  regions: ['Sojourn', 'one Redis'],
+}
 
 const showHeadlines = (results: readonly Result[]): string => {
   const resultOf = (name: SuiteName) => results.find(({ suite }) => suite === name)!
-  const lines = HEADLINES.map(({ name, suite, rows, unit, columns }) => [
+  const lines = HEADLINES.map(([name, suite, row, unit]) => [
     name,
-    ...columns.map((column) => rows.map((row) => showFigure(figureOf(resultOf(suite), row, column), unit)).join(', ')),
+    ...RIVALS[suite]!.map((column) => showFigure(figureOf(resultOf(suite), row, column), unit)),
   ])
   const first = resultOf('process')
   const command = `npm run bench${quickFlag(first) && ' -- --quick'}`

@@ -87,7 +87,7 @@ export const RABBITMQ_OPTIONS = {
   unroutable: option(
     choiceRule(['retry', 'reject'] as const),
     'retry',
-    'Whether an event that no queue takes holds up the sink, or becomes a dead letter',
+    'An event that no queue takes holds up the sink, or becomes a dead letter',
   ),
 }
 
