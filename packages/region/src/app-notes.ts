@@ -1,5 +1,5 @@
 /** The settings with which an app runs a region, noted for commands that run it while the app does not. */
-import type { SharedStorage } from '@sojourn/core/internal'
+import { type SharedStorage, warnOnce } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
@@ -13,19 +13,30 @@ export interface AppNotes {
   readonly session?: RegionOptions['session']
   readonly app?: {
     readonly peers: readonly string[]
-    /** The mark of the key, if there is one. */
+    /** The mark of the last key, if there was one. */
     readonly subjectKey?: string | undefined
     /** The data that any of the sinks gets. Undefined if no events are recorded. */
     readonly eventData?: 'all' | readonly string[] | undefined
   }
 }
 
-/** @throws STORE_FAILED */
+const KEY_CHANGED =
+  'subjectKey has changed since the last start, so sessionsOf and endSubject miss the sessions from before. ' +
+  'If that is a mistake, set subjectKey to the previous key. Its default is the secret'
+
+/**
+ * Warns of another key for subjects. It is not refused, because apps in development make one at each start.
+ * @throws STORE_FAILED
+ */
 export const writeAppNotes = async (notes: Notes, { shared, replica, eventData }: RegionSettings): Promise<void> => {
-  const app = { peers: Object.keys(replica.peers ?? {}), subjectKey: marksOf(shared, false).subjectKey, eventData }
+  const noted = await readAppNotes(notes)
+  const previous = noted.app?.subjectKey
+  const { subjectKey = previous } = marksOf(shared, false)
+  if (previous !== undefined && subjectKey !== previous) warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', KEY_CHANGED)
+  const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData }
   for (const [name, note] of Object.entries({ session: changedIn(shared.session), app })) {
     const text = JSON.stringify(note)
-    if (text !== (await notes?.read(name))) await notes?.write(name, text)
+    if (text !== JSON.stringify(noted[name as keyof AppNotes])) await notes?.write(name, text)
   }
 }
 
