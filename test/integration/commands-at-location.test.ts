@@ -3,8 +3,9 @@ import { createReadStream, existsSync, readdirSync, writeFileSync } from 'node:f
 import { join } from 'node:path'
 import { SojournError, systemClock } from '@sojourn/core'
 import { hostRegion, openRegion, type Region, type RegionOptions } from '@sojourn/region'
+import { Guest } from '@sojourn/server'
 import { checkBackup } from '@sojourn/server/parts'
-import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { commandHere } from '../support/command-here.js'
 import { freePort } from '../support/free-port.js'
 import { memorySink } from '../support/memory-sink.js'
@@ -44,6 +45,23 @@ const fill = (region: Region, count: number) =>
   Promise.all(Array.from({ length: count }, (_, n) => region.create({ n })))
 
 describe('[CLI-11] beside an app', () => {
+  it('[MOVE-8] a console names the process that delays a move, and then says where the region is', async () => {
+    const { folder, location, enter } = await place()
+    const old = await enter()
+    const guest = opened.add(await Guest.join({ visit: { location }, showData: [], others: () => [], failed() {} }))
+    const status = async () => guest.handlers.status({}, undefined as never)
+    const next = await enter({ location: join(folder, 'new'), movedFrom: location })
+    expect((await status()).move?.reasons).toEqual([expect.stringContaining(`(${process.pid}) has not been restarted`)])
+    await old.close()
+    await until(() => next.status().move?.state === 'done', 'the move')
+    const isRefused = () =>
+      status()
+        .then(() => false, String)
+        .then((text) => `${text}`.includes(`has moved to ${folder}`))
+    await until(isRefused, 'the refusal')
+    await expect(status()).rejects.toMatchObject({ code: 'STORE_MOVED' })
+  })
+
   it('commands see all workers and shards, need no key for subjects, and move no shard', async () => {
     const { folder, enter, run, status } = await place({ shards: 2, subjectKey: SUBJECT_KEY })
     const [one, two] = [await enter(), await enter()]
@@ -169,6 +187,23 @@ describe('[GUEST-3] while no app runs', () => {
       code: 1,
       stdout: '{"ended":1,"regions":{"eu":"held","us":"pending"}}\n',
     })
+  })
+
+  it('an app that starts with another key for subjects is warned', async () => {
+    const { enter } = await place()
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const warningsAfter = async (options: Partial<RegionOptions>, peer: string) => {
+      const app = await enter({ ...options, ...(options.secret && { peers: { [peer]: null } }) })
+      const isNoted = async () => (await app.storage.notes!.read('app'))?.includes(options.secret ? peer : '[]')
+      await until(isNoted, 'the note')
+      await app.close()
+      return warn.mock.calls.filter(([text]) => String(text).startsWith('subjectKey has changed')).length
+    }
+    expect(await warningsAfter({ subjectKey: SUBJECT_KEY }, '')).toBe(0)
+    expect(await warningsAfter({ subjectKey: SUBJECT_KEY, secret: SECRET }, 'us')).toBe(0)
+    expect(await warningsAfter({}, '')).toBe(0)
+    expect(await warningsAfter({ secret: SECRET }, 'ap')).toBe(1)
   })
 
   it('an encrypted store needs its key, and gets no other', async () => {

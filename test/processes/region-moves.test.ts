@@ -53,7 +53,7 @@ it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards, a
   const client = await clientOf(second)
   const ids = await Promise.all(Array.from({ length: 20 }, async () => (await client.create({ n: 0, TEXT })).id))
   const status = async () => (await sojourn(['status', '--admin', second.url('admin')], ADMIN)).stdout
-  expect(await status()).toMatch(/eu: the move to 4 shards in .*new.store waits: process \w+ has not been restarted/)
+  expect(await status()).toMatch(/eu: the move to 4 shards in .*new.store waits: process \S+ \(\d+\) has not been/)
   expect(await hasText(old)).toBe(true)
 
   const stopping = first.stop()

@@ -59,6 +59,7 @@ describe('[CON-7] the verdict', () => {
     expect(findingsOf([region('eu', { link: DOWN }), us], 0)).toEqual([
       { tone: 'bad', title: 'us is unreachable', detail: expect.stringContaining('need a majority fail') },
     ])
+    expect(findingsOf([{ ...us, why: 'the region has moved' }], 0)[0]!.detail).toBe('The region has moved.')
   })
 })
 

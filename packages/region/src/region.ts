@@ -49,7 +49,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     this.#residence = new Residence(settings, host, {
       replicaOptions: () => this.#replica,
       opened: (own) => this.#watch(own),
-      moving: (status) => this.#events.moving(settings.region, status, host.reportsMoves !== true),
+      moving: (status) => this.#events.moving(settings.region, status, !host.reportsMoves && !host.isCommand),
       failed: (error) => this.#events.failed(error),
     })
   }
@@ -207,11 +207,12 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#shards.roster
   }
 
-  /** @internal Reads the roster, which is up to a second old otherwise. */
+  /** @internal Reads the roster, which is up to a second old otherwise. @throws STORE_MOVED */
   async refresh(): Promise<void> {
     if (this.#closing) return
     this.#shards.poke()
-    await this.#shards.changed()
+    if (!this.#residence.gone) await this.#shards.changed()
+    if (this.#residence.gone) throw this.#residence.gone
   }
 
   /** @internal False while the storage does not answer, so that other processes may have taken the shards of this one over. */

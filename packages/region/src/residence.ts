@@ -44,6 +44,8 @@ export class Residence {
   readonly port: LinkPort
   /** Set by {@link open}. */
   current!: Membership
+  /** Set when the region has gone where this process cannot follow. */
+  gone: SojournError | undefined
   readonly #settings: RegionSettings
   readonly #host: RegionHost
   readonly #hooks: ResidenceHooks
@@ -197,6 +199,7 @@ export class Residence {
     const retiring = Promise.all([move?.close(), old.close()]).catch(this.#hooks.failed)
     void this.#retiring.track(retiring)
     if (next instanceof SojournError) {
+      this.gone = next
       this.#hooks.failed(next)
       this.#report()
       return

@@ -167,8 +167,9 @@ const linkFindings = function* ({
 }
 
 const majorityText = (regions: readonly Region[]): string => {
-  const { name, status } = regions[0]!
-  if (status === undefined) return `${name}, which serves this console, does not report its links.`
+  const { name, status, why } = regions[0]!
+  if (status === undefined)
+    return why ? sentence(why) : `${name}, which serves this console, does not report its links.`
   const reached = 1 + Object.values(status.replica.links).filter(({ state }) => state !== 'down').length
   const outcome = 2 * reached > regions.length ? 'still work' : 'fail'
   return `${name} reaches ${reached} of ${regions.length} regions, so calls that need a majority ${outcome}. Regions catch up when the links are back.`

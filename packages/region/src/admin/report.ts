@@ -48,5 +48,8 @@ export const regionStatus = (
   })
   // A process that has the new options knows most.
   const moves = [own, ...[...reports.values()].map(({ status }) => status)].flatMap(({ move }) => move ?? [])
-  return { ...own, replica, shards, servers, move: moves.find(({ to }) => to !== undefined) ?? moves[0] }
+  const move = moves.find(({ to }) => to !== undefined) ?? moves[0]
+  // Operators know a process by its machine and number, not by its id.
+  const named = (reason: string) => reason.replace(/\w+/g, (word) => reports.get(word)?.host ?? word)
+  return { ...own, replica, shards, servers, move: move && { ...move, reasons: move.reasons.map(named) } }
 }
