@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type StorageEngine, systemClock } from '@sojourn/core'
+import { type StorageEngine, systemClock, systemRandom } from '@sojourn/core'
 import { isListening } from '@sojourn/net'
 import { hostRegion, openRegion, type Region, type RegionOptions } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
@@ -40,6 +40,13 @@ describe('[PROC-1] a region is the same', () => {
   it('by a path that is longer than that of a socket may be', async () => {
     const location = join(await place(), 'x'.repeat(200))
     await expectOneRegion(await enter(location), await enter(location))
+  })
+
+  it('if the random name of a process has only digits', async () => {
+    const location = await place()
+    const digits = (count: number) => systemRandom.bytes(count).map((byte) => (byte % 10) * 16 + (byte % 7))
+    const ports = { random: { bytes: digits } }
+    await expectOneRegion(await enter(location, { ports }), await enter(location, { ports }))
   })
 
   it('by another path to its directory, as in another container', async () => {

@@ -103,7 +103,8 @@ export class Membership implements NewPlace {
     const { place, arrival, target } = where
     const { failed } = hooks
     const isCommand = host.isCommand === true
-    const id = randomId(random)
+    // It is the host in the address of a local socket, where digits alone would be read as an IP address.
+    const id = randomId(random).replace(/^\d(?=\d*$)/, 'a')
     const path = (place.sockets?.hasPaths && arrival?.id) || ''
     const here = { ...settings, ...place, sockets: place.sockets?.at(path), hasMoved: arrival !== undefined }
     const links = new RegionLinks(here, () => joined!.shards, hooks)

@@ -22,6 +22,9 @@ export interface SharedSockets {
 
 const NOBODY = { connections: 0, evicted: 0 }
 
+/** Not by `URL`, which refuses the name of an earlier version's process if it has only digits. */
+const hostIn = (url: string): string => /^ws:\/\/(\w*)/.exec(url)?.[1] ?? ''
+
 /** @param directory only processes that may enter it can connect */
 export const localSockets = (directory: string): SharedSockets => {
   const pathOf = (name: string) => join(directory, `${name}.sock`)
@@ -31,7 +34,7 @@ export const localSockets = (directory: string): SharedSockets => {
       const listener = await listenLocally(pathOf(host), maxFrameBytes, accept)
       return { ...listener, address: { host, port: 0 }, unauthenticated: NOBODY }
     },
-    dial: (url, handler, { maxFrameBytes }) => dialLocally(pathOf(new URL(url).hostname), handler, maxFrameBytes),
+    dial: (url, handler, { maxFrameBytes }) => dialLocally(pathOf(hostIn(url)), handler, maxFrameBytes),
   }
   return { hasPaths: false, at: () => sockets }
 }
