@@ -139,6 +139,9 @@ const joinEvents = (all: readonly EventsStatus[]): EventsStatus | undefined => {
   }
 }
 
+/** The tombstones without those that hold cutoffs. Unlike those, they add up over shards and processes. */
+export const endedSessionsOf = ({ tombstones, cutoffs = 0 }: ReplicaStatus): number => Math.max(0, tombstones - cutoffs)
+
 /**
  * The status of several shards, or of none.
  * @example joinStatuses('eu', [...region.replicas.values()].map((replica) => replica.status())).sessions
@@ -147,6 +150,8 @@ export const joinStatuses = (region: string, all: readonly ReplicaStatus[]): Rep
   if (all.length === 0) return { region, ...NOTHING }
   if (all.length === 1) return all[0]!
   const peers = unique(all.flatMap(({ links }) => Object.keys(links)))
+  // Every shard remembers the same subjects.
+  const cutoffs = Math.max(...all.map((status) => status.cutoffs ?? 0))
   const losses = all.flatMap((status) => status.losses ?? [])
   const expiries = known(all.map(({ certificateExpiresAt }) => certificateExpiresAt))
   return {
@@ -154,8 +159,8 @@ export const joinStatuses = (region: string, all: readonly ReplicaStatus[]): Rep
     replica: all.map(({ replica }) => replica).join(' '),
     isolated: all.some(({ isolated }) => isolated),
     takenAt: unique(all.flatMap(({ takenAt }) => takenAt)),
-    // Every shard remembers the same subjects.
-    cutoffs: Math.max(...all.map(({ cutoffs }) => cutoffs ?? 0)),
+    cutoffs,
+    tombstones: all.reduce((sum, status) => sum + endedSessionsOf(status), cutoffs),
     vector: Object.assign({}, ...all.map(({ vector }) => vector)),
     links: Object.fromEntries(peers.map((peer) => [peer, joinLinks(all.flatMap(({ links }) => links[peer] ?? []))])),
     clock: {

@@ -1,4 +1,5 @@
 /** Metrics of a replica: session events, holdings and traffic. */
+import { endedSessionsOf } from '../joined-status.js'
 import type { OwnShards } from '../own-shards.js'
 import type { Instruments } from './instruments.js'
 import { EXPIRY_CAUSES, ORIGINS, PEER_CODES, REASONS, withZeros } from './labels.js'
@@ -40,10 +41,10 @@ export const readHoldings = (instruments: Instruments, replica: OwnShards): void
     () => replica.shards,
   )
   instruments.gauge('sojourn_sessions', 'Records held, by state: live, expired (not yet purged), ended', (set) => {
-    const { sessions, expired, tombstones } = status()
+    const { sessions, expired } = status()
     set({ state: 'live' }, sessions)
     set({ state: 'expired' }, expired)
-    set({ state: 'ended' }, tombstones)
+    set({ state: 'ended' }, endedSessionsOf(status()))
   })
   instruments.gauge(
     'sojourn_format',
@@ -60,7 +61,7 @@ export const readHoldings = (instruments: Instruments, replica: OwnShards): void
     },
     'max',
   )
-  instruments.gauge('sojourn_tombstones', 'Tombstones of ended sessions', () => status().tombstones)
+  instruments.gauge('sojourn_tombstones', 'Tombstones of ended sessions', () => endedSessionsOf(status()))
   instruments.gauge(
     'sojourn_cutoffs',
     'Subjects of whom an end of all sessions is remembered',
