@@ -14,7 +14,7 @@ import {
 } from '@sojourn/core/internal'
 import { IN_MEMORY, refuseServerDirectory, shardsAt } from '@sojourn/store'
 import { aloneEngine, directoryEngine, processesIn, splitDirectory } from './directory.js'
-import { databaseEngine, schemeOf } from './engines.js'
+import { databaseEngine, databaseNameOf } from './engines.js'
 import type { REGION_OPTIONS } from './option-table.js'
 import { ownAddress } from './own-address.js'
 import { localSockets, type SharedSockets } from './process-sockets.js'
@@ -99,8 +99,7 @@ const inDatabase = async (root: Place['location'], engine: SharedEngine, options
   const own = async () => ownAddress(await engine.sourceAddress?.(String(root), clock))
   const host = processes.host ?? (await own())
   const advertise = processes.advertise ?? (['0.0.0.0', '::'].includes(host) ? await own() : undefined)
-  const scheme = schemeOf(root)
-  const placeName = scheme ? `the ${scheme} database` : 'the shared storage'
+  const placeName = databaseNameOf(root) ?? 'the shared storage'
   const at = (inside: (location: string) => string, location = inside(String(root))): Place => ({
     ...{ location, placeName, engine, sockets, host: () => host, advertise, secret: secret ?? '' },
     currentLocation: currentLocation && (() => inside(currentLocation())),
