@@ -48,7 +48,10 @@ const reserve = async ({ settings, from }: TargetOptions, { place, shards, isSpl
     const id = await claimId(storage, random)
     if (id === fromId) refuseOption('movedFrom', 'is the same place as location. Remove it')
     if ((await readDeparture(storage)) || (await isUsed(storage, settings)))
-      refuse('holds a region already, which the move would replace. Delete it, or give another directory or ?prefix=')
+      refuse(
+        'holds a region already, which the move would replace. Delete it, or give another directory or ?prefix=. ' +
+          'If the app ran there without movedFrom, its logins are lost and its logouts are undone: repeat them, or run `sojourn end --all` after the move',
+      )
     const arrival = await claimArrival(storage, { id, from: fromId, moves })
     if (!isSplit && arrival.from !== fromId) refuse('holds the copy of another region. Check movedFrom, or delete it')
     if (storage.shards !== shards)
