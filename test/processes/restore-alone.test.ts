@@ -1,6 +1,7 @@
 /** A region without peers, restored from an old backup: no region knows which sessions ended since. */
-import { cpSync, readFileSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { describe, expect, test } from 'vitest'
 import { refuses, temporary } from '../support/replica.js'
@@ -35,6 +36,33 @@ describe('[BACKUP-3] a restored region without peers', () => {
     await until(() => serving.stdout.includes('"ready"'), 'the server')
     serving.kill('SIGTERM')
     await serving.ended
+  })
+
+  test('--location fills the directory of an app, which opens it only once the operator has decided', async () => {
+    const [waiting, atOnce] = [join(await temporary(), 'eu'), await temporary()]
+    const [location, file] = [await temporary(), join(await temporary(), 'eu.backup')]
+    const app = await openRegion({ region: 'eu', location, shards: 4 })
+    const sessions = await Promise.all(Array.from({ length: 12 }, (_, n) => app.create({ n })))
+    await app.close()
+    expect(await sojourn(['backup', file, '--location', location])).toMatchObject({ code: 0 })
+    const restore = (...more: string[]) => sojourn(['restore', file, '--location', ...more])
+    const [first, second] = await Promise.all([
+      restore(waiting, '--shards', '1'),
+      restore(atOnce, '--shards', '2', '--dangerously-serve-at-once'),
+    ])
+    const note = join(waiting, 'restored.note')
+    expect(first).toMatchObject({ code: 0, stdout: expect.stringContaining(`remove ${note}`) })
+    expect(second).toMatchObject({ code: 0, stdout: expect.stringContaining('are live again') })
+    expect(await restore(atOnce)).toMatchObject({ code: 2, stderr: expect.stringContaining('is not empty') })
+
+    for (const open of [openRegion, openReplica])
+      await expect(open({ region: 'eu', location: waiting })).rejects.toThrow(/With peers.*Without peers/)
+    rmSync(note)
+    await using one = await openRegion({ region: 'eu', location: waiting })
+    await using two = await openRegion({ region: 'eu', location: atOnce })
+    expect([one, two].map((region) => region.status().shards.length)).toEqual([1, 2])
+    for (const region of [one, two])
+      for (const { id, data } of sessions) expect((await region.get(id))?.data).toEqual(data)
   })
 
   test('a server converts a directory of version 0.1.0, and logs it', async () => {

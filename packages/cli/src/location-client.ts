@@ -10,7 +10,7 @@ import { type AdminFlags, credentialsOf, NAMES } from './admin-client.js'
 import type { Call } from './command.js'
 import { actAsOwner } from './directory-owner.js'
 import { refused } from './flags.js'
-import { type LOCATION_FLAGS, nameFlag } from './location-flags.js'
+import { isDatabase, type LOCATION_FLAGS, nameFlag } from './location-flags.js'
 import { configInput } from './settings-flags.js'
 
 export interface LocationCall extends Pick<Call, 'env' | 'out'> {
@@ -24,8 +24,6 @@ const storeAt = (location: string): string => {
   const { store } = placesIn(location)
   return !isDatabase(location) && holdsSessions(store) ? store : location
 }
-
-const isDatabase = (location: string): boolean => location.includes('://')
 
 /** The options of a region that come from flags and variables. @throws INVALID_OPTION */
 export const secretsOf = ({ flags, env }: { readonly flags: AdminFlags; readonly env: NodeJS.ProcessEnv }) => {

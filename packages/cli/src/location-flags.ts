@@ -33,6 +33,9 @@ export const LOCATION_FLAGS = {
   ...SECRET_FLAGS,
 } as const
 
+/** False for a directory. */
+export const isDatabase = (location: string): boolean => location.includes('://')
+
 const SECRET = '--secret-file or SOJOURN_SECRET'
 
 /** The text of an error, with the flag that helps; undefined if none does. */

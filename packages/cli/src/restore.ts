@@ -1,18 +1,26 @@
-/** `sojourn restore` creates a data directory from a backup. */
-import { createReadStream, existsSync, renameSync, rmSync, statSync } from 'node:fs'
+/** `sojourn restore` fills a server's data directory, an app's directory or a database from a backup. */
+import { createReadStream, existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Row, SojournError, type StorageEngine, systemRandom } from '@sojourn/core/internal'
+import { type Row, refuseOption, SojournError, type StorageEngine, systemRandom } from '@sojourn/core/internal'
 import { checkBackup, decodeBackup, fillRegion, placesIn, syncDirectory, writeWhole } from '@sojourn/server/parts'
-import { type KeyRing, lockDirectory, makePrivateDirectory, SealedEngine } from '@sojourn/store'
+import {
+  IN_MEMORY,
+  type KeyRing,
+  lockDirectory,
+  makePrivateDirectory,
+  restoredNoteOf,
+  SealedEngine,
+} from '@sojourn/store'
 import { type AgeIdentities, openAge } from './age.js'
 import { failed, percent, readCounted } from './counted.js'
 import { EXIT } from './exit-codes.js'
+import { isDatabase } from './location-flags.js'
 import type { Output } from './output.js'
 
 export interface RestoreTarget {
   readonly region: string
   readonly data: string
-  /** A database, instead of `data`. */
+  /** A database, or the directory of an app, instead of `data`. */
   readonly location?: string | readonly string[] | undefined
   /** Decrypts the backup and encrypts the store. */
   readonly keys: KeyRing | undefined
@@ -20,6 +28,8 @@ export interface RestoreTarget {
   readonly shards?: number | undefined
   /** The region of the backup, if it is another one. */
   readonly fromRegion?: string | undefined
+  /** True if the operator accepts that sessions which ended since the backup are live again. */
+  readonly servesAtOnce?: boolean | undefined
 }
 
 export interface RestoreOptions {
@@ -82,23 +92,48 @@ export const restore = async (
   return EXIT.ok
 }
 
+/** What an app's operator does after a restore. */
+export const nextStep = (location: string, servesAtOnce: boolean): string => {
+  const at = isDatabase(location) ? '<address>' : location
+  if (servesAtOnce)
+    return `The app can start. Sessions that ended since are live again; \`sojourn end --all --location ${at}\` logs everybody out`
+  const [serve, accept] = isDatabase(location)
+    ? ['`sojourn serve` with this location', 'restore into an empty location with']
+    : [`\`sojourn serve --data ${at}\``, `remove ${restoredNoteOf(location)}, or restore with`]
+  return (
+    `The app refuses it, for sessions that ended since would be live again. With peers, run ${serve} and those peers until it is ready. ` +
+    `Without peers, accept that: ${accept} --dangerously-serve-at-once`
+  )
+}
+
 /** Fills the directory or the database, and returns its name. */
 export const fillTarget = async (
-  { region, data, location, keys, shards: newShards }: RestoreTarget,
+  { region, data, location, keys, shards: newShards, servesAtOnce }: RestoreTarget,
   copy: { readonly isForeign: boolean; readonly shards: number; readonly takenAt: number },
   rows: AsyncIterable<readonly Row[]>,
 ): Promise<string> => {
   const around = (engine: StorageEngine) => new SealedEngine(engine, { encryption: keys, random: systemRandom })
   const fill = async (into: string | readonly string[]) =>
-    void (await fillRegion(into, rows, { ...copy, newShards, region, around }))
-  await (location === undefined ? intoDirectory(data, copy.takenAt, fill) : fill(location))
+    void (await fillRegion(into, rows, {
+      ...copy,
+      newShards,
+      region,
+      around,
+      isNoted: location !== undefined,
+      servesAtOnce,
+    }))
+  await (location === undefined ? intoDirectory(data, servesAtOnce ? undefined : copy.takenAt, fill) : fill(location))
   // The address of a database contains a password.
-  return location === undefined ? data : 'the database'
+  return isDatabase(`${location}`) ? 'the database' : `${location ?? data}`
 }
 
 /** @throws INVALID_OPTION if it cannot be restored */
 export const checkTarget = ({ data, location }: RestoreTarget): void => {
-  if (location !== undefined) return
+  if (location === undefined) checkData(data)
+  else checkLocation(`${location}`)
+}
+
+const checkData = (data: string): void => {
   const { restored, store } = placesIn(data)
   if (restored === undefined)
     throw new SojournError('INVALID_OPTION', 'data is :memory:, which keeps nothing. Give a directory', {
@@ -108,7 +143,25 @@ export const checkTarget = ({ data, location }: RestoreTarget): void => {
     throw new SojournError('INVALID_OPTION', `${store} exists already. Move it away first`, { option: 'data' })
 }
 
-const intoDirectory = async (data: string, takenAt: number, fill: (draft: string) => Promise<void>): Promise<void> => {
+/** A directory is filled in place, because it may be a volume. A database is checked when it is filled. */
+const checkLocation = (location: string): void => {
+  if (location.trim() === '' || location === IN_MEMORY)
+    refuseOption('location', 'keeps nothing. Give a directory, or the address of a database')
+  if (isDatabase(location) || !existsSync(location)) return
+  try {
+    if (readdirSync(location).every((name) => name === 'lost+found')) return
+  } catch (cause) {
+    failed(`${location} cannot be read as a directory`)(cause as Error)
+  }
+  refuseOption('location', `${location} is not empty. Stop the app, and move it away first`)
+}
+
+/** @param takenAt undefined for no note */
+const intoDirectory = async (
+  data: string,
+  takenAt: number | undefined,
+  fill: (draft: string) => Promise<void>,
+): Promise<void> => {
   const { restored, store } = placesIn(data)
   makeData(data)
   // Concurrent restores would use the same draft.
@@ -119,7 +172,8 @@ const intoDirectory = async (data: string, takenAt: number, fill: (draft: string
     rmSync(draft, { recursive: true, force: true })
     await fill(draft)
     // The note comes first, so that the store never exists without it.
-    writeWhole(restored!, `${JSON.stringify({ takenAt })}\n`)
+    if (takenAt === undefined) rmSync(restored!, { force: true })
+    else writeWhole(restored!, `${JSON.stringify({ takenAt })}\n`)
     try {
       renameSync(draft, store)
     } catch (cause) {

@@ -17,6 +17,7 @@ import { readKafka } from '@sojourn/events'
 import { copyOfRecords, type EncodedRecord } from '@sojourn/store'
 import { shardOf } from '@sojourn/wire'
 import { EXIT } from './exit-codes.js'
+import { isDatabase } from './location-flags.js'
 import type { Output } from './output.js'
 import { checkTarget, fillTarget, type RestoreOptions, type RestoreTarget } from './restore.js'
 
@@ -57,7 +58,7 @@ export const restoreTopic = async (
   out: Output,
 ): Promise<number> => {
   checkTarget(target)
-  const { region, location, shards = location === undefined ? SHARDS.directory : SHARDS.database } = target
+  const { region, location, shards = isDatabase(`${location}`) ? SHARDS.database : SHARDS.directory } = target
   const takenAt = systemClock.now()
   const records = new Map<SessionKey, Uint8Array>()
   const progress = out.progress(isQuiet)

@@ -68,7 +68,7 @@ export const directoryEngine = (engine: StorageEngine = reportingLevelEngine()):
 
 /** The notes of a region, as files in its directory. @param writer a name that no other process has */
 export const notesIn = (location: string, writer?: string): NonNullable<SharedStorage['notes']> => {
-  const pathOf = (name: string) => (name === RESTORED && restoredNoteOf(location)) || join(location, `${name}.note`)
+  const pathOf = (name: string) => (name === RESTORED ? restoredNoteOf(location) : join(location, `${name}.note`))
   return {
     read: async (name) => readIfThere(pathOf(name)),
     write: async (name, text) =>

@@ -4,6 +4,7 @@ import {
   refuseOption,
   type SharedStorage,
   SojournError,
+  type Storage,
   type StorageEngine,
   systemClock,
   systemRandom,
@@ -13,7 +14,7 @@ import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
 import { readArrival } from './moving/move-notes.js'
-import { isRestored, noteRestored } from './restored-region.js'
+import { forgetRestored, isRestored, noteRestored } from './restored-region.js'
 
 export interface FillRegionOptions extends FillOptions {
   readonly region: string
@@ -23,8 +24,12 @@ export interface FillRegionOptions extends FillOptions {
   readonly newShards?: number | undefined
   /** Wraps the storage of each shard, for example to encrypt it. */
   readonly around: (engine: StorageEngine) => StorageEngine
-  /** For a database: the time of the copy, milliseconds since the epoch. */
+  /** For the note: the time of the copy, milliseconds since the epoch. */
   readonly takenAt: number
+  /** True if a directory gets the note that it was restored, as a database always does. */
+  readonly isNoted?: boolean | undefined
+  /** True if the note goes once the copy is complete, although sessions that ended since are then live again. */
+  readonly servesAtOnce?: boolean | undefined
 }
 
 /** Long, because the database may take its time. Milliseconds. */
@@ -42,15 +47,21 @@ const renewing = async function* (rows: AsyncIterable<readonly Row[]>, storage: 
   }
 }
 
+/** A store that was restored, and never opened, has rows but no journal. */
+const hasData = async ({ journal, rows }: Storage): Promise<boolean> => {
+  if (journal.head > 0) return true
+  for await (const found of rows.scan()) if (found.length > 0) return true
+  return false
+}
+
 /** Checked before anything is written. @throws INVALID_OPTION, STORE_CORRUPT */
 const refuseUsed = async (storage: SharedStorage): Promise<void> => {
   const { members, owners } = await storage.renew()
   const first = members.length > 1 || owners.some(Boolean) ? undefined : await storage.open(0)
   if (first === undefined)
     return refuseOption('location', 'the region is running, or has crashed. Stop it, and give an empty location')
-  const hasRun = first.journal.head > 0
-  await first.close()
-  if (hasRun || (await isRestored(storage)) || (await readArrival(storage)))
+  const isUsed = await hasData(first).finally(() => first.close())
+  if ((await isRestored(storage)) || isUsed || (await readArrival(storage)))
     refuseOption('location', 'the database contains a region already')
 }
 
@@ -80,10 +91,11 @@ const fillEach = async (
 export const fillRegion = async (
   location: string | readonly string[],
   rows: AsyncIterable<readonly Row[]>,
-  { shards, newShards = shards, around, takenAt, ...options }: FillRegionOptions,
+  { shards, newShards = shards, around, takenAt, isNoted, servesAtOnce, ...options }: FillRegionOptions,
 ): Promise<number> => {
   const database = await databaseEngine(location)
-  if (!database && shards === 1 && newShards === 1) return fillStore(around(levelEngine), `${location}`, rows, options)
+  const hasNote = database !== undefined || isNoted === true
+  if (!hasNote && shards === 1 && newShards === 1) return fillStore(around(levelEngine), `${location}`, rows, options)
   // The address of a database contains a password.
   const name = database ? 'the database' : `${location}`
   const storage = await (database ?? directoryEngine()).connect(`${location}`, {
@@ -95,7 +107,7 @@ export const fillRegion = async (
     random: systemRandom,
   })
   try {
-    if (database) {
+    if (hasNote) {
       await refuseUsed(storage)
       await noteRestored(storage)
     }
@@ -113,7 +125,7 @@ export const fillRegion = async (
             shardOf: (key) => shardOf(key, newShards),
             open: async (shard) => (await engineOf(shard)).open(name, options.region),
           })
-    if (database) await noteRestored(storage, takenAt)
+    if (hasNote) await (servesAtOnce ? forgetRestored(storage) : noteRestored(storage, takenAt))
     return count
   } finally {
     await storage.close()

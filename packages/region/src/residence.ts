@@ -100,7 +100,7 @@ export class Residence {
     if (wanted !== undefined && wanted < count && !this.#host.isCommand)
       refuseOption(
         'shards',
-        `is ${wanted}, but the region has ${count}, and shards can only be split. Set ${count}, or take a backup and run \`sojourn restore --shards ${wanted}\` in every region`,
+        `is ${wanted}, but the region has ${count}, and shards can only be split. Set ${count}, or take a backup and run \`sojourn restore --shards ${wanted}\` in every region, for an app with --location`,
       )
     this.#move = this.#moveFrom(membership)
     await this.#move.prepare()

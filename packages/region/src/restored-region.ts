@@ -18,7 +18,7 @@ export const isRestored = async ({ notes }: SharedStorage): Promise<boolean> => 
   if (note === INCOMPLETE)
     throw new SojournError(
       'STORE_CORRUPT',
-      'a backup is being restored into the database, or that was interrupted. If so, delete its tables or keys, and restore it again',
+      'a backup is being restored into the location, or that was interrupted. If so, delete its files, tables or keys, and restore it again',
     )
   return note !== undefined
 }
@@ -36,7 +36,7 @@ export const checkRestored = async (storage: SharedStorage, location: string, aw
   refuseRestored(location)
   throw new SojournError(
     'INVALID_OPTION',
-    'location is a database that was restored from a backup: sessions that ended since would show again. Run `sojourn serve` with it until it is ready, for it waits until the peers have reported what ended',
+    'location is a database that was restored from a backup: sessions that ended since would show again. With peers, run `sojourn serve` with it until it is ready, for it waits until they have reported what ended. Without peers, accept ended sessions: restore into an empty location with --dangerously-serve-at-once',
     { option: 'location' },
   )
 }

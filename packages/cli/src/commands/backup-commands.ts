@@ -5,7 +5,7 @@ import { adminCommand } from '../admin-command.js'
 import { AgeIdentities, AgeRecipients } from '../age.js'
 import { backUp } from '../backup.js'
 import { command } from '../command.js'
-import { JSON_FLAG, QUIET_FLAG, text, texts } from '../flags.js'
+import { JSON_FLAG, QUIET_FLAG, text, texts, toggle } from '../flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../settings-flags.js'
 
 export const backup = adminCommand({
@@ -44,7 +44,17 @@ export const restoring = command({
     ),
     region: text({ about: 'The region to restore, if it is not the region of the backup [SOJOURN_REGION]' }, '<name>'),
     data: SETTING_FLAGS.data!,
+    location: text(
+      {
+        about: 'Instead of --data: the directory or database address that an app opens. It must be empty',
+        files: 'directory',
+      },
+      '<location>',
+    ),
     locationFile: SETTING_FLAGS.locationFile!,
+    dangerouslyServeAtOnce: toggle(
+      'For a region without peers: let it open at once, although sessions that ended since the backup are live again',
+    ),
     encryptionKeysFile: SETTING_FLAGS.encryptionKeysFile!,
     encryptionActive: SETTING_FLAGS.encryptionActive!,
     fromRegion: text({ about: 'The region of the backup, if it is not the region of the settings' }, '<name>'),
@@ -60,18 +70,28 @@ export const restoring = command({
     does: 'The region has the sessions of the backup at its next start',
   },
   async run({ args, flags, env, out }) {
-    const { regionOf, restore } = await import('../restore.js')
-    const { fromRegion, json, quiet } = flags
+    const { nextStep, regionOf, restore } = await import('../restore.js')
+    const { fromRegion, json, quiet, location, dangerouslyServeAtOnce: servesAtOnce } = flags
     const source = args[0] ?? flags.from
     if (source === undefined || (args[0] !== undefined && flags.from !== undefined))
       return refuseOption('file', 'give the file of a backup, or --from kafka://…')
+    if (location !== undefined && (flags.data ?? flags.locationFile) !== undefined)
+      return refuseOption('location', 'give only one of --location, --location-file and --data')
+    const targetOf = (region?: string) => {
+      const settings = loadPart(configInput(flags, env), region)
+      return { ...settings, location: location ?? settings.location, servesAtOnce }
+    }
+    const advise = (code: number): number => {
+      if (location !== undefined && !json) out.text(nextStep(location, servesAtOnce))
+      return code
+    }
+    const options = { isJson: json, isQuiet: quiet }
     if (/^\w+:\/\//.test(source)) {
       const { restoreTopic } = await import('../topic-restore.js')
-      return restoreTopic(source, loadPart(configInput(flags, env)), { isJson: json, isQuiet: quiet }, out)
+      return advise(await restoreTopic(source, targetOf(), options, out))
     }
     const identities = await AgeIdentities.of(flags.ageIdentity)
     const known = fromRegion === undefined ? await regionOf(source, identities) : undefined
-    const target = loadPart(configInput(flags, env), known)
-    return restore(source, { ...target, fromRegion }, { identities, isJson: json, isQuiet: quiet }, out)
+    return advise(await restore(source, { ...targetOf(known), fromRegion }, { ...options, identities }, out))
   },
 })
