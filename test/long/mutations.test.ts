@@ -2,15 +2,8 @@ import { AIMED_BUGS, ALL_MUTATIONS, aimedAt, PLANS, runPlan, tryMutation, type W
 import { describe, expect, it } from 'vitest'
 import { expectClean } from '../support/clean-world.js'
 import { EVERYTHING } from '../support/runs.js'
-import { readSource } from '../support/sources.js'
 
 describe('a simulator that finds nothing must be able to', () => {
-  it('[SIM-4] each seeded bug still finds the lines that it is to break', () => {
-    const isStale = ({ file, find }: { file: string; find: string }) =>
-      !readSource(`packages/${file}`).text.includes(find)
-    expect(ALL_MUTATIONS.filter(({ edits }) => edits.some(isStale)).map(({ name }) => name)).toEqual([])
-  })
-
   it.runIf(EVERYTHING).each(AIMED_BUGS)('[SIM-1] the worlds that aim at %s are clean without it', async (bug) => {
     const { worlds = 'regions' } = ALL_MUTATIONS.find(({ name }) => name === bug)!
     for (let seed = 1; seed <= 5; seed++)

@@ -1,11 +1,12 @@
 /** Links of processes that share a port, and can be killed. */
-import type { RegionOptions } from '@sojourn/region'
+import type { RegionOptions, RegionStatus } from '@sojourn/region'
 import { afterEach, expect, it } from 'vitest'
 import { freePort } from '../support/free-port.js'
 import { startMember } from '../support/region-member.js'
 import { SECRET } from '../support/regions.js'
 import { closeOpened, temporary } from '../support/replica.js'
 import { Opened } from '../support/serve.js'
+import { until } from '../support/until.js'
 
 const opened = new Opened()
 afterEach(async () => {
@@ -30,6 +31,9 @@ it('[PROC-1] a majority answers after the process with the port of the links was
   }
   const [first, second] = await start('eu', 'us')
   const [, other] = await start('us', 'eu')
+  // A majority read fails while the other region hands the shard over (QUO-1), so `us` shares its shards out first.
+  const runs = async () => (await other.call<RegionStatus>('status')).shards.filter(({ replica }) => replica).length
+  await until(async () => (await runs()) === 2, 'two shards in each process of us')
   const ids = await Promise.all(
     Array.from({ length: 16 }, async (_, n) => (await (n % 2 ? first : second).call('create', { n: 0 })).id),
   )
