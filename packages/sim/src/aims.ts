@@ -39,6 +39,13 @@ const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
     ...times(8, (at) => call(3_000 + 200 * at, 'ap', 'add', EVERYWHERE)),
     call(6_000, last, 'get'),
   ],
+  // The links of ap fall silent, and break while its read waits.
+  'a-silent-region-counts': (plan) => [
+    fault(2_000, 'ap', 'partition', 5_000, { ways: waysBetween(['ap'], plan.regions) }),
+    call(2_010, 'eu', 'end', { write: 'majority', timeoutMs: 5_000 }),
+    call(2_700, 'ap', 'get', { read: 'majority', timeoutMs: 5_000 }),
+    { ...alone(plan, 'ap'), at: 2_800 },
+  ],
   // eu has the end from ap, and leaves it out on its link, because ap seems to be linked with the last region.
   'claim-without-needs': (_, last) => [
     fault(2_000, 'ap', 'one-way', 2_500, { ways: [`ap>${last}`] }),
@@ -81,7 +88,6 @@ export const aimedAt = (bug: string, plan: Plan): Plan => {
 
 /** The seeds that last showed the rare bugs, from the table of `npm run sim -- --mutations`. An outdated one only costs time. */
 const LAST_SEEN: { readonly [bug: string]: number } = {
-  'a-silent-region-counts': 23,
   'ack-before-commit': 48,
   'change-the-object-in-place': 14,
   'confirm-a-lost-tail': 339,

@@ -192,7 +192,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'replica/dist/agreement/quorum-reads.js',
     'this.#count(request, question, fail(question.tally, region));',
     'this.#count(request, question, answer(question.tally, region));',
-    600,
+    30,
   ),
   mutation(
     'keep-the-old-place-in-the-feed',
