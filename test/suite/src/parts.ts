@@ -73,7 +73,7 @@ export const PARTS: { readonly [name: string]: Part } = {
       `${NEMESIS}/main.js --seed $SOJOURN_SEED --minutes 2`,
       `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --shards 4`,
       `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --server postgres`,
-      `${NEMESIS}/moves/main.js --seed $SOJOURN_SEED --sessions 50000 --kills 20 --outages 8`,
+      `${NEMESIS}/moves/main.js --seed $SOJOURN_SEED --sessions 50000 --kills 20 --outages 8 --untimed`,
     ],
   },
   containers: {

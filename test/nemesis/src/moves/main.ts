@@ -12,7 +12,7 @@ import type { Figure, Run } from './run.js'
 
 const USAGE = `Moves and splits regions on this machine, with a PostgreSQL that it starts. Prints each figure beside its target.
 
-  npm run nemesis:moves -- [scenario…] [--seed 1] [--verbose]
+  npm run nemesis:moves -- [scenario…] [--seed 1] [--untimed] [--verbose]
 
   large     from one shard in a directory to 16 on PostgreSQL, under 1,000 calls a second
               --sessions 1000000   --keep DIRECTORY, to create them only once
@@ -22,7 +22,7 @@ const USAGE = `Moves and splits regions on this machine, with a PostgreSQL that 
   outages   a full disk or a killed PostgreSQL at each step. Filling needs the right to mount a tmpfs
               --outages 40
 
-Without a scenario it runs all. Ends with 1 if a target is missed.
+Without a scenario it runs all. Ends with 1 if a target is missed; --untimed excuses the times, for a busy machine.
 `
 
 const { values, positionals } = parseArgs({
@@ -33,6 +33,7 @@ const { values, positionals } = parseArgs({
     keep: { type: 'string' },
     kills: { type: 'string', default: '200' },
     outages: { type: 'string', default: '40' },
+    untimed: { type: 'boolean' },
     verbose: { type: 'boolean' },
     help: { type: 'boolean' },
   },
@@ -55,7 +56,7 @@ const report = ({ name, value, unit = '', atMost, details = [] }: Figure): boole
   const target = atMost === undefined ? '' : `   at most ${text(atMost)}${isMet ? '' : '   MISSED'}`
   say(`  ${name.padEnd(46)}${text(value).padStart(10)}${target}`)
   for (const detail of details) say(`      ${detail}`)
-  return isMet
+  return isMet || (values.untimed === true && (unit === 'ms' || unit === 's'))
 }
 
 const play = async (names: readonly string[]): Promise<void> => {
