@@ -73,7 +73,10 @@ it('[REC-2] the answer to a write is the session that the server has, whatever t
       let base: object = (await client.get(id))!.data
       for (const { changes, by } of steps) {
         const writer = by === 'client' ? client : by === 'earlier' ? earlier : replica
-        const made = await writer.replace(id, changed(base, changes), { base, counters: ['/n'] })
+        // A counter that another writer has overwritten with a different type refuses increments.
+        const { n = 0 } = (await replica.get<Plain>(id))!.data
+        const counters = Number.isInteger(n) ? ['/n'] : []
+        const made = await writer.replace(id, changed(base, changes), { base, counters })
         const held = (await replica.get(id))!
         expect([shown(made), made.written]).toEqual([shown(held), held.written])
         if (by === 'client') base = made.data
