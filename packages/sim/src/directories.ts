@@ -2,7 +2,7 @@
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { isSojournError, type Row } from '@sojourn/core/internal'
+import { isSojournError, type Row, systemClock } from '@sojourn/core/internal'
 import {
   fillRegion,
   forgetRestored,
@@ -19,6 +19,7 @@ import type { LoginsResult } from './logins.js'
 import { Prng } from './prng.js'
 
 const STEPS = 10
+const SPLIT_MS = 120_000
 const BASE = { region: 'eu', fsync: 'never' } as const
 const REGION = { ...BASE, expectEmpty: true }
 
@@ -123,7 +124,16 @@ class DirectoryWorld {
   /** A restored region is split only after it has caught up. */
   async #awaitSplit(region: Region): Promise<void> {
     if (region.move && region.move.state !== 'done')
-      await new Promise<void>((resolve) => region.on('move', ({ state }) => state === 'done' && resolve()))
+      await new Promise<void>((resolve, reject) => {
+        // A split in the background does not keep the process alive.
+        const late = systemClock.after(SPLIT_MS, () => reject(new Error(`the split is still ${region.move?.state}`)))
+        late.hold()
+        region.on('move', ({ state }) => {
+          if (state !== 'done') return
+          late.cancel()
+          resolve()
+        })
+      })
     this.#shards = region.status().shards.length
   }
 
