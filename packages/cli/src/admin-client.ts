@@ -55,7 +55,7 @@ export const credentialsOf = (
 export const adminClients = (flags: AdminFlags, env: NodeJS.ProcessEnv): [AdminClient, ...AdminClient[]] => {
   const urls = flags.admin ?? env.SOJOURN_ADMIN_URL?.split(',') ?? [DEFAULT_ADMIN_URL]
   const { token, tls } = credentialsOf(flags, env)
-  // Whoever lists several servers knows that they exist.
+  // A user who lists several servers knows that they exist.
   const names = urls.length > 1 ? { ...NAMES, noServer: undefined } : NAMES
   const [first, ...rest] = urls.map((url) => new AdminClient(parseUrl(url.trim()), token, tls, names))
   return [first!, ...rest]

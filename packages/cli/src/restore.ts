@@ -92,7 +92,7 @@ export const restore = async (
   return EXIT.ok
 }
 
-/** What an app's operator does after a restore. */
+/** The next steps for an app's operator after a restore. */
 export const nextStep = (location: string, servesAtOnce: boolean): string => {
   const at = isDatabase(location) ? '<address>' : location
   if (servesAtOnce)

@@ -37,7 +37,7 @@ export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | '
   readonly failed: (error: unknown) => void
 }
 
-/** What is known of a membership before its storage is connected. */
+/** The parts of a membership that exist before its storage is connected. */
 interface Joining {
   readonly settings: RegionSettings
   readonly where: Whereabouts

@@ -9,7 +9,7 @@ export interface Entry {
   /** Encoded size. */
   readonly size: number
   /**
-   * What every read needs of the record; 0 and false for a tombstone. In the record, these are spread over eight objects,
+   * The fields that every read needs; 0 and false for a tombstone. In the record, these are spread over eight objects,
    * each of which would miss the processor's cache.
    */
   readonly createdAt: number

@@ -5,7 +5,7 @@ import type { ProcessFaultKind, ProcessFaultStep, SitePlan } from './plan.js'
 
 type Mishap = readonly ProcessFaultKind[]
 
-/** What happens to the owner of a shard while a process with a copy hears nothing. */
+/** Faults of the owner of a shard while a process with a copy hears nothing. */
 const MISHAPS: readonly Mishap[] = [
   [],
   ['process-kill'],
