@@ -25,7 +25,7 @@ export class VirtualProcesses {
   readonly #random: Prng
   readonly #network: Network
   /** One for each shard. */
-  readonly #disks: readonly Disk[]
+  readonly disks: readonly Disk[]
   readonly #members = new Map<string, { readonly member: Member; readonly process: Process }>()
   /** The member that has opened each shard. */
   readonly #owners: (string | undefined)[]
@@ -45,7 +45,7 @@ export class VirtualProcesses {
     this.#random = new Prng(seed)
     this.#network = new Network(this.time, this.#random.fork('network'), () => {}, true)
     const speed = { writeMs: 0, syncMs: 0, appendMs: 0 }
-    this.#disks = this.#owners.map((_, shard) => new Disk(this.time, this.#random.fork(`disk ${shard}`), speed))
+    this.disks = this.#owners.map((_, shard) => new Disk(this.time, this.#random.fork(`disk ${shard}`), speed))
     this.#passing = this.#pass()
   }
 
@@ -72,7 +72,7 @@ export class VirtualProcesses {
     const { time } = this
     const clock = new MachineClock(time, 0)
     const random = this.#random.fork(name)
-    const process = new Process({ name, time, clock, network: this.#network, disk: this.#disks[0]! }, random)
+    const process = new Process({ name, time, clock, network: this.#network, disk: this.disks[0]! }, random)
     const { transport } = process.ports
     const sockets: ProcessSockets = {
       listen: simulatedSockets(process, { burn() {} }),
@@ -106,9 +106,9 @@ export class VirtualProcesses {
             if (isLive(this.#owners[shard])) return undefined
             const formerOwner = this.#owners[shard]
             const dead = this.#members.get(formerOwner ?? '')
-            if (dead && shard > 0) this.#disks[shard]!.crashed(dead.process)
+            if (dead && shard > 0) this.disks[shard]!.crashed(dead.process)
             this.#owners[shard] = member.id
-            const storage = await (shard === 0 ? process.ports.storage : this.#disks[shard]!.engine(process)).open(
+            const storage = await (shard === 0 ? process.ports.storage : this.disks[shard]!.engine(process)).open(
               location,
             )
             const close = async () => {

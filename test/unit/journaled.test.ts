@@ -33,3 +33,25 @@ it('[DOC-2] what others are sent is what the journal has, whatever is on its way
   expect(await shown()).toBe(first)
   expect(await sent()).toBe(first)
 })
+
+it('[GUAR-1] an answer that waits for its row does not show a commit that was made meanwhile', async () => {
+  const key = keyOf(1)
+  let overtaken = 0
+  // The seed decides whether the row of the write or that of the read arrives first.
+  for (let seed = 1; seed <= 10; seed++) {
+    const world = new StoreWorld({ seed, fsync: 'everysec', limits: {}, appendMs: 50, isRemote: true })
+    await world.open()
+    await world.settled(world.create(key, 10))
+    await world.stop('close')
+    await world.open()
+    const { store } = world
+    const answer = async () => {
+      const seen = await store.readCommitted(key)
+      if (store.head > store.committed) overtaken++
+      expect(seen).toMatchObject({ sequence: store.committed })
+    }
+    void world.change(key, [{ kind: 'set', path: '/text', value: 'a' }])
+    await world.settled(answer())
+  }
+  expect(overtaken).toBeGreaterThan(0)
+})

@@ -171,37 +171,19 @@ class Deeds {
   }
 }
 
-/** Lookups in a finished history. */
-interface Index {
-  readonly deeds: ReadonlyMap<SessionName, Deeds>
-  /** Regions whose disk refused writes. */
-  readonly refusing: ReadonlySet<string>
-}
+const indexes = new WeakMap<History, ReadonlyMap<SessionName, Deeds>>()
 
-const indexes = new WeakMap<History, Index>()
-
-const indexOf = (history: History): Index => {
+const indexOf = (history: History): ReadonlyMap<SessionName, Deeds> => {
   const known = indexes.get(history)
   if (known) return known
   const bySession = new Map<SessionName, Operation[]>(history.sessions.map((session) => [session, []]))
   for (const op of history.operations) bySession.get(op.session)!.push(op)
-  const index = {
-    deeds: new Map([...bySession].map(([session, all]) => [session, new Deeds(session, all)])),
-    // A fenced journal refuses pending writes, as a full disk does.
-    refusing: new Set(
-      history.operations
-        .filter(({ code }) => code === 'STORE_FAILED' || code === 'STORE_FENCED')
-        .map(({ region }) => region),
-    ),
-  }
+  const index = new Map([...bySession].map(([session, all]) => [session, new Deeds(session, all)]))
   indexes.set(history, index)
   return index
 }
 
-export const deedsOf = (history: History, session: SessionName): Deeds => indexOf(history).deeds.get(session)!
-
-/** True if the disk of a region refused writes. */
-export const hasRefusals = (history: History, region: string): boolean => indexOf(history).refusing.has(region)
+export const deedsOf = (history: History, session: SessionName): Deeds => indexOf(history).get(session)!
 
 const FIELDS = ['f0', 'f1', 'f2'] as const
 
@@ -283,20 +265,9 @@ const sumFaults = function* (
 const answered = (op: Operation): string =>
   `and ${op.client} was answered "${op.outcome}" for ${op.kind}${op.value ? ` ${op.value}` : ''} in ${op.region} at ${op.returnedAt!.toFixed(0)} ms (level ${op.level})`
 
-/**
- * The writes that may be visible up to `until`.
- * @param since the earliest time from which the data may be
- */
-export const possibleBy = (deeds: Deeds, until: number, region: string, since = until): Operation[] =>
-  deeds.writes.filter((op) => {
-    if (op.invokedAt > until || op.outcome === 'absent') return false
-    // A refused write may have been visible in its own region before the disk refused it (ADR 6).
-    return op.outcome !== 'refused' || (op.region === region && op.returnedAt! >= since)
-  })
-
-/** The writes that may be visible in an answer. A server may have answered an app long before the answer arrived. */
-export const possibleFor = (deeds: Deeds, { returnedAt, region, asOf, app, invokedAt }: Operation): Operation[] =>
-  possibleBy(deeds, returnedAt!, region, asOf ?? (app === undefined ? returnedAt : invokedAt))
+/** The writes that may be visible up to `until`. A refused one never is (ADR 6). */
+export const possibleBy = (deeds: Deeds, until = Number.POSITIVE_INFINITY): Operation[] =>
+  deeds.writes.filter(({ invokedAt, outcome }) => invokedAt <= until && outcome !== 'absent' && outcome !== 'refused')
 
 /** Calls that returned session data. */
 export const looks = (history: History): { readonly op: Operation; readonly seen: Seen }[] =>
@@ -315,7 +286,8 @@ export const lackedBy = function* (
   const kept = deeds.writes.filter(
     (write) => isSeen(history, observer, write) && !mayBePurged(history, write, observer.wall),
   )
-  for (const { kind, what } of faultsOf(deeds, seen.data, kept, possibleFor(deeds, op))) if (kind === 'lost') yield what
+  for (const { kind, what } of faultsOf(deeds, seen.data, kept, possibleBy(deeds, op.returnedAt)))
+    if (kind === 'lost') yield what
 }
 
 export const violation = (rule: string, what: string): Violation => ({ rule, what })

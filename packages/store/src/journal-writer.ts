@@ -105,7 +105,7 @@ export class JournalWriter<C extends JournalCommit> {
     this.#options.fenced(error)
   }
 
-  /** True if appends take a round trip, during which they may still be refused. */
+  /** True if appends take a round trip. */
   get isRemote(): boolean {
     return this.#isRemote
   }

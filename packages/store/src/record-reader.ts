@@ -77,6 +77,12 @@ export class RecordReader<P extends Waiting> {
 
   /** The latest state; a promise if the engine is asynchronous. @throws STORE_FAILED, STORE_FENCED */
   read(key: SessionKey, why: ReadFor, bookmark?: RecordBookmark): MaybePromise<Reading> {
+    const reading = this.#find(key, why, bookmark)
+    // A commit may have come meanwhile.
+    return reading instanceof Promise ? reading.then((late) => this.#inMemory(key) ?? late) : reading
+  }
+
+  #find(key: SessionKey, why: ReadFor, bookmark: RecordBookmark | undefined): MaybePromise<Reading> {
     this.#checkOwner()
     const known = this.#inMemory(key, bookmark)
     if (why === 'call') {
@@ -84,9 +90,7 @@ export class RecordReader<P extends Waiting> {
       else if (this.#options.index.has(key)) this.#misses++
     }
     if (known || why === 'memory') return known ?? ABSENT
-    const loaded = this.#load(key, why === 'scan' ? entryOf : this.#kept)
-    // A commit may have come meanwhile.
-    return loaded instanceof Promise ? loaded.then((late) => this.#inMemory(key) ?? late) : loaded
+    return this.#load(key, why === 'scan' ? entryOf : this.#kept)
   }
 
   /**
@@ -105,20 +109,18 @@ export class RecordReader<P extends Waiting> {
     }
   }
 
-  /** Like {@link read}, but waits for commits that a remote journal may still refuse (ADR 6). @throws STORE_FAILED, STORE_FENCED */
+  /** Like {@link read}, but never gives a state that the journal lacks (ADR 6). @throws STORE_FAILED, STORE_FENCED */
   readCommitted(key: SessionKey, why: ReadFor, bookmark?: RecordBookmark): MaybePromise<Reading> {
     const unsure = this.unsure(key)
-    if (unsure === undefined) return this.read(key, why, bookmark)
+    if (unsure === undefined) return this.#find(key, why, bookmark)
     if (why === 'call') this.#hits++
     // Later commits do not matter. Waiting for them, too, could take forever.
     return unsure.then(() => this.#cache.get(key) ?? this.#load(key, why === 'scan' ? entryOf : this.#kept))
   }
 
-  /** Resolves when a remote journal has accepted or refused the latest state of a record; undefined if it is certain. */
+  /** Resolves when the journal has accepted or refused the latest state of a record; undefined if it is certain. */
   unsure(key: SessionKey): Promise<void> | undefined {
-    const { writer } = this.#options
-    const pending = writer.isRemote ? this.#pending.get(key) : undefined
-    return pending?.done.then(
+    return this.pending(key)?.done.then(
       () => this.#checkOwner(),
       () => this.#checkOwner(),
     )
@@ -186,7 +188,7 @@ export class RecordReader<P extends Waiting> {
   }
 
   #inMemory(key: SessionKey, bookmark?: RecordBookmark): Reading | undefined {
-    const pending = this.#pending.size > 0 ? this.#pending.get(key) : undefined
+    const pending = this.pending(key)
     return pending ? (pending.entry ?? ABSENT) : this.#cache.get(key, bookmark)
   }
 
@@ -250,7 +252,7 @@ export class RecordReader<P extends Waiting> {
 
   /** The pending state of a key. */
   pending(key: SessionKey): P | undefined {
-    return this.#pending.get(key)
+    return this.#pending.size > 0 ? this.#pending.get(key) : undefined
   }
 
   pend(pending: P): void {

@@ -148,7 +148,7 @@ export class RecordStore {
     return this.#reader.read(key, why)
   }
 
-  /** The latest state of a record, for answers: a remote engine can no longer refuse it (ADR 6). @throws STORE_FAILED, STORE_FENCED */
+  /** The latest state of a record, for answers: the journal has it (ADR 6). @throws STORE_FAILED, STORE_FENCED */
   readCommitted(key: SessionKey, why: ReadFor = 'decision', bookmark?: RecordBookmark): MaybePromise<Reading> {
     return this.#reader.readCommitted(key, why, bookmark)
   }

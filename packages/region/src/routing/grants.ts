@@ -79,7 +79,7 @@ export class Grants {
     if (call.declaration.about === 'many') return this.#unmarked?.then(() => revocations.all()) ?? revocations.all()
     const key = keyOf(call, value)
     if (key === undefined) return undefined
-    // Reads see a change before it is in the journal. Its copies end when it is.
+    // Copies end when a change is in the journal.
     const hasCopies = marks.isLent(key) || watches.has(key) || this.#taken.size > 0
     const written = hasCopies ? shard.states.written(key) : undefined
     return written ? this.#revokedAfter(written, key) : this.#revoked(key)

@@ -14,6 +14,7 @@ import type {
   WriteOptions,
 } from '@sojourn/core/internal'
 import {
+  andThen,
   callerOf,
   endSession,
   isSojournError,
@@ -110,11 +111,23 @@ export class Commits {
 
   /** True if a session is live here; synchronous if the record can be read at once. */
   isLive(key: SessionKey): MaybePromise<boolean> {
-    const { subjects, settings } = this.#runtime
+    const { store, subjects, settings } = this.#runtime
     const isShown = (reading: Reading) =>
       reading.state === 'held' && subjects.shows(key, reading.record, settings.ports.clock.now())
-    const reading = this.#runtime.store.readCommitted(key)
-    return reading instanceof Promise ? reading.then(isShown) : isShown(reading)
+    const stored = () => andThen(store.readCommitted(key), isShown)
+    return store.written(key) ? this.#afterJournal(key, isShown, stored) : stored()
+  }
+
+  /**
+   * Answers from a pending state, so that later calls do not overtake the read, but only when the journal has that state:
+   * a crash or a full disk must not take back what somebody has seen (ADR 6).
+   * @param instead answers if the journal refuses it
+   */
+  #afterJournal<T>(key: SessionKey, give: (reading: Reading) => T, instead: () => MaybePromise<T>): Promise<T> {
+    const { store } = this.#runtime
+    const written = store.written(key)!
+    const answer = give(store.read(key, 'call') as Reading)
+    return written.then(() => answer, instead)
   }
 
   /** True if the id opens the session and no cutoff has ended it. Reports the use of a superseded secret. */
@@ -188,6 +201,15 @@ export class Commits {
 
   /** Returns a live session; synchronous if the record can be read at once. @throws STORE_CORRUPT if no peer has it */
   shown<T extends object>(id: string, resolved: OpenedId): MaybePromise<Session<T> | undefined> {
+    return this.#runtime.store.written(resolved.key) ? this.#pending<T>(id, resolved) : this.#stored<T>(id, resolved)
+  }
+
+  #pending<T extends object>(id: string, resolved: OpenedId): Promise<Session<T> | undefined> {
+    const visible = (reading: Reading) => this.#visible<T>(id, resolved, reading)
+    return this.#afterJournal(resolved.key, visible, () => this.#stored<T>(id, resolved))
+  }
+
+  #stored<T extends object>(id: string, resolved: OpenedId): MaybePromise<Session<T> | undefined> {
     const reading = this.#runtime.store.readCommitted(resolved.key, 'call', resolved)
     return 'state' in reading && reading.state !== 'corrupt'
       ? this.#visible<T>(id, resolved, reading)

@@ -10,12 +10,7 @@ export const acknowledgedWrites: Checker = function* (history) {
       if (seen === undefined) continue
       const deeds = deedsOf(history, session)
       const kept = deeds.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
-      for (const { kind, what } of faultsOf(
-        deeds,
-        seen.data,
-        kept,
-        possibleBy(deeds, Number.POSITIVE_INFINITY, region),
-      ))
+      for (const { kind, what } of faultsOf(deeds, seen.data, kept, possibleBy(deeds)))
         if (kind === 'lost') yield violation('KEEP-1', `in ${region}, at the end, ${what}`)
     }
   yield* absences(history)

@@ -1,5 +1,5 @@
 /** Checks the promises about arrays, by the ids of their elements. */
-import { deedsOf, hasRefusals, isKept, isLostBetween, violation } from '../expectations.js'
+import { deedsOf, isKept, isLostBetween, violation } from '../expectations.js'
 import type { ArrayDeed, Checker, Element, History, Operation, SessionName, Violation } from '../history.js'
 import { isInNewFormat } from './formats.js'
 import { type View, viewsOf } from './views.js'
@@ -64,7 +64,7 @@ const isGrounded = (history: History, op: Operation): boolean => {
   const base = op.array!.base ?? op
   if (op.foundElsewhere || base.region !== op.region) return false
   if (base === op && op.app === undefined && op.process === undefined) return true
-  return !isLostBetween(history, base, op) && !hasRefusals(history, op.region)
+  return !isLostBetween(history, base, op)
 }
 
 const mergeFaults = function* (history: History, view: ArrayView): Iterable<Violation> {

@@ -38,7 +38,7 @@ const goneEarly: Checker = function* (history) {
       if (maker && !isAsked && !isSeenLocally(history, observer, maker)) continue
       const known = deeds.all.filter(
         (other) =>
-          // A read may have seen a write that the disk then refused (ADR 6).
+          // A read does not pass on what it has seen to other regions.
           other.seen &&
           other.kind !== 'get' &&
           (isSeenLocally(history, observer, other) || (op.kind === 'get' && isSeenByQuorum(history, observer, other))),

@@ -1,5 +1,5 @@
 /** Checks that visible data was written by somebody, and that each increment counts once. */
-import { deedsOf, faultsOf, looks, possibleBy, possibleFor, violation } from '../expectations.js'
+import { deedsOf, faultsOf, looks, possibleBy, violation } from '../expectations.js'
 import type { Checker, Operation } from '../history.js'
 
 /** Refused writes must never be visible. */
@@ -7,7 +7,7 @@ export const merges: Checker = function* (history) {
   const none: readonly Operation[] = []
   for (const { op, seen } of looks(history)) {
     const deeds = deedsOf(history, op.session)
-    for (const { kind, what } of faultsOf(deeds, seen.data, none, possibleFor(deeds, op)))
+    for (const { kind, what } of faultsOf(deeds, seen.data, none, possibleBy(deeds, op.returnedAt)))
       if (kind !== 'lost') yield violation(kind === 'sum' ? 'DOC-3' : 'DOC-2', `${op.kind} in ${op.region}: ${what}`)
   }
   for (const { region, sessions } of history.settled ?? [])
@@ -15,7 +15,7 @@ export const merges: Checker = function* (history) {
       const seen = sessions.get(session.name)
       if (seen === undefined) continue
       const deeds = deedsOf(history, session)
-      for (const { kind, what } of faultsOf(deeds, seen.data, none, possibleBy(deeds, Number.POSITIVE_INFINITY, '')))
+      for (const { kind, what } of faultsOf(deeds, seen.data, none, possibleBy(deeds)))
         if (kind !== 'lost') yield violation(kind === 'sum' ? 'DOC-3' : 'DOC-2', `in ${region}, at the end, ${what}`)
     }
 }

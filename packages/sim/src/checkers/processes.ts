@@ -54,8 +54,6 @@ const unseenUpdates = function* (history: History, session: SessionName) {
 /** A later call in the same region must show everything that an answered call has shown. */
 const olderAnswers = function* (history: History, session: SessionName, answers: readonly Answer[]) {
   const deeds = deedsOf(history, session)
-  // [GUAR-1] An answer may show a write that a full disk then refuses.
-  const refused = deeds.all.filter(({ outcome, code }) => outcome === 'refused' && code === 'STORE_FAILED')
   for (const op of deeds.all) {
     if (op.returnedAt === undefined || (op.seen === undefined && op.outcome !== 'absent')) continue
     const before = answers.filter(
@@ -63,8 +61,7 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
         other.region === op.region &&
         other.returnedAt! < op.invokedAt &&
         !mayBePurged(history, other, op.wallHigh) &&
-        !isLostBetween(history, other, op) &&
-        !refused.some((write) => write.region === op.region && overlap(write, other)),
+        !isLostBetween(history, other, op),
     )
     for (const answer of before) {
       const what = op.seen ? lacking(deeds, answer, op, op.seen) : missing(history, deeds, answer, op)
@@ -77,8 +74,6 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
     }
   }
 }
-
-const overlap = (a: Operation, b: Operation): boolean => a.invokedAt <= b.returnedAt! && b.invokedAt <= a.returnedAt!
 
 type Deeds = ReturnType<typeof deedsOf>
 

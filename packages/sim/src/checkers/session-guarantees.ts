@@ -1,5 +1,5 @@
 /** Checks that reads in a region see its acknowledged writes. */
-import { hasRefusals, isLostBetween, isSeenLocally, lackedBy, looks, mayBePurged, violation } from '../expectations.js'
+import { isLostBetween, isSeenLocally, lackedBy, looks, mayBePurged, violation } from '../expectations.js'
 import type { Checker, Operation } from '../history.js'
 
 /** Applies to writes of all users and across crashes. A process must not take back what it has shown. */
@@ -20,10 +20,9 @@ const goingBack: Checker = function* (history) {
     const place = `${op.region} ${op.incarnation} ${op.session.name}`
     const before = last.get(place)
     last.set(place, op)
-    // Overlapping calls have no order. A region shows writes that its disk may still refuse, and near caches get
-    // them afterwards.
+    // Overlapping calls have no order. Near caches get writes later.
     if (op.isCached) continue
-    if (!before?.seen || before.returnedAt! >= (op.asOf ?? op.invokedAt) || hasRefusals(history, op.region)) continue
+    if (!before?.seen || before.returnedAt! >= (op.asOf ?? op.invokedAt)) continue
     // Either explains everything. A database can lose writes while its processes go on.
     if (mayBePurged(history, before, op.wallHigh) || isLostBetween(history, before, op)) continue
     const [was, is] = [before.seen.data.n ?? 0, seen.data.n ?? 0]

@@ -8,7 +8,6 @@ import {
   mustRemain,
   observerOf,
   possibleBy,
-  possibleFor,
 } from '../expectations.js'
 import type { History, Operation, SessionData, SessionName } from '../history.js'
 
@@ -31,7 +30,7 @@ export const viewsOf = function* (history: History): Iterable<View> {
       isSeenLocally(history, observer, write) || (op.kind === 'get' && isSeenByQuorum(history, observer, write))
     const kept = deeds.writes.filter((write) => isSeen(write) && !mayBePurged(history, write, observer.wall))
     const where = `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms: ${session.name}`
-    yield { where, session, data: seen.data, kept, possible: possibleFor(deeds, op) }
+    yield { where, session, data: seen.data, kept, possible: possibleBy(deeds, op.returnedAt) }
   }
   for (const { region, sessions, wall } of history.settled ?? [])
     for (const session of history.sessions) {
@@ -39,7 +38,7 @@ export const viewsOf = function* (history: History): Iterable<View> {
       if (data === undefined) continue
       const deeds = deedsOf(history, session)
       const kept = deeds.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
-      const possible = possibleBy(deeds, Number.POSITIVE_INFINITY, region)
+      const possible = possibleBy(deeds)
       yield { where: `in ${region}, at the end, ${session.name}`, session, data, kept, possible }
     }
 }
