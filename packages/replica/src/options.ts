@@ -140,7 +140,7 @@ const linkSettings = (links: ReturnType<typeof read>['links']) => ({
 export interface ShardRole extends LinkShard {
   /** Creates the id of a session of the shard. */
   readonly newId: (random: Random) => string
-  /** Returns false if another process may have taken the shard over. Then peers get no answers. */
+  /** Returns false if another process may have taken the shard over. Then peers get no answers, and links close. */
   readonly isOwner: () => boolean
   /** The sink of the option `archive`, which the shards of a process share. */
   readonly archive?: EventSink | undefined

@@ -262,13 +262,13 @@ export class Runtime {
       if (events.isOn) await runtime.outbox.start()
       if (settings.listen) await runtime.links.listen(settings.listen)
       await runtime.subjects.start()
+      await runtime.links.format.start()
       // Nobody has heard the event.
       if (runtime.fenced) throw runtime.fenced
     } catch (error) {
       await runtime.close()
       throw error
     }
-    runtime.links.format.start()
     runtime.#reportRecovery()
     runtime.healing.confirmLater()
     runtime.reaper.start()

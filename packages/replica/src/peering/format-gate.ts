@@ -49,6 +49,9 @@ export class FormatGate {
   /** The last message that each link has sent. */
   readonly #told = new WeakMap<Link, string>()
   readonly #company: Company
+  /** True from the switch until the journal has it. Meanwhile, a crash or another owner would undo it. */
+  #isUnwritten = false
+  #writing: Promise<void> | undefined
 
   constructor(options: FormatGateOptions) {
     this.#options = options
@@ -66,6 +69,7 @@ export class FormatGate {
   }
 
   get status(): NonNullable<ReplicaStatus['format']> {
+    if (this.#isUnwritten) return { current: FORMATS.first, reasons: ['the switch is not stored yet'] }
     return { current: this.#options.store.format.current, reasons: this.#isReached ? [] : this.#reasons }
   }
 
@@ -100,7 +104,8 @@ export class FormatGate {
     })
   }
 
-  start(): void {
+  /** Resolves when a switch that needs no peer is stored. */
+  async start(): Promise<void> {
     const { formatHost, region } = this.#options
     const hold = this.#hold
     if (this.#isReached) {
@@ -108,8 +113,9 @@ export class FormatGate {
       const text = `${hold}, but ${quoted(region)} has format ${FORMATS.newest} already, and keeps it. Only a backup from before leads back`
       if (hold) warnOnce('SOJOURN_FORMAT', text)
     } else if (hold === undefined) {
-      this.#task.every(CHECK_MS, () => this.#check())
+      this.#task.every(CHECK_MS, () => (this.#isUnwritten ? this.#write() : this.#check()))
       this.#check()
+      await this.#writing
     }
   }
 
@@ -152,10 +158,18 @@ export class FormatGate {
     const { store, links, formatHost } = this.#options
     store.format.raise(FORMATS.newest)
     for (const link of links.values()) this.#tell(link)
-    // Without an entry, a crash before the next commit would undo the switch. The store reports a failure.
-    store.notes.write().catch(() => {})
-    this.close()
+    this.#isUnwritten = true
+    this.#write()
     formatHost?.reached()
+  }
+
+  /** Every entry of the journal names the format. The store reports a failure, and the next check tries again. */
+  #write(): void {
+    const written = () => {
+      this.#isUnwritten = false
+      this.close()
+    }
+    this.#writing = this.#options.store.notes.write().then(written, () => {})
   }
 
   #tell(link: Link): void {

@@ -20,6 +20,9 @@ import { Pulse } from './pulse.js'
 import { Acknowledgements } from './replication-progress.js'
 import { SocketRoom } from './socket-room.js'
 
+/** Why a replica that may have lost its shard has no links. */
+export const LAPSED = 'the process cannot renew its lease in the database'
+
 /** An authenticated connection to a peer. */
 export class Link {
   readonly peer: Peer
@@ -301,12 +304,13 @@ export class Link {
   #beat(): void {
     const { clock, heartbeatMs, linkTimeoutMs } = this.#host
     if (this.#closed) return
-    if (this.pulse.isSilent()) {
+    if (this.pulse.isSilent())
       this.close(new SojournError('LINK_TIMEOUT', `the peer was silent for ${linkTimeoutMs} ms`))
-      return
+    else if (!this.#host.isOwner()) this.close(new SojournError('LINK_CLOSED', LAPSED))
+    else {
+      this.challenge()
+      this.#heartbeatTimer = clock.after(heartbeatMs, () => this.#beat())
     }
-    this.challenge()
-    this.#heartbeatTimer = clock.after(heartbeatMs, () => this.#beat())
   }
 
   /** Sends a heartbeat, which the peer answers with its next one; {@link pulse} shows if that has arrived. */

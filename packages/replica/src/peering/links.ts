@@ -1,5 +1,5 @@
 /** The links of a replica, at most one per region. */
-import type { Connection, ConnectionHandler, FeedId, Listener, Random, Transport } from '@sojourn/core/internal'
+import type { Connection, ConnectionHandler, FeedId, Listener, Random, Timer, Transport } from '@sojourn/core/internal'
 import { messageOf, parseError, quoted, SojournError } from '@sojourn/core/internal'
 import type { Hello, LinkFailure, Speech } from '@sojourn/wire'
 import { SplitGate, type SplitGateOptions } from '../moving/split-gate.js'
@@ -9,7 +9,7 @@ import { FirstLinks } from './first-links.js'
 import { FormatGate, type FormatGateOptions } from './format-gate.js'
 import { Handshake, type Met } from './handshake.js'
 import { settleClaims } from './inbound.js'
-import { Link } from './link.js'
+import { LAPSED, Link } from './link.js'
 import { type Failures, type LinkChange, LinkHistory, type Traffic } from './link-history.js'
 import type { LinkHost } from './link-host.js'
 import { type Ended, PendingLink } from './pending-link.js'
@@ -56,6 +56,9 @@ const STEADY_MS = 100
  */
 const KEPT_MS = 2_000
 
+/** How often a replica whose lease has lapsed looks whether it may dial again. */
+const LAPSED_MS = 100
+
 /** Opens, authenticates, keeps and replaces connections. Each region has at most one link, whichever side dialed. */
 export class Links {
   readonly #options: LinksOptions
@@ -71,6 +74,7 @@ export class Links {
   /** Unauthenticated connections, oldest first. */
   readonly #pending = new Set<PendingLink>()
   #listener: Listener | undefined
+  #lapsed: Timer | undefined
   #isolated = false
   #closed = false
 
@@ -115,10 +119,20 @@ export class Links {
       transport,
       transportOptions: this.#transport,
       maxReconnectDelayMs,
-      isWanted: (region) => !this.#closed && !this.#isolated && !this.#links.has(region),
+      isWanted: (region) => !this.#closed && !this.#isolated && !this.#links.has(region) && this.#mayDial(),
       attend: (connection, region) => this.#attend(connection, region),
     })
     for (const [region, url] of options.peers) this.#dialers.add(region, url)
+  }
+
+  /** Without its lease, a replica has no links: peers would keep them, and refuse those of the shard's next owner. */
+  #mayDial(): boolean {
+    if (this.#host.isOwner()) return true
+    this.#lapsed ??= this.#host.clock.after(LAPSED_MS, () => {
+      this.#lapsed = undefined
+      this.dialAll()
+    })
+    return false
   }
 
   /** Adds a region or changes its address. An existing link is kept. */
@@ -222,6 +236,7 @@ export class Links {
 
   async close(): Promise<void> {
     this.#closed = true
+    this.#lapsed?.cancel()
     this.#stalls.close()
     this.format.close()
     this.#hangUp(new SojournError('LINK_CLOSED', 'the replica closes'))
@@ -261,8 +276,10 @@ export class Links {
     })
     this.#pending.add(pending)
     // On a later turn, because the handler is not attached to an incoming connection yet.
-    if (pending.isCaller && this.#isolated)
-      clock.soon(() => pending.refuse(new SojournError('LINK_CLOSED', 'the region is isolated')))
+    if (pending.isCaller && (this.#isolated || !this.#host.isOwner()))
+      clock.soon(() =>
+        pending.refuse(new SojournError('LINK_CLOSED', this.#isolated ? 'the region is isolated' : LAPSED)),
+      )
     else if (this.#callers.length > limits.maxHandshakes) this.#refuseOldest()
     return pending
   }
