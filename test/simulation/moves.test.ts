@@ -241,8 +241,14 @@ describe('linked regions', () => {
     const { lastHost } = world
     await world.until(() => !lastHost.isAlive())
     await world.moved(4)
-    await world.after(1_000)
-    await world.open('ap-2', ap)
+    // A process that starts now does not know when the switch was, and must not report ap at once either.
+    const next = await replace(world, all[0]!, {})
+    world.stepping = ({ location }) => (location === 'ap#4' ? 'refused' : undefined)
+    const opening = world.open('ap-2', ap)
+    await world.until(() => next.region.status().shards[0]!.replica?.links.ap?.lastError?.code === 'OPTIONS_DIFFER')
+    expect(next.faults).toEqual([])
+    world.stepping = () => undefined
+    await opening
     await world.moved(4)
     await check()
   })

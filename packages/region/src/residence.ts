@@ -91,6 +91,8 @@ export class Residence {
   /** Returns false if the region is elsewhere. */
   async #enter(where: Whereabouts): Promise<boolean> {
     const { shards: wanted, clock } = this.#settings
+    // The switch may have been just before this start.
+    if (where.arrival) this.#switchedAt = clock.monotonic()
     const membership = await this.#join(where)
     const { storage, count } = membership.shards
     this.current = membership
