@@ -1,6 +1,6 @@
 /** Checks that acknowledged writes are present once regions have settled. */
-import { deedsOf, faultsOf, mayBePurged, mustRemain, possibleBy, violation } from '../expectations.js'
-import type { Checker } from '../history.js'
+import { deedsOf, faultsOf, isKept, mayBePurged, mustRemain, possibleBy, violation } from '../expectations.js'
+import type { Checker, Operation } from '../history.js'
 
 /** Takes into account the level of each write and the disks that were lost. */
 export const acknowledgedWrites: Checker = function* (history) {
@@ -23,9 +23,9 @@ const absences: Checker = function* (history) {
       if (sessions.has(session.name)) continue
       const deeds = deedsOf(history, session)
       if (deeds.endsBegun(Number.POSITIVE_INFINITY).length > 0) continue
-      // Processes read by the id, and a rotation without an answer may have replaced it.
-      const isReplaced = deeds.all.some(({ kind, outcome }) => kind === 'rotate' && outcome === 'crashed')
-      if (isReplaced && history.openings) continue
+      // Processes read by the user's id. A rotation without an answer may have replaced it, and a lost one takes it along.
+      const isUnsure = (op: Operation) => op.outcome === 'crashed' || (isKept(op) && !mustRemain(history, op))
+      if (history.openings && deeds.all.some((op) => op.kind === 'rotate' && isUnsure(op))) continue
       // A renewal by a clock that was hours behind may have expired at once.
       if (deeds.all.some(({ hadWrongClock }) => hadWrongClock)) continue
       const alive = deeds.all.find(
