@@ -72,7 +72,8 @@ export class Intake {
   #take({ region, items: encoded, origin, isCatchUp }: Arrived, items: readonly Item[], readings: readonly Reading[]) {
     const { store } = this.#options
     const context = this.#context
-    const latest = new Map<SessionKey, SessionRecord | undefined>()
+    /** The records that earlier items have changed. */
+    const latest = new Map<SessionKey, SessionRecord>()
     const wants = new Set<SessionKey>()
     const writes = new Set<Promise<void>>()
     const taken: Taken[] = []
@@ -89,7 +90,7 @@ export class Intake {
       // A known item may have arrived over another link a moment ago, and not be in the journal yet.
       const written = decision.next === undefined && store.written(key)
       if (written) writes.add(written)
-      latest.set(key, decision.next ?? before)
+      if (decision.next) latest.set(key, decision.next)
     }
     if (refused > 0) this.#refused(region, refused)
     for (const { key, decision, reading, bytes } of taken) {
@@ -134,10 +135,11 @@ export class Intake {
       const joined = new Set<SessionKey>()
       for (const [at, { key, theirs }] of decoded.entries()) {
         const reading = joined.has(key) ? (store.read(key) as Reading) : readings[at]!
-        joined.add(key)
         const decision = takeRecord(recordOf(reading), theirs, context)
-        if (decision.next) this.#enter(key, reading, decision, { source: region })
         if (decision.isRefused) refused++
+        if (decision.next === undefined) continue
+        this.#enter(key, reading, decision, { source: region })
+        joined.add(key)
       }
     })
     if (refused > 0) this.#refused(region, refused)
