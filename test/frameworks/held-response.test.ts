@@ -2,12 +2,14 @@
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { Readable } from 'node:stream'
+import { SojournError } from '@sojourn/core'
 import { session } from '@sojourn/express'
 import express, { type ErrorRequestHandler, type RequestHandler } from 'express'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { change, serving } from '../support/framework-answers.js'
 import { CONTRACT_OPTIONS } from '../support/framework-contract.js'
 import { openRegions } from '../support/region.js'
+import { regionOfTest } from '../support/session-app.js'
 
 // It has no types.
 const compression: (options: object) => RequestHandler = createRequire(import.meta.url)('compression')
@@ -93,4 +95,21 @@ describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression: %s 
       expect(path === '/then-next' ? [413, 404, 'closed'] : [413]).toContain(failed.status)
     })
   })
+})
+
+it.each<[string, ErrorRequestHandler]>([
+  ['status', ({ code }, _req, res, _next) => void res.status(503).send(code)],
+  ['writeHead', ({ code }, _req, res, _next) => void res.writeHead(503).end(code)],
+])('[WEB-5] [WEB-10] a logout that fails twice keeps the answer of the error handler: %s', async (_, handler) => {
+  const { sessions } = await regionOfTest()
+  const { id } = await sessions.create({ user: 'ada' }, { subject: 'ada' })
+  vi.spyOn(sessions, 'end').mockRejectedValue(new SojournError('UNAVAILABLE', 'away'))
+  const { subject } = CONTRACT_OPTIONS
+  const logOut: RequestHandler = (req, _res, next) => void req.session.destroy(next)
+  const app = express().use(session({ sessions, subject }), logOut, handler)
+  const server = await serving(createServer(app).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await server.stop()))
+  const response = await fetch(server.url, { headers: { cookie: `__Host-sid=${id}` } })
+  expect([response.status, await response.text()]).toEqual([503, 'UNAVAILABLE'])
+  expect(response.headers.getSetCookie()).toEqual([expect.stringMatching(/^__Host-sid=;/)])
 })

@@ -126,6 +126,11 @@ class Hold {
     let cookies: readonly string[]
     try {
       cookies = await saving
+    } catch (error) {
+      // It may come from the app's error handler, and Express would not call that again.
+      const [name, args] = held.calls[0]!
+      if ((name === 'writeHead' ? Number(args[0]) : statusCode) < 500) throw error
+      cookies = this.#options.cookies?.() ?? []
     } finally {
       if (response._header === PENDING) response._header = null
     }
@@ -181,7 +186,7 @@ class Hold {
 /**
  * Runs `save` before the response begins. The application's calls that send something wait.
  * @param save returns `Set-Cookie` headers
- * @param failed called if it fails. Usually, nothing has been sent by then, so that the application can still answer.
+ * @param failed called if it fails, unless the response reports a server error itself. Usually, nothing has been sent by then, so that the application can still answer.
  * Errors have the HTTP status as `status`
  * @param cookies returns the `Set-Cookie` headers that the answer to a failure needs
  * @returns a function that saves earlier, so that a framework can handle a failure before it answers
