@@ -12,6 +12,8 @@ import { Backoff } from '@sojourn/net'
 
 /** The delay before the first retry; it doubles with each further one. */
 const MIN_RECONNECT_DELAY_MS = 50
+/** How often a replica whose lease has lapsed looks whether it may dial again. Milliseconds. */
+const LAPSED_MS = 100
 
 export interface DialersOptions {
   readonly clock: Clock
@@ -22,6 +24,8 @@ export interface DialersOptions {
   readonly maxReconnectDelayMs: number
   /** Returns true if the region should be dialed now. */
   readonly isWanted: (region: string) => boolean
+  /** Returns false while the lease has lapsed. Peers would keep such a link, and refuse that of the next owner. */
+  readonly isOwner: () => boolean
   /** Returns the handler for a connection to a dialed region. */
   readonly attend: (connection: Connection, region: string) => ConnectionHandler
 }
@@ -102,8 +106,12 @@ export class Dialers {
   }
 
   #dial(dialer: Dialer): void {
-    const { isWanted, attend, transport, transportOptions } = this.#options
+    const { isWanted, isOwner, attend, transport, transportOptions } = this.#options
     if (dialer.connection || dialer.timer || !isWanted(dialer.region)) return
+    if (!isOwner()) {
+      this.#dialIn(dialer, LAPSED_MS)
+      return
+    }
     let connection: Connection | undefined
     const handler = attend(
       {
@@ -132,11 +140,15 @@ export class Dialers {
   }
 
   #redial(dialer: Dialer): void {
-    const { isWanted, clock } = this.#options
+    const { isWanted, isOwner } = this.#options
     const { region } = dialer
     if (dialer.timer || this.#dialers.get(region) !== dialer || !isWanted(region)) return
     // Full jitter, so that two regions which lost each other do not dial in step forever.
-    const delayMs = 1 + dialer.backoff.next()
+    this.#dialIn(dialer, isOwner() ? 1 + dialer.backoff.next() : LAPSED_MS)
+  }
+
+  #dialIn(dialer: Dialer, delayMs: number): void {
+    const { clock } = this.#options
     dialer.nextTryAt = clock.now() + Math.ceil(delayMs)
     dialer.timer = clock.after(delayMs, () => {
       dialer.timer = undefined

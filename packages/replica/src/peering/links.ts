@@ -1,5 +1,5 @@
 /** The links of a replica, at most one per region. */
-import type { Connection, ConnectionHandler, FeedId, Listener, Random, Timer, Transport } from '@sojourn/core/internal'
+import type { Connection, ConnectionHandler, FeedId, Listener, Random, Transport } from '@sojourn/core/internal'
 import { messageOf, parseError, quoted, SojournError } from '@sojourn/core/internal'
 import type { Hello, LinkFailure, Speech } from '@sojourn/wire'
 import { SplitGate, type SplitGateOptions } from '../moving/split-gate.js'
@@ -56,9 +56,6 @@ const STEADY_MS = 100
  */
 const KEPT_MS = 2_000
 
-/** How often a replica whose lease has lapsed looks whether it may dial again. */
-const LAPSED_MS = 100
-
 /** Opens, authenticates, keeps and replaces connections. Each region has at most one link, whichever side dialed. */
 export class Links {
   readonly #options: LinksOptions
@@ -74,7 +71,6 @@ export class Links {
   /** Unauthenticated connections, oldest first. */
   readonly #pending = new Set<PendingLink>()
   #listener: Listener | undefined
-  #lapsed: Timer | undefined
   #isolated = false
   #closed = false
 
@@ -119,20 +115,11 @@ export class Links {
       transport,
       transportOptions: this.#transport,
       maxReconnectDelayMs,
-      isWanted: (region) => !this.#closed && !this.#isolated && !this.#links.has(region) && this.#mayDial(),
+      isWanted: (region) => !this.#closed && !this.#isolated && !this.#links.has(region),
+      isOwner: () => options.host.isOwner(),
       attend: (connection, region) => this.#attend(connection, region),
     })
     for (const [region, url] of options.peers) this.#dialers.add(region, url)
-  }
-
-  /** Without its lease, a replica has no links: peers would keep them, and refuse those of the shard's next owner. */
-  #mayDial(): boolean {
-    if (this.#host.isOwner()) return true
-    this.#lapsed ??= this.#host.clock.after(LAPSED_MS, () => {
-      this.#lapsed = undefined
-      this.dialAll()
-    })
-    return false
   }
 
   /** Adds a region or changes its address. An existing link is kept. */
@@ -236,7 +223,6 @@ export class Links {
 
   async close(): Promise<void> {
     this.#closed = true
-    this.#lapsed?.cancel()
     this.#stalls.close()
     this.format.close()
     this.#hangUp(new SojournError('LINK_CLOSED', 'the replica closes'))
