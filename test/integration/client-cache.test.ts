@@ -204,7 +204,8 @@ describe('the near cache', () => {
   it('[BUDGET-1] so is what a server watches for one client: the longest watched is taken back', async () => {
     const { client, replica, listener, cache } = await cached({}, true, { maxWatched: 3 })
     for (let n = 0; n < 10; n++) await client.get((await replica.create({ n })).id)
-    await until(() => cache().entries === 3, 'the rest to be taken back')
+    // It may keep fewer, if the key of an answer shares its slot with one that is taken back meanwhile.
+    await until(() => cache().entries <= 3, 'the rest to be taken back')
     expect(listener.status()).toMatchObject({ watched: 3, totals: { invalidations: 7 } })
     await client.close()
     await until(() => listener.status().watched === 0, 'the server to see that nobody keeps anything')

@@ -6,6 +6,8 @@ import fc from 'fast-check'
  * as does SOJOURN_SEED=random. A number repeats that seed. Failures print it.
  */
 const { SOJOURN_SEED = '20261127' } = process.env
+if (!/^(-?\d+|random)$/.test(SOJOURN_SEED))
+  throw new Error(`SOJOURN_SEED is ${JSON.stringify(SOJOURN_SEED)}; give a whole number, or random`)
 if (SOJOURN_SEED !== 'random') fc.configureGlobal({ seed: Number(SOJOURN_SEED) })
 
 /** `npm test` makes a fifth of the random runs, and `npm run test:all` a multiple. */

@@ -43,12 +43,16 @@ const runParts = (names: readonly string[], seed: string, reports: string): stri
     return spawnSync(command, { shell: true, stdio: 'inherit', env }).status === 0
   }
   return names.filter((name) => {
-    const { needs = [], commands } = PARTS[name]!
+    const { needs = [], runsIf, commands } = PARTS[name]!
     const started = performance.now()
     const checks = needs.map((service) => `test/services/${service}.sh check`)
     const hasFailed = [...checks, ...commands].map(passes).includes(false)
+    const isSkipped = runsIf !== undefined && spawnSync(runsIf, { shell: true }).status !== 0
     const seconds = Math.round((performance.now() - started) / 1_000)
-    appendFileSync(join(reports, 'steps.tsv'), `${name}\t${hasFailed ? 'FAILED' : 'passed'}\t${seconds}\n`)
+    appendFileSync(
+      join(reports, 'steps.tsv'),
+      `${name}\t${hasFailed ? 'FAILED' : isSkipped ? 'SKIPPED' : 'passed'}\t${seconds}\n`,
+    )
     return hasFailed
   })
 }

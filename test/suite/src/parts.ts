@@ -4,6 +4,8 @@ export interface Part {
   readonly about: string
   /** Scripts of test/services that must be able to install their programs. */
   readonly needs?: readonly string[]
+  /** A command that fails if the tests skip themselves on this machine. */
+  readonly runsIf?: string
   /** Lines for a shell at the top of the repository. `$SOJOURN_SEED` is the seed of the run. */
   readonly commands: readonly string[]
 }
@@ -78,6 +80,7 @@ export const PARTS: { readonly [name: string]: Part } = {
   },
   containers: {
     about: 'the images and compose files; skipped without a Docker engine',
+    runsIf: 'docker ps',
     commands: ['SOJOURN_CLUSTER=1 vitest run test/cluster'],
   },
 }
