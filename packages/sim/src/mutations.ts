@@ -223,7 +223,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'a write that failed stays in memory',
     'store/dist/record-reader.js',
     'failed({ key }) {\n        this.#pending.delete(key);',
-    'failed({ key }) { return;',
+    'failed({ key, entry }) { this.#pending.delete(key); if (entry) return this.#cache.set(key, entry);',
     400,
   ),
   mutation(

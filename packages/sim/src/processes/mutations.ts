@@ -79,9 +79,9 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'answer-regions-as-a-former-owner',
     'a majority read counts the answer of a process whose lease has expired',
-    'replica/dist/peering/link.js',
-    'host.isOwner() ? reply : undefined',
-    'reply',
+    'replica/dist/runtime.js',
+    'isOwner: settings.isOwner',
+    'isOwner: () => true',
     20,
   ),
   mutation(
