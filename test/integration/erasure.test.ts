@@ -84,6 +84,8 @@ describe('[ERASE-1] deleted data leaves the files of a running region within a d
       ADDRESSES.map(async (address) => (await replica.create({ address })).id),
     )
     await pass(2)
+    // The first compaction moves the addresses between files, where a search could miss them.
+    await until(() => count.over > 0, 'the first compaction')
     expect(await shown()).not.toEqual([])
     await replica.end(ended)
     await replica.update(changed, { address: 'elsewhere' })
