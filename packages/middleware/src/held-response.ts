@@ -186,8 +186,8 @@ class Hold {
 /**
  * Runs `save` before the response begins. The application's calls that send something wait.
  * @param save returns `Set-Cookie` headers
- * @param failed called if it fails, unless the response reports a server error itself. Usually, nothing has been sent by then, so that the application can still answer.
- * Errors have the HTTP status as `status`
+ * @param failed called if it fails, unless the response reports a server error itself. Usually, nothing has been sent
+ * by then, so that the application can still answer. Errors have the HTTP status as `status`
  * @param cookies returns the `Set-Cookie` headers that the answer to a failure needs
  * @returns a function that saves earlier, so that a framework can handle a failure before it answers
  */
