@@ -23,7 +23,7 @@ const absences: Checker = function* (history) {
       if (sessions.has(session.name)) continue
       const deeds = deedsOf(history, session)
       if (deeds.endsBegun(Number.POSITIVE_INFINITY).length > 0) continue
-      // Processes read by the user's id. A rotation without an answer may have replaced it, and a lost one takes it along.
+      // Processes read by the user's id. It fails after a rotation that was not answered, or that [KEEP-1] allows to be lost.
       const isUnsure = (op: Operation) => op.outcome === 'crashed' || (isKept(op) && !mustRemain(history, op))
       if (history.openings && deeds.all.some((op) => op.kind === 'rotate' && isUnsure(op))) continue
       // A renewal by a clock that was hours behind may have expired at once.
