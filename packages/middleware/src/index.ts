@@ -47,4 +47,5 @@ export {
   writeTracked,
 } from './tracking.js'
 export { isAborted, Turn } from './turn.js'
+export { isUpgrade } from './upgrade.js'
 export type { Visit } from './visit.js'
