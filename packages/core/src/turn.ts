@@ -5,8 +5,17 @@ import type { TurnOptions } from './options.generated.js'
 /** The answer for a ticket that has the turn, and to `leave`. */
 export const GRANTED = 0
 
-/** A ticket that has not been heard of for so long loses its turn, or its place in the queue. */
+/**
+ * The answer to `keep` if the owner has not granted the turn itself, but took the holder's word after a takeover. Only
+ * callers that give it as their `place` get it: older ones expect {@link GRANTED}.
+ */
+export const CLAIMED = 2
+
+/** A ticket that has not been heard of for so long loses its place in the queue, or its turn if another one waits. */
 export const TURN_LEASE_MS = 3_000
+
+/** A handler that never answers does not block its session for longer, and no silent holder is remembered for longer. */
+export const TURN_MAX_MS = 60_000
 
 /** A shard that has just opened grants no turn for so long, so that holders can claim theirs again. */
 export const TURN_CLAIM_MS = 1_000
