@@ -1,15 +1,29 @@
 /** Describes a session to operators, also after it has ended or expired. */
-import { dataToJson, decodeDetails, type End, expiresAt, keysOf, type SessionKey } from '@sojourn/core/internal'
+import {
+  childOf,
+  dataToJson,
+  decodeDetails,
+  type End,
+  expiresAt,
+  keysOf,
+  type SessionKey,
+} from '@sojourn/core/internal'
 import type { Inspection } from '@sojourn/wire'
 import type { Runtime } from './runtime.js'
 
 const endedBy = ({ reason, stamp }: End) => ({ state: 'ended', cause: reason, endedAt: stamp.time }) as const
 
-const fieldOf = (value: unknown, key: string): unknown =>
-  typeof value === 'object' && value !== null && Object.hasOwn(value, key) ? Reflect.get(value, key) : undefined
+/** The values at the keys of a pointer, each with its own pointer, because `*` stands for any key. */
+const fieldsAt = (value: unknown, [key, ...rest]: readonly string[], at = ''): [string, unknown][] => {
+  if (key === undefined) return [[at, value]]
+  const fields = typeof value === 'object' && value !== null ? Object.entries(value) : []
+  return fields.flatMap(([name, field]) =>
+    key === name || key === '*' ? fieldsAt(field, rest, childOf(at, name)) : [],
+  )
+}
 
 const valuesAt = (data: object, pointers: readonly string[]) =>
-  Object.fromEntries(pointers.map((pointer) => [pointer, keysOf(pointer).reduce(fieldOf, data)]))
+  Object.fromEntries(pointers.flatMap((pointer) => fieldsAt(data, keysOf(pointer))))
 
 /** Does not renew the session. @param pointers the fields to include if it is live */
 export const inspectSession = async (

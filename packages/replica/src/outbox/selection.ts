@@ -3,33 +3,35 @@ import { type Data, type EventKind, type EventSink, isPlainObject, keysOf, type 
 
 export type Filter = Pick<EventSink, 'types' | 'data'>
 
-/** `true` selects a whole value, a map some of its fields. */
-export type Selection = true | Map<string, Selection>
+/** `true` selects a whole value. Otherwise, the keys of each pointer into it, where `*` stands for any key. */
+export type Selection = true | readonly (readonly string[])[]
 
 export const wants = ({ types }: Filter, kind: EventKind): boolean => types === undefined || types.includes(kind)
 
 /** The data that at least one of the filters allows; undefined for none. */
 export const selectionOf = (...filters: readonly Filter[]): Selection | undefined => {
-  let selection: Selection | undefined
-  for (const { data } of filters) {
-    if (data === 'all') return true
-    if (Array.isArray(data)) for (const pointer of data) selection = including(selection, keysOf(pointer))
-  }
-  return selection
+  if (filters.some(({ data }) => data === 'all')) return true
+  const paths = filters.flatMap(({ data }) => (Array.isArray(data) ? data.map(keysOf) : []))
+  return paths.length === 0 ? undefined : paths
 }
 
-const including = (selection: Selection = new Map(), [key, ...rest]: readonly string[] = []): Selection =>
-  selection === true || key === undefined ? true : selection.set(key, including(selection.get(key), rest))
+/**
+ * With `*`, an array stays an array, and has null for an item without fields. Otherwise, items are selected like
+ * fields, so `/roles/0` gives `{ roles: { 0: … } }`.
+ */
+export const select = (data: Data, selection: Selection): Data =>
+  selection === true ? data : (partOf(data, selection) as Data)
 
-/** Items of an array are selected like fields, so `/roles/0` gives `{ roles: { 0: … } }`. */
-export const select = (data: Data, selection: Selection): Data => {
-  if (selection === true) return data
-  const fields: [string, Value][] = []
-  for (const [key, inner] of selection) {
-    if (!Object.hasOwn(data, key)) continue
-    const value = data[key]!
-    if (inner === true) fields.push([key, value])
-    else if (isPlainObject(value) || Array.isArray(value)) fields.push([key, select(value as Data, inner)])
+const partOf = (value: Value, paths: Exclude<Selection, true>): Value | undefined => {
+  if (paths.some(({ length }) => length === 0)) return value
+  if (!isPlainObject(value) && !Array.isArray(value)) return undefined
+  const partAt = (key: string) => {
+    const inner = paths.flatMap(([first, ...rest]) => (first === key || first === '*' ? [rest] : []))
+    return Object.hasOwn(value, key) ? partOf((value as Data)[key]!, inner) : undefined
   }
-  return Object.fromEntries(fields)
+  const keys = paths.map(([first]) => first!)
+  const isAny = keys.includes('*')
+  if (isAny && Array.isArray(value)) return value.map((_, at) => partAt(String(at)) ?? null)
+  const fields = (isAny ? Object.keys(value) : [...new Set(keys)]).map((key) => [key, partAt(key)] as const)
+  return Object.fromEntries(fields.filter(([, part]) => part !== undefined)) as Data
 }
