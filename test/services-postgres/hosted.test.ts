@@ -23,8 +23,9 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     server = await PostgresServer.start('-c fsync=off -c neon.timeline_id=0123 -c ssl_max_protocol_version=TLSv1.2')
     const hba = join(server.directory, 'primary/pg_hba.conf')
     const rules = ['hostssl all plain all reject', 'hostnossl all secure all reject', 'host all clear all password']
-    await writeFile(hba, [...rules, 'host all all all scram-sha-256', 'local all all scram-sha-256'].join('\n'))
-    const roles = ['plain', 'secure', 'clear', 'rotated', 'served', 'archived']
+    const others = ['host all trusted all trust', 'host all all all scram-sha-256', 'local all all scram-sha-256']
+    await writeFile(hba, [...rules, ...others].join('\n'))
+    const roles = ['plain', 'secure', 'clear', 'trusted', 'rotated', 'served', 'archived']
     await server.execute(
       ...roles.map((role) => `create role ${role} login superuser password '${server.password}'`),
       'select pg_reload_conf()',
@@ -50,13 +51,20 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     ['sslmode=require&channel_binding=require', '', 'secure', true],
     ['sslmode=require&channel_binding=require', '', 'clear', false],
     ['sslmode=disable&channel_binding=require', '', 'plain', false],
+    ['requiressl=1', '', 'plain', false],
+    ['require_auth=scram-sha-256', '', 'secure', true],
+    ['require_auth=scram-sha-256', '', 'clear', false],
+    ['require_auth=scram-sha-256', '', 'trusted', false],
+    ['require_auth=!none', '', 'clear', true],
+    ['require_auth=none', '', 'trusted', true],
+    ['require_auth=none', '', 'postgres', false],
   ])('[STORE-21] with ?%s and PGSSLMODE=%s admits the role %s: %s', async (query, variable, username, isAdmitted) => {
     vi.stubEnv('PGSSLMODE', variable)
     onTestFinished(() => void vi.unstubAllEnvs())
-    const search = query.replace('ROOT', encodeURIComponent(`${server.directory}/server.crt`))
+    const search = query.replace('ROOT', encodeURIComponent(`${server.directory}/root.crt`))
     const using = use(server.at({ username, search }))
     if (isAdmitted) await using
-    else await expect(using).rejects.toThrow(/pg_hba|certificate|not bound/)
+    else await expect(using).rejects.toThrow(/pg_hba|certificate|not bound|login method/)
   })
 
   it('[STORE-21] is refused if its TLS is older than ssl_min_protocol_version', async () => {
@@ -69,15 +77,15 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     const { directory } = server
     await writeFile(join(directory, 'index'), '')
     await writeFile(join(directory, 'ca.cnf'), '[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\n')
-    const authority = 'ca -config ca.cnf -cert server.crt -keyfile primary/server.key -crldays 1 -gencrl -out revoked'
+    const authority = 'ca -config ca.cnf -cert root.crt -keyfile root.key -crldays 1 -gencrl -out revoked'
     const sign = (...more: string[]) =>
       execFileSync('openssl', [...authority.split(' '), ...more], { cwd: directory, stdio: 'pipe' })
     vi.stubEnv('PGSSLCRL', join(directory, 'revoked'))
     onTestFinished(() => void vi.unstubAllEnvs())
-    const location = server.at({ search: `sslrootcert=${encodeURIComponent(join(directory, 'server.crt'))}` })
+    const location = server.at({ search: `sslrootcert=${encodeURIComponent(join(directory, 'root.crt'))}` })
     sign()
     await use(location)
-    sign('-revoke', 'server.crt')
+    sign('-revoke', 'primary/server.crt')
     sign()
     await expect(use(location)).rejects.toThrow(/revoked/)
   })
@@ -168,6 +176,17 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     expect(await server.query('select string_agg(commit, $$ $$) from pooled.sojourn_journal')).toBe('on on on')
     expect(await server.query(state, pooler.url)).toBe('')
     await Promise.all([a.close(), b.close()])
+  })
+
+  it.each([
+    ['local', 'on'],
+    ['remote_apply', 'remote_apply'],
+  ])('[STORE-25] with synchronous_commit=%s gets writes that wait for the standby', async (setting, used) => {
+    const region = await connect(server.at({ search: `prefix=${setting}_&options=-csynchronous_commit%3D${setting}` }))
+    await server.execute(`alter table ${setting}_journal add commit text default current_setting('synchronous_commit')`)
+    await (await region.open(0))!.journal.append(0, Buffer.from('entry'))
+    await region.close()
+    expect(await server.query(`select commit from ${setting}_journal`)).toBe(used)
   })
 
   it.each(['pg_cancel_backend', 'pg_terminate_backend'])(

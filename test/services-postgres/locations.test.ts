@@ -1,6 +1,11 @@
 /** Ways to reach a PostgreSQL server, and settings of a server that would lose sessions. */
+import { once } from 'node:events'
+import { createConnection } from 'node:net'
+import { connect as connectSecurely } from 'node:tls'
 import { isSojournError } from '@sojourn/core/internal'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { parseLocation } from '../../packages/engines/src/postgres/location.js'
+import { transportsOf } from '../../packages/engines/src/postgres/tls.js'
 import { hasPostgres, PostgresServer } from '../support/postgres.js'
 import { connect, use } from '../support/postgres-region.js'
 import { until } from '../support/until.js'
@@ -15,7 +20,7 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
   afterAll(() => server?.[Symbol.asyncDispose]())
 
   it('is reached over TLS, and over a Unix socket', async () => {
-    const certificate = encodeURIComponent(`${server.directory}/server.crt`)
+    const certificate = encodeURIComponent(`${server.directory}/root.crt`)
     const host = `localhost:${server.port}`
     expect(await use(server.url)).toBe(1)
     expect(await use(server.at({ host, search: `?sslmode=verify-full&sslrootcert=${certificate}` }))).toBe(2)
@@ -26,6 +31,17 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     const other = server.at({ search: `?sslmode=verify-full&sslrootcert=${certificate}` })
     await expect(connect(other)).rejects.toThrow(/certificate/)
     expect(await use(other.replace('verify-full', 'verify-ca'))).toBe(5)
+  })
+
+  it('[STORE-21] needs a certificate for its IP address, also with a driver that does not pass the address on', async () => {
+    const search = `?sslmode=verify-full&sslrootcert=${encodeURIComponent(`${server.directory}/root.crt`)}`
+    const [options] = transportsOf(parseLocation(server.at({ search })), '127.0.0.1')
+    const socket = createConnection(Number(server.port), '127.0.0.1')
+    onTestFinished(() => void socket.destroy())
+    // The request for TLS.
+    socket.write(Buffer.from('0000000804d2162f', 'hex'))
+    await once(socket, 'data')
+    await expect(once(connectSecurely({ socket, ...options }), 'secureConnect')).rejects.toThrow('IP: 127.0.0.1')
   })
 
   it('has regions in schemas of their own, which it creates if it may', async () => {

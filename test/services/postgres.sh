@@ -30,10 +30,15 @@ create() {
   if [[ ${#as[@]} != 0 ]]; then chown -R postgres "$dir"; fi
   as_server initdb --pgdata="$dir/primary" --username=postgres --pwfile="$dir/password" --auth=scram-sha-256 \
     --encoding=UTF8 --no-sync || fail "initdb failed. See $dir/commands.log"
-  # For TLS, which clients may use or not.
-  as_server openssl req -new -x509 -days 30 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost \
-    -keyout "$dir/primary/server.key" -out "$dir/primary/server.crt" || fail "openssl failed. See $dir/commands.log"
-  cp "$dir/primary/server.crt" "$dir/server.crt"
+  # For TLS, which clients may use or not. Recent versions of OpenSSL never take a self-signed certificate for revoked.
+  certify "$dir/root" -subj /CN=authority
+  certify "$dir/primary/server" -subj /CN=localhost -addext subjectAltName=DNS:localhost -CA "$dir/root.crt" -CAkey "$dir/root.key"
+}
+
+# certify <path without extension> <argument of openssl req>…
+certify() {
+  as_server openssl req -new -x509 -days 30 -nodes -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 \
+    -keyout "$1.key" -out "$1.crt" "${@:2}" || fail "openssl failed. See $dir/commands.log"
 }
 
 # launch <node>: on the port that it had, or on a free one.

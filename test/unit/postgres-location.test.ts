@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 // Internal module: what the engine reads from a URL.
 import { nameOf, parseLocation } from '../../packages/engines/src/postgres/location.js'
 
@@ -30,6 +30,41 @@ describe('[STORE-1] the location of a PostgreSQL database', () => {
       ...{ user: 'app', password: 'pw', database: 'shop', options: 'endpoint=a', connectTimeoutMs: 7_000 },
       ...{ isPooled: true, connections: 1, sslmode: 'verify-full', sslrootcert: undefined },
     })
+  })
+
+  const withVariable = (setting: string, url = 'postgres://db') => {
+    vi.stubEnv(...(setting.split('=') as [string, string]))
+    onTestFinished(() => void vi.unstubAllEnvs())
+    return parseLocation(url)
+  }
+
+  it.each([
+    ['PGREQUIRESSL=1', '', { sslmode: 'require' }],
+    ['PGREQUIRESSL=0', '', { sslmode: 'prefer' }],
+    ['PGREQUIRESSL=1', 'sslmode=disable', { sslmode: 'disable' }],
+    ['PGREQUIREAUTH=md5,none', '', { authMethods: ['md5', 'none'] }],
+    ['PGREQUIREAUTH=!password,!md5,!none', '', { authMethods: ['scram-sha-256', 'gss', 'sspi', 'oauth'] }],
+    ['PGREQUIREAUTH=md5', 'require_auth=', { authMethods: undefined }],
+    ['PGGSSENCMODE=require', 'gssencmode=disable', { sslmode: 'prefer' }],
+    ['PGREQUIREPEER=postgres', '', { hosts: [{ host: 'db' }] }],
+    ['PGSSLMAXPROTOCOLVERSION=TLSv1.2', '', { maxVersion: 'TLSv1.2' }],
+    ['PGAPPNAME=shop', '', { applicationName: 'shop' }],
+    ['PGCONNECT_TIMEOUT=3', '', { connectTimeoutMs: 3_000 }],
+    ['PGCONNECT_TIMEOUT=-1', '', { connectTimeoutMs: undefined }],
+  ])('[STORE-21] obeys %s, with ?%s', (setting, query, expected) => {
+    expect(withVariable(setting, `postgres://db?${query}`)).toMatchObject(expected)
+  })
+
+  it.each([
+    'PGGSSENCMODE=require',
+    'PGSSLCERTMODE=require',
+    'PGREQUIREPEER=postgres',
+    'PGREQUIREAUTH=scram',
+    'PGREQUIREAUTH=md5,!none',
+    'PGREQUIREAUTH=!md5,none',
+    'PGCONNECT_TIMEOUT=3s',
+  ])('[STORE-21] refuses %s by its name', (setting) => {
+    expect(() => withVariable(setting, 'postgres:///shop?host=/run/postgresql')).toThrow(setting.split('=')[0])
   })
 
   it('may have several hosts, also as parameters', () => {

@@ -35,6 +35,7 @@ export const connectClient = async (
     // Without a listener, a lost connection would end the process.
     client.on('error', () => {})
     if (location.channelBinding === 'require') requireBinding(client)
+    if (location.authMethods) requireMethods(client, location.authMethods)
     try {
       await client.connect()
       return client
@@ -60,6 +61,35 @@ const configOf = (
   pipeline: true,
 })
 
+/** Closes the connection before the driver can send a password. */
+const refuseLogin = ({ connection }: PostgresClient, why: string): void => {
+  connection.stream.destroy()
+  connection.emit('error', new Error(why))
+}
+
+/** The methods of `require_auth`, by a message of the server. */
+const METHODS = {
+  authenticationCleartextPassword: 'password',
+  authenticationMD5Password: 'md5',
+  // Only this message proves that the server knows the password.
+  authenticationSASLFinal: 'scram-sha-256',
+}
+
+const requireMethods = (client: PostgresClient, allowed: readonly string[]): void => {
+  let used = 'none'
+  const check = (method: string) => {
+    if (!allowed.includes(method))
+      refuseLogin(client, `the server's login method is ${method}, which require_auth or PGREQUIREAUTH does not allow`)
+  }
+  for (const [message, method] of Object.entries(METHODS))
+    client.connection.prependListener(message, () => {
+      used = method
+      check(used)
+    })
+  client.connection.prependListener('authenticationSASL', () => check('scram-sha-256'))
+  client.connection.prependOnceListener('readyForQuery', () => check(used))
+}
+
 const UNBOUND =
   'channel_binding=require needs TLS, a server that asks for a SCRAM password, and pg 8.14 or later. This login was not bound'
 
@@ -70,10 +100,7 @@ const UNBOUND =
 const requireBinding = (client: PostgresClient): void => {
   const { connection } = client
   let isBound = false
-  const refuse = () => {
-    connection.stream.destroy()
-    connection.emit('error', new Error(UNBOUND))
-  }
+  const refuse = () => refuseLogin(client, UNBOUND)
   connection.prependListener('authenticationCleartextPassword', refuse)
   connection.prependListener('authenticationMD5Password', refuse)
   connection.prependListener('authenticationSASLContinue', () => {

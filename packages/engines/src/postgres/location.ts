@@ -11,6 +11,8 @@ export interface PostgresLocation extends TlsSettings {
   readonly password: string | undefined
   readonly database: string | undefined
   readonly options: string | undefined
+  /** The ways to log in that the server may choose. Undefined for all. */
+  readonly authMethods: readonly string[] | undefined
   /** The schema of the tables. Undefined for the first one of the search path. */
   readonly schema: string | undefined
   /** The beginning of all table names. */
@@ -23,6 +25,7 @@ export interface PostgresLocation extends TlsSettings {
   readonly connectTimeoutMs: number | undefined
 }
 
+const AUTH_METHODS = ['password', 'md5', 'scram-sha-256', 'gss', 'sspi', 'oauth', 'none']
 const STANDARD_PORT = 5432
 /** PostgreSQL cuts longer names. Bytes. */
 const MAX_NAME_BYTES = 63
@@ -38,21 +41,36 @@ export const parseLocation = (location: string): PostgresLocation => {
   if (schema !== undefined && (schema === '' || Buffer.byteLength(schema) > MAX_NAME_BYTES))
     throw refuse(`schema must have 1 to ${MAX_NAME_BYTES} bytes`)
   const seconds = parameters.text('connect_timeout') ?? '0'
-  if (!/^\d{1,6}$/.test(seconds)) throw refuse('connect_timeout must be a number of seconds')
+  if (!/^\s*-?\d{1,6}\s*$/.test(seconds)) throw parameters.refusal('connect_timeout', 'must be a number of seconds')
+  const hosts = hostsOf(address.authority, parameters)
+  if (parameters.text('requirepeer') && hosts.some(({ host }) => host.startsWith('/')))
+    throw parameters.refusal('requirepeer', 'is not supported: Node.js cannot see the user behind a Unix socket')
   return {
     ...tlsSettingsOf(parameters),
-    hosts: hostsOf(address.authority, parameters),
+    hosts,
     user: parameters.text('user') ?? address.user,
     password: parameters.text('password') ?? address.password,
     database: parameters.text('dbname') ?? address.path,
     options: parameters.text('options'),
+    authMethods: authMethodsOf(parameters),
     schema,
     prefix: address.prefix,
     applicationName: parameters.text('application_name') ?? 'sojourn',
     isPooled: parameters.choice('pgbouncer', ['true', 'false']) === 'true',
     connections: Number(parameters.choice('connections', ['1', '2', '3'])) || undefined,
-    connectTimeoutMs: Number(seconds) * 1_000 || undefined,
+    connectTimeoutMs: Math.max(0, Number(seconds)) * 1_000 || undefined,
   }
+}
+
+/** `scram-sha-256,md5` allows these methods, and `!password,!none` all others. */
+const authMethodsOf = (parameters: Parameters): PostgresLocation['authMethods'] => {
+  const text = parameters.text('require_auth')
+  if (!text) return undefined
+  const sign = text.startsWith('!') ? '!' : ''
+  const given = text.split(',')
+  if (!given.every((each) => AUTH_METHODS.some((method) => each === sign + method)))
+    throw parameters.refusal('require_auth', `must list some of ${AUTH_METHODS.join(', ')}; all or none with a "!"`)
+  return sign ? AUTH_METHODS.filter((method) => !given.includes(sign + method)) : given
 }
 
 /** `db1:5432,db2`, `[::1]:5432`, `%2Fvar%2Frun%2Fpostgresql`, or `?host=/var/run/postgresql&port=5433`. */

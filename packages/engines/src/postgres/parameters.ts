@@ -8,13 +8,21 @@ const VARIABLES = {
   sslkey: 'PGSSLKEY',
   sslcrl: 'PGSSLCRL',
   ssl_min_protocol_version: 'PGSSLMINPROTOCOLVERSION',
+  ssl_max_protocol_version: 'PGSSLMAXPROTOCOLVERSION',
+  sslcertmode: 'PGSSLCERTMODE',
+  requiressl: 'PGREQUIRESSL',
+  gssencmode: 'PGGSSENCMODE',
   channel_binding: 'PGCHANNELBINDING',
+  require_auth: 'PGREQUIREAUTH',
+  requirepeer: 'PGREQUIREPEER',
+  application_name: 'PGAPPNAME',
+  connect_timeout: 'PGCONNECT_TIMEOUT',
 }
 
 export const USED = [
   ...(Object.keys(VARIABLES) as (keyof typeof VARIABLES)[]),
-  ...(['ssl', 'sslpassword', 'gssencmode', 'host', 'port', 'user', 'password', 'dbname', 'options'] as const),
-  ...(['application_name', 'connect_timeout', 'pgbouncer', 'schema', 'prefix', 'connections'] as const),
+  ...(['ssl', 'sslpassword', 'host', 'port', 'user', 'password', 'dbname', 'options'] as const),
+  ...(['pgbouncer', 'schema', 'prefix', 'connections'] as const),
 ]
 
 /** They tune an app's pool, or choose what the engine always does: it finds the primary, and keeps connections alive. */
@@ -40,7 +48,12 @@ export class Parameters {
   choice<C extends string>(name: Name, choices: readonly C[]): C | undefined {
     const text = this.text(name) as C | undefined
     if (text === undefined || choices.includes(text)) return text
-    throw refuse(`${this.#variable(name) ?? name} must be one of ${choices.join(', ')}`)
+    throw this.refusal(name, `must be one of ${choices.join(', ')}`)
+  }
+
+  /** An error that names the parameter, or the variable that stands in for it. */
+  refusal(name: Name, why: string): Error {
+    return refuse(`${this.#variable(name) ?? name} ${why}`)
   }
 
   #variable(name: Name): string | undefined {

@@ -171,7 +171,8 @@ const settingsOf = (timeoutMs: number, scope: 'connection' | 'transaction'): str
   const calls = Object.entries({
     ...PLANNING,
     statement_timeout: `'${timeoutMs}'`,
-    synchronous_commit: "replace(current_setting('synchronous_commit'), 'off', 'on')",
+    // The other values already wait for the disk and for a synchronous standby.
+    synchronous_commit: "regexp_replace(current_setting('synchronous_commit'), 'off|local', 'on')",
     client_min_messages: "'warning'",
   }).map(([name, value]) => `set_config('${name}', ${value}, ${scope === 'transaction'})`)
   return `select where concat(${calls.join(', ')}) = ''`
