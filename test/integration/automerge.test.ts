@@ -20,4 +20,13 @@ describe('exportDocument', () => {
     expect(load(bytes)).toEqual(expected)
     expect(await exportDocument(eu, 'unknown')).toBeUndefined()
   })
+
+  it('[API-1] keeps every number, in fields, objects and arrays', async () => {
+    await using regions = await openRegions(['eu'])
+    const sizes = [0.1, 42, 2 ** 31, 2 ** 53 - 2, 2 ** 53 - 1, 2 ** 53, 2 ** 63, 1e19, 1e21, Number.MAX_VALUE]
+    for (const n of sizes.flatMap((size) => [size, -size])) {
+      const { id, data } = await regions.eu.create({ n, list: [n, [n], { n }], map: { n } })
+      expect(load(save((await exportDocument(regions.eu, id))!))).toEqual(data)
+    }
+  })
 })

@@ -1,7 +1,18 @@
 /** Exports a session as an Automerge document. */
-import { change, type Doc, init } from '@automerge/automerge'
+import { change, type Doc, Float64, init } from '@automerge/automerge'
 import { type SessionApi, sessionKey } from '@sojourn/core'
-import { thaw } from '@sojourn/core/internal'
+import { isPlainObject, thaw } from '@sojourn/core/internal'
+
+/**
+ * Automerge stores a whole number as an integer of 64 bits, which it clamps, and reads as a BigInt. It recognizes a
+ * `Float64` only in an assignment, not inside an assigned object.
+ */
+const assignLargeNumbers = (target: object, source: object): void => {
+  for (const [key, value] of Object.entries(source))
+    if (typeof value === 'number' && Math.abs(value) >= Number.MAX_SAFE_INTEGER)
+      Reflect.set(target, key, new Float64(value))
+    else if (Array.isArray(value) || isPlainObject(value)) assignLargeNumbers(Reflect.get(target, key), value)
+}
 
 /**
  * Creates an Automerge document with a session's data, or undefined if the session does not exist. Sojourn keeps no
@@ -20,5 +31,6 @@ export const exportDocument = async (
   if (!session) return undefined
   return change(init<Record<string, unknown>>({ actor: sessionKey(id) }), { time: 0 }, (document) => {
     Object.assign(document, thaw(session.data))
+    assignLargeNumbers(document, session.data)
   })
 }
