@@ -53,11 +53,14 @@ const docstring = (text, indent) => {
   return [`${indent}/**`, ...lines, `${indent} */`]
 }
 
+/** Programs build complete objects of ports, so a port that came later stays optional. */
+const LATER_PORTS = ['movedFrom']
+
 /** @param isComplete true if all members are present, as in settings */
 const membersOf = (options, indent, isComplete = false) =>
   Object.entries(options).flatMap(([name, option]) => {
     const inside = insideOf(option)
-    const mark = isComplete || option.isRequired ? '' : '?'
+    const mark = (isComplete && !LATER_PORTS.includes(name)) || option.isRequired ? '' : '?'
     const orNone = mark === '' ? '' : ' | undefined'
     const doc = docstring(docOf(option), indent)
     const { type = 'unknown' } = option
