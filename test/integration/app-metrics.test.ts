@@ -19,6 +19,33 @@ const measured = async (options: Partial<RegionOptions> = {}, registry: Registry
 
 const linesOf = async (registry: Registry) => (await registry.metrics()).split('\n')
 
+describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a registry of @prometheus-io/client', () => {
+  it('shows what one of prom-client shows, also for OpenMetrics and for several workers', async () => {
+    const client = await import('@prometheus-io/client')
+    const { sessions, registry: former } = await measured()
+    const [plain, open] = [new client.Registry(), new client.Registry(client.Registry.OPENMETRICS_CONTENT_TYPE)]
+    for (const registry of [plain, open]) registerMetrics(sessions, registry)
+    await sessions.create({})
+    const seriesOf = async (registry: { metrics(): Promise<string> }) =>
+      (await registry.metrics()).replace(/ \S+$/gm, '').split('\n').sort()
+    expect(await seriesOf(plain)).toEqual(await seriesOf(former))
+    expect(await open.metrics()).toContain('sojourn_sessions_created_total{origin="local",region="eu"} 1')
+    const both = client.AggregatorRegistry.aggregate([await plain.getMetricsAsJSON(), await plain.getMetricsAsJSON()])
+    expect(await seriesOf(both)).toEqual(await seriesOf(former))
+    expect((await both.metrics()).split('\n')).toEqual(
+      expect.arrayContaining(['sojourn_sessions{state="live",region="eu"} 2', 'sojourn_ready{region="eu"} 1']),
+    )
+  })
+
+  it('keeps the counts of a worker that has shut down, but not its sessions and shards', async () => {
+    const registry = new (await import('@prometheus-io/client')).Registry()
+    registerMetrics((await measured()).sessions, registry)
+    // The worker's last message to the primary.
+    const kept = await registry.getMetricsAsJSON('sum')
+    expect(new Set(kept.map(({ type }) => type))).toEqual(new Set(['counter', 'histogram']))
+  })
+})
+
 describe('[ADM-9] the metrics of an app', () => {
   it('count its calls, sessions and writes, and reads still need no promise', async () => {
     const { sessions, registry } = await measured()

@@ -89,8 +89,8 @@ export class AppProcess {
 }
 
 /**
- * Adds the metrics of a region to a registry of `prom-client`, under the names that a server uses. Call it in every
- * process: each one reports its own calls and shards.
+ * Adds the metrics of a region to a registry of `prom-client` or `@prometheus-io/client`, under the names that a
+ * server uses. Call it in every process: each one reports its own calls and shards.
  * @example
  * import { register } from 'prom-client'
  * registerMetrics(await openRegion({ region: 'eu', location: './data/eu' }), register)
@@ -100,7 +100,7 @@ export const registerMetrics = (sessions: Region, registry: MetricsRegistry): vo
   if (sessions?.probes === undefined)
     refuseOption('sessions', 'give the result of `await openRegion(…)`. For a client, read /metrics of its server')
   if (typeof registry?.registerMetric !== 'function')
-    refuseOption('registry', 'give a Registry of prom-client, such as its `register`')
+    refuseOption('registry', 'give a Registry of prom-client or @prometheus-io/client, such as its `register`')
   const { instruments } = AppProcess.of(sessions).meter
   sessions.probes.closed.push(showMetrics(registry, sessions.region, instruments.all))
 }

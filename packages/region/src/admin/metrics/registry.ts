@@ -1,8 +1,8 @@
-/** Shows metrics in a registry of `prom-client`, which only asks for their values. */
+/** Shows metrics in a registry of `prom-client` or `@prometheus-io/client`, which only asks for their values. */
 import { refuseOption } from '@sojourn/core/internal'
 import type { Metric } from './instruments.js'
 
-/** The part of a `Registry` of `prom-client` that is used. */
+/** The part of a `Registry` that is used. */
 export interface MetricsRegistry {
   registerMetric(metric: never): void
   getSingleMetric(name: string): unknown
@@ -16,21 +16,25 @@ class Family {
   readonly sources = new Map<string, Metric>()
   readonly help: string
   readonly type: Metric['type']
-  readonly aggregator: Metric['aggregator']
+  /** `@prometheus-io/client` keeps the last values of a worker that has shut down, if this is `sum`. */
+  readonly aggregator: 'sum' | 'omit'
+  /** For the values of running workers. */
+  readonly #joinedBy: Metric['aggregator']
 
   constructor({ name, help, type, aggregator }: Metric) {
     this.name = name
     this.help = help
     this.type = type
-    this.aggregator = aggregator
+    this.aggregator = type === 'gauge' ? 'omit' : 'sum'
+    this.#joinedBy = aggregator
   }
 
   async get() {
     const labelled = [...this.sources].map(async ([region, metric]) =>
       (await metric.samples()).map((sample) => ({ ...sample, labels: { ...sample.labels, region } })),
     )
-    const { name, help, type, aggregator } = this
-    return { name, help, type, aggregator, values: (await Promise.all(labelled)).flat() }
+    const { name, help, type } = this
+    return { name, help, type, aggregator: this.#joinedBy, values: (await Promise.all(labelled)).flat() }
   }
 
   /** The values belong to the region. */
