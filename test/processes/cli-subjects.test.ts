@@ -56,6 +56,26 @@ it('[CON-7] the commands show what the console shows, and wait for a pending reg
   expect(await json(eu, ['inspect', '0'.repeat(32)], 1)).toEqual({ state: 'unknown' })
 })
 
+it("[CLI-1] no control character of a session's data is printed, and its JSON keeps the value", async () => {
+  await using servers = await openServers(['eu'], { options: { flags: { 'console.showData': '/cart' } } })
+  const eu = servers.get('eu')
+  const [words, controls] = ['Zoë 👩\u200d🔧 می\u200cروم', '\u001b[2J\u007f\u009b31m\u202e\u2028\u{e0041}']
+  const cart = { [controls]: words + controls }
+  const { id, handle } = await (await clientOf(eu)).create({ cart }, { subject: 'ada', device: words + controls })
+  for (const args of [
+    ['get', id],
+    ['get', id, '--json'],
+    ['inspect', handle],
+    ['sessions', '--subject', 'ada', '--json'],
+  ]) {
+    const { stdout } = await run(eu, args)
+    expect(stdout).toContain(words)
+    expect(stdout.replaceAll(words, '')).toMatch(/^[ -~\n]+$/)
+    if (args[0] === 'get')
+      expect(JSON.parse(stdout.slice(stdout.indexOf('{')))).toMatchObject(args[2] ? { data: { cart } } : { cart })
+  }
+})
+
 describe('[CLI-9] sojourn sessions', () => {
   it('lists what a subject has, and never an id; the subject is an argument or on standard input', async () => {
     await using servers = await openServers(['eu', 'us'])

@@ -13,8 +13,7 @@ import { sinkFromUrl } from '@sojourn/events'
 import { parseJson, readLines } from '@sojourn/net'
 import type { AdminClient } from './admin-client.js'
 import { EXIT } from './exit-codes.js'
-import type { Output } from './output.js'
-import { printable } from './subject-sessions.js'
+import { type Output, printable } from './output.js'
 
 const RECONNECT_MS = 1_000
 const BATCH_EVENTS = 1_000

@@ -28,12 +28,24 @@ const leave = (): void => process.exit()
 let unread = leave
 let isLog = false
 
+/** Characters that control a terminal, reorder a line or are invisible. The two joiners are part of words and emoji. */
+const UNPRINTABLE = /(?![\u200c\u200d])[\p{C}\u2028\u2029]/gu
+
+/** For a label that a user has chosen. */
+export const printable = (text: string): string => text.replace(UNPRINTABLE, '?')
+
+const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+
+/** Escapes the characters that `JSON.stringify` leaves, so JSON keeps its value. Lines and colours use the others. */
+const lineOf = (text: string): string =>
+  `${text.replace(UNPRINTABLE, (found) => (found < ' ' ? found : found.split('').map(escaped).join('')))}\n`
+
 export const processOutput = (env: NodeJS.ProcessEnv): Output => {
   const { stdout, stderr } = process
   return {
-    text: (text) => void stdout.write(`${text}\n`),
-    json: (value) => void stdout.write(`${JSON.stringify(value)}\n`),
-    aside: (text) => void stderr.write(`${text}\n`),
+    text: (text) => void stdout.write(lineOf(text)),
+    json: (value) => void stdout.write(lineOf(JSON.stringify(value))),
+    aside: (text) => void stderr.write(lineOf(text)),
     isLive: isLive(stdout, env),
     paint: paintFor(stdout, env),
     paintAside: paintFor(stderr, env),

@@ -3,8 +3,8 @@ import { deviceName } from '@sojourn/core/internal'
 import type { AdminRequest } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
 import { EXIT } from './exit-codes.js'
-import type { Output } from './output.js'
-import { dateText, printable } from './subject-sessions.js'
+import { type Output, printable } from './output.js'
+import { dateText } from './subject-sessions.js'
 import { table } from './table.js'
 
 export const listRecent = async (

@@ -2,8 +2,8 @@
 import { type AdminRequest, explainEnd, type Inspection } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
 import { EXIT } from './exit-codes.js'
-import type { Output } from './output.js'
-import { authText, dateText, printable } from './subject-sessions.js'
+import { type Output, printable } from './output.js'
+import { authText, dateText } from './subject-sessions.js'
 
 const detailsText = (session: Partial<Omit<Inspection, 'data'>> & { readonly handle?: string | undefined }): string => {
   const { state, cause, endedAt, createdAt, lastUsedAt, expiresAt, handle, subject, device, auth } = session

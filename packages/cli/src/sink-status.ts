@@ -1,7 +1,8 @@
 /** The lines of `sojourn status` about sinks and the archive. */
+
 import type { Paint } from './colour.js'
+import { printable } from './output.js'
 import type { RegionReport } from './regions.js'
-import { printable } from './subject-sessions.js'
 import { type Cell, table, time } from './table.js'
 
 const stateOf = (lastError: string | undefined): Cell =>

@@ -3,13 +3,10 @@ import { deviceName } from '@sojourn/core/internal'
 import type { AdminLine } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
 import { EXIT } from './exit-codes.js'
-import type { Output } from './output.js'
+import { type Output, printable } from './output.js'
 import { table } from './table.js'
 
 type Listed = AdminLine<'sessions'>
-
-/** Removes control characters, because users choose these labels and they are printed to a terminal. */
-export const printable = (text: string): string => text.replace(/\p{C}/gu, '?')
 
 export const dateText = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`
 

@@ -1,5 +1,5 @@
 /** The settings with which an app runs a region, noted for commands that run it while the app does not. */
-import { type SharedStorage, warnOnce } from '@sojourn/core/internal'
+import { type Limits, type SharedStorage, warnOnce } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
@@ -17,6 +17,8 @@ export interface AppNotes {
     readonly subjectKey?: string | undefined
     /** The data that any of the sinks gets. Undefined if no events are recorded. */
     readonly eventData?: 'all' | readonly string[] | undefined
+    /** Those that decide which sessions fit. Earlier versions do not note them. */
+    readonly limits?: Partial<Limits>
   }
 }
 
@@ -28,12 +30,15 @@ const KEY_CHANGED =
  * Warns of another key for subjects. It is not refused, because apps in development make one at each start.
  * @throws STORE_FAILED
  */
-export const writeAppNotes = async (notes: Notes, { shared, replica, eventData }: RegionSettings): Promise<void> => {
+export const writeAppNotes = async (notes: Notes, settings: RegionSettings): Promise<void> => {
+  const { shared, replica, eventData } = settings
+  const { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth } = settings.limits
   const noted = await readAppNotes(notes)
   const previous = noted.app?.subjectKey
   const { subjectKey = previous } = marksOf(shared, false)
   if (previous !== undefined && subjectKey !== previous) warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', KEY_CHANGED)
-  const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData }
+  const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
+  const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData, limits }
   for (const [name, note] of Object.entries({ session: changedIn(shared.session), app })) {
     const text = JSON.stringify(note)
     if (text !== JSON.stringify(noted[name as keyof AppNotes])) await notes?.write(name, text)

@@ -56,18 +56,17 @@ const notesAt = async (root: Location, region: string | undefined): Promise<AppN
 }
 
 /**
- * @internal The app's options of `session`. Undefined if no app of this version has run the region.
- * @example (await notedSession('./data/eu'))?.maxLifetime
+ * @internal The options of the app that has last run the region. Empty if there was none of this version.
+ * @example (await notedOptions('./data/eu')).session?.maxLifetime
  * @throws STORE_FAILED
  */
-export const notedSession = async (location: Location): Promise<RegionOptions['session']> =>
-  (await notesAt(location, await regionAt(location))).session
+export const notedOptions = async (location: Location): Promise<AppNotes> => notesAt(location, await regionAt(location))
 
 /** The options with which the shards behave as the app's, as far as a command can know. */
 const optionsLike = ({ session, app }: AppNotes, secret: string | undefined): Partial<RegionOptions> => ({
   session,
   erasureInterval: NEVER_MS,
-  limits: { maxHeldJournalBytes: ALL_BYTES },
+  limits: { ...app?.limits, maxHeldJournalBytes: ALL_BYTES },
   ...(app?.eventData && { events: { sinks: [], data: app.eventData, retainBytes: ALL_BYTES } }),
   // Peers count in quorums and receipts, but no link is made, so any secret will do.
   ...(app?.peers.length && {

@@ -1,4 +1,5 @@
 /** `sojourn archive find` and `forget`, which connect to the archive and need no running server. */
+
 import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { type Archive, type ArchiveEntry, openArchive } from '@sojourn/events'
 import { loadArchiveUrl } from '@sojourn/server/parts'
@@ -6,8 +7,8 @@ import { timeIn } from '@sojourn/wire'
 import { type Call, command, type Flag, type Group } from '../command.js'
 import { EXIT } from '../exit-codes.js'
 import { count, handle, JSON_FLAG, refused, secretText, text } from '../flags.js'
+import { printable } from '../output.js'
 import { CONFIG_FLAG, configInput } from '../settings-flags.js'
-import { printable } from '../subject-sessions.js'
 import { table } from '../table.js'
 import { readSubject } from './session-commands.js'
 

@@ -1,5 +1,5 @@
 /** Commands that import the sessions of other stores. */
-import { pointerFault, SojournError, systemClock } from '@sojourn/core/internal'
+import { keysOf, pointerFault, SojournError, systemClock } from '@sojourn/core/internal'
 import { type Call, command } from '../command.js'
 import { duration, JSON_FLAG, QUIET_FLAG, refused, text, toggle } from '../flags.js'
 import { importSessions } from '../import/import-sessions.js'
@@ -8,7 +8,7 @@ import { openMongo } from '../import/mongodb.js'
 import { openPostgres } from '../import/postgres.js'
 import { openRedis } from '../import/redis.js'
 import type { Source } from '../import/source.js'
-import { openTarget, TARGET_FLAGS } from '../import/target.js'
+import { limitsAt, openTarget, TARGET_FLAGS } from '../import/target.js'
 import { givenOrRead } from '../standard-input.js'
 
 const SUBJECT = text(
@@ -22,7 +22,8 @@ const FLAGS = {
     ...SUBJECT,
     read: (given: string | true | readonly string[] | undefined, name: string) => {
       const pointer = SUBJECT.read(given, name)
-      if (pointer !== undefined && pointerFault(pointer)) throw refused(name, pointer, 'a JSON pointer such as /user')
+      if (pointer !== undefined && (pointerFault(pointer) || keysOf(pointer).includes('*')))
+        throw refused(name, pointer, 'a JSON pointer to one field, such as /user')
       return pointer
     },
   },
@@ -62,8 +63,10 @@ const run = async ({ flags, env, out }: Call<typeof FLAGS>, opened: Promise<Sour
     const target = flags.dryRun ? undefined : await openTarget({ flags, env })
     try {
       const { subject, idleTimeout, json, quiet } = flags
-      const isLifetimeGuessed = target?.isLifetimeGuessed
-      const options = { subject, idleTimeout, isLifetimeGuessed, isJson: json, isQuiet: quiet, clock: systemClock }
+      const known = target
+        ? { isLifetimeGuessed: target.isLifetimeGuessed }
+        : { limits: await limitsAt(flags.location) }
+      const options = { subject, idleTimeout, ...known, isJson: json, isQuiet: quiet, clock: systemClock }
       return await importSessions(source, target?.sessions, options, out)
     } finally {
       await target?.close()

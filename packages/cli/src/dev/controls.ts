@@ -1,7 +1,8 @@
 /** The commands that a user types into `sojourn dev`, such as `cut us`. */
+
 import { spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { printable } from '../subject-sessions.js'
+import { printable } from '../output.js'
 import type { Regions } from './regions.js'
 
 /** Resolves with the outcome, which follows the region's name. */

@@ -4,13 +4,14 @@ import {
   createDocument,
   DEFAULT_LIMITS,
   isSojournError,
+  type Limits,
   messageOf,
   type SessionApi,
   SojournError,
   sessionKey,
 } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
-import type { Output } from '../output.js'
+import { type Output, printable } from '../output.js'
 import { type MovedSession, movedSession } from './moved-session.js'
 import type { Foreign, Source } from './source.js'
 
@@ -21,6 +22,8 @@ export interface ImportOptions {
   readonly idleTimeout?: number | undefined
   /** Refuses sessions that outlive `session.maxLifetime`, instead of shortening them for good. */
   readonly isLifetimeGuessed?: boolean | undefined
+  /** Those of the app, for a dry run. */
+  readonly limits?: Partial<Limits> | undefined
   readonly isJson: boolean
   readonly isQuiet: boolean
   readonly clock: Clock
@@ -45,7 +48,7 @@ type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'fa
 export const importSessions = async (
   { total, sessions: foreign }: Source,
   sessions: SessionApi | undefined,
-  { subject, idleTimeout, isLifetimeGuessed, isJson, isQuiet, clock }: ImportOptions,
+  { subject, idleTimeout, isLifetimeGuessed, limits, isJson, isQuiet, clock }: ImportOptions,
   out: Output,
 ): Promise<number> => {
   const counts = { imported: 0, shortened: 0, existing: 0, ended: 0, expired: 0, failed: 0 }
@@ -54,7 +57,7 @@ export const importSessions = async (
     try {
       const moved = movedSession(each, subject, clock.now())
       if (moved.leftMs !== undefined && moved.leftMs <= 0) return 'expired'
-      if (sessions === undefined) return check(moved)
+      if (sessions === undefined) return check(moved, limits)
       const lifeMs = moved.leftMs ?? idleTimeout
       if (isLifetimeGuessed) await checkLifetime(sessions, moved.id, lifeMs)
       return await create(sessions, moved, lifeMs && Math.ceil(lifeMs))
@@ -147,9 +150,9 @@ const create = async (
   }
 }
 
-/** Checks a session as a region with the default limits would. @throws INVALID_DATA, SESSION_TOO_LARGE */
-const check = ({ data }: MovedSession): Outcome => {
-  const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = DEFAULT_LIMITS
+/** Checks a session as a region with these limits would. @throws INVALID_DATA, SESSION_TOO_LARGE */
+const check = ({ data }: MovedSession, limits: ImportOptions['limits']): Outcome => {
+  const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = { ...DEFAULT_LIMITS, ...limits }
   const { length } = createDocument(data, NOBODY, { maxDepth, maxKeyBytes, maxBytes })
   if (length <= maxBytes) return 'imported'
   throw new SojournError('SESSION_TOO_LARGE', `it has ${length} bytes, and limits.maxSessionBytes is ${maxBytes}`)
@@ -168,7 +171,7 @@ const textOf = (
     ended > 0 && `ended or expired in Sojourn since, and left so: ${ended}`,
     expired > 0 && `expired: ${expired}`,
     failed > 0 && `not possible: ${failed}`,
-    ...problems.map((problem) => `  ${problem}`),
+    ...problems.map((problem) => `  ${printable(problem)}`),
     unseen > 0 && `  … and ${unseen} more`,
   ]
     .filter((line) => line !== false)

@@ -55,7 +55,8 @@ export const movedSession = (foreign: Foreign, subject: string | undefined, now:
 
 const subjectAt = (data: unknown, pointer: string): string | undefined => {
   let value = data
-  for (const key of keysOf(pointer)) value = isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined
+  for (const key of keysOf(pointer))
+    value = value && typeof value === 'object' && Object.hasOwn(value, key) ? Reflect.get(value, key) : undefined
   if (value === undefined || value === null || value === '') return undefined
   const subject = typeof value === 'number' ? String(value) : value
   return SUBJECT_RULE.takes(subject, 'subject', 'import')

@@ -1,5 +1,5 @@
 /** The region that `sojourn import` fills: a running server, or the directory of an app. */
-import { type SessionApi, SojournError } from '@sojourn/core/internal'
+import { type Limits, type SessionApi, SojournError } from '@sojourn/core/internal'
 import { loadPart } from '@sojourn/server/parts'
 import { credentialsOf } from '../admin-client.js'
 import { ADMIN_FLAGS } from '../admin-flags.js'
@@ -34,6 +34,10 @@ export interface Target {
   close(): Promise<void>
 }
 
+/** The limits that the app at `--location` has noted. Opens no region. */
+export const limitsAt = async (location: string | undefined): Promise<Partial<Limits> | undefined> =>
+  location === undefined ? undefined : (await (await import('@sojourn/region')).notedOptions(location)).app?.limits
+
 /** How long a session may wait while the server restarts. */
 const TIMEOUT = '30s'
 
@@ -50,7 +54,7 @@ export const openTarget = async ({ flags, env }: Pick<Call<typeof TARGET_FLAGS>,
     const sessions = await connect({ url, token, tls, timeout: TIMEOUT, whenUnavailable: 'wait' })
     return { sessions, close: () => sessions.close() }
   }
-  const { notedSession, regionAt, visitRegion } = await import('@sojourn/region')
+  const { notedOptions, regionAt, visitRegion } = await import('@sojourn/region')
   const { maxLifetime } = flags
   const options = { ...secretsOf({ flags, env }), session: maxLifetime === undefined ? undefined : { maxLifetime } }
   const restoreUser = actAsOwner(location!)
@@ -62,7 +66,8 @@ export const openTarget = async ({ flags, env }: Pick<Call<typeof TARGET_FLAGS>,
     const sessions = await visitRegion({ ...options, encryption: keys, region, location: location! }).catch(nameFlag)
     return {
       sessions,
-      isLifetimeGuessed: maxLifetime === undefined && sessions.replicas.size > 0 && !(await notedSession(location!)),
+      isLifetimeGuessed:
+        maxLifetime === undefined && sessions.replicas.size > 0 && !(await notedOptions(location!)).session,
       close: () => sessions.close().finally(restoreUser),
     }
   } catch (error) {
