@@ -19,6 +19,7 @@ const ADA_WITH_BOTH = { user: 'ada', cart: { tea: 1, jam: 2 } }
 /** The hashes that these libraries send. */
 const SCRIPTS = {
   phpRelease: 'b70c2384248f88e6b75b9f89241a180f856ad852',
+  laravelRefresh: 'd5f94f1848f0c54fff99d99dbc4d54184a157c02',
   aspNetSet: '3915ee22fda531a1d5661f2523d0443fd35ff0a4',
 }
 /** By version: obtain, refresh, time to live, release; and the replies for success and failure. */
@@ -406,6 +407,19 @@ describe('[KEYS-6] scripts', () => {
       expect([await run(release, 'us'), await run(release, 'me+data'), await take('us')]).toEqual([no, yes, '+OK'])
     },
   )
+
+  it('of Laravel renews a lock for its owner, and for good if the time is 0', async () => {
+    const { a } = await oneServer()
+    const refresh = async (owner: string, seconds: number) => [
+      await a.call('EVALSHA', SCRIPTS.laravelRefresh, 1, 'job', owner, seconds),
+      await a.call('TTL', 'job'),
+    ]
+    expect(await refresh('me', 10)).toEqual([':0', ':-2'])
+    await a.call('SET', 'job', 'me', 'NX', 'EX', 600)
+    expect(await refresh('us', 9_000)).toEqual([':0', expect.stringMatching(/^:[56]\d\d$/)])
+    expect(await refresh('me', 9_000)).toEqual([':1', expect.stringMatching(/^:[89]\d{3}$/)])
+    expect(await refresh('me', 0)).toEqual([':1', ':-1'])
+  })
 
   it("of ASP.NET's RedisCache sets a session with its expiry; others are refused", async () => {
     const { a } = await oneServer()

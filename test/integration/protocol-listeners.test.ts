@@ -105,6 +105,23 @@ describe('[KEYS-7] access', () => {
     ])
   })
 
+  it('a large write may come with the token, or right behind it', async () => {
+    const server = await serveProtocols()
+    const open = async (name: 'redis' | 'memcached') => new RawClient(await portOf(server, name))
+    const value = 'x'.repeat(5_000)
+    const set = (key: string) => ({ opcode: 0x01, key, extras: '00'.repeat(8), value })
+    const [key, sasl] = [`token=${TOKENS.write}@k`, { opcode: 0x21, key: 'PLAIN', value: `\0app\0${TOKENS.write}` }]
+    expect(await (await open('memcached')).say(`set ${key} 0 0 5000`, value)).toBe('STORED')
+    expect(await (await open('memcached')).send(set(key))).toMatchObject([{ status: 0 }])
+    expect(await (await open('memcached')).send(sasl, set('k'))).toMatchObject([{ status: 0 }, { status: 0 }])
+    const redis = await open('redis')
+    redis.socket.end(encoded('AUTH', TOKENS.write) + encoded('SET', 'k', value))
+    expect(await redis.closed).toBe('+OK\r\n+OK\r\n')
+    const stranger = await open('memcached')
+    stranger.socket.write(packed(set('k')).slice(0, -value.length), 'latin1')
+    expect(await stranger.closed).toMatch(/before authentication/)
+  })
+
   it.each(['redis', 'memcached'] as const)('%s checks client certificates, and drops a removed token', async (name) => {
     await using certificates = await CertificateDirectory.open()
     const paths = await certificates.issue('eu')

@@ -58,7 +58,8 @@ const APPS: { readonly [name: string]: readonly [App, Flags?] } = {
   'Flask-Session with redis-py': [['python', 'flask_app.py'], FINAL],
   'Starlette with a pool of redis-py': [['python', 'starlette_app.py']],
   'Rack with redis-rack': [['ruby', 'app.rb'], FINAL],
-  'Rails with Dalli': [['ruby', 'rails_app.rb'], FINAL],
+  'Rails with Dalli': [['ruby', 'rails_app.rb', 'binary'], FINAL],
+  'Rails with Dalli in meta': [['ruby', 'rails_app.rb', 'meta']],
   'scs with go-redis': [['go'], FINAL],
   'Spring Session with Lettuce': [['java'], FINAL],
 }

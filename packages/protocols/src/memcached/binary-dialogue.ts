@@ -1,7 +1,7 @@
 /** Turns the packets of Memcached's binary protocol into requests. */
 import { messageOf, SojournError } from '@sojourn/core/internal'
 import { answered, type Caller, checkCommandSize, type Dialogue, type Request } from '../dialogue.js'
-import { detached, type Input } from '../input.js'
+import type { Input } from '../input.js'
 import { type Bytes, bytesOf } from '../keyspace/values.js'
 import { FAILURES, OPERATIONS, type Operation, type Packet, type Response } from './binary.js'
 import { keyNamed, tokenRemover } from './key-names.js'
@@ -18,6 +18,12 @@ interface Header {
   /** The client finds its request by it. */
   readonly opaque: number
   readonly cas: bigint
+}
+
+/** The part of a body before its value. */
+interface Front extends Pick<Packet, 'extras' | 'name'> {
+  /** The key without its token, if the operation takes a key. */
+  readonly bareName: Bytes | undefined
 }
 
 /** @throws FRAME_INVALID */
@@ -71,11 +77,11 @@ const fits = ({ extraBytes, name, hasValue }: Operation, header: Header): boolea
   (hasValue || header.bodyBytes === header.extraBytes + header.keyBytes)
 
 export class BinaryDialogue implements Dialogue {
-  readonly heldBytes = 0
   readonly #caller: Caller
   readonly #withoutToken: (name: Bytes) => Bytes
   /** That of the packet whose body is incomplete. */
   #header: Header | undefined
+  #front: Front | undefined
   /** The request that an error answers. */
   #failing = { opcode: 0, opaque: 0 }
 
@@ -88,6 +94,10 @@ export class BinaryDialogue implements Dialogue {
     return this.#header !== undefined
   }
 
+  get heldBytes(): number {
+    return this.#front?.name.length ?? 0
+  }
+
   printError(error: SojournError | undefined): Bytes {
     return print(this.#failing, failureOf(error))
   }
@@ -97,33 +107,34 @@ export class BinaryDialogue implements Dialogue {
       const bytes = input.bytes(HEADER_BYTES)
       if (bytes === undefined) return undefined
       this.#header = this.#failing = headerIn(Buffer.from(bytes, 'latin1'))
-      checkCommandSize(HEADER_BYTES + this.#header.bodyBytes, this.#caller)
+      checkCommandSize(HEADER_BYTES + this.#header.extraBytes + this.#header.keyBytes, this.#caller)
     }
     const header = this.#header
-    const body = input.bytes(header.bodyBytes)
-    if (body === undefined) return undefined
-    this.#header = undefined
+    this.#front ??= this.#takeFront(header, input)
+    const front = this.#front
+    const value = front && input.bytes(header.bodyBytes - header.extraBytes - header.keyBytes)
+    if (front === undefined || value === undefined) return undefined
+    this.#header = this.#front = undefined
     const operation = OPERATIONS.get(header.opcode)
     if (operation === undefined) return answered('unknown', print(header, FAILURES.UNKNOWN))
     if (!fits(operation, header)) return answered(operation.label, print(header, FAILURES.INVALID))
-    const [keyAt, valueAt] = [header.extraBytes, header.extraBytes + header.keyBytes]
-    const name = body.slice(keyAt, valueAt)
-    // A wrong token closes the connection.
-    const bareName = operation.name === 'key' ? this.#withoutToken(name) : undefined
-    const parts = { extras: Buffer.from(body.slice(0, keyAt), 'latin1'), name, value: detached(body.slice(valueAt)) }
     try {
-      return this.#request(header, operation, parts, bareName)
+      return this.#request(header, operation, front, value)
     } catch (error) {
       return answered(operation.label, this.#failed(header, error))
     }
   }
 
-  #request(
-    header: Header,
-    operation: Operation,
-    parts: Pick<Packet, 'extras' | 'name' | 'value'>,
-    bareName: Bytes | undefined,
-  ): Request {
+  /** A token in the key raises the limit for the value. @throws TOKEN_REFUSED, FRAME_TOO_LARGE */
+  #takeFront({ opcode, extraBytes, keyBytes, bodyBytes }: Header, input: Input): Front | undefined {
+    if (input.length < extraBytes + keyBytes) return undefined
+    const [extras, name] = [Buffer.from(input.bytes(extraBytes)!, 'latin1'), input.bytes(keyBytes)!]
+    const bareName = OPERATIONS.get(opcode)?.name === 'key' ? this.#withoutToken(name) : undefined
+    checkCommandSize(HEADER_BYTES + bodyBytes, this.#caller)
+    return { extras, name, bareName }
+  }
+
+  #request(header: Header, operation: Operation, { extras, name, bareName }: Front, value: Bytes): Request {
     const { label, scope, unsaid } = operation
     const caller = this.#caller
     if (scope) caller.need(scope)
@@ -131,7 +142,7 @@ export class BinaryDialogue implements Dialogue {
     const run = async () => {
       try {
         const responses = await operation.run({
-          ...parts,
+          ...{ extras, name, value },
           cas: header.cas || undefined,
           key: keys[0]!,
           keys: caller.keys,

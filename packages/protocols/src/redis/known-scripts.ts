@@ -29,6 +29,11 @@ const unlessOver = (change: ReturnType<typeof expiry>, mayEnd: boolean) =>
 
 const release = ifHeld(1, () => [1, DELETE])
 const refresh = (mayEnd: boolean) => ifHeld(2, (_, call) => [1, unlessOver(expiry(call, call.args[1]!), mayEnd)])
+/** Without a positive number of seconds, the lock no longer expires. */
+const refreshOrPersist = ifHeld(2, (_, call) => {
+  const ttlMs = ttlIn(call, 'ex', call.args[1]!, -FOREVER)
+  return [1, { kind: 'expire', ttlMs: ttlMs > 0 ? ttlMs : FOREVER }]
+})
 const extend = (mayEnd: boolean) =>
   ifHeld(3, ({ ttlMs: leftMs }, call) => {
     if (leftMs === FOREVER) return [0]
@@ -92,6 +97,9 @@ export const KNOWN_SCRIPTS: ReadonlyMap<string, Script> = new Map([
   // php-redis, and all normalized copies, such as Laravel's
   ['b70c2384248f88e6b75b9f89241a180f856ad852', release],
   ['436c6eb9061c0fd6bb5eb9f0ccd80873a070bd03', release],
+  // Laravel 13, and normalized
+  ['d5f94f1848f0c54fff99d99dbc4d54184a157c02', refreshOrPersist],
+  ['701add8c77bf4a23a075d0a0ace6549736adb113', refreshOrPersist],
   // redis-py 3.5 to 7, and the two that differ in 8
   ['c3f8721cbb97f72bc19e972846bd7aaf91901658', release],
   ['a4e8783852e6b949f9ef3a97212805108459a890', extend(true)],

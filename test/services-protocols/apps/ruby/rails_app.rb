@@ -1,4 +1,4 @@
-# A Rails app in one file, with Dalli, which speaks Memcached's binary protocol.
+# A Rails app in one file, with Dalli. Its argument is the protocol: Dalli 5 has only meta.
 require 'net/http'
 require 'rack/handler/webrick'
 require 'rails'
@@ -9,8 +9,8 @@ class Shop < Rails::Application
   config.eager_load = false
   config.logger = Logger.new($stderr)
   config.secret_key_base = ENV['COOKIE_SECRET']
-  config.session_store :mem_cache_store, memcache_server: ENV['MEMCACHED'], username: 'shop', password: ENV['TOKEN'],
-                                         expire_after: 1800
+  config.session_store :mem_cache_store, memcache_server: ENV['MEMCACHED'], protocol: ARGV[0].to_sym,
+                                         namespace: "token=#{ENV['TOKEN']}@rack:session", expire_after: 1800
   routes.append { get '/:page', to: 'pages#show' }
 end
 
