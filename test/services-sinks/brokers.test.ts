@@ -1,3 +1,7 @@
+import { execFileSync } from 'node:child_process'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { connect as connectNats } from '@nats-io/transport-node'
 import { connect as connectAmqp } from 'amqplib'
@@ -68,6 +72,23 @@ describe.skipIf(!(await hasService('nats')))('NATS', () => {
     const sink = await opened(sinkFromUrl(`${server.url}/nowhere?create=false`))
     await expect(sink.send([sampleEvent(1)])).rejects.toThrow('no stream takes the subject nowhere.ended')
     await expect(opened(sinkFromUrl(`${server.url}?tls`))).rejects.toThrow(/tls/i)
+  })
+
+  it.each([
+    ['127.0.0.1', 'IP:127.0.0.1', true],
+    ['127.0.0.1', 'DNS:localhost', false],
+    ['localhost', 'DNS:localhost', true],
+    ['localhost', 'IP:127.0.0.1', false],
+  ])('[SINK-1] at %s takes a certificate for %s: %s', async (host, name, isTaken) => {
+    const directory = await mkdtemp(join(tmpdir(), 'sojourn-nats-'))
+    onTestFinished(() => rm(directory, { recursive: true }))
+    const [caFile, key] = [join(directory, 'cert'), join(directory, 'key')]
+    const request = `req -x509 -nodes -newkey ed25519 -subj /CN=nats -addext subjectAltName=${name}`
+    execFileSync('openssl', [...request.split(' '), '-keyout', key, '-out', caFile], { stdio: 'pipe' })
+    await using secure = await startService('nats', '--tls', '--tlscert', caFile, '--tlskey', key)
+    const opening = opened(natsSink({ url: secure.url.replace('127.0.0.1', host), caFile }))
+    if (isTaken) await opening
+    else await expect(opening).rejects.toThrow(/does not match/)
   })
 })
 

@@ -6,7 +6,7 @@ PATH=$PATH:/usr/sbin
 check() { need nats-server nats-server; }
 
 start() {
-  start_node server nats-server --addr 127.0.0.1 --port "$(port_of server)" --jetstream --store_dir . --user sojourn --pass for-tests
+  start_node server nats-server --addr 127.0.0.1 --port "$(port_of server)" --jetstream --store_dir . --user sojourn --pass for-tests "$@"
   await_node server grep -q 'Server is ready' "$dir/server.log"
   echo "nats://sojourn:for-tests@$(hosts_of server)"
 }

@@ -2,7 +2,7 @@
 import type * as JetStream from '@nats-io/jetstream'
 import type * as Nats from '@nats-io/transport-node'
 import { EVENT_TYPE_PREFIX, type EventSink, eventKind, refuseOption, type SettingsOf } from '@sojourn/core/internal'
-import { readText } from '@sojourn/net'
+import { checkIdentityOr, readText } from '@sojourn/net'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
 import { loadPackage, sinkOf } from './destination.js'
 import { CONTENT_TYPE, type Deliver, Lanes } from './lanes.js'
@@ -28,6 +28,14 @@ const loginOf = (nats: typeof Nats, url: BrokerUrl, settings: NatsSettings): Nat
   if (url.user && pass) return { user: url.user, pass }
   const token = url.user || pass
   return token ? { token } : {}
+}
+
+/** The driver does not tell Node.js the IP address of a server, so Node.js 20 asks about the name "localhost". */
+const tlsOf = ({ hosts }: BrokerUrl, settings: NatsSettings) => {
+  const listed = hosts.map(({ host }) => host)
+  const checkServerIdentity: ReturnType<typeof checkIdentityOr> = (host, certificate) =>
+    host === 'localhost' ? checkIdentityOr(listed)(listed[0]!, certificate) : checkIdentityOr([])(host, certificate)
+  return { ...certificatesOf(settings), checkServerIdentity }
 }
 
 const ensureStream = async ({ streams }: JetStream.JetStreamManager, prefix: string, settings: NatsSettings) => {
@@ -61,7 +69,7 @@ export const natsSink = (options: NatsOptions): EventSink => {
       reconnect: false,
       noAsyncTraces: true,
       ...loginOf(nats, url, settings),
-      ...(usesTls(settings) && { tls: certificatesOf(settings) }),
+      ...(usesTls(settings) && { tls: tlsOf(url, settings) }),
     })
     destination.own(connection, () => connection.close())
     const stream = jetstream(connection, { timeout: ANSWER_MS })
