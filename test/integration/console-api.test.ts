@@ -255,6 +255,7 @@ describe('[CON-5] an inspection', () => {
   it.each([
     [{}, undefined],
     [{ 'console.showData': '/user/name,/a~1b/0,/missing/x,/constructor' }, { '/user/name': 'Ada', '/a~1b/0': 7 }],
+    [{ 'console.showData': '/*/name,/a~1b/*' }, { '/user/name': 'Ada', '/a~1b/0': 7, '/a~1b/1': 8 }],
   ])('shows only the data that %j allows', async (flags, shown) => {
     const server = await start(flags)
     const { handle } = await (await clientOf(server)).create({ user: { name: 'Ada', pin: 1 }, 'a/b': [7, 8] })
