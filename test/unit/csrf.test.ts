@@ -162,6 +162,27 @@ describe('[CSRF-3] a write goes through by what browsers say of the page that ma
     expect(refusalOf(() => checkOrigin(post('https://evil.example')))).toMatchObject(refused('unlisted-origin'))
   })
 
+  it.each([
+    [
+      'capacitor://localhost',
+      ['capacitor://localhost'],
+      ['null', 'ionic://localhost', 'capacitor://localhost.example'],
+    ],
+    ['chrome-extension://abcdef', ['chrome-extension://abcdef'], ['null', 'chrome-extension://abcdeg']],
+    ['safari-web-extension://0A1B-2C', ['safari-web-extension://0a1b-2c', 'safari-web-extension://0A1B-2C'], ['null']],
+    ['http://*.localhost:3000', ['http://a.localhost:3000'], ['http://a.localhost', 'http://a.localhost:30001']],
+    [
+      'https://*.shop.example',
+      ['https://tea.shop.example', 'https://eu.tea.shop.example'],
+      ['https://shop.example', 'https://myshop.example', 'http://a.shop.example', 'https://a.shop.example.org'],
+    ],
+  ])('for the listed origin %s', (listed, allowed, others) => {
+    const from = (origin: string) => ({ method: 'POST', headers: { origin, 'sec-fetch-site': 'cross-site' } })
+    const options = { origins: [listed] }
+    for (const origin of allowed) expect(checkOrigin(from(origin), options)).toBe('listed-origin')
+    for (const origin of others) expect(() => checkOrigin(from(origin), options), origin).toThrow('CSRF_REFUSED')
+  })
+
   it('and a list that no browser could meet is refused', () => {
     for (const origin of [
       '*',
@@ -170,6 +191,11 @@ describe('[CSRF-3] a write goes through by what browsers say of the page that ma
       'https://shop.example/',
       'https://shop.example:443',
       'ftp://a.example',
+      'https://*',
+      'https://*shop.example',
+      'https://a.*.example',
+      'capacitor://localhost/',
+      'file://',
     ])
       expect(check({}, 'POST', { origins: [origin] }), origin).toMatchObject({
         code: 'INVALID_OPTION',

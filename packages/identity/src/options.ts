@@ -145,23 +145,27 @@ export const CSRF_TOKEN_OPTIONS = { ...CSRF_KEYS, random: RANDOM }
 
 export const CHECK_CSRF_OPTIONS = CSRF_KEYS
 
-/** Compares with the form that an Origin header has. */
-const isOrigin = (origin: unknown): boolean =>
-  typeof origin === 'string' &&
-  /^https?:/.test(origin) &&
-  URL.canParse(origin) &&
-  new URL(origin).origin === origin.toLowerCase()
+/** A scheme and a host, whose beginning may be `*.`. Apps and browser extensions have their own schemes. */
+const ORIGIN = /^(?!ftp:|file:|wss?:)[a-z][a-z\d+.-]*:\/\/(?:\*\.)?[^\s*/?#@]+$/i
+
+/** True for the form that an Origin header has: no path, and no default port. */
+const isOrigin = (origin: unknown): boolean => {
+  if (typeof origin !== 'string' || !ORIGIN.test(origin) || !URL.canParse(origin)) return false
+  const { protocol, host } = new URL(origin)
+  return `${protocol}//${host}`.toLowerCase() === origin.toLowerCase()
+}
 
 export const ORIGIN_OPTIONS = {
   origins: optional(
     listRule(
       typedOption<string>('string', {
-        allowed: 'an origin as browsers send it, such as https://shop.example, without a path',
+        allowed:
+          'an origin without a path, such as https://shop.example, https://*.shop.example or capacitor://localhost',
         takes: isOrigin,
       }),
       { allowed: "a list of origins, such as ['https://shop.example']", min: 1 },
     ),
-    'Origins whose pages may write, the app itself included',
+    'Origins whose pages may write, the app itself included. `https://*.shop.example` stands for all subdomains',
     'the host that the request names',
   ),
   withoutOrigin: option(

@@ -42,7 +42,7 @@ export const checkOrigin = (request: WrittenRequest, options: CheckOriginOptions
   if (site === 'same-origin') return 'same-origin'
   if (site === 'none') return 'user'
   const origin = headerOf(request.headers, 'origin')
-  if (origin !== undefined && origins?.some((listed) => new URL(listed).origin === origin)) return 'listed-origin'
+  if (origin !== undefined && origins?.some((listed) => isListed(origin, listed))) return 'listed-origin'
   // Browsers older than 2023 send no Sec-Fetch-Site, and none do over plain HTTP.
   if (site === undefined && origins === undefined && origin !== undefined && isHost(origin, request))
     return 'same-origin'
@@ -58,6 +58,13 @@ export const checkOrigin = (request: WrittenRequest, options: CheckOriginOptions
     'no-origin',
     "the request has no Sec-Fetch-Site and no Origin, which browsers send. Set withoutOrigin to 'allow' for other programs",
   )
+}
+
+/** `*.` stands for subdomains of any depth. The scheme and the port must be the same. */
+const isListed = (origin: string, listed: string): boolean => {
+  const [start = '', end] = listed.toLowerCase().split('*')
+  if (end === undefined) return origin === start || origin === listed
+  return origin.startsWith(start) && origin.endsWith(end) && /^[\w.-]+$/.test(origin.slice(start.length, -end.length))
 }
 
 const hostOf = (url: string | undefined): string | undefined =>
