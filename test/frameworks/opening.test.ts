@@ -100,6 +100,19 @@ describe('[OPEN-1] a function that a hot reload makes again', () => {
   })
 })
 
+it('[OPEN-1] a function that joins a region again and again causes a warning, and one that returns it does not', async () => {
+  const open = await regionsInDirectory()
+  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warned.mockRestore())
+  const warnings = () => warned.mock.calls.filter(([text]) => /open the sessions once/.test(`${text}`))
+  const region = await open('eu')
+  const [same, another] = [() => region, () => open('eu')]
+  for (let n = 0; n < 12; n++) await openOnce(same)()
+  expect(warnings()).toEqual([])
+  for (let n = 0; n < 12; n++) await openOnce(another)()
+  expect(warnings()).toHaveLength(1)
+})
+
 it('[OPEN-1] a region keeps its relative location when the working directory changes', async () => {
   const open = await regionsInDirectory()
   const [first, second] = [await open('eu'), await open('eu')]

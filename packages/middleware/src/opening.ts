@@ -61,7 +61,7 @@ const calledOnce = (open: () => MaybePromise<SessionApi>, isOurs = true): Opener
   const keep = async (sessions: SessionApi) => {
     if (!OPENED.takes(sessions, 'sessions', 'session'))
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')
-    opened = isOurs && node?.env.NODE_ENV === 'development' ? await succeed(String(open), sessions) : { sessions }
+    opened = isOurs ? await succeed(open, sessions) : { sessions }
     return opened.sessions
   }
   return () => {
@@ -75,19 +75,32 @@ const calledOnce = (open: () => MaybePromise<SessionApi>, isOurs = true): Opener
   }
 }
 
-/** In development: the region that each function opened last, by the function's source text. */
-const latest = new Map<string, Opened>()
+/** So many regions or clients from one function are taken for a mistake. */
+const MANY_OPENINGS = 10
+
+/** By the source text of each function: what it gave last, and how often it has opened the same sessions again. */
+const latest = new Map<string, { readonly opened: Opened; readonly repeats: number }>()
 
 /**
- * A hot reload evaluates the app's module again, whose function then joins the same region once more. The new member
- * replaces the previous one, also for requests that still run in the previous module.
+ * A hot reload evaluates the app's module again, whose function then joins the same region once more. In development,
+ * the new member replaces the previous one, also for requests that still run in the previous module.
  */
-const succeed = async (source: string, sessions: Opened['sessions']): Promise<Opened> => {
+const succeed = async (open: { readonly name: string }, sessions: Opened['sessions']): Promise<Opened> => {
+  const source = String(open)
   const known = latest.get(source)
-  const previous = known?.sessions
+  const previous = known?.opened.sessions
   const isSameRegion = sessions.roster?.members.some(({ id }) => id === previous?.member?.id)
-  const opened = known && isSameRegion ? Object.assign(known, { sessions }) : { sessions }
-  latest.set(source, opened)
-  if (isSameRegion && previous !== sessions) await previous?.close?.()
+  const isReload = known && isSameRegion && node?.env.NODE_ENV === 'development'
+  const opened = isReload ? Object.assign(known.opened, { sessions }) : { sessions }
+  // A client does not tell which region it belongs to.
+  const isRepeat = known && previous !== sessions && isSameRegion !== false
+  const repeats = (known?.repeats ?? 0) + (isRepeat ? 1 : 0)
+  latest.set(source, { opened, repeats })
+  if (isReload && isRepeat) await previous?.close?.()
+  else if (repeats >= MANY_OPENINGS)
+    warnOnce(
+      `SOJOURN_OPENED_AGAIN: ${open.name}`,
+      'each middleware or store calls the function in `sessions`, and one function has now opened many regions or clients. If you make a middleware for each request or tenant, open the sessions once, and give all of them that result',
+    )
   return opened
 }
