@@ -54,7 +54,10 @@ export const DATA_OPTIONS = {
     'none',
   ),
   onDropped: optional(
-    typedOption<(reason: DropReason) => void>("(reason: 'ended' | 'away' | 'displaced') => void", FUNCTION_RULE),
+    typedOption<(reason: DropReason) => void>(
+      "(reason: 'ended' | 'away' | 'displaced' | 'late') => void",
+      FUNCTION_RULE,
+    ),
     'Called when the changes of an answered request are dropped, to count them. Each reason is logged once',
     'none',
   ),
@@ -98,7 +101,8 @@ export const MIDDLEWARE_OPTIONS = {
   ),
   origins: {
     ...ORIGIN_OPTIONS.origins,
-    about: 'Origins whose pages may write with the cookie of a session. Those of other sites are refused (CSRF)',
+    about:
+      'Origins whose pages may write with the cookie, such as `https://*.shop.example` or `capacitor://localhost`. Others are refused (CSRF)',
     otherwise: 'the app itself',
   },
   adoptFrom: optional(
