@@ -3,7 +3,7 @@ import { type LegacyStore, SojournStore } from '@sojourn/express'
 import { sessionKey } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
 import session, { MemoryStore, type SessionData } from 'express-session'
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Browser } from '../support/browser.js'
 import { closeOpened, login, MINUTE_MS, regionsOf, serve, show, view } from '../support/express-app.js'
 import { FRAMEWORKS, type Route } from '../support/frameworks.js'
@@ -63,6 +63,24 @@ describe('[EXPR-15] with adoptFrom', () => {
     expect(await thief.json('GET', url)).not.toHaveProperty('user')
     expect(legacy).toHaveProperty(['sessions', id])
     expect(store.adoption).toMatchObject({ adopted: 1, failed: 0 })
+  })
+
+  it('`destroy` ends a session that has not moved yet, also for an import', async () => {
+    const legacy = new MemoryStore()
+    const { id } = await loggedIn(legacy)
+    const { eu } = await regionsOf(['eu'])
+    const store = new SojournStore({ sessions: eu, adoptFrom: legacy })
+    await Promise.all([store.destroy(id), store.destroy(id)])
+    expect([await store.get(id), await eu.count()]).toEqual([null, 0])
+    await expect(eu.create({}, { id })).rejects.toMatchObject({ code: 'SESSION_EXISTS', state: 'ended' })
+  })
+
+  it('`clear` warns that it leaves the sessions that have not moved', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warned.mockRestore())
+    await new SojournStore({ sessions: eu, adoptFrom: new MemoryStore() }).clear()
+    expect(warned).toHaveBeenCalledWith(expect.stringContaining('Clear that store'), expect.anything())
   })
 
   it('logging a user out everywhere also ends sessions that have not moved yet', async () => {

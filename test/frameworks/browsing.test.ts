@@ -24,12 +24,17 @@ const outlivesMaxAge = ({ rounds }: History): boolean =>
   rounds.some(({ requests }) => requests.some(({ steps }) => steps.includes('remember'))) &&
   rounds.reduce((ms, { wait }) => ms + wait * IDLE_MS, 0) >= REMEMBERED_MS
 
-it.each(Object.entries(ADAPTERS))('[WEB-6] no browser is surprised by %s', { timeout: 0 }, async (_, adapter) => {
+const APPS = Object.entries(ADAPTERS).flatMap(([name, adapter]) => [
+  [name, { ...adapter, lock: false }] as const,
+  ...(adapter.seesOnlyCookie ? [] : [[`${name} with lock`, { ...adapter, lock: true }] as const]),
+])
+
+it.each(APPS)('[WEB-6] no browser is surprised by %s', { timeout: 0 }, async (_, adapter) => {
   const world = new World()
   await world.reset()
-  const { sessions, clock, route } = world
-  const strict = await adapter.start({ sessions, clock, guestsWhenAway: false }, route)
-  const lenient = await adapter.start({ sessions, clock, guestsWhenAway: true }, route)
+  const [{ sessions, clock, route }, { lock }] = [world, adapter]
+  const strict = await adapter.start({ sessions, clock, lock, guestsWhenAway: false }, route)
+  const lenient = await adapter.start({ sessions, clock, lock, guestsWhenAway: true }, route)
   const reference = expressSessionApp(new MemoryStore(), route)
   let played = 0
   const property = fc.asyncProperty(histories, async (history) => {

@@ -1,8 +1,8 @@
 /** The option `lock` in every adapter, and `store.lock` for express-session. */
 import { createServer, IncomingMessage } from 'node:http'
-import { Socket } from 'node:net'
+import { connect as dial, Socket } from 'node:net'
 import { connect } from '@sojourn/client'
-import type { AnyData, SessionApi } from '@sojourn/core'
+import { type AnyData, type SessionApi, SojournError } from '@sojourn/core'
 import { listenForClients } from '@sojourn/server'
 import express from 'express'
 import expressSession from 'express-session'
@@ -73,7 +73,10 @@ const MOUNTS = {
     session({ sessions, ...CONTRACT_OPTIONS, lock: when ?? true, lockTimeout: timeout }),
   'express-session': (sessions: SessionApi, options: Locking) => {
     const store = new SojournStore({ sessions, subject: CONTRACT_OPTIONS.subject })
-    return store.lock(expressSession({ store, secret: 'a secret', resave: false, saveUninitialized: true }), options)
+    return store.lock(
+      expressSession({ store, secret: 'a secret', resave: false, saveUninitialized: true, rolling: true }),
+      options,
+    )
   },
 }
 
@@ -83,15 +86,15 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
   /** A browser with a session, whose request to `/slow` has the turn. */
   const held = async (slowly: Handler, routes: Record<string, Handler> = {}, options: Locking = {}) => {
     const { sessions } = await regionOfTest()
-    const [slow, middleware] = [pause(), mount(sessions, options)]
-    const app = express().use(middleware)
+    const [slow, middleware, requests] = [pause(), mount(sessions, options), [] as IncomingMessage[]]
+    const app = express().use((req, _res, next) => next(void requests.push(req)), middleware)
     const usual: Record<string, Handler> = {
       '/': () => {},
       '/set': (req) => Object.assign(req.session, req.query),
       '/slow': (...args) => slow.wait().then(() => slowly(...args)),
     }
     for (const [path, route] of Object.entries({ ...usual, ...routes }))
-      app.get(path, async (req, res, next) => {
+      app.all(path, async (req, res, next) => {
         await route(req, res, next)
         if (!res.headersSent) res.json({ ...req.session, cookie: undefined })
       })
@@ -102,7 +105,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     const answer = browser.request('GET', `${url}/slow`)
     await slow.arrived
     const get = (path: string) => browser.json('GET', url + path)
-    return { sessions, middleware, url, browser, cookie, get, answer, go: slow.go }
+    return { sessions, middleware, requests, url, browser, cookie, get, answer, go: slow.go }
   }
 
   it('[TURN-1] saves a change back to the state in which the request arrived', async () => {
@@ -136,13 +139,26 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     expect(await (await answer).json()).toMatchObject([503, error])
   })
 
-  it('[TURN-3] a request that is aborted while it waits does not run', async () => {
-    const { sessions, url, cookie, get, go } = await held(() => {})
+  it('[TURN-3] a logout that is aborted while it waits still runs', async () => {
+    const logout: Handler = (req, res) => req.session.destroy(() => res.end())
+    const { sessions, requests, url, cookie, get, go } = await held(() => {}, { '/logout': logout })
     const aborter = new AbortController()
-    const aborted = fetch(`${url}/set?step=two`, { headers: { cookie }, signal: aborter.signal }).catch(() => {})
+    fetch(`${url}/logout`, { method: 'POST', headers: { cookie }, signal: aborter.signal }).catch(() => {})
     await waiting(sessions, 1)
     aborter.abort()
-    await Promise.all([aborted, waiting(sessions, 0)])
+    await until(() => requests.at(-1)!.socket.destroyed, 'the abort')
+    go()
+    await until(() => sessions.status().turns?.held === 0, 'the last turn to end')
+    expect(await get('/')).toEqual({})
+  })
+
+  it('[TURN-3] a request does not run without the body that an abort has discarded', async () => {
+    const { sessions, url, cookie, get, go } = await held(() => {})
+    const socket = dial(Number(new URL(url).port), '127.0.0.1')
+    socket.write(`POST /set?step=two HTTP/1.1\r\nhost: a\r\ncookie: ${cookie}\r\ncontent-length: 2\r\n\r\n{}`)
+    await waiting(sessions, 1)
+    socket.destroy()
+    await waiting(sessions, 0)
     go()
     expect(await get('/')).toEqual({ step: 'one' })
   })
@@ -153,8 +169,35 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     await waiting(sessions, 1)
     go()
     await answer
-    expect([await (await late).json(), (await late).headers.getSetCookie()]).toEqual([{ note: 'late' }, []])
+    expect([await (await late).json(), (await late).headers.getSetCookie()]).toEqual([
+      { step: 'one', note: 'late' },
+      [],
+    ])
     expect(await get('/')).toEqual({ step: 'one', user: 'ada' })
+  })
+
+  it("[TURN-6] a double click on a login keeps the guest's data", async () => {
+    const login: Handler = async (req) => {
+      const { step } = req.session
+      await called(req.session, 'regenerate')
+      Object.assign(req.session, { user: 'ada', step })
+    }
+    const { sessions, get, go, answer } = await held(login, { '/login': login })
+    const second = get('/login')
+    await waiting(sessions, 1)
+    go()
+    await Promise.all([answer, second])
+    expect(await get('/')).toEqual({ step: 'one', user: 'ada' })
+  })
+
+  it('[TURN-6] `reload()` tells a request that its session has ended during the wait', async () => {
+    const logout: Handler = (req, res) => new Promise((resolve) => req.session.destroy(() => resolve(res.end())))
+    const check: Handler = async (req, res) => res.json((await called(req.session, 'reload')) instanceof Error)
+    const { sessions, get, go } = await held(logout, { '/check': check })
+    const hasEnded = get('/check')
+    await waiting(sessions, 1)
+    go()
+    expect(await hasEnded).toBe(true)
   })
 
   it('[TURN-7] handshakes and polls of Socket.IO read the session without a turn', async () => {
@@ -238,6 +281,20 @@ describe('through clients', () => {
     const count = await counter(sessions, 'ws', {}, { maxVersion: 6 })
     await expect(count((await sessions.create({ n: 0 })).id)).rejects.toThrow(/LINK_VERSION.*`lock`. Upgrade/)
   })
+})
+
+it('[WEB-2] with `guestsWhenAway`, an outage during the wait makes a guest, and a full queue does not', async () => {
+  const { sessions } = await regionOfTest()
+  const headers = { cookie: `__Host-sid=${(await sessions.create({ user: 'ada' })).id}` }
+  const handler = sessionHandler({ sessions, lock: true, guestsWhenAway: true }, (_, data) =>
+    Response.json({ ...data }),
+  )
+  const answerAfter = (code: 'UNAVAILABLE' | 'OVERLOADED') => {
+    vi.spyOn(sessions, 'turn').mockRejectedValueOnce(new SojournError(code, 'no turn'))
+    return handler(new Request('http://localhost', { headers }))
+  }
+  expect(await (await answerAfter('UNAVAILABLE')).json()).toEqual({})
+  expect((await answerAfter('OVERLOADED')).status).toBe(503)
 })
 
 it('says where `lock` does not belong', async () => {

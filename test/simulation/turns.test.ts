@@ -116,7 +116,6 @@ it('[TURN-3] [TURN-5] an aborted request has a moment to finish, and later saves
   }
   const quick = await aborted(b)
   const next = open(a)
-  await expect(open(a, AbortSignal.abort())).rejects.toMatchObject({ code: 'LOCK_LOST' })
   await world.after(1_000)
   await append(quick, '1')
   await append(await next, '2')
@@ -144,6 +143,55 @@ it('[TURN-5] a holder that was cut off does not overwrite its successor', async 
   await expect(append(holder, '2')).rejects.toMatchObject({ code: 'LOCK_LOST' })
   expect(await log(a)).toBe('1')
   expect(a.region.status().shards[0]!.replica!.turns).toMatchObject({ expired: 1 })
+})
+
+it.each([1_200, 5_000])('[TURN-5] a holder that is silent for %i ms saves, if nobody else had the turn', async (ms) => {
+  const { world, all, id, open, log } = await begin('stalls')
+  const [a, b] = all
+  const holder = await open(b)
+  const { turn } = b.region
+  const silence = world.after(ms)
+  b.region.turn = (...args) => silence.then(() => turn.apply(b.region, args))
+  await a.region.update(id, { seen: 1 })
+  await silence
+  await append(holder, '1')
+  expect(await log(a)).toBe('1')
+})
+
+it('[TURN-5] a holder that claims its turn late, from a new owner, does not overwrite a change', async () => {
+  const { world, all, id, open } = await begin('late claim')
+  const [a, b, c] = all
+  const holder = await open(b)
+  const { turn } = b.region
+  const silence = world.after(1_500).then(async () => {
+    await c.region.update(id, { log: '1' })
+    await a.region.close()
+  })
+  b.region.turn = (...args) => silence.then(() => turn.apply(b.region, args))
+  await silence
+  await expect(append(holder, '2')).rejects.toMatchObject({ code: 'LOCK_LOST' })
+})
+
+it('[TURN-2] the waiters of a process ask together, so that a client over fetch needs few requests', async () => {
+  const { world, all, open, now } = await begin('polls')
+  const [, b] = all
+  const holder = await open(b)
+  const waiters = []
+  for (let n = 0; n < 25; n++) {
+    waiters.push(open(b).then((visit) => append(visit, '.')))
+    await world.after(10)
+  }
+  await world.after(100)
+  const { turn } = b.region
+  const askedAt: number[] = []
+  b.region.turn = (handle, options) => {
+    if (options.step === 'take') askedAt.push(now())
+    return turn.call(b.region, handle, options)
+  }
+  await world.after(1_000)
+  expect(askedAt.length).toBeGreaterThanOrEqual(75)
+  expect(askedAt.filter((time, n) => time - askedAt[n - 1]! > 5).length).toBeLessThanOrEqual(4)
+  await Promise.all([holder.close(), ...waiters])
 })
 
 it('[TURN-3] a handler that never answers keeps its turn for a minute', async () => {

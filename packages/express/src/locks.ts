@@ -15,7 +15,7 @@ import {
   sameValue,
   systemRandom,
 } from '@sojourn/core/internal'
-import { getSession, isAborted, type Sessions, Turn, withStatus } from '@sojourn/middleware'
+import { getSession, type Sessions, Turn, withStatus } from '@sojourn/middleware'
 import { isSocket } from './handshake.js'
 import { type LockOptions, readLockOptions } from './options.js'
 import type { Read } from './reads.js'
@@ -29,16 +29,18 @@ interface Arrival {
   readonly lockTimeout: number
 }
 
-/**
- * A session that has ended while its request waited keeps its id and has no `data` but its cookie. Otherwise,
- * express-session would begin a guest's session, whose cookie could replace that of a login.
- */
-export interface ReadInTurn {
-  readonly found?: Session | undefined
-  readonly data?: Data
-}
-
 const withoutCookie = ({ cookie: _, ...data }: Data): Data => data
+
+/**
+ * Removes the cookie of an ended id from the response, where it would replace that of a login. express-session adds its
+ * cookie in a wrapper of `writeHead`, so only `setHeader` comes later.
+ */
+const withholdCookie = (response: ServerResponse, id: string): void => {
+  const { setHeader } = response
+  const isOther = (line: unknown) => !String(line).includes(`=${encodeURIComponent(`s:${id}.`)}`)
+  response.setHeader = (name, value) =>
+    setHeader.call(response, name, /^set-cookie$/i.test(name) ? ([value].flat().filter(isOther) as string[]) : value)
+}
 
 export class Locks {
   readonly #open: () => MaybePromise<Sessions>
@@ -84,27 +86,38 @@ export class Locks {
   }
 
   /** Reads a session in the turn of its request. Undefined unless a wrapped middleware is reading. */
-  read(find: () => MaybePromise<Session | undefined>): Promise<ReadInTurn> | undefined {
+  read(find: () => MaybePromise<Session | undefined>): Promise<Session | undefined> | undefined {
     const arrival = this.#arrival
     if (arrival === undefined) return undefined
     this.#arrival = undefined
     return this.#read(arrival, find)
   }
 
+  /** If a login or logout ends the id during the wait, the request goes on with its first read, as without the lock. */
   async #read({ request, response, lockTimeout }: Arrival, find: () => MaybePromise<Session | undefined>) {
     const first = await find()
-    if (first === undefined) return {}
+    if (first === undefined) return undefined
     const settings = { clock: this.#clock, random: systemRandom, lockTimeout }
-    const turn = new Turn(await this.#open(), first.handle, settings, () => response.headersSent || isAborted(request))
+    const turn = new Turn(await this.#open(), first.handle, settings, request, () => response.headersSent)
     this.#turns.set(request, turn)
     const found = await turn.take(find)
-    return found ? { found } : { found: first, data: { cookie: first.data.cookie } as Data }
+    if (found === undefined) withholdCookie(response, first.id)
+    return found ?? first
+  }
+
+  #turnOf(session: object): Turn | undefined {
+    const { req } = session as { readonly req?: object }
+    return req && this.#turns.get(req)
+  }
+
+  /** Ends the turn of the session's request, if it has one. */
+  saved(session: object): void {
+    this.#turnOf(session)?.pass()
   }
 
   /** Makes a save in the turn of the session's request, if it has one. */
   save(session: object, read: Read, save: () => MaybePromise<void>): MaybePromise<void> {
-    const { req } = session as { readonly req?: object }
-    const turn = req && this.#turns.get(req)
+    const turn = this.#turnOf(session)
     if (!turn || turn.handle !== read.found?.handle) return save()
     const isUnchanged = async () =>
       andThen(

@@ -37,7 +37,7 @@ export const STORE_OPTIONS = {
   ...DATA_OPTIONS,
   onSaveError: optional(
     typedOption<(failure: SaveFailure) => void>('(failure: SaveFailure) => void', FUNCTION_RULE),
-    "Called with the session's handle and the error when a save or a renewal fails. The response has begun by then",
+    'Called with `{ handle, error }` when a save or a renewal fails. The response may have begun by then',
     'none',
   ),
   adoptFrom: optional(

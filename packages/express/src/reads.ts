@@ -35,8 +35,8 @@ export class Read implements SaveOrder, Tracked {
 }
 
 /** True if a touch would write nothing. Most requests come soon after the last renewal. */
-export const isRenewed = (read: Read | undefined, idleTimeoutMs: number | undefined): boolean =>
-  read?.found instanceof LazySession && read.found.isRenewed(idleTimeoutMs)
+export const isRenewed = (found: Session | undefined, idleTimeoutMs?: number): boolean =>
+  found instanceof LazySession && found.isRenewed(idleTimeoutMs)
 
 /** Its constructor returns the given object, so that subclasses can add private fields to it. */
 class ReturnedObject {

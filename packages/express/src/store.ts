@@ -1,7 +1,7 @@
 /** The session store for express-session and compatible middleware. */
 
 import type { Clock, CreateOptions, Data, DataOptions, Session as Found, MaybePromise } from '@sojourn/core/internal'
-import { andThen, isPlainObject, isSojournError, SojournError, sameValue } from '@sojourn/core/internal'
+import { andThen, isPlainObject, isSojournError, promised, SojournError, sameValue } from '@sojourn/core/internal'
 import {
   type Adopter,
   Adoption,
@@ -73,6 +73,8 @@ export class SojournStore extends session.Store {
   /** Sessions taken over from `adoptFrom`. */
   readonly adoption: Adoption
   readonly #adopter: Omit<Adopter, 'sessions'>
+  /** Running ends of logouts, by the id that has replaced the session. At most one for each request. */
+  readonly #earlyEnds = new Map<string, Promise<void>>()
   #generate: Generate | undefined
 
   /** @throws INVALID_OPTION; INVALID_DATA for a counter that is not a JSON pointer */
@@ -117,18 +119,26 @@ export class SojournStore extends session.Store {
   override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null>
   override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null> {
     const second = callback as Second<SessionData | null>
-    const inTurn = this.#locks.read(() => this.#answer(undefined, () => this.#find(sid)))
-    if (inTurn) {
-      const give = () => inTurn.then(({ found, data }) => this.#given(sid, found, undefined, data))
-      return this.#answers.answer(second as Callback<SessionData | null>, give, { isTimed: false })
-    }
     const give = (found: Found | undefined) => this.#given(sid, found, contextOf(callback, call))
+    const inTurn = this.#locks.read(() => this.#answer(undefined, () => andThen(this.#find(sid), this.#renewAhead)))
+    if (inTurn)
+      return this.#answers.answer(second as Callback<SessionData | null>, () => inTurn.then(give), { isTimed: false })
     return this.#answer(second, () => andThen(this.#find(sid), give), { isNextTurn: true })
   }
 
   #find(sid: string): MaybePromise<Found | undefined> {
     const adopt = () => this.adoption.take(sid, { ...this.#adopter, sessions: this.#sessions })
     return andThen(getSession(this.#sessions, sid), (found) => found ?? adopt())
+  }
+
+  /**
+   * Renews the session of a request that begins, so that it cannot expire while the request runs. Apps also call `get`
+   * to look at a session, which is no use of it.
+   */
+  readonly #renewAhead = (found: Found | undefined): Found | undefined => {
+    // The renewal at the end of the request reports a failure.
+    if (found && !isRenewed(found)) void promised(() => touchSession(this.#sessions, found.id, {})).catch(nothing)
+    return found
   }
 
   /**
@@ -140,8 +150,10 @@ export class SojournStore extends session.Store {
     return this.#locks.around(middleware, options)
   }
 
-  #given(sid: string, found: Found | undefined, context: object | undefined, data = found?.data): SessionData | null {
-    if (!found || !data || isCookieOver(data, this.#clock.now())) return null
+  #given(sid: string, found: Found | undefined, context: object | undefined): SessionData | null {
+    if (!found || isCookieOver(found.data, this.#clock.now())) return null
+    if (context) this.#renewAhead(found)
+    const { data } = found
     const sources = new Map<object, object>()
     const revived = revive(data, found.expiresAt, newGiven(), (copy, original) => sources.set(original, copy))
     this.#reads.given(revived, new Read(this.#reads, sid, { data, sources }, found), context)
@@ -154,12 +166,16 @@ export class SojournStore extends session.Store {
     // The read is passed on by `taken` below, so the `toJSON` of the prototype is not needed.
     Object.setPrototypeOf(data, Object.prototype)
     data.cookie ??= newCookie(request as SessionRequest, this.#generate)
+    // Otherwise, it is a call of `load` or `reload`.
+    const isBeginning = 'headers' in request && !request.session
     const made = super.createSession(request, data) as Session & SessionData
     // express-session leaves out keys that a session object inherits, such as `constructor`.
     if (Object.hasOwn(data, 'constructor'))
       Object.defineProperty(made, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
     this.#reads.taken(data, made)
-    this.#lifetimes.cap(made, this.#reads.find(made.id, made, undefined)?.found?.createdAt)
+    const found = this.#reads.find(made.id, made, undefined)?.found
+    if (isBeginning) this.#renewAhead(found)
+    this.#lifetimes.cap(made, found?.createdAt)
     this.#watchUser(request)
     return made
   }
@@ -176,9 +192,11 @@ export class SojournStore extends session.Store {
       // Most requests keep their user, and need no copy.
       if (this.#subjectOf!(session) === this.#subjectOf!(read.data)) return
       const { data } = snapshotOf(session as unknown as SessionData)
-      if (!this.#moved(read, session!, data) || subjectIn(data, this.#subjectOf) !== undefined) return
+      const id = this.#moved(read, session!, data)?.session.id
+      if (id === undefined || subjectIn(data, this.#subjectOf) !== undefined) return
       // The app may now destroy the new session instead of saving it. A save repeats this, and reports a failure.
-      Promise.resolve(saveInOrder(read, () => this.#end(read.sid))).catch(nothing)
+      const forget = () => void this.#earlyEnds.delete(id)
+      this.#earlyEnds.set(id, promised(() => saveInOrder(read, () => this.#end(read.sid))).then(forget, forget))
     } catch {
       // The save reports a faulty `subject`.
     }
@@ -197,7 +215,8 @@ export class SojournStore extends session.Store {
   }
 
   override set(sid: string, data: SessionData, callback?: Second<void>, call?: KoaCall): Promise<void> {
-    return this.#answer(callback, () => this.#set(sid, data, callback, contextOf(callback, call)), {
+    const set = () => andThen(this.#set(sid, data, callback, contextOf(callback, call)), () => this.#locks.saved(data))
+    return this.#answer(callback, set, {
       waits: () => holdForTurn(data, this.#clock),
       failed: reporterOf(sid, this.#onSaveError),
     })
@@ -216,6 +235,8 @@ export class SojournStore extends session.Store {
     const { replaced } = read
     read.latest = next.data
     const device = base ? undefined : deviceOf(data, context)
+    // @fastify/session stores a new session before the app can set its user, and a login cannot give it another id.
+    if (this.#subjectOf && 'encryptedSessionId' in data && !base && !read.saving && isEmpty(next.data)) return
     const save = () => this.#locks.save(data, read, () => this.#save(read, next, idleMs, device))
     if (!replaced) return saveInOrder(read, save)
     const end = (reason: 'logout' | 'rotated') =>
@@ -243,8 +264,6 @@ export class SojournStore extends session.Store {
       checkSubject(next.data, read.data, this.#subjectOf)
       return this.#change(read, next, lifetime)
     }
-    // @fastify/session stores a new session before the application can set its user.
-    if (this.#subjectOf && Object.keys(next.data).every((key) => key === 'cookie')) return
     const subject = subjectIn(next.data, this.#subjectOf)
     return this.#create(read, next, lifetime, subject === undefined ? {} : { subject, device })
   }
@@ -302,7 +321,7 @@ export class SojournStore extends session.Store {
       if (base === undefined) return
       const cookie = storedCookie(data.cookie, base.cookie)
       if (cookie === undefined || sameValue(cookie, base.cookie)) {
-        if (isRenewed(read, lifetime.idleTimeout)) return
+        if (isRenewed(read?.found, lifetime.idleTimeout)) return
         return andThen(touchSession(this.#sessions, sid, lifetime), (found) => this.#agree(found, cookie))
       }
       const tracked = read && known ? read : new Read(this.#reads, sid, { ...NO_DATA, data: base })
@@ -325,11 +344,11 @@ export class SojournStore extends session.Store {
   }
 
   override destroy(sid: string, callback?: Second<void>): Promise<void> {
-    return this.#answer(callback, () => this.#end(sid))
+    return this.#answer(callback, () => andThen(this.#earlyEnds.get(sid), () => this.#end(sid)))
   }
 
   #end(sid: string): Promise<void> {
-    return endTracked(this.#sessions, sid, 'logout')
+    return this.adoption.end(sid, this.#sessions)
   }
 
   /** Returns the data of all live sessions, without ids, which the store does not keep. */
@@ -351,6 +370,7 @@ export class SojournStore extends session.Store {
   /** Ends all sessions in this region. The timeout restarts as long as their number falls. */
   override clear(callback?: Second<void>): Promise<void> {
     return this.#answer(callback, async (progressed) => {
+      if (this.adoption.from) this.#warnings.once('SOJOURN_PARTLY_CLEARED')
       const stop = watchNumber(this.#clock, this.#timeoutMs() / 2, () => this.#sessions.count(), progressed)
       await this.#sessions.endAll({ reason: 'revoked' }).finally(stop)
     })
@@ -371,3 +391,5 @@ export class SojournStore extends session.Store {
 }
 
 const nothing = () => {}
+
+const isEmpty = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')

@@ -12,6 +12,7 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { type SubjectOf, subjectIn } from './subject.js'
+import { endTracked } from './tracking.js'
 
 /** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */
 export interface LegacyStore {
@@ -25,6 +26,10 @@ export interface FormerSessions {
   readonly adopted: number
   /** Reads of the previous store that failed, and sessions that do not fit into Sojourn. */
   readonly failed: number
+  /** @internal The previous store, for `request.sessionStore`. */
+  readonly from: LegacyStore | undefined
+  /** @internal How long a request waits for it. */
+  readonly timeoutMs: number
   /** @internal Returns the id that the cookie of a request names. */
   idIn(headers: RequestHeaders): string | undefined
   /** @internal Returns the session of that id, from Sojourn or from the previous store. */
@@ -44,8 +49,10 @@ export interface Adopter {
 const UNFIT = ['SESSION_TOO_LARGE', 'INVALID_DATA', 'SUBJECT_LIMIT'] as const
 
 export class Adoption {
-  readonly #from: LegacyStore | undefined
-  readonly #timeoutMs: number
+  /** @internal */
+  readonly from: LegacyStore | undefined
+  /** @internal */
+  readonly timeoutMs: number
   /** By id, so that concurrent requests ask once. */
   readonly #underWay = new Map<string, Promise<Session | undefined>>()
   /** Sessions taken over. */
@@ -55,8 +62,8 @@ export class Adoption {
 
   /** @param timeoutMs how long a request waits for the store */
   constructor(from: LegacyStore | undefined, timeoutMs: number) {
-    this.#from = from
-    this.#timeoutMs = timeoutMs
+    this.from = from
+    this.timeoutMs = timeoutMs
   }
 
   /**
@@ -65,10 +72,27 @@ export class Adoption {
    */
   take(sid: string, adopter: Adopter): MaybePromise<Session | undefined> {
     const known = this.#underWay.get(sid)
-    if (known || !this.#from) return known
-    const taken = this.#take(sid, this.#from, adopter).finally(() => this.#underWay.delete(sid))
+    if (known || !this.from) return known
+    const taken = this.#take(sid, this.from, adopter).finally(() => this.#underWay.delete(sid))
     this.#underWay.set(sid, taken)
     return taken
+  }
+
+  /**
+   * Ends a session, also if it has not moved yet, so that no request or import can bring it. Sojourn remembers the end
+   * only of a session that it has, so an empty one takes the id first.
+   */
+  async end(sid: string, sessions: SessionApi): Promise<void> {
+    await endTracked(sessions, sid, 'logout')
+    if (!this.from) return
+    try {
+      await sessions.create({}, { id: sid, write: 'local' })
+    } catch (error) {
+      if (!isSojournError(error, 'SESSION_EXISTS')) throw error
+      // If it is live, a request has just taken it over.
+      if (error.state !== 'live') return
+    }
+    await endTracked(sessions, sid, 'logout')
   }
 
   async #take(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
@@ -113,9 +137,9 @@ export class Adoption {
   #read(sid: string, from: LegacyStore, clock: Clock): Promise<object | null | undefined> {
     return new Promise((resolve, reject) => {
       let isPromisedNothing = false
-      const timer = clock.after(this.#timeoutMs, () => {
+      const timer = clock.after(this.timeoutMs, () => {
         if (isPromisedNothing) resolve(undefined)
-        else reject(new SojournError('TIMEOUT', `the previous store did not answer within ${this.#timeoutMs} ms`))
+        else reject(new SojournError('TIMEOUT', `the previous store did not answer within ${this.timeoutMs} ms`))
       })
       timer.hold()
       const answer = (error: unknown, session?: unknown) => {

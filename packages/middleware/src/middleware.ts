@@ -19,12 +19,16 @@ import { checkOptions, type MiddlewareOptions, type Settings } from './options.j
 import { checkWrite, type VisitedRequest } from './other-sites.js'
 import { plainFields } from './plain.js'
 import { getSession, type Sessions } from './sessions.js'
-import { isAborted, Turn } from './turn.js'
+import { Turn } from './turn.js'
+import { isUpgrade } from './upgrade.js'
 import { type Give, type SendCookies, Visit } from './visit.js'
 import { GUEST, type VisitState } from './visit-state.js'
 
 /** On a request, the name of the cookie by which it has got its session. */
 const COOKIE_NAME = Symbol.for('sojourn.cookie')
+
+/** The errors of a turn that mean that the store is away. The others need the developer's attention. */
+const OUTAGES = ['UNAVAILABLE', 'TIMEOUT', 'CONNECTION_LOST'] as const
 
 export class SessionMiddleware {
   readonly #settings: Settings
@@ -78,36 +82,40 @@ export class SessionMiddleware {
     if (values.length === 0 && formerId === undefined) return visit(GUEST)
     const find = () =>
       andThen(this.#find(values), (session) => (session || formerId === undefined ? session : this.#adopt(formerId)))
+    const failed = (error: unknown, isOutage: boolean) => {
+      if (settings.guestsWhenAway && isOutage) return visit({ name: 'away', find })
+      throw withStatus(error)
+    }
     const visitWith = (stored: Session | undefined) => {
       if (stored === undefined) return visit(GUEST)
       const { lock } = settings
-      const isLocked = lock !== false && !isExempt && (lock === true || lock(request))
-      return isLocked ? this.#inTurn(request, stored, visit) : visit({ name: 'live', stored })
+      const isLocked = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))
+      if (!isLocked) return visit({ name: 'live', stored })
+      return this.#inTurn(request, stored).then(
+        ({ stored, turn }) => visit({ name: 'live', stored }, turn),
+        (error: unknown) =>
+          failed(
+            error,
+            OUTAGES.some((code) => isSojournError(error, code)),
+          ),
+      )
     }
     const found = attempt(() => {
       if (request.method !== 'GET') checkWrite(request, settings.cookie.origin, settings.origins)
       return find()
     })
     if (!types.isPromise(found)) return visitWith(found)
-    return found.then(visitWith, (error: unknown) => {
-      if (settings.guestsWhenAway && !isSojournError(error, 'CSRF_REFUSED')) return visit({ name: 'away', find })
-      throw withStatus(error)
-    })
+    return found.then(visitWith, (error: unknown) => failed(error, !isSojournError(error, 'CSRF_REFUSED')))
   }
 
-  /** Only a request that has opened the session may queue for it. It reads the session again in its turn. */
-  async #inTurn(request: object, { id, handle }: Session, visit: (state: VisitState, turn: Turn) => Visit) {
-    try {
-      const sessions = await this.sessions()
-      const turn = new Turn(sessions, handle, this.#settings, () => isAborted(request))
-      return await turn.take(() =>
-        andThen(getSession(sessions, id), (stored) =>
-          visit(stored ? { name: 'live', stored } : { name: 'displaced', id }, turn),
-        ),
-      )
-    } catch (error) {
-      throw withStatus(error)
-    }
+  /**
+   * Only a request that has opened the session may queue for it. It reads the session again in its turn. If a login or
+   * logout has ended the id by then, it goes on with its first read, as it would have without the lock.
+   */
+  async #inTurn(request: object, first: Session) {
+    const sessions = await this.sessions()
+    const turn = new Turn(sessions, first.handle, this.#settings, request)
+    return { turn, stored: (await turn.take(() => getSession(sessions, first.id))) ?? first }
   }
 
   /** Returns the first live session. A browser may send several cookies: see `readAll`. */

@@ -1,11 +1,13 @@
 /**
  * One request's turn at its session (ADR 50).
  *
- * A turn can end before the request does: it is aborted, it streams, or its process stalls. So a write first makes sure
- * of the turn. After any gap, it is made only if the session's data is still what the request has read.
+ * A request can lose its turn: it is aborted, it streams, or its process stalls. So a write first makes sure of the
+ * turn. If another request may have had it meanwhile, the write is made only if the session's data is unchanged.
  */
+import type { IncomingMessage } from 'node:http'
 import {
   andThen,
+  CLAIMED,
   type Clock,
   GRANTED,
   type MaybePromise,
@@ -16,6 +18,8 @@ import {
   SojournError,
   Task,
   TURN_CLAIM_MS,
+  TURN_LEASE_MS,
+  TURN_MAX_MS,
   type TurnOptions,
 } from '@sojourn/core/internal'
 import type { Sessions } from './sessions.js'
@@ -24,10 +28,6 @@ import type { Sessions } from './sessions.js'
 const RENEW_MS = 250
 /** So long after a confirmation, no other request can have the turn, even if the shard has moved. */
 const CERTAIN_MS = TURN_CLAIM_MS / 2
-/** An aborted handler keeps running, as after a double click, and gets this long to finish. */
-const LINGER_MS = 3_000
-/** A handler that never answers does not block its session for longer. */
-const MAX_HELD_MS = 60_000
 const TICKET_BYTES = 16
 
 export interface TurnSettings {
@@ -37,14 +37,14 @@ export interface TurnSettings {
   readonly lockTimeout: number
 }
 
-/** Returns true if the browser no longer waits for the handler: it has gone, or has its headers. */
-export type IsLeft = () => boolean
+/** A request of Node.js or of the Fetch standard. */
+type TurnRequest = Partial<IncomingMessage> & { readonly signal?: AbortSignal }
 
-/** Works for requests of Node.js and of the Fetch standard. */
-export const isAborted = (request: object): boolean => {
-  const { socket, signal } = request as { readonly socket?: { destroyed?: boolean }; readonly signal?: AbortSignal }
-  return (socket ? socket.destroyed : signal?.aborted) === true
-}
+export const isAborted = ({ socket, signal }: TurnRequest): boolean => (socket ? socket.destroyed : signal?.aborted) === true
+
+/** At an abort, Node.js discards a body that nobody has read. The handler would hang, or run without it. */
+const hasLostBody = ({ readableAborted, headers }: TurnRequest): boolean =>
+  readableAborted === true && (Number(headers?.['content-length']) > 0 || headers?.['transfer-encoding'] !== undefined)
 
 /** The time between taking a turn and leaving it. */
 interface Held {
@@ -52,36 +52,48 @@ interface Held {
   readonly renewals: Task
   /** When the last confirmed call was sent, monotonic. */
   confirmedAt: number
-  /** When it ends by itself, monotonic. */
-  endsAt: number
+  /** The end of its renewals, monotonic. */
+  readonly renewsUntil: number
 }
 
 export class Turn {
   readonly handle: SessionKey
   readonly #sessions: Sessions
   readonly #settings: TurnSettings
-  readonly #isLeft: IsLeft
+  readonly #request: TurnRequest
+  readonly #hasAnswered: () => boolean
   readonly #writes = new OpenWork()
   #held: Held | undefined
   #leaving: Promise<void> | undefined
   /** True if another request may have had the turn since this one took it. */
   #hasGap = false
+  #isPassed = false
 
-  /** @throws INVALID_OPTION */
-  constructor(sessions: Sessions, handle: SessionKey, settings: TurnSettings, isLeft: IsLeft) {
+  /**
+   * @param hasAnswered returns true once the headers have left, if that can happen before the save
+   * @throws INVALID_OPTION
+   */
+  constructor(
+    sessions: Sessions,
+    handle: SessionKey,
+    settings: TurnSettings,
+    request: object,
+    hasAnswered = () => false,
+  ) {
     if (sessions.turn === undefined) refuseOption('lock', 'needs a region or a client of this version as `sessions`')
     this.handle = handle
     this.#sessions = sessions
     this.#settings = settings
-    this.#isLeft = isLeft
+    this.#request = request
+    this.#hasAnswered = hasAnswered
   }
 
   /**
    * Waits for the turn, and returns the result of `read`.
-   * @throws LOCK_TIMEOUT; LOCK_LOST if the request is aborted meanwhile; the errors of the sessions
+   * @throws LOCK_TIMEOUT; LOCK_LOST if an abort discards the body of the request meanwhile; the errors of the sessions
    */
   async take<T>(read: () => MaybePromise<T>): Promise<T> {
-    await this.#wait(this.#isLeft)
+    await this.#wait(() => hasLostBody(this.#request))
     try {
       return await read()
     } catch (error) {
@@ -90,7 +102,7 @@ export class Turn {
     }
   }
 
-  async #wait(isLeft: IsLeft): Promise<void> {
+  async #wait(isPointless = () => false): Promise<void> {
     const { clock, random, lockTimeout } = this.#settings
     const ticket = Buffer.from(random.bytes(TICKET_BYTES)).toString('hex')
     const until = clock.monotonic() + lockTimeout
@@ -100,9 +112,10 @@ export class Turn {
       for (let place: number | undefined; ; ) {
         const sentAt = clock.monotonic()
         if (sentAt >= until) throw timedOut(lockTimeout)
-        const pollMs = place === undefined ? 0 : Math.ceil(Math.min(longestMs, until - sentAt))
+        // All waiters of a process ask at the same moments, so that a client sends their calls together.
+        const pollMs = place === undefined ? 0 : Math.ceil(Math.min(longestMs - (sentAt % longestMs), until - sentAt))
         place = await this.#ask({ step: 'take', ticket, place, pollMs })
-        if (isLeft()) throw new SojournError('LOCK_LOST', 'the request was aborted while it waited for its turn')
+        if (isPointless()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
         if (place === GRANTED) return this.#hold(ticket, sentAt)
       }
     } catch (error) {
@@ -122,25 +135,33 @@ export class Turn {
 
   #hold(ticket: string, confirmedAt: number): void {
     const { clock } = this.#settings
-    const held = { ticket, renewals: new Task(clock), confirmedAt, endsAt: clock.monotonic() + MAX_HELD_MS }
-    this.#held = held
-    held.renewals.every(RENEW_MS, () => {
-      const now = clock.monotonic()
-      if (this.#isLeft()) held.endsAt = Math.min(held.endsAt, now + LINGER_MS)
-      if (now >= held.endsAt && !this.#writes.isBusy) void this.leave()
-      // A failure shows as a gap.
-      else if (!held.renewals.isBusy) held.renewals.track(this.#keep(held)).catch(() => {})
+    const renewsUntil = clock.monotonic() + TURN_MAX_MS - TURN_LEASE_MS
+    this.#held = { ticket, renewals: new Task(clock), confirmedAt, renewsUntil }
+    this.#renew(this.#held)
+  }
+
+  /**
+   * Renews the lease while the browser waits for the headers. The handler of an aborted request keeps running, as after
+   * a double click, and has the rest of the lease to finish.
+   */
+  #renew(held: Held): void {
+    const { renewals, renewsUntil } = held
+    renewals.every(RENEW_MS, () => {
+      const isAwaited = !isAborted(this.#request) && !this.#hasAnswered()
+      if (!this.#writes.isBusy && !(isAwaited && this.#settings.clock.monotonic() < renewsUntil)) renewals.cancel()
+      // The next renewal, or the write, finds out if a failure has cost the turn.
+      else if (!renewals.isBusy) renewals.track(this.#keep(held)).catch(() => {})
     })
   }
 
   async #keep(held: Held): Promise<void> {
     const { clock } = this.#settings
     const sentAt = clock.monotonic()
-    const isKept = (await this.#ask({ step: 'keep', ticket: held.ticket })) === GRANTED
+    const answer = await this.#ask({ step: 'keep', ticket: held.ticket, place: CLAIMED })
     if (held !== this.#held) return
-    if (!isKept) return this.#forget(held)
-    // The shard may have moved twice.
-    if (clock.monotonic() - held.confirmedAt >= TURN_CLAIM_MS) this.#hasGap = true
+    if (answer !== GRANTED && answer !== CLAIMED) return this.#forget(held)
+    // The shard may have had another owner in between, which gave the turn away.
+    if (answer === CLAIMED && clock.monotonic() - held.confirmedAt >= TURN_CLAIM_MS) this.#hasGap = true
     held.confirmedAt = Math.max(held.confirmedAt, sentAt)
   }
 
@@ -151,19 +172,20 @@ export class Turn {
   }
 
   /**
-   * Makes a write in this turn, or in a new one if it is over. Call it for one write at a time.
+   * Makes a write in this turn, or in a new one if it is lost. Call it for one write at a time.
    * @param isUnchanged returns true if the stored data is that on which the write builds
    * @throws LOCK_LOST, LOCK_TIMEOUT
    */
-  write(isUnchanged: () => MaybePromise<boolean>, write: () => MaybePromise<void>): Promise<void> {
-    return this.#writes.track(this.#write(isUnchanged, write))
+  write(isUnchanged: () => MaybePromise<boolean>, write: () => MaybePromise<void>): MaybePromise<void> {
+    return this.#isPassed ? write() : this.#writes.track(this.#write(isUnchanged, write))
   }
 
   async #write(isUnchanged: () => MaybePromise<boolean>, write: () => MaybePromise<void>): Promise<void> {
     const held = this.#held
+    if (held && !held.renewals.timer) this.#renew(held)
     if (held && this.#settings.clock.monotonic() - held.confirmedAt >= CERTAIN_MS) await this.#keep(held)
     const isOver = this.#held === undefined
-    if (isOver) await this.#wait(() => false)
+    if (isOver) await this.#wait()
     try {
       if (this.#hasGap && !(await isUnchanged())) throw lost()
       await write()
@@ -175,6 +197,12 @@ export class Turn {
   /** Passes the turn on, after a running write. Never fails. */
   async leave(): Promise<void> {
     await andThen(this.#writes.idle(), () => this.#release())
+  }
+
+  /** Leaves the turn because the app has saved. Later writes merge, like those of an exempt request. */
+  pass(): void {
+    this.#isPassed ||= this.#held !== undefined
+    void this.leave()
   }
 
   #release(): MaybePromise<void> {
@@ -197,5 +225,5 @@ const timedOut = (limit: number): SojournError =>
 const lost = (): SojournError =>
   new SojournError(
     'LOCK_LOST',
-    'the turn of this request was over, and the session has changed since it was read. Nothing was saved',
+    'this request had lost its turn, and the session has changed since it was read. Nothing was saved',
   )

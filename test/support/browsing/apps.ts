@@ -56,6 +56,8 @@ export interface Limits {
   readonly foreignCookies?: true
   /** The adapter sees only the Cookie header of the request, and nothing of the response. */
   readonly seesOnlyCookie?: true
+  /** The requests of a session take turns. */
+  readonly lock?: boolean
 }
 
 interface Adapter extends Limits {

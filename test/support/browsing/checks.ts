@@ -11,6 +11,7 @@ const isOk = ({ status }: Exchange) => status === 200 || status === 204
 const metOutage = ({ fault, steps }: Exchange) => fault !== undefined && (fault !== 'loses' || steps.includes('count'))
 const isRefused = ({ steps }: Exchange) => steps.includes('login too large')
 const writes = ({ steps }: Exchange) => steps.some((step) => step !== 'pause')
+const isSave = (step: Step) => step.startsWith('save')
 const creates = ({ sentIds, setIds }: Exchange) => setIds.some((id) => id !== '' && !sentIds.includes(id))
 const empties = (step: Step) => isLogout(step) || step === 'login with regenerate'
 
@@ -21,6 +22,15 @@ const identityStep = (exchange: Exchange) =>
 const userAfter = (exchange: Exchange): string | undefined => {
   const step = identityStep(exchange)!
   return isLogout(step) ? undefined : userOf(exchange.name, step)
+}
+
+/** True if a request has waited with `lock` for the login or logout of another one, and sends the old cookie again. */
+const resendsAfterTurn = (late: Exchange, other: Exchange): boolean => {
+  const step = identityStep(other)
+  if (step === undefined || metOutage(other) || !(other.begunAt! < late.begunAt!)) return false
+  const hadTurn = !other.steps.slice(0, other.steps.indexOf(step)).some(isSave)
+  const isEnded = (id: string) => late.sentIds.includes(id) && other.sentIds.includes(id) && !other.setIds.includes(id)
+  return hadTurn && late.setIds.every(isEnded)
 }
 
 /** The values of the steps of one kind that outlast their request. */
@@ -75,7 +85,8 @@ class Browsing {
    */
   #replacesBlindly(late: Exchange, other: Exchange): boolean {
     if (late === other || late.setIds.length === 0 || isBefore(late, other)) return false
-    const { answersEarly, foreignCookies, seesOnlyCookie } = this.#limits
+    const { answersEarly, foreignCookies, seesOnlyCookie, lock } = this.#limits
+    if (lock && resendsAfterTurn(late, other)) return false
     if (late.kind === 'return' && (foreignCookies || seesOnlyCookie)) return true
     const isLast = late.arrivedAt > other.arrivedAt || other.setIds.length === 0
     if (!overlap(late, other) || !isLast) return false
@@ -125,6 +136,8 @@ class Browsing {
     if (write.kind === 'return' || this.#isSpoiled(write, page)) return false
     const ends = (other: Exchange): boolean => {
       if (other === page || isBefore(other, write) || isBefore(page, other)) return false
+      // The page came in time, however long it has waited since.
+      if (!overlap(other, write) && page.sentIds.length === 1 && page.sentAt < other.switchedAt!) return false
       const step = identityStep(other)
       const isAlone = !this.#all.some((each) => overlap(each, other))
       // Requests that overlap may each begin a session. The browser keeps one.

@@ -1,6 +1,6 @@
 /** Runs the steps of a request on the session of any framework. */
 import type { AnyData } from '@sojourn/core'
-import { FIELDS, REMEMBERED_MS, type Step } from './history.js'
+import { FIELDS, isLogin, isLogout, REMEMBERED_MS, type Step } from './history.js'
 
 /** The session of a request, in the manner of its framework. */
 export interface Handled {
@@ -31,6 +31,8 @@ export interface Work {
   readonly name: string
   readonly steps: readonly Step[]
   pause(): Promise<void>
+  /** Called before a login or logout. */
+  switches(): void
 }
 
 const TOO_LARGE = 'x'.repeat(70_000)
@@ -74,6 +76,7 @@ export const handle = async (work: Work, session: Handled): Promise<Seen> => {
   const seen = Object.fromEntries(['user', 'views', ...FIELDS].map((field) => [field, found[field]]))
   const taken: string[] = []
   for (const [index, step] of work.steps.entries()) {
+    if (isLogin(step) || isLogout(step)) work.switches()
     // Steps that return no promise leave no turn to a logout that is under way.
     const done = STEPS[step](session, { value: `${work.name}.${index}`, user: userOf(work.name, step), taken, work })
     if (done instanceof Promise) await done

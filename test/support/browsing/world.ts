@@ -1,6 +1,6 @@
 /** Plays a history: browsers, a shared cache and a store around an app, with every order of events from a seed. */
 import { setImmediate as turn } from 'node:timers/promises'
-import { type Clock, type SessionApi, SojournError, systemClock } from '@sojourn/core/internal'
+import { type Clock, type SessionApi, SojournError, systemClock, type TurnCalls } from '@sojourn/core/internal'
 import { openReplica, type Replica } from '@sojourn/replica'
 import { CookieJar, parse } from 'tough-cookie'
 import { seeded } from '../seeded.js'
@@ -25,7 +25,11 @@ export interface Exchange extends Plan {
   /** In idle timeouts. */
   readonly time: number
   readonly sentAt: number
-  /** The tick at which the handler returned. */
+  /** The tick at which the handler began. */
+  begunAt?: number
+  /** The tick at which it logged in or out. */
+  switchedAt?: number
+  /** The tick at which it returned. */
   handledAt: number
   /** The tick at which the response left the app. */
   answeredAt: number
@@ -65,6 +69,7 @@ export class World {
       const member = Reflect.get(store, name, store)
       const play = this.#play
       if (typeof member !== 'function') return member
+      if (play && name === 'turn') return play.turn
       if (play && /Now$/.test(String(name)) && play.isStoreTroubled) return undefined
       if (!play || !(STORE_CALLS.has(name) || /Now$/.test(String(name)))) return member.bind(store)
       return (...args: unknown[]) => play.call(() => member.apply(store, args), name === 'get' || name === 'touch')
@@ -214,7 +219,11 @@ class Play {
   async route(path: string, session: Parameters<Route>[1]): ReturnType<Route> {
     const exchange = this.exchanges[Number(path.slice(-2))]!
     const { name, steps, kind } = exchange
-    const seen = await handle({ name, steps, pause: this.#pause }, session)
+    exchange.begunAt = this.#tick++
+    const switches = () => {
+      exchange.switchedAt = this.#tick++
+    }
+    const seen = await handle({ name, steps, pause: this.#pause, switches }, session)
     exchange.handledAt = this.#tick++
     if (kind === 'asset') return { headers: { 'cache-control': 'public, max-age=31536000, immutable' }, body: 'a {}' }
     return kind === 'beacon' ? { headers: {} } : { headers: {}, body: JSON.stringify(seen) }
@@ -223,6 +232,12 @@ class Play {
   /** @param isRepeated true if a region or a client repeats the call by itself when its answer is lost */
   call(make: () => unknown, isRepeated: boolean): unknown {
     return this.isStoreTroubled ? this.#callTroubled(make, isRepeated) : this.#counted(make())
+  }
+
+  /** Only the first call for a turn meets delays and faults. The others depend on time, which stands still. */
+  readonly turn: TurnCalls['turn'] = async (handle, options) => {
+    const ask = () => this.#store.turn(handle, options)
+    return options.step === 'take' && options.place === undefined ? (this.call(ask, true) as Promise<number>) : ask()
   }
 
   #counted(made: unknown): unknown {

@@ -5,6 +5,7 @@
  * their place, so the next owner of the shard can rebuild each queue in its order.
  */
 import {
+  CLAIMED,
   type Clock,
   GRANTED,
   type Limits,
@@ -13,6 +14,7 @@ import {
   SojournError,
   TURN_CLAIM_MS,
   TURN_LEASE_MS,
+  TURN_MAX_MS,
   type TurnOptions,
 } from '@sojourn/core/internal'
 import type { Runtime } from '../runtime.js'
@@ -24,6 +26,7 @@ const PLACES_PER_MS = 1_000
 
 interface Ticket {
   readonly name: string
+  /** {@link CLAIMED} for a holder that came from a previous owner. */
   readonly place: number
   /** Monotonic. */
   heardAt: number
@@ -75,20 +78,20 @@ export class Turns {
   /** See `TurnCalls`. */
   async ask(key: SessionKey, { step, ticket: name, place, pollMs }: TurnOptions): Promise<number> {
     const { clock } = this.#options
-    this.#sweep()
     const queue = this.#queues.get(key) ?? { holder: undefined, waiting: [] }
     const known = queue.holder?.name === name ? queue.holder : queue.waiting.find((each) => each.name === name)
     const now = clock.monotonic()
     if (known) known.heardAt = now
+    this.#sweep()
     if (step === 'leave') {
       this.#drop(queue, (each) => each === known)
       this.#advance(key, queue)
       return GRANTED
     }
     if (step === 'keep') {
-      if (queue.holder || known || now >= this.#claimsUntil) return known && known === queue.holder ? GRANTED : LOST
-      queue.holder = this.#admit(key, queue, name, place)
-      return GRANTED
+      if (!queue.holder && !known && now < this.#claimsUntil) queue.holder = this.#admit(key, queue, name, place)
+      if (queue.holder?.name !== name) return LOST
+      return queue.holder.place === CLAIMED ? CLAIMED : GRANTED
     }
     const ticket = known ?? this.#enqueue(queue, this.#admit(key, queue, name, place))
     this.#advance(key, queue)
@@ -150,8 +153,14 @@ export class Turns {
 
   /** Removes silent tickets, and passes a free turn on. */
   #advance(key: SessionKey, queue: Queue): void {
-    const now = this.#options.clock.monotonic()
-    this.#expired += this.#drop(queue, ({ heardAt }) => now >= heardAt + TURN_LEASE_MS)
+    const { clock, limits } = this.#options
+    const now = clock.monotonic()
+    const isSilent = ({ heardAt }: Ticket, ms = TURN_LEASE_MS) => now >= heardAt + ms
+    // A holder that has only stalled keeps its turn, unless somebody needs the turn or its memory.
+    const isWanted = queue.waiting.some((each) => !isSilent(each)) || this.#size > limits.maxTurns / 2
+    this.#expired += this.#drop(queue, (each) =>
+      isSilent(each, each === queue.holder && !isWanted ? TURN_MAX_MS : TURN_LEASE_MS),
+    )
     if (queue.holder === undefined && now >= this.#claimsUntil) {
       queue.holder = queue.waiting.shift()
       queue.holder?.wake?.()
