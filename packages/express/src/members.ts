@@ -106,17 +106,13 @@ export class ExpressSession extends BaseSession {
 
 const IDS = Symbol('sojourn.ids')
 
-/** Knows the id of a request's session. */
-interface Ids {
-  readonly endedId: string | undefined
-  lastingId(): string
-}
+type Ids = Pick<SessionOwner, 'lastingId'>
 
 /** Shared by all requests, so that they keep their hidden class. */
 const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [IDS]: Ids }> = {
   configurable: true,
   get() {
-    return this[IDS].endedId ?? this[IDS].lastingId()
+    return this[IDS].lastingId()
   },
   set(value: unknown) {
     Object.defineProperty(this, 'sessionID', { value, configurable: true, writable: true })

@@ -41,7 +41,7 @@ export const session = (options: MiddlewareOptions) => {
     const visited = (visit: Visit) => {
       held.sessionStore = sessionStore
       giveSessionId(request, visit)
-      const save = () => visit.close((held.session ?? null) as object | null)
+      const save = (isLate: boolean) => visit.close((held.session ?? null) as object | null, isLate)
       if (!isHandshake(request, response)) holdResponse(response, save, next, () => visit.failureCookies())
       next()
     }

@@ -14,10 +14,14 @@ import type { VisitState } from './visit-state.js'
 
 export const NO_COOKIES: readonly string[] = []
 
-const renewals = new WeakSet<readonly string[]>()
+/** The value is true if the session has been in use for half of its idle timeout without a new cookie. */
+const renewals = new WeakMap<readonly string[], boolean>()
 
 /** True for cookies that a later response can bring as well. */
 export const isRenewal = (cookies: readonly string[]): boolean => renewals.has(cookies)
+
+/** True for a renewal that earlier responses should have brought. */
+export const isOverdue = (cookies: readonly string[]): boolean => renewals.get(cookies) === true
 
 /** The fields of a session that its cookie tells. */
 export type Told = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
@@ -67,6 +71,11 @@ export class BrowserCookies {
     return this.#hasSpare && !this.#isUnsure
   }
 
+  get #isOverdue(): boolean {
+    const { lastUsedAt, expiresAt } = this.#told!
+    return lastUsedAt - this.#renewedAt > (expiresAt - lastUsedAt) / 2
+  }
+
   /** True if the browser lacks the cookie of this session, would drop it too early, or has a spare one too many. */
   isBehind({ id, expiresAt, lastUsedAt }: Told): boolean {
     const told = this.#told
@@ -103,7 +112,7 @@ export class BrowserCookies {
     const spare = this.#isUnsure
     const issued = cookie.serializeAll(session, { after, issuedAt: Math.floor(session.lastUsedAt), spare })
     const cookies = spare ? issued : [...this.#clearSpare(), ...issued]
-    if (!isNews) renewals.add(cookies)
+    if (!isNews) renewals.set(cookies, this.#isOverdue)
     if (spare) this.#hasSpare = true
     else this.#hasUsual = true
     this.#told = session

@@ -29,7 +29,7 @@ export {
 export type { VisitedRequest } from './other-sites.js'
 export { checkPeer } from './peers.js'
 export { plainFields, toPlain } from './plain.js'
-export { refusal, respond } from './response.js'
+export { refusal, respond, savingAtEnd } from './response.js'
 export { getSession, replaceSession, type Sessions, touchSession } from './sessions.js'
 export { deviceNamed, type SubjectOf, subjectIn } from './subject.js'
 export {

@@ -2,21 +2,31 @@
 import { httpStatusOf, isSojournError, type MaybePromise } from '@sojourn/core/internal'
 import { type AppSession, BaseSession } from './app-session.js'
 import type { SessionMiddleware } from './middleware.js'
-import { cachingOf, makePrivate, skipsCookies } from './shared-caches.js'
+import { makePrivate, skipsCookies } from './shared-caches.js'
 import type { Visit } from './visit.js'
 
 /** Returns a copy, because the app may give the same object to all users. */
-const withCookies = (response: Response | undefined, cookies: readonly string[]): Response => {
-  // After an upgrade to a WebSocket, Deno has a response that cannot be copied, and Bun has none.
-  if (response === undefined || response.status < 200 || cookies.length === 0) return response as Response
-  const caching = cachingOf(response.headers)
-  if (skipsCookies(caching, cookies)) return response
-  const { status, statusText } = response
-  const headers = new Headers(response.headers)
-  makePrivate(headers, caching)
-  for (const cookie of cookies) headers.append('set-cookie', cookie)
-  return new Response(response.body, { status, statusText, headers })
+const withCookies = (response: Response, cookies: readonly string[]): Response => {
+  if (skipsCookies(response.headers, cookies)) return response
+  const copy = withBody(response, response.body)
+  makePrivate(copy.headers)
+  for (const cookie of cookies) copy.headers.append('set-cookie', cookie)
+  return copy
 }
+
+const withBody = ({ status, statusText, headers }: Response, body: ReadableStream | null): Response =>
+  new Response(body, { status, statusText, headers: new Headers(headers) })
+
+/** Only the headers tell. Reading `body` would turn a text or a file into a stream, which servers send more slowly. */
+const isStream = ({ headers }: Response, mayStream: boolean): boolean => {
+  if (headers.has('content-length')) return false
+  const type = headers.get('content-type')
+  return mayStream || type === null || headers.has('transfer-encoding') || /event-stream|ndjson|jsonl/i.test(type)
+}
+
+/** A body that ends when the changes since its headers are saved, and fails with that save. */
+export const savingAtEnd = (body: ReadableStream, save: () => unknown): ReadableStream =>
+  body.pipeThrough(new TransformStream({ flush: async () => void (await save()) }))
 
 /** How a framework holds the session of a request. */
 export interface Holding {
@@ -28,20 +38,22 @@ export interface Holding {
   refused?(response: Response, error: Error): Response
   /** True for a request that takes no turn. */
   readonly isExempt?: boolean | undefined
+  /** True if the framework streams any response that has no `Content-Length`. */
+  readonly mayStream?: boolean
 }
 
 /** The visits of requests that are being answered, for middleware that is mounted twice. */
 const visits = new WeakMap<object, readonly Visit[]>()
 
 /**
- * Adds the session's cookie to the response of a handler. The session is saved when the handler returns: its response
- * may be a stream that goes on. A request from another site, and one that meets an outage, get a {@link refusal}.
+ * Adds the session's cookie to the response of a handler. The session is saved when the handler returns, and again at
+ * the end of a stream. A request from another site, and one that meets an outage, get a {@link refusal}.
  */
 export const respond = async (
   middleware: SessionMiddleware,
   request: Request,
   handle: (session: AppSession) => MaybePromise<Response | undefined>,
-  { context = request, held, refused = (response) => response, isExempt }: Holding = {},
+  { context = request, held, refused = (response) => response, isExempt, mayStream = false }: Holding = {},
 ): Promise<Response> => {
   const outer = visits.get(context) ?? []
   const same = outer.find(({ settings }) => settings.cookie.name === middleware.cookieName)
@@ -51,9 +63,25 @@ export const respond = async (
     visit = await middleware.open(request, undefined, undefined, isExempt)
     visits.set(context, [...outer, visit])
     const response = await handle(visit.session)
-    const left = held ? ((held() ?? null) as object | null) : visit.session
-    // Middleware with another cookie may have put its own session there.
-    return withCookies(response, await visit.close((BaseSession.ownerOf(left) ?? visit) === visit ? left : undefined))
+    const opened = visit
+    const close = (isLate: boolean) => {
+      const left = held ? ((held() ?? null) as object | null) : opened.session
+      // Middleware with another cookie may have put its own session there.
+      return opened.close((BaseSession.ownerOf(left) ?? opened) === opened ? left : undefined, isLate)
+    }
+    const cookies = await close(false)
+    // After an upgrade to a WebSocket, Deno has a response that cannot be copied, and Bun has none.
+    if (response === undefined || response.status < 200) return response as Response
+    const body = isStream(response, mayStream) && response.body
+    return withCookies(
+      body
+        ? withBody(
+            response,
+            savingAtEnd(body, () => close(true)),
+          )
+        : response,
+      cookies,
+    )
   } catch (error) {
     return refused(withCookies(refusal(error), visit?.failureCookies() ?? []), error as Error)
   } finally {

@@ -14,6 +14,7 @@ import { subjectIn } from './subject.js'
 import {
   changeTracked,
   createTracked,
+  type DropReason,
   NO_DATA,
   reportDrop,
   type Snapshot,
@@ -27,6 +28,9 @@ import { ENDED, type VisitState, writeFor } from './visit-state.js'
 const SMALL_BYTES = 8_192
 const SMALL_DEPTH = 8
 const FIELD_BYTES = 16
+
+/** A request that has renewed its session does not ask again within this time. */
+const JUST_RENEWED_MS = 1_000
 
 const LOCAL = { read: 'local' } as const
 
@@ -63,6 +67,8 @@ export class Saver implements Tracked {
   idleTimeout: number | 'default' | undefined
   hasWritten = false
   #promised: PromisedId | undefined
+  /** Monotonic. */
+  #renewedAt = Number.NEGATIVE_INFINITY
 
   constructor(context: SaverContext, state: VisitState) {
     this.#context = context
@@ -110,7 +116,11 @@ export class Saver implements Tracked {
     const { state, idleTimeout } = this
     if (state.name !== 'live') return
     const { stored } = state
-    const isRenewed = idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout)
+    const { clock } = this.#context.settings
+    // Near the end of its lifetime, a session never looks renewed.
+    const isRenewed =
+      (idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout)) ||
+      (idleTimeout === undefined && clock.monotonic() - this.#renewedAt < JUST_RENEWED_MS)
     if (isRenewed && !isChecked) return
     // A region's copy is current, and saves the way to the owner of the shard. A client's near cache may be behind.
     const ask = (sessions: Sessions) =>
@@ -118,20 +128,26 @@ export class Saver implements Tracked {
         ? sessions.getNow<Data>(stored.id, LOCAL)
         : touchSession(sessions, stored.id, this.#lifetime(sessions))
     return andThen(andThen(this.#context.sessions(), ask), (renewed) => {
+      this.#renewedAt = clock.monotonic()
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
     })
   }
 
   /** @param id the result of {@link takeId} */
-  write(next: Snapshot, id: string | undefined): MaybePromise<void> {
+  write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
     const { state } = this
     const [user, previousUser] = [this.userIn(next.data), this.userIn(this.base.data)]
     const isEmpty = id === undefined && Object.keys(next.data).length === 0
     const needsNewSession = user !== previousUser && (id !== undefined || roomLeft(next.data, SMALL_BYTES) < 0)
-    const write = writeFor(state, { user, previousUser, isEmpty, needsNewSession })
+    const write = writeFor(state, { user, previousUser, isEmpty, needsNewSession, isLate })
     if (write === 'nothing') return
     this.hasWritten = true
     if (write === 'drop') return this.#drop(next)
+    if (write === 'too late') {
+      // No later write may put the user into the guest's session.
+      if (state.name === 'live') this.state = { name: 'displaced', id: state.stored.id }
+      return this.#drop(next, 'ended')
+    }
     if (write === 'succeed') return this.#succeed(next, id)
     if (write === 'create' || state.name !== 'live') return this.#create(next, id)
     const { stored } = state
@@ -139,7 +155,7 @@ export class Saver implements Tracked {
     if (write === 'elevate') return this.#elevate(stored, user!, next)
     this.state = ENDED
     this.base = NO_DATA
-    return this.#context.end({ state, reason: 'logout' }).then(() => this.write(next, id))
+    return this.#context.end({ state, reason: 'logout' }).then(() => this.write(next, id, isLate))
   }
 
   #lifetime(sessions: Sessions): { readonly idleTimeout?: number } {
@@ -148,10 +164,9 @@ export class Saver implements Tracked {
     return { idleTimeout: idleTimeout === 'default' ? sessions.lifetimes().idleTimeoutMs : idleTimeout }
   }
 
-  #drop(next: Snapshot): void {
+  #drop(next: Snapshot, reason: DropReason = this.state.name === 'away' ? 'away' : 'ended'): void {
     this.base = next
-    if (Object.keys(next.data).length > 0)
-      reportDrop(this.state.name === 'away' ? 'away' : 'ended', this.#context.settings.onDropped)
+    if (Object.keys(next.data).length > 0) reportDrop(reason, this.#context.settings.onDropped)
   }
 
   async #create(next: Snapshot, promisedId: string | undefined): Promise<void> {

@@ -1,5 +1,6 @@
 /** Keeps session cookies out of shared caches, which would give them to other users. */
-import { isRenewal } from './browser-cookies.js'
+import { warnOnce } from '@sojourn/core/internal'
+import { isOverdue, isRenewal } from './browser-cookies.js'
 
 /** The headers of a response, of Node.js or of the Fetch standard. */
 export interface ResponseHeaders {
@@ -14,30 +15,45 @@ const OF_PROXIES = /^(?:surrogate-control|x-accel-expires|(?:.+-)?cdn-cache-cont
 /** A directive of `Cache-Control`. Its argument may contain commas. */
 const DIRECTIVE = /[^\s,=]+(?:\s*=\s*(?:"[^"]*"|[^,]*))?/g
 const SHARING = /^(?:public$|s-maxage\b)/i
-const NOT_SHARING = /^(?:private|no-store)$/i
+const FORBIDDING = /^(?:private|no-store)$/i
+const NO_SHARED_AGE = /^s-maxage\s*=\s*"?0+"?\s*$/i
+/** `X-Accel-Expires` has only a number of seconds, or a time after `@`. */
+const LASTING = /^(?:public$|(?:(?:max-age|s-maxage)\s*=\s*"?|@)?0*[1-9])/i
 
-/** The instructions of a response for caches. */
-interface Caching {
-  /** Those of `Cache-Control`. */
-  readonly directives: readonly string[]
-  /** The names of headers for proxies. */
-  readonly ofProxies: readonly string[]
+const directivesOf = (headers: ResponseHeaders, name: string): readonly string[] =>
+  headers.get(name)?.match(DIRECTIVE) ?? []
+
+const proxyHeaders = (headers: ResponseHeaders): string[] => [...headers.keys()].filter((name) => OF_PROXIES.test(name))
+
+const forbids = (directives: readonly string[]): boolean =>
+  directives.some((each) => FORBIDDING.test(each) || NO_SHARED_AGE.test(each) || each === '0')
+
+/** True if the app lets some shared cache keep the response. */
+const isPublic = (headers: ResponseHeaders): boolean => {
+  const allows = (name: string, allowing: RegExp) => {
+    const directives = directivesOf(headers, name)
+    return !forbids(directives) && directives.some((each) => allowing.test(each))
+  }
+  return allows('cache-control', SHARING) || proxyHeaders(headers).some((name) => allows(name, LASTING))
 }
 
-export const cachingOf = (headers: ResponseHeaders): Caching => ({
-  directives: headers.get('cache-control')?.match(DIRECTIVE) ?? [],
-  ofProxies: [...headers.keys()].filter((name) => OF_PROXIES.test(name)),
-})
-
 /** True if a response should stay public instead of carrying these cookies. */
-export const skipsCookies = ({ directives, ofProxies }: Caching, cookies: readonly string[]): boolean =>
-  cookies.length === 0 ||
-  ((directives.some((each) => SHARING.test(each)) || ofProxies.length > 0) && isRenewal(cookies))
+export const skipsCookies = (headers: ResponseHeaders, cookies: readonly string[]): boolean => {
+  if (!isRenewal(cookies) || !isPublic(headers)) return cookies.length === 0
+  if (isOverdue(cookies))
+    warnOnce(
+      'SOJOURN_ONLY_PUBLIC',
+      "an active user's cookie is about to expire, because all responses were public, and those cannot renew it. Send Cache-Control: private with pages that use the session",
+    )
+  return true
+}
 
 /** Lets only the user's own browser keep a response. */
-export const makePrivate = (headers: ResponseHeaders, { directives, ofProxies } = cachingOf(headers)): void => {
-  for (const name of ofProxies) headers.delete(name)
+export const makePrivate = (headers: ResponseHeaders): void => {
+  for (const name of proxyHeaders(headers)) if (!forbids(directivesOf(headers, name))) headers.delete(name)
   // `private="name"` would leave the rest to shared caches.
-  const kept = directives.filter((each) => !SHARING.test(each) && !/^private\s*=/i.test(each))
-  headers.set('cache-control', (kept.some((each) => NOT_SHARING.test(each)) ? kept : ['private', ...kept]).join(', '))
+  const kept = directivesOf(headers, 'cache-control').filter(
+    (each) => !SHARING.test(each) && !/^private\s*=/i.test(each),
+  )
+  headers.set('cache-control', (kept.some((each) => FORBIDDING.test(each)) ? kept : ['private', ...kept]).join(', '))
 }

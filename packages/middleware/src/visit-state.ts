@@ -24,11 +24,15 @@ export interface Change {
   readonly isEmpty: boolean
   /** True if the app has been told the next id, or if the store might refuse the data after it has changed the id. */
   readonly needsNewSession: boolean
+  /** True if the headers have left, so that no new id can reach the browser. */
+  readonly isLate: boolean
 }
 
 export type Write =
   | 'nothing'
   | 'drop'
+  /** Drops a write that needs a new cookie. */
+  | 'too late'
   | 'create'
   /** Writes the differences. */
   | 'change'
@@ -39,7 +43,14 @@ export type Write =
   /** Ends the session, and keeps the remaining data as a guest's. */
   | 'log out'
 
-export const writeFor = (state: VisitState, { user, previousUser, isEmpty, needsNewSession }: Change): Write => {
+export const writeFor = (state: VisitState, change: Change): Write => {
+  const write = timelyWrite(state, change)
+  if (!change.isLate || (write !== 'create' && write !== 'elevate' && write !== 'succeed')) return write
+  // The previous user leaves, although the next one cannot enter.
+  return state.name === 'live' && change.previousUser !== undefined ? 'log out' : 'too late'
+}
+
+const timelyWrite = (state: VisitState, { user, previousUser, isEmpty, needsNewSession }: Change): Write => {
   const isLogin = user !== undefined && user !== previousUser
   switch (state.name) {
     case 'guest':

@@ -19,10 +19,11 @@ import { type AppSession, appSession, type SessionClass, type SessionOwner } fro
 import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type Use } from './browser-cookies.js'
 import type { Settings } from './options.js'
 import type { VisitedRequest } from './other-sites.js'
+import { ReplacedSession } from './replaced-session.js'
 import { type End, Saver, type SaverContext } from './saver.js'
 import { getSession, type Sessions } from './sessions.js'
 import { deviceNamed } from './subject.js'
-import { endTracked, type SaveOrder, type Snapshot, saveInOrder, snapshotOf } from './tracking.js'
+import { endTracked, reportDrop, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
 import type { Turn } from './turn.js'
 import { ENDED, type VisitState } from './visit-state.js'
 
@@ -30,6 +31,9 @@ import { ENDED, type VisitState } from './visit-state.js'
 const MAX_COOKIE_MS = 34_560_000_000
 
 const NO_ENDS: readonly End[] = []
+
+/** Bounds the objects that a socket leaves behind. Earlier ones still pass assignments on. */
+const MAX_REPLACED = 8
 
 /**
  * Puts the session where the framework's users look for it, and again a new one after `destroy`. Without this function,
@@ -61,6 +65,8 @@ export class Visit implements SessionOwner, SaverContext {
   readonly #order: SaveOrder = { saving: undefined }
   #saver: Saver
   #session: AppSession
+  /** The session objects before `regenerate` and `destroy`. */
+  #replaced: readonly ReplacedSession[] | undefined
   /** True after `regenerate`, which apps call to log in. */
   #isRegenerated = false
   /** The id before `destroy`. */
@@ -69,6 +75,8 @@ export class Visit implements SessionOwner, SaverContext {
   #failedEnds = NO_ENDS
   /** True if each save makes its id first, for {@link closeAhead}. */
   #isAhead = false
+  /** True once the response has its cookies. */
+  #isClosed = false
 
   constructor(options: VisitOptions) {
     const { sessions, settings, request, state, give } = options
@@ -81,6 +89,9 @@ export class Visit implements SessionOwner, SaverContext {
     this.#saver = new Saver(this, state)
     this.#session = appSession(options.Session, this, found ? this.#read(found) : {})
     give?.(this.#session)
+    // The session must outlast a slow request. The save before the response repeats a renewal that has failed.
+    const renewed = found && attempt(() => saveInOrder(this.#order, () => this.#saver.renew(false)))
+    if (types.isPromise(renewed)) renewed.catch(() => {})
   }
 
   /** Returns the request's own copy of the data, on which its next save builds. */
@@ -91,10 +102,25 @@ export class Visit implements SessionOwner, SaverContext {
     return thaw(data as Record<string, unknown>, (copy, original) => sources.set(original, copy))
   }
 
-  #replaceFields(fields: Record<string, unknown>): void {
-    const { Session, give } = this.#options
-    this.#session = appSession(Session, this, fields, give ? undefined : this.#session)
-    give?.(this.#session)
+  /** Begins a new session with some fields of the previous one. */
+  #restart(keep: readonly string[]): void {
+    const [{ Session, give }, previous] = [this.#options, this.#session]
+    const kept = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
+    this.#session = appSession(Session, this, kept, give ? undefined : previous)
+    if (!give) return
+    const saver = this.#saver
+    const user = saver.userIn(saver.base.data)
+    const replaced = new ReplacedSession(previous, {
+      session: () => (this.#isRegenerated ? this.#session : undefined),
+      isHarmless: (fields) => this.settings.subject !== undefined && (!user || saver.userIn(fields) !== user),
+      dropped: () => reportDrop('ended', this.settings.onDropped),
+    })
+    this.#replaced = [...(this.#replaced ?? []), replaced].slice(-MAX_REPLACED)
+    give(this.#session)
+  }
+
+  #settle(): void {
+    if (this.#replaced) for (const replaced of this.#replaced) replaced.settle()
   }
 
   get session(): AppSession {
@@ -116,14 +142,13 @@ export class Visit implements SessionOwner, SaverContext {
   }
 
   lastingId(): string {
-    const { data } = this.#saver.base
-    return this.#saver.idFor(isSame(this.#session, data) ? data : snapshotOf(this.#session).data)
-  }
-
-  /** The id of the session that `destroy` has ended, as long as the request has begun no other. */
-  get endedId(): string | undefined {
+    this.#settle()
     const saver = this.#saver
-    return saver.state === ENDED && !saver.hasPromisedId && isSame(this.#session, {}) ? this.#endedId : undefined
+    const { data } = saver.base
+    const isUnchanged = isSame(this.#session, data)
+    // A logger that reads the id after a logout begins no session.
+    if (this.#endedId && saver.state === ENDED && !saver.hasPromisedId && isUnchanged) return this.#endedId
+    return saver.idFor(isUnchanged ? data : snapshotOf(this.#session).data)
   }
 
   device(): string | undefined {
@@ -150,18 +175,14 @@ export class Visit implements SessionOwner, SaverContext {
     this.#saver.idleTimeout = duration === 'default' ? duration : parseDuration(duration, 'idleTimeout')
   }
 
-  /** Renews the session before the app has it, for frameworks that may never call {@link close}. */
+  /** Waits for the renewal at the start of the request, for frameworks that may never call {@link close}. */
   async renew(): Promise<void> {
-    try {
-      await this.#saver.renew(false)
-    } catch {
-      // The session could be read, so the request goes on. The next one renews it.
-    }
+    await this.#order.saving
   }
 
   async save(): Promise<void> {
     try {
-      await this.#save(this.#session)
+      await this.#save(this.#session, this.#isClosed)
     } catch (error) {
       this.#options.send?.(this.failureCookies())
       throw error
@@ -176,18 +197,21 @@ export class Visit implements SessionOwner, SaverContext {
     if (found === undefined || saver !== this.#saver)
       throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
     saver.stored(found)
-    this.#replaceFields(this.#read(found))
+    // The app may hold this object, as the handler of a socket does.
+    appSession(this.#options.Session, this, this.#read(found), this.#session)
+    this.#options.give?.(this.#session)
   }
 
   /** Takes effect at once, because apps answer without waiting for it. */
   async destroy(keep?: readonly string[]): Promise<void> {
     const ended = this.#saver
+    this.#endedId = keep ? undefined : (this.id ?? this.#endedId ?? ended.idFor(ended.base.data))
+    this.#settle()
     this.#isRegenerated = keep !== undefined
-    this.#endedId = keep ? undefined : (this.id ?? this.#endedId)
+    this.#restart(keep ?? [])
     this.#saver = new Saver(this, ENDED)
     if (keep) this.#saver.idleTimeout = ended.idleTimeout
     this.#browser.loggedOut()
-    this.#replaceFields(Object.fromEntries(Object.entries(this.#session).filter(([key]) => keep?.includes(key))))
     const ending = saveInOrder(this.#order, () => this.#endAll({ state: ended.state, reason: 'logout' }))
     try {
       this.#options.send?.(this.#cookies())
@@ -215,27 +239,31 @@ export class Visit implements SessionOwner, SaverContext {
     return Promise.all(ends.map((end) => this.end(end))).then(() => {})
   }
 
-  #save(held: object): MaybePromise<void> {
+  /** @param isLate true if no further cookie can reach the browser */
+  #save(held: object, isLate: boolean): MaybePromise<void> {
+    this.#settle()
     const saver = this.#saver
+    const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewed(saver))
     const isIdle = this.#order.saving === undefined && this.#failedEnds.length === 0
-    if (isIdle && !saver.hasPromisedId && isSame(held, saver.base.data))
-      return saveInOrder(this.#order, () => this.#renewed(saver))
+    if (isIdle && !saver.hasPromisedId && isSame(held, saver.base.data)) return saveInOrder(this.#order, renew)
     const next = snapshotOf(held)
     if (this.#isAhead && Object.keys(next.data).length > 0) saver.idFor(next.data)
     const id = saver.takeId(next.data)
     const write = () =>
-      !id && !isIdle && isSame(next.data, saver.base.data) ? this.#renewed(saver) : this.#write(saver, next, id)
+      !id && (isLate || !isIdle) && isSame(next.data, saver.base.data)
+        ? renew()
+        : this.#inTurn(saver, () => saver.write(next, id, isLate))
     return saveInOrder(this.#order, () => andThen(this.#endAll(), write))
   }
 
-  #write(saver: Saver, next: Snapshot, id: string | undefined): MaybePromise<void> {
+  #inTurn(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
     const [{ turn, Session }, { state }] = [this.#options, saver]
-    if (!turn || state.name !== 'live' || state.stored.handle !== turn.handle) return saver.write(next, id)
+    if (!turn || state.name !== 'live' || state.stored.handle !== turn.handle) return write()
     const isUnchanged = async () => {
       const found = await getSession(await this.sessions(), state.stored.id)
       return !found || sameValue(Session.visible(found.data), saver.base.data)
     }
-    return turn.write(isUnchanged, () => saver.write(next, id))
+    return turn.write(isUnchanged, write)
   }
 
   /** Lets the next request of the session have its turn. Never fails. */
@@ -244,8 +272,9 @@ export class Visit implements SessionOwner, SaverContext {
   }
 
   /** Makes the save before the response, which ends the turn. */
-  #finish(held: object | null): MaybePromise<void> {
-    const save = () => (held === null ? this.destroy() : this.#save(held))
+  #finish(held: object | null, isLate = false): MaybePromise<void> {
+    this.#isClosed = true
+    const save = () => (held === null ? this.destroy() : this.#save(held, isLate))
     if (this.#options.turn === undefined) return save()
     const saved = attempt(save)
     const leave = () => void this.leave()
@@ -263,10 +292,11 @@ export class Visit implements SessionOwner, SaverContext {
   /**
    * Saves what the request changed.
    * @param held the object that the framework has now. Null ends the session, and another object replaces its data
+   * @param isLate true for a second call, at the end of a response whose headers have left
    * @returns the `Set-Cookie` headers of the response
    */
-  close(held: object | null = this.#session): MaybePromise<readonly string[]> {
-    return andThen(this.#finish(held), () => this.#cookies())
+  close(held: object | null = this.#session, isLate = false): MaybePromise<readonly string[]> {
+    return andThen(this.#finish(held, isLate), () => (isLate ? NO_COOKIES : this.#cookies()))
   }
 
   /** The cookies of a logout or a new id, after a failed save. A renewal is left out: its id may be dead by now. */

@@ -40,7 +40,9 @@ class FastifySession extends BaseSession {
   }
 
   set(key: string, value: unknown) {
-    Object.defineProperty(this, key, { value, configurable: true, enumerable: true, writable: true })
+    const isMember = key in this && !Object.hasOwn(this, key)
+    if (isMember) Object.defineProperty(this, key, { value, configurable: true, enumerable: true, writable: true })
+    else (this as Fields)[key] = value
   }
 }
 
@@ -67,19 +69,20 @@ const showAsSent = (reply: FastifyReply): (() => void) => {
 /** Returns the hook that saves the session before Fastify sends a reply. */
 const hold = (visit: Visit, request: FastifyRequest, reply: FastifyReply): ((done: Done) => void) => {
   let isInHook = false
-  const close = () => {
-    const cookies = visit.close(request.session ?? null)
-    if (isInHook || !types.isPromise(cookies)) return cookies
-    // The app writes to `reply.raw`.
+  const close = (isLate: boolean) => {
+    const cookies = visit.close(request.session ?? null, isLate)
+    if ((isInHook && !isLate) || !types.isPromise(cookies)) return cookies
+    // `reply.raw` waits.
     const over = showAsSent(reply)
     return cookies.finally(() => systemClock.soon(over))
   }
+  const report = (error: unknown) => request.log.error(error)
   // Fastify handles no errors of a request that the app has hijacked.
   const failed = (error: unknown) => {
-    request.log.error(error)
+    report(error)
     answerFailure(reply.raw, error)
   }
-  const save = holdResponse(reply.raw, close, failed, () => visit.failureCookies())
+  const save = holdResponse(reply.raw, close, failed, () => visit.failureCookies(), report)
   return (done) => {
     isInHook = true
     const saved = save()

@@ -31,9 +31,10 @@ export const session = <T extends object = { [key: string]: AnyData }>(
     })
     const save = holdResponse(
       ctx.res,
-      () => visit.close(ctx.session ?? null),
+      (isLate) => visit.close(ctx.session ?? null, isLate),
       (error) => ctx.onerror(error as Error),
       () => visit.failureCookies(),
+      (error) => ctx.app.emit('error', error, ctx),
     )
     await next()
     await save()

@@ -8,6 +8,7 @@ import {
   holdResponse,
   type MiddlewareOptions,
   SessionMiddleware,
+  savingAtEnd,
   type Visit,
 } from '@sojourn/middleware'
 
@@ -46,8 +47,13 @@ const afterSave = (body: unknown, saved: Promise<void>): ReadableStream => {
  * Saves when h3 ends such a response or gives it a stream. Nothing can delay its headers, so they get the cookie of the
  * session as it will be.
  * @param close starts the save
+ * @param closeLate saves at the end of a stream
  */
-const saveBeside = (response: CalledResponse, close: () => ReturnType<Visit['closeAhead']>): void => {
+const saveBeside = (
+  response: CalledResponse,
+  close: () => ReturnType<Visit['closeAhead']>,
+  closeLate: () => unknown,
+): void => {
   let [body, isClosed] = [response._data, false]
   const { end } = response
   const begin = () => {
@@ -59,7 +65,9 @@ const saveBeside = (response: CalledResponse, close: () => ReturnType<Visit['clo
   }
   const set = (data: unknown) => {
     body = data
-    if (isStream(data)) begin()
+    if (!isStream(data)) return
+    begin()
+    if (body instanceof ReadableStream) body = savingAtEnd(body, closeLate)
   }
   Object.defineProperty(response, '_data', { configurable: true, get: () => body, set })
   response.end = (...args: unknown[]) => {
@@ -95,26 +103,23 @@ export const session = (options: MiddlewareOptions) => {
       console.error(error)
       event.captureError?.(error as Error, { tags: ['session'] })
     }
+    const close = (isLate: boolean) => visit.close(context.session ?? null, isLate)
     if (isCalled) {
       await visit.openAhead()
-      return saveBeside(node.res, () => {
+      const closeAhead = () => {
         const closed = visit.closeAhead(context.session ?? null)
         if (!types.isPromise(closed.saved)) return closed
         const over: Promise<unknown> = closed.saved.catch(report).finally(() => saving.delete(over))
         saving.add(over)
         event.waitUntil?.(over)
         return closed
-      })
+      }
+      return saveBeside(node.res, closeAhead, () => close(true))
     }
     const failed = (error: unknown) => {
       report(error)
       answerFailure(node.res, error)
     }
-    holdResponse(
-      node.res,
-      () => visit.close(context.session ?? null),
-      failed,
-      () => visit.failureCookies(),
-    )
+    holdResponse(node.res, close, failed, () => visit.failureCookies(), report)
   }
 }

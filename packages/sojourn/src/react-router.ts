@@ -51,7 +51,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
         args.context.set(context, session as AppSession<T>)
         return next()
       },
-      { held: () => args.context.get(context) },
+      { held: () => args.context.get(context), mayStream: true },
     )
 }
 

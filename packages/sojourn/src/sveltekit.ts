@@ -37,6 +37,7 @@ export const session = (options: MiddlewareOptions) => {
       {
         context: event.locals,
         isExempt: event.isSubRequest,
+        mayStream: true,
         held: () => (event.locals as { session?: unknown }).session,
       },
     )
