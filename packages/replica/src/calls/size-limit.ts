@@ -35,8 +35,10 @@ export const checkSize = (
   if (bytes <= maxSessionBytes || next.kind === 'ended') return
   if (before.state === 'held' && before.record.kind === 'live') {
     if (sharesDocument(before.record, next)) return
-    // Other regions refuse a larger record.
-    if (bytes <= maxRecordBytes && dataBytes(next) <= dataBytes(before.record)) return
+    // Other regions refuse a larger record, so one that merges have taken beyond the limit may only approach it.
+    const fits = bytes <= Math.max(maxRecordBytes, before.size)
+    const { record } = before
+    if (fits && [dataBytes, plainBytes].some((size) => size(next) <= size(record))) return
   }
   // Merged edits need room below the limit of peers.
   if (bytes <= maxRecordBytes / 2 && hasList(next.document.registers) && plainBytes(next) <= maxSessionBytes) return
