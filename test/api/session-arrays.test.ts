@@ -5,12 +5,19 @@ import { SojournError } from '@sojourn/core/internal'
 import { SojournStore } from '@sojourn/express'
 import { SessionMiddleware } from '@sojourn/middleware'
 import { afterEach, describe, expect, it } from 'vitest'
-import type { Declared, Draft } from '../support/list-world.js'
+import { anyHandler, anySession } from '../support/handlers.js'
+import { type Declared, type Draft, listRegions } from '../support/list-world.js'
+import { closeOpened, open, refuses, temporary } from '../support/replica.js'
+import { runs } from '../support/runs.js'
+import { seeded } from '../support/seeded.js'
 import { Opened } from '../support/serve.js'
 import { VirtualProcesses } from '../support/virtual-processes.js'
 
 const opened = new Opened()
-afterEach(() => opened.close())
+afterEach(async () => {
+  await opened.close()
+  await closeOpened()
+})
 
 const otherProcess = async () => {
   const world = opened.add(new VirtualProcesses('arrays'))
@@ -36,6 +43,8 @@ interface Request {
 }
 type Browser = () => Promise<Request>
 
+let ids = 0
+
 const APPS = {
   async middleware(sessions: SessionApi, data: object, declared: Declared): Promise<Browser> {
     const keys = ['signs the cookies of the tests, at length']
@@ -50,7 +59,7 @@ const APPS = {
   },
   async SojournStore(sessions: SessionApi, data: object, declared: Declared): Promise<Browser> {
     const store = new SojournStore({ sessions, ...declared })
-    const id = 'an id that express-session chose'
+    const id = `the id number ${++ids} that express-session chose`
     await store.set(id, { cookie: { originalMaxAge: null }, ...data })
     return async () => {
       const session = (await store.get(id))!
@@ -72,8 +81,8 @@ const overlap = async (browser: Browser, ...handlers: ((session: Draft) => unkno
 const line = (name: string, quantity = 1, tags: string[] = []) => ({ name, quantity, tags })
 
 describe.each(Object.keys(WAYS))('through %s', (way) => {
-  it.each(['middleware', 'SojournStore'] as const)('[LIST-1] [LIST-3] [LIST-6] arrays merge with %s', async (app) => {
-    const declared = { counters: ['/cart/*/quantity'], merge: ['/seen'] }
+  it.each(['middleware', 'SojournStore'] as const)('[LIST-6] declared arrays merge with %s', async (app) => {
+    const declared = { counters: ['/cart/*/quantity'], merge: ['/cart', '/seen'] }
     const browser = await APPS[app](await WAYS[way]!(), { cart: [line('tea'), line('cup')] }, declared)
     // The first round edits an array that is one value, the second one a list.
     const first = await overlap(
@@ -98,7 +107,45 @@ describe.each(Object.keys(WAYS))('through %s', (way) => {
       (session) => Object.assign(session, { cart: [] }),
       (session) => session.cart.push(line('late')),
     )
-    expect(paid.cart).toEqual([])
+    expect(paid.cart).toEqual([line('late')])
+    const home = (street: string, city: string) => ({ id: 1, street, city })
+    await overlap(browser, (session) => Object.assign(session, { cart: [home('Oak', 'Bonn')] }))
+    const assigned = await overlap(
+      browser,
+      (session) => Object.assign(session, { cart: [home('Pine', 'Ulm')] }),
+      (session) => Object.assign(session, { cart: [home('Elm', 'Bonn')] }),
+    )
+    expect(assigned.cart).toEqual([home('Elm', 'Bonn')])
+  })
+
+  it.each(['middleware', 'SojournStore'] as const)('[LIST-7] %s decides as a region does', async (app) => {
+    const sessions = await WAYS[way]!()
+    const random = seeded(way.length + app.length)
+    for (let round = 0; round < runs(50); round++) {
+      const data = anySession(random)
+      const handlers = Array.from({ length: 3 }, () => anyHandler(random))
+      const [region] = listRegions(data)
+      const base = region.data
+      for (const { run } of handlers) region.write(run, {}, base)
+      const browser = await APPS[app](sessions, structuredClone(data), {})
+      const { cookie: _, ...result } = await overlap(browser, ...handlers.map(({ run }) => run))
+      expect(result, handlers.map(({ name }) => name).join(' | ')).toEqual(region.data)
+    }
+  })
+
+  it.each([{}, { merge: ['/cart'] }])('[LIST-2] a removal after a save counts, with %j', async (declared) => {
+    const browser = await APPS.middleware(await WAYS[way]!(), { cart: [line('tea'), line('jam')] }, declared)
+    const { session, save } = await browser()
+    await overlap(
+      browser,
+      ({ cart }) => cart[0].quantity++,
+      ({ cart }) => cart.push(line('cup')),
+    )
+    session.cart.push(line('pot'))
+    await save()
+    session.cart.shift()
+    await save()
+    expect((await browser()).session.cart).toEqual([line('jam'), line('cup'), line('pot')])
   })
 
   it('[LIST-1] [LIST-4] [DOC-9] drafts and replacements merge or replace, as they say', async () => {
@@ -145,6 +192,21 @@ describe('one request', () => {
     const browser = await APPS.middleware(sessions, { cart: [1] }, { merge: ['/cart'] })
     expect((await overlap(browser, ({ cart }) => cart.push(2))).cart).toEqual([1, 2])
   })
+})
+
+it.each([
+  ['a list takes more room than its array', 300, 'x'.repeat(80), 1_000_000],
+  ['a list would not fit into a record', 2_000, '', 130_000],
+])('[DATA-3] a session that is too large can shrink, although %s', async (_, length, title, maxRecordBytes) => {
+  const location = await temporary()
+  const region = (maxSessionBytes: number) => open({ location, limits: { maxSessionBytes, maxRecordBytes } })
+  const before = await region(65_000)
+  const { id } = await before.create({ history: Array.from({ length }, (_, id) => ({ id, title })) })
+  await before.close()
+  const after = await region(20_000)
+  const { data } = await after.update(id, ({ history }) => void history.shift())
+  expect(data.history).toHaveLength(length - 1)
+  await refuses(after.update(id, { more: 1 }), 'SESSION_TOO_LARGE')
 })
 
 it('[LIST-5] an array does not become too large by being edited', async () => {

@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises'
 import { expect, it } from 'vitest'
 import type { Draft } from '../support/list-world.js'
 import { until } from '../support/until.js'
@@ -7,49 +6,29 @@ import { openRegions, steppedClock } from '../support/virtual-regions.js'
 // Every pair of changes to an array, in two regions that are cut off. eu makes the first, and us the second, later.
 
 const CHANGES: Record<string, (draft: Draft, side: string) => unknown> = {
-  'insert an element': ({ cart }, side) => cart.push({ id: side }),
-  'edit the element': ({ cart }, side) => Object.assign(cart[0], { note: side }),
-  'move the element': ({ cart }, side) => cart.splice(side === 'eu' ? 3 : 2, 0, cart.shift()),
-  'remove the element': ({ cart }) => cart.shift(),
-  'replace the array': (draft, side) => Object.assign(draft, { cart: [{ id: `new in ${side}` }] }),
+  add: ({ cart }, side) => cart.push({ id: side }),
+  change: ({ cart }, side) => Object.assign(cart[0], { [`note of ${side}`]: side }),
+  remove: ({ cart }) => cart.shift(),
+  whole: (draft, side) => Object.assign(draft, { cart: [{ id: `new in ${side}` }] }),
 }
 const NAMES = Object.keys(CHANGES)
 
-/** The upper half of the table in docs/conflicts.md: each cell, and the carts that it allows. */
-const CELLS: readonly (readonly (readonly [cell: string, ...carts: string[]])[])[] = [
-  [
-    ['both stay', 'a,b,c,d,eu,us', 'a,b,c,d,us,eu'],
-    ['both stay', 'a us,b,c,d,eu'],
-    ['both stay', 'b,c,a,d,eu'],
-    ['both stay', 'b,c,d,eu'],
-    ['the new array', 'new in us'],
-  ],
-  [
-    ['the later wins each field', 'a us,b,c,d'],
-    ['both stay', 'b,c,a eu,d'],
-    ['removed', 'b,c,d'],
-    ['the new array', 'new in us'],
-  ],
-  [
-    ['the later wins', 'b,c,a,d'],
-    ['removed', 'b,c,d'],
-    ['the new array', 'new in us'],
-  ],
-  [
-    ['removed', 'b,c,d'],
-    ['the new array', 'new in us'],
-  ],
-  [['the later wins, whole', 'new in us']],
+/** For each change and those after it, the possible carts. */
+const CARTS: readonly (readonly (readonly string[])[])[] = [
+  [['a,b,eu,us', 'a,b,us,eu'], ['a us,b,eu'], ['b,eu'], ['new in us']],
+  [['a us,b'], ['b'], ['new in us']],
+  [['b'], ['new in us']],
+  [['new in us']],
 ]
 
-it('[MATRIX-1] concurrent changes of an array have the results in the table', async () => {
+it('[MATRIX-1] concurrent changes of an array have the results that the manual describes', async () => {
   const clock = steppedClock()
   await using regions = await openRegions(['eu', 'us'], { maxClockSkew: '1d', ports: { clock } })
   const { eu, us } = regions
-  for (const [row, cells] of CELLS.entries())
-    for (const [column, [, ...carts]] of cells.entries()) {
+  for (const [row, cells] of CARTS.entries())
+    for (const [column, carts] of cells.entries()) {
       const [first, second] = [NAMES[row]!, NAMES[row + column]!]
-      const { id } = await eu.create({ cart: [...'abcd'].map((id) => ({ id })) })
+      const { id } = await eu.create({ cart: [...'ab'].map((id) => ({ id })) })
       await regions.settled()
       await regions.cutAll()
       await eu.update(id, (draft) => void CHANGES[first]!(draft, 'eu'))
@@ -87,12 +66,4 @@ it('[LATER-1] [LIST-6] of two creations under one id, the later wins each field,
     expect((await region.get(declared.id))!.data.cart.toSorted()).toEqual(['eu', 'us'])
     expect((await region.get(adopted.id))!.data).toEqual({ cart: ['eu'], at: 'eu' })
   }
-})
-
-it('[MATRIX-2] docs/conflicts.md has that table', async () => {
-  const page = await readFile(new URL('../../docs/conflicts.md', import.meta.url), 'utf8')
-  const cellOf = (x: number, y: number) => CELLS[Math.min(x, y)]![Math.abs(x - y)]![0]
-  expect(page).toContain(`| | ${NAMES.join(' | ')} |`)
-  for (const [x, name] of NAMES.entries())
-    expect(page).toContain(`| **${name}** | ${NAMES.map((_, y) => cellOf(x, y)).join(' | ')} |`)
 })

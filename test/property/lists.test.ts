@@ -64,14 +64,16 @@ const expectAgreement = (regions: readonly ListRegion[]): void => {
 
 const ids = (lines: readonly Line[]): string[] => lines.map(({ id }) => id)
 
-describe('a cart that is an array', () => {
+const MERGED = { merge: ['/cart'] }
+
+describe('a cart in merge', () => {
   test('[LIST-1] [LIST-2] [LIST-3] has every inserted line that nobody removed, once, with all its edits', () =>
     forSeeds(100, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(5)) })
       play(random, regions, 24, (region, base) => {
         const isCurrent = base === region.data
-        const meant = region.write((draft) => model.change(draft), {}, base)
+        const meant = region.write((draft) => model.change(draft), MERGED, base)
         if (isCurrent) expect(region.data).toEqual(meant)
       })
       expectAgreement(regions)
@@ -82,12 +84,12 @@ describe('a cart that is an array', () => {
     forSeeds(200, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(4)) })
-      for (let count = random.below(3); count > 0; count--) regions[0].write((draft) => model.change(draft))
+      for (let count = random.below(3); count > 0; count--) regions[0].write((draft) => model.change(draft), MERGED)
       meet(regions)
       const earlier = model.runs.length
       const reads = regions.map(({ data }) => data)
       const meant = Array.from({ length: 5 }, () => random.below(3)).map((at) =>
-        regions[at]!.write((draft) => model.change(draft, false), {}, reads[at]),
+        regions[at]!.write((draft) => model.change(draft, false), MERGED, reads[at]),
       )
       meet(regions)
       const order = ids(regions[0].data.cart)
@@ -97,7 +99,15 @@ describe('a cart that is an array', () => {
     }))
 })
 
-const DECLARATIONS: readonly Declared[] = [{}, {}, {}, { merge: ['/a'] }, { merge: [''] }, { atomic: ['/*/*', '/b'] }]
+const DECLARATIONS: readonly Declared[] = [
+  {},
+  {},
+  { merge: ['/a'] },
+  { merge: [''] },
+  { merge: ['/*/*/a'] },
+  { atomic: ['/*/*', '/b'] },
+  { counters: ['/*/*/id', '/*/*/a/*'] },
+]
 
 /** Any data, any declarations, and regions that write either format. */
 const playAnything = (random: Seeded, data: object): readonly ListRegion[] => {

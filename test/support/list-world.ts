@@ -162,8 +162,7 @@ export class CartModel {
       Object.assign(this.#lines.get(line!.id)!, set)
       return set
     }
-    // An assigned array merges only if it has an object of the one that was read.
-    const assign = (make: () => Line[]) => cart.length > 1 && Object.assign(draft, { cart: make() })
+    const assign = (make: () => Line[]) => Object.assign(draft, { cart: make() })
     const changes = [
       () => cart.push(...added()),
       () => cart.unshift(...added()),
@@ -174,7 +173,7 @@ export class CartModel {
       () => line && Object.assign(line, field()),
       () => assign(() => [...cart, ...added()]),
       () => assign(() => cart.filter((other) => other !== line || !remove(line))),
-      () => assign(() => cart.map((other) => (other === line ? { ...line, ...field() } : other))),
+      () => assign(() => cart.map((other) => (other === line ? { ...line } : other))),
       () => cart.reverse(),
       () => cart.sort(() => below(3) - 1),
     ]

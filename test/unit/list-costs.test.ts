@@ -27,7 +27,7 @@ describe('[LIST-5] a list of ten', () => {
     let largest = 0
     const many = name.startsWith('in every way') ? 100_000 : 10_000
     for (let count = EVERYTHING ? many : 250; count > 0; count--) {
-      const meant = region.write(CHANGES[name]!)
+      const meant = region.write(CHANGES[name]!, { merge: ['/cart'] })
       if (count % 50 === 0) expect(region.data).toEqual(meant)
       region.items.length = 0
       largest = Math.max(largest, region.bytes.length)

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { type Change, type Declared, listRegions, meet } from '../support/list-world.js'
+import { type Change, type Declared, type Draft, listRegions, meet } from '../support/list-world.js'
 
 const set =
   (fields: object): Change =>
@@ -25,9 +25,8 @@ const outcomes = (data: object, first: Change, second: Change, declared?: Declar
   us.write(second, declared)
   meet([eu, us])
   expect(us.data).toEqual(eu.data)
-  const lost = (regions: (typeof eu)[]) => [
-    ...new Set(regions.flatMap(({ conflicts }) => conflicts.map(({ kind, pointer }) => `${kind} ${pointer}`))),
-  ]
+  const lost = (regions: (typeof eu)[]) =>
+    [...new Set(regions.flatMap(({ conflicts }) => conflicts.map(({ kind, pointer }) => `${kind} ${pointer}`)))].sort()
   return [
     { data: one.data, lost: lost([one]) },
     { data: eu.data, lost: lost([eu, us]) },
@@ -38,6 +37,8 @@ const TEA = { id: 'tea', quantity: 1 }
 const POT = { id: 'pot', quantity: 1 }
 const more: Change = (draft) => draft.cart[0].quantity++
 const inAnyOrder = (...items: unknown[]) => expect.toBeOneOf([items, items.toReversed()])
+const MERGED = { merge: ['/cart'] }
+const COUNTED = { counters: ['/cart/*/quantity'] }
 
 type Row = [name: string, data: object, first: Change, second: Change, after: object, lost: string[], Declared?]
 
@@ -74,14 +75,41 @@ const ROWS: Row[] = [
     (draft) => draft.cart.fill(7, 1, 2),
     { cart: [5, 7, 0] },
     ['overwritten /cart/*'],
+    MERGED,
   ],
   [
-    '[LIST-2] a slow push does not bring back a cart that was paid',
+    '[LIST-1] a double click adds once',
     { cart: [TEA] },
-    set({ cart: [] }),
     push(POT),
+    push({ quantity: 1, id: 'pot' }),
+    { cart: [TEA, POT] },
+    [],
+  ],
+  ['[LIST-1] a value that was read can be added again', { cart: [1] }, push(1, 1), push(1), { cart: [1, 1, 1] }, []],
+  ['[LIST-6] in merge, equal values count twice', { cart: [] }, push(1), push(1), { cart: [1, 1] }, [], MERGED],
+  [
+    '[LIST-7] two requests that check before they add different values both add',
     { cart: [] },
-    ['dropped /cart'],
+    ({ cart }) => cart.length === 0 && cart.push(1),
+    ({ cart }) => cart.length === 0 && cart.push(2),
+    { cart: inAnyOrder(1, 2) },
+    [],
+  ],
+  [
+    '[LIST-7] a later request overwrites one of two fields',
+    { cart: [], total: 0 },
+    both(push(4), set({ total: 4 })),
+    set({ total: 1 }),
+    { cart: [4], total: 1 },
+    ['overwritten /total'],
+  ],
+  [
+    '[LIST-4] a pair that is changed in both places stays a pair',
+    { cart: [10, 20] },
+    ({ cart }) => cart.splice(0, 2, 20, 30),
+    ({ cart }) => cart.splice(0, 2, 0, 10),
+    { cart: [0, 10] },
+    ['overwritten /cart'],
   ],
   [
     '[LIST-2] a slow push does not bring back a role',
@@ -100,29 +128,117 @@ const ROWS: Row[] = [
     ['dropped /cart/*'],
   ],
   [
-    '[LIST-3] arrays in elements merge, too',
+    '[LIST-6] arrays in elements merge, too',
     { cart: [{ tags: ['a', 'b'] }, POT] },
     (draft) => draft.cart.reverse()[1].tags.shift(),
     (draft) => draft.cart[0].tags.push('c'),
     { cart: [POT, { tags: ['b', 'c'] }] },
     [],
+    MERGED,
   ],
   [
-    '[LIST-3] one field of an element has the later value',
+    '[LIST-6] merge can name the arrays in elements alone',
+    { cart: [{ tags: [] }, { tags: [] }] },
+    ({ cart }) => cart.map(({ tags }: Draft) => tags.push(1)),
+    ({ cart }) => cart[0].tags.push(2),
+    { cart: [{ tags: inAnyOrder(1, 2) }, { tags: [1] }] },
+    [],
+    { merge: ['/cart/*/tags'] },
+  ],
+  [
+    '[LIST-3] an item is one value',
+    { cart: [{ tags: [], total: 0 }] },
+    ({ cart: [line] }) => line.tags.push(1) && Object.assign(line, { total: 1, gift: true }),
+    ({ cart: [line] }) => line.tags.push(2) && Object.assign(line, { total: 2 }),
+    { cart: [{ tags: [2], total: 2 }] },
+    ['overwritten /cart/*'],
+  ],
+  [
+    '[LIST-3] the other fields of an item stay together while its counter adds up',
+    { cart: [{ quantity: 1, size: 'S', price: 1 }] },
+    both(more, ({ cart }) => Object.assign(cart[0], { size: 'L', price: 2 })),
+    both(more, ({ cart }) => Object.assign(cart[0], { size: 'M' })),
+    { cart: [{ quantity: 3, size: 'M', price: 1 }] },
+    ['overwritten /cart/*/price', 'overwritten /cart/*/size'],
+    COUNTED,
+  ],
+  [
+    '[LIST-4] counters in items are no change',
+    { cart: [TEA, POT], at: 0 },
+    both(more, ({ cart }) => cart[1].quantity++, set({ at: 1 })),
+    both(more, push(1)),
+    { cart: [{ ...TEA, quantity: 3 }, { ...POT, quantity: 2 }, 1], at: 1 },
+    [],
+    COUNTED,
+  ],
+  [
+    '[LIST-3] counters add up in a copy of their item',
+    { cart: [TEA, POT] },
+    more,
+    (draft) => Object.assign(draft, { cart: draft.cart.with(0, { ...TEA, quantity: 2 }) }),
+    { cart: [{ ...TEA, quantity: 3 }, POT] },
+    [],
+    COUNTED,
+  ],
+  [
+    '[DOC-3] two deletions reset a counter',
+    { views: 3, cart: [TEA] },
+    both(
+      (draft) => delete draft.views,
+      ({ cart }) => delete cart[0].quantity,
+    ),
+    both(
+      (draft) => delete draft.views,
+      ({ cart }) => delete cart[0].quantity,
+    ),
+    { cart: [{ id: 'tea' }] },
+    [],
+    { counters: ['/views', '/cart/*/quantity'] },
+  ],
+  [
+    '[LIST-6] an assigned element stays whole in merge',
+    { cart: [{ id: 1, street: 'Oak', city: 'Bonn' }] },
+    set({ cart: [{ id: 1, street: 'Pine', city: 'Ulm' }] }),
+    set({ cart: [{ id: 1, street: 'Elm', city: 'Bonn' }] }),
+    { cart: [{ id: 1, street: 'Elm', city: 'Bonn' }] },
+    ['overwritten /cart/*'],
+    MERGED,
+  ],
+  [
+    '[LIST-6] first carts keep all items, although their other fields differ',
+    {},
+    set({ cart: { items: [TEA], createdAt: 1, owner: { name: 'ada' } } }),
+    set({ cart: { items: [POT], createdAt: 2, owner: { name: 'bob' } } }),
+    { cart: { items: inAnyOrder(TEA, POT), createdAt: 2, owner: { name: 'bob' } } },
+    ['overwritten /cart/createdAt', 'overwritten /cart/owner'],
+    MERGED,
+  ],
+  [
+    '[DOC-6] two users do not mix because their roles merge',
+    {},
+    set({ user: { name: 'ada', roles: ['admin'] } }),
+    set({ user: { name: 'bob', roles: [] } }),
+    { user: { name: 'bob', roles: [] } },
+    ['overwritten /user'],
+    { merge: ['/user/roles'] },
+  ],
+  [
+    '[LIST-6] one field of an element has the later value',
     { cart: [TEA] },
     more,
     (draft) => Object.assign(draft.cart[0], { quantity: 5 }),
     { cart: [{ ...TEA, quantity: 5 }] },
     ['overwritten /cart/*/quantity'],
+    MERGED,
   ],
   [
-    '[LIST-6] counters in elements add up',
+    '[LIST-3] counters in elements add up',
     { cart: [TEA] },
     more,
     more,
     { cart: [{ ...TEA, quantity: 3 }] },
     [],
-    { counters: ['/cart/*/quantity'] },
+    COUNTED,
   ],
   [
     '[LIST-6] merge joins first carts',
@@ -192,6 +308,43 @@ describe('two concurrent writes, and the edits that they lose', () => {
   test.each(ROWS)('%s', (...[, data, first, second, after, lost, declared]) => {
     for (const outcome of outcomes(data, first, second, declared)) expect(outcome).toEqual({ data: after, lost })
   })
+})
+
+describe('a later edit of an array that was replaced', () => {
+  const remove: Change = ({ cart }) => cart.shift()
+  const stamped = (change: Change) => both(change, set({ at: 1 }))
+
+  test.each<[string, Change, Change, inOne: unknown, inTwo: unknown]>([
+    ['adds to the empty cart', set({ cart: [] }), push(1), [1], []],
+    ['adds to the deleted cart', (draft) => delete draft.cart, push(1), [1], undefined],
+    ['brings back no paid item', set({ cart: [{ id: 'cup' }] }), more, [{ id: 'cup' }], [{ id: 'cup' }]],
+    ['finds its item by value', stamped(push(1)), remove, [POT, 1], [TEA, POT, 1]],
+    ['wins whole if its item has changed', stamped(more), remove, [POT], [{ ...TEA, quantity: 2 }, POT]],
+  ])('[LIST-2] [CONFLICT-1] %s in one region, and is reported as lost in two', (_, first, second, inOne, inTwo) => {
+    const [one, two] = outcomes({ cart: [TEA, POT] }, first, second)
+    expect(one!.data.cart).toEqual(inOne)
+    expect([two!.data.cart, two!.lost]).toEqual([inTwo, ['dropped /cart']])
+  })
+})
+
+test('[CONFLICT-1] a late creation reports the object that it replaces', () => {
+  const [region] = listRegions({})
+  const base = region.data
+  for (const cart of [{ tea: 1 }, { tea: 1, jam: 1 }]) region.write(set({ cart }))
+  region.write(set({ cart: { oil: 1 } }), {}, base)
+  expect([region.data, region.conflicts]).toEqual([{ cart: { oil: 1 } }, [{ pointer: '/cart', kind: 'overwritten' }]])
+})
+
+test('[CONFLICT-1] a removal is reported as lost, although it looks older than the write that undoes it', () => {
+  const [eu, us] = listRegions({ cart: [1, 2] })
+  eu.write(push(3))
+  meet([eu, us])
+  us.write(({ cart }) => cart.shift())
+  us.write(set({ theme: 'dark' }))
+  for (let at = 0; at < 9; at++) eu.write(set({ at }))
+  eu.write(({ cart }) => cart.reverse())
+  meet([eu, us])
+  expect([us.data.cart, eu.conflicts]).toEqual([[3, 2, 1], [{ pointer: '/*', kind: 'dropped' }]])
 })
 
 test('[LIST-4] an array of more than 2,048 elements stays one value', () => {

@@ -16,6 +16,7 @@ import { changeTime, type EndReason, longestLifeMs, openLease, type Renewal, ren
 import { type Merge, type MergeContext, mergeItem, mergeRecord } from './merge.js'
 import { fromProvider, holderOf } from './provider-session.js'
 import { type DocumentFormat, frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads } from './record.js'
+import { encodeRecord } from './record-codec.js'
 import { RestingRecord, sharesDocument, withLease } from './resting-record.js'
 import { nextStamp } from './stamp.js'
 
@@ -124,16 +125,20 @@ export const changeSession = (
     readonly writer: Writer
     /** An array with a longer key in an element stays one value. */
     readonly maxKeyBytes?: number
+    /** Arrays stay one value if their lists would take the record beyond half of this. */
+    readonly maxRecordBytes?: number
   },
 ): Decided => {
   if (current === undefined || !isVisible(current, now)) return notFound()
-  const { key, edit, view, touch, renewal, writer, maxKeyBytes } = request
+  const { key, edit, view, touch, renewal, writer, maxKeyBytes, maxRecordBytes = Number.POSITIVE_INFINITY } = request
   const data = view()
   const timeAfter = writer.format === 2 ? (latest: number) => changeTime(latest, now) : undefined
   const edits = timeAfter ? edit(data) : edit(data).map(inFormat1)
   const lost = new Conflicts()
   lost.ofEdits(edits, data, ROOT)
-  const edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: lost })
+  let edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: lost })
+  if (edited && isCrowded(edited, maxRecordBytes))
+    edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: lost, isCrowded: true })
   const conflicts = lost.list
   const lease = touch ? renewLease(current.lease, now, writer.stamps, renewal) : current.lease
   const renewed = lease === current.lease ? undefined : lease
@@ -156,6 +161,15 @@ interface Edited {
   readonly changes: readonly ChangeDelta[]
   readonly sets?: readonly FieldSet[]
 }
+
+/** Smaller changes make no list of a size that matters. */
+const LARGE_CHANGE_BYTES = 1_024
+
+/** Merged edits need room below the limit of peers. */
+const isCrowded = ({ record, changes, sets }: Edited, maxRecordBytes: number): boolean =>
+  sets === undefined &&
+  changes.some(({ bytes }) => bytes.length > LARGE_CHANGE_BYTES) &&
+  encodeRecord(record).length > maxRecordBytes / 2
 
 /** Edits the encoded document if possible, and otherwise the decoded one. Undefined if the edits change nothing. */
 const editRecord = (

@@ -70,9 +70,19 @@ export {
   readiness,
   type Seen,
 } from './document/fold.js'
-export { identifyArrays, identifyAs, identifyAt, isSameObject, TOKEN_BYTES, tokensOf } from './document/identity.js'
+export {
+  identifyArrays,
+  identifyAs,
+  identifyAt,
+  identifyElements,
+  isSameObject,
+  TOKEN_BYTES,
+  tokenFor,
+  tokensOf,
+} from './document/identity.js'
 export { incrementEdits } from './document/increment.js'
-export { assignedBy, type IsAssigned, type Lineage, ORIGINS } from './document/lineage.js'
+export { assignedBy, type IsAssigned, type Lineage, matchElements, ORIGINS } from './document/lineage.js'
+export { idsOf } from './document/list.js'
 export {
   isList,
   isMap,

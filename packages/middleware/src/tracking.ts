@@ -11,13 +11,18 @@ import {
   type Data,
   type EndReason,
   type IsAssigned,
+  identifyAs,
+  identifyElements,
+  idsOf,
   isPlainObject,
   isSojournError,
   keysOf,
   type MaybePromise,
+  matchElements,
   type ReplaceOptions,
   type Session,
   thaw,
+  tokenFor,
   warnOnce,
 } from '@sojourn/core/internal'
 import { plainFields } from './plain.js'
@@ -30,6 +35,8 @@ export interface Snapshot {
   readonly sources: ReadonlyMap<object, object>
   /** True after a write that may have been made. Writing its new elements again could insert them twice. */
   readonly isInDoubt?: boolean
+  /** Set by the write of this data, until another write builds on it. */
+  readonly written?: { readonly on: Data; readonly as: Session } | undefined
 }
 
 export const NO_DATA: Snapshot = { data: {}, sources: new Map() }
@@ -44,7 +51,7 @@ export const snapshotOf = (session: object, leftOut?: string): Snapshot => {
 export const withoutIdentities = (snapshot: Snapshot): Snapshot => {
   const sources = new Map<object, object>()
   const data = thaw(snapshot.data, (copy, original) => sources.set(copy, snapshot.sources.get(original)!))
-  return { ...snapshot, data, sources }
+  return { ...snapshot, data, sources, written: undefined }
 }
 
 export interface SaveOrder {
@@ -79,7 +86,7 @@ export const writeTracked = (
   write: () => MaybePromise<Session>,
 ): MaybePromise<void> => {
   const written = (session: Session | undefined) => {
-    tracked.base = next
+    tracked.base = { ...next, written: session && { on: tracked.base.data, as: session } }
     if (session) tracked.stored(session)
   }
   const made = attempt(write)
@@ -121,7 +128,9 @@ export const changeTracked = (
   options: ReplaceOptions,
   unowned?: string,
 ): MaybePromise<boolean> => {
-  const { data: base, sources, isInDoubt } = tracked.base
+  const before = tracked.base
+  const { data: base, sources, isInDoubt, written } = before
+  if (written) identifyWritten(base, written.on, written.as.data)
   const byReference = assignedBy(
     (is) => next.sources.get(is),
     (was) => sources.get(was),
@@ -136,10 +145,31 @@ export const changeTracked = (
   return made.catch((error: unknown) => {
     if (isSojournError(error, 'SESSION_NOT_FOUND')) return false
     // A later save writes the fields again. It must not repeat increments that may have been made.
-    if (isSojournError(error) && error.mayHaveApplied && tracked.base !== next)
+    if (isSojournError(error) && error.mayHaveApplied && tracked.base === before)
       tracked.base = { ...withCounters(tracked.base, next.data, options.counters ?? []), isInDoubt: true }
     throw error
   })
+}
+
+/**
+ * Gives the arrays that a request has written the identities of the stored ones, so that its next write finds their
+ * elements, even those that others have changed.
+ */
+const identifyWritten = (written: unknown, read: unknown, stored: unknown): void => {
+  if (written === read) return
+  if (isPlainObject(written) && isPlainObject(stored))
+    for (const key of Object.keys(written))
+      identifyWritten(written[key], isPlainObject(read) ? read[key] : undefined, stored[key])
+  if (!Array.isArray(written) || !Array.isArray(stored)) return
+  const idsIn = (array: unknown[]) => {
+    const ids = idsOf(array)
+    return matchElements(array, written, [], false).map((at) => ids[at])
+  }
+  const earlier = Array.isArray(read) && tokenFor(read) === tokenFor(stored) ? idsIn(read) : []
+  const ids = idsIn(stored).map((id, index) => earlier[index] ?? id)
+  if (ids.includes(undefined) || new Set(ids).size < ids.length) return
+  identifyAs(written, stored)
+  identifyElements(written, ids as string[])
 }
 
 /** The same rule, but nothing at or below the pointer counts as assigned. */

@@ -32,6 +32,8 @@ export interface ArrayDeed {
   readonly removed: readonly string[]
   /** The element of which a field was changed, as it was before. */
   readonly changed?: Element | undefined
+  /** True if `merge` named the array. Otherwise, a changed element is written whole. */
+  readonly isDeclared?: boolean
 }
 
 /**

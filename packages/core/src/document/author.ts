@@ -7,8 +7,8 @@ import { FoldDraft } from './fold-draft.js'
 import { elementIdOf, tokenOf } from './identity.js'
 import { checkCount, kindOfData } from './increment.js'
 import { contentOfElement, type Element, elementContent, elementsOf, fitsList, POSITION } from './list.js'
-import { arrange, elementsRead, type Slot, valueOfElement } from './list-order.js'
-import { idOf, isList, type LiveMap, MARK, nameOf, type Register, type Registers } from './live.js'
+import { arrange, elementsRead, idsByValue, mayBeAmong, type Slot, valueOfElement, withoutTwins } from './list-order.js'
+import { idOf, isList, type LiveMap, MARK, nameOf, type Register, type Registers, scalarHash } from './live.js'
 import { type ActorId, type Change, isInteger, type Op, type OpId, type Scalar } from './op.js'
 import {
   holderOf,
@@ -20,12 +20,14 @@ import {
   ROOT,
   type Scope,
   scopeOf,
-  showsArrayOf,
+  showsArray,
+  wasRead,
 } from './place.js'
 import { childOf, type Pointer } from './pointer.js'
 import { fillPositions } from './position.js'
 import { MAX_AS_ONE, type Shown, shownAt, sumAt } from './shown.js'
 import {
+  asScalar,
   type Content,
   contentToValue,
   type Data,
@@ -34,10 +36,10 @@ import {
   isContentMap,
   listMark,
   sameValue,
-  toScalar,
   type Value,
   wholeData,
 } from './value.js'
+import { valueIn } from './view.js'
 
 export interface AuthorOptions extends Pick<Change, 'actor' | 'startOp' | 'time'> {
   /** True if new arrays are written as lists. */
@@ -79,7 +81,8 @@ export class Author {
   write(edit: Edit, scope: Scope = ROOT): void {
     const place = placeOf(edit, this.#read, scope)
     if (place === undefined) {
-      if (edit.kind !== 'delete') this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
+      const isDone = edit.kind === 'delete' && !placeOf({ ...edit, within: undefined }, this.#read, scope)?.shown
+      if (!isDone) this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
     } else if (place.rest.length > 0) this.#editAtomic(place, edit)
     else if (edit.kind === 'set') this.#assign(place, edit)
     else if (edit.kind === 'delete') this.#delete(place.objects, place.key)
@@ -161,54 +164,87 @@ export class Author {
   }
 
   #editList(field: Field, edit: ListEdit, scope: Scope): void {
-    const { conflicts } = this.#options
     const { shown } = field
-    const isRead = showsArrayOf(edit, shown)
-    if (isRead && shown.maps) this.#editElements(shown.maps, edit, scope)
-    else if (!isRead && Array.isArray(edit.was)) conflicts?.add(patternOf(edit, scope), 'dropped')
-    else {
-      if (isRead && !sameValue(fromScalar(shown.top.value as Scalar), edit.was))
-        conflicts?.add(patternOf(edit, scope), 'overwritten')
-      this.#assign(field, { ...asOneValue(edit), joins: () => edit.isDeclared })
+    const isArray = shown !== undefined && showsArray(shown)
+    if (isArray && shown.maps && this.#editElements(shown, shown.maps, edit, scope)) return
+    const set = { ...asOneValue(edit), joins: () => edit.isDeclared }
+    if (!isArray && Array.isArray(edit.was)) {
+      // The array is gone, and does not return. Only new elements have a place.
+      const added = edit.elements.flatMap((one) => (one.from === undefined ? [contentToValue(one.value)] : []))
+      const isEdited = edit.elements.some((one) => one.from !== undefined && one.edits.length > 0)
+      if (isEdited) this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
+      if (added.length === 0) return
+      Object.assign(set, { value: asScalar(added), was: undefined, isNew: true })
     }
+    const current = valueIn(field.objects.map(this.#read), field.key)
+    if (![undefined, edit.was, fromScalar(set.value as Scalar)].some((value) => sameValue(current, value)))
+      this.#options.conflicts?.add(patternOf(edit, scope), 'overwritten')
+    this.#assign(field, set)
   }
 
-  #editElements(lists: readonly LiveMap[], edit: ListEdit, scope: Scope): void {
-    const { conflicts } = this.#options
-    const elements = `${patternOf(edit, scope)}/*`
+  /** False if the array must be written whole. */
+  #editElements(shown: Shown, lists: readonly LiveMap[], edit: ListEdit, scope: Scope): boolean {
     const current = elementsOf(lists)
-    const read = elementsRead(edit, current)
+    const read = elementsRead(edit, shown, current)
+    const known = new Set(read)
+    const others = current.filter((element) => !known.has(element))
+    const untouched = new Set(edit.elements.map((one) => one.from !== undefined && one.edits.length === 0 && one.from))
+    const missing = read.flatMap((element, from) =>
+      element || untouched.has(from) ? [] : [(edit.was as Value[])[from]],
+    )
+    // In an array that has replaced the one that was read, a missing object may be among the others, with a new value.
+    if (missing.length > 0 && !wasRead(edit, shown) && mayBeAmong(missing, others)) {
+      if (!edit.isDeclared) return false
+      this.#options.conflicts?.add(`${patternOf(edit, scope)}/*`, 'dropped')
+    }
+    this.#editRead(shown, read, edit, scope)
+    // A removal or an increment leaves no operation by which a concurrent replacement would notice that it drops them.
+    const [list] = lists as [LiveMap]
+    const marks = this.#at(list, MARK)
+    if (read.some((element, from) => element && !untouched.has(from)))
+      this.#emit({ action: 'set', obj: idOf(list), key: MARK, value: marks[0]!.value as Scalar, pred: marks.map(idOf) })
+    const slots = arrange(edit.isDeclared ? edit.elements : withoutTwins(edit.elements, others), read, current)
+    this.#place(idOf(list), slots, edit.path, edit.isDeclared ? undefined : idsByValue(lists.map(this.#read)))
+    return true
+  }
+
+  /** Removes and changes the elements that were read. */
+  #editRead(shown: Shown, read: readonly (Element | undefined)[], edit: ListEdit, outer: Scope): void {
+    const { conflicts } = this.#options
+    const elements = `${patternOf(edit, outer)}/*`
     const kept = new Set(edit.elements.map(({ from }) => from))
     for (const [from, element] of read.entries()) {
       if (element === undefined || kept.has(from)) continue
       if (!sameValue(valueOfElement(element), (edit.was as unknown[])[from])) conflicts?.add(elements, 'dropped')
-      this.#delete(lists, element.id)
+      this.#delete(shown.maps!, element.id)
     }
     for (const [index, one] of edit.elements.entries()) {
       if (one.from === undefined || one.edits.length === 0) continue
       const element = read[one.from]
-      if (element) this.#editElement(element, one.edits, scopeOf(edit, scope, index, element))
-      else conflicts?.add(elements, 'dropped')
+      if (element) {
+        const scope = scopeOf(edit, outer, shown, index, element)
+        conflicts?.ofEdits(one.edits, valueOfElement(element), scope)
+        for (const inner of one.edits) this.write(inner, scope)
+      } else conflicts?.add(elements, 'dropped')
     }
-    this.#place(idOf(lists[0]!), arrange(edit.elements, read, current), edit.path)
-  }
-
-  #editElement(element: Element, edits: readonly Edit[], scope: Scope): void {
-    this.#options.conflicts?.ofEdits(edits, valueOfElement(element), scope)
-    for (const edit of edits) this.write(edit, scope)
   }
 
   /** Inserts the new elements of a list, and sets the positions that change. */
-  #place(list: OpId, slots: readonly Slot[], path: Pointer): void {
-    const nextId = () => ({ counter: this.#draft.next, actor: this.#actor })
+  #place(list: OpId, slots: readonly Slot[], path: Pointer, idFor?: (value: Content) => string): void {
+    const nextToken = () => tokenOf({ counter: this.#draft.next, actor: this.#actor })
+    const ids = slots.map((slot) => (slot.element ? undefined : idFor?.(slot.value)))
+    // Equal additions get equal positions, too, so that they show as one element with the counts of both.
+    const tag = idFor ? scalarHash(ids.filter(Boolean).join()) : nextToken()
     const positions = fillPositions(
       slots.map((slot) => (slot.element && !slot.isMoved ? slot.element.position : undefined)),
-      Number.parseInt(tokenOf(nextId()), 16),
+      Number.parseInt(tag.slice(0, 12), 16),
     )
     for (const [index, slot] of slots.entries()) {
       const position = positions[index]!
       if (slot.element === undefined)
-        this.#put(list, elementIdOf(tokenOf(nextId())), elementContent(position, slot.value), NO_PREDS, { path })
+        this.#put(list, ids[index] ?? elementIdOf(nextToken()), elementContent(position, slot.value), NO_PREDS, {
+          path,
+        })
       else if (slot.element.position !== position) {
         const objects = slot.element.maps
         this.#set({ objects, key: POSITION, shown: shownAt(objects.map(this.#read), POSITION) }, position)
@@ -239,8 +275,6 @@ export class Author {
     else this.#set(field, shownCount(sumAt(registers, key, top) + BigInt(by)))
   }
 }
-
-const asScalar = (value: Value): Scalar => toScalar(value, '', Number.POSITIVE_INFINITY)
 
 /**
  * True if the visible maps were all made where their authors saw nothing. Another such map is then shown as one with

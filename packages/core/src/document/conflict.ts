@@ -1,15 +1,15 @@
 /** Finds edits that a concurrent write has overwritten or dropped. */
 import { isConversion, isConvertedList } from './conversion.js'
 import { type Edit, isBookkeeping } from './edit.js'
-import type { Fold } from './fold.js'
-import { POSITION } from './list.js'
-import { indexIn, isList, isMap, type LiveOp, type Register, type Registers } from './live.js'
-import type { Change } from './op.js'
-import { NO_TIME } from './op.js'
-import { patternOf, type Scope } from './place.js'
+import { type Fold, hasSeen, maxOpOf } from './fold.js'
+import { FoldDraft } from './fold-draft.js'
+import { POSITION, registersOf, VALUE } from './list.js'
+import { isList, isMap, type LiveOp, latestTimeIn, type Register, type Registers } from './live.js'
+import { type Change, compareOpIds, NO_TIME, type OpId } from './op.js'
+import { patternOf, placeOf, ROOT, type Scope } from './place.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
-import { MAX_AS_ONE, shownAt } from './shown.js'
-import { contentToValue, isPlainObject, isWholeData, sameValue } from './value.js'
+import { MAX_AS_ONE, type Shown, shownAt } from './shown.js'
+import { contentToValue, isContentMap, isPlainObject, isWholeData, sameValue } from './value.js'
 import { valueIn } from './view.js'
 
 /** A lost edit. It never has a value. */
@@ -51,54 +51,83 @@ export class Conflicts {
     }
   }
 
-  /** Notes the edits of this region that compete with a peer's change, or that it has removed without seeing them. */
-  ofChange(before: Fold, after: Fold, { deps, startOp, time = NO_TIME }: Change): void {
+  /** Notes the objects that a local write has replaced or hidden, although its author saw nothing there. */
+  ofCreations(edits: readonly Edit[], before: Registers, after: Registers): void {
+    for (const edit of edits) {
+      if (edit.kind !== 'set' || !edit.isNew || !isContentMap(edit.value)) continue
+      const [was, now] = [before, after].map((root) => placeOf(edit, (map) => map?.value.registers ?? root, ROOT))
+      if (!was?.shown?.maps?.some((map) => !includes(now?.shown?.maps, map))) continue
+      const hidden = valueIn(
+        was.objects.map((map) => map?.value.registers ?? before),
+        was.key,
+      )
+      if (!sameValue(hidden, contentToValue(edit.value))) this.add(edit.path, 'overwritten')
+    }
+  }
+
+  /** Notes the edits that compete with a peer's change, that it has removed without seeing them, or that it loses. */
+  ofChange(before: Fold, after: Fold, { actor: author, deps, startOp, ops, time = NO_TIME }: Change): void {
     const missed = before.heads.filter(({ hash }) => !deps.includes(hash))
     // First increments and conversions build on nothing, and overwrite nothing.
-    if (missed.length === 0 || deps.length === 0) return
+    if (missed.length === 0 || (deps.length === 0 && time === NO_TIME)) return
     // Without history, only these are known to be concurrent.
     const isUnseen = (op: LiveOp) =>
       op.counter >= startOp ||
       (time > 0 && op.time > time) ||
       missed.some(({ actor }) => actor === op.actor && before.seen.get(actor)!.maxOp === op.counter)
-    this.#compare(before.registers, after.registers, '', 'object', isUnseen)
+    const overwrites = (op: LiveOp) => op.actor === author && ops[op.counter - startOp]?.pred[0] !== undefined
+    this.#compare([before.registers], [after.registers], '', 'object', { isUnseen, overwrites })
+    // The author's region names the field, unless the edit has left no operation, or looks older than its rival.
+    const draft = new FoldDraft(before.registers, { actor: author, startOp })
+    const isOld = (obj: OpId) => obj.actor !== author || obj.counter < startOp
+    const lost = ops.filter(({ obj }) => obj && isOld(obj) && !draft.registersOf(obj))
+    const isBehind = maxOpOf(before) >= startOp + ops.length && latestTimeIn(before.registers) >= time
+    if (lost.length > 0 && (isBehind || lost.every(({ action }) => action === 'del' || action === 'inc')))
+      this.add('/*', 'dropped')
   }
 
   /** Notes the edits of either side that are lost in the join of two documents. */
   ofJoin(ours: Fold, theirs: Fold, joined: Fold): void {
-    for (const [side, { seen }] of [
-      [ours, theirs],
-      [theirs, ours],
-    ] as const)
-      this.#compare(
-        side.registers,
-        joined.registers,
-        '',
-        'object',
-        (op) => op.counter > (seen.get(op.actor)?.maxOp ?? 0),
-      )
+    for (const side of [ours, theirs]) {
+      const isUnseen = (op: LiveOp) => !hasSeen(side === ours ? theirs : ours, op)
+      this.#compare([side.registers], [joined.registers], '', 'object', { isUnseen })
+    }
   }
 
-  #compare(before: Registers, after: Registers, path: Pointer, kind: MapKind, isUnseen: IsUnseen): void {
-    for (const [key, was] of before) {
-      const now = after.get(key) ?? []
-      if (was === now || (kind === 'element' && key === POSITION)) continue
-      const isWhole = was.some(({ value }) => isWholeData(value))
+  /** @param before the registers of the maps that were shown as one */
+  #compare(before: Objects, after: Objects, path: Pointer, kind: MapKind, other: OtherSide): void {
+    if (before.length === after.length && before.every((registers, at) => registers === after[at])) return
+    for (const key of new Set([...before, ...after].flatMap((registers) => [...registers.keys()]))) {
+      if (kind === 'element' && key === POSITION) continue
+      const [was, now] = [shownAt(before, key), shownAt(after, key)]
+      const isWhole = was?.live.some(({ value }) => isWholeData(value))
       const at = kind === 'element' || isWhole ? path : childOf(path, kind === 'list' ? '*' : key)
-      if (hasNewRival(was, now, key)) this.add(at, 'overwritten')
-      for (const op of was) {
-        if (!isMap(op)) continue
-        const twin = now[indexIn(now, op)]
-        const inner = kind === 'list' ? 'element' : isList(op) ? 'list' : 'object'
-        if (twin && isMap(twin)) this.#compare(op.value.registers, twin.value.registers, at, inner, isUnseen)
-        else if (holdsUnseen(op, inner === 'element', isUnseen)) this.add(at, 'dropped')
-      }
+      // A deletion has lost against a concurrent value.
+      if (!was && now && other.overwrites?.(now.top)) this.add(at, 'overwritten')
+      if (was && now && hasNewRival(was, now, after, key, kind)) this.add(at, 'overwritten')
+      if (!was?.maps) continue
+      const inner = kind === 'list' ? 'element' : isList(was.maps[0]!) ? 'list' : 'object'
+      if (was.maps.some((map) => includes(now?.maps, map)))
+        this.#compare(registersOf(was.maps), registersOf(now!.maps!), at, inner, other)
+      const isGone = (map: LiveOp) => !after.some((registers) => includes(registers.get(key), map))
+      const isDropped = was.maps.some((map) => isGone(map) && holdsUnseen(map, inner === 'element', other.isUnseen))
+      if (isDropped && !sameValue(valueIn(before, key), valueIn(after, key))) this.add(at, 'dropped')
     }
   }
 }
 
 type MapKind = 'object' | 'list' | 'element'
+type Objects = readonly Registers[]
 type IsUnseen = (op: LiveOp) => boolean
+
+interface OtherSide {
+  readonly isUnseen: IsUnseen
+  /** True if it wrote an operation in place of another one. */
+  readonly overwrites?: (op: LiveOp) => boolean
+}
+
+const includes = (ops: Register | undefined, op: OpId): boolean =>
+  ops?.some((one) => compareOpIds(one, op) === 0) === true
 
 const overwrites = (edit: Edit & { readonly kind: 'set' | 'delete' | 'whole' }, current: unknown): boolean => {
   if (edit.kind === 'whole') return !sameValue(ofApp(current), ofApp(edit.was))
@@ -119,18 +148,18 @@ const agree = (a: unknown, b: unknown, path: Pointer, joins: ((path: Pointer) =>
   return Object.keys(b).every((key) => !Object.hasOwn(a, key) || agree(a[key], b[key], childOf(path, key), joins))
 }
 
-/** True if a register has got a value beside one that it had, and only one of the two is visible. */
-const hasNewRival = (was: Register, now: Register, key: string): boolean => {
-  if (now.length < 2) return false
-  const { live, top, maps } = shownAt([new Map([[key, now]])], key) ?? {}
-  const isKept = (op: LiveOp) => indexIn(was, op) >= 0
-  if (!live?.some(isKept) || live.every(isKept)) return false
-  const lists = now.filter(isConvertedList)
-  const shownFor = (op: LiveOp) => valueIn([new Map([[key, [op, ...lists]]])], key)
-  const visible = shownFor(top!)
-  return live
-    .slice(-MAX_AS_ONE)
-    .some((op) => op !== top && !maps?.some((map) => map === op) && !sameValue(shownFor(op), visible))
+/** True if a key has got a value beside one that it had, and only one of the two is visible. */
+const hasNewRival = (was: Shown, { live, top, maps }: Shown, after: Objects, key: string, kind: MapKind): boolean => {
+  const rivals = live.slice(-MAX_AS_ONE)
+  const isKept = (op: LiveOp) => includes(was.live, op)
+  if (!rivals.some(isKept) || rivals.every(isKept)) return false
+  const lists = after.flatMap((registers) => registers.get(key)?.filter(isConvertedList) ?? [])
+  const shownFor = (op: LiveOp) =>
+    kind === 'list' && isMap(op) ? valueIn(registersOf([op]), VALUE) : valueIn([new Map([[key, [op, ...lists]]])], key)
+  const visible = shownFor(top)
+  // Counters that start at the same number add up, if their maps are shown as one.
+  const isShown = (op: LiveOp) => op === top || includes(maps, op) || (after.length > 1 && op.value === top.value)
+  return rivals.some((op) => !isShown(op) && !sameValue(shownFor(op), visible))
 }
 
 /** The move of an element is no edit that could be lost. */

@@ -10,13 +10,12 @@ import { assignedBy, type IsAssigned, itemIdOf, itself, matchElements, NEW, type
 import { fitsList } from './list.js'
 import { isInteger } from './op.js'
 import { childOf, isAtOrBelow, type Pointer, type PointerSet } from './pointer.js'
+import { holdsDeclared, isUnchanged, simpleOrigins } from './simple-edit.js'
 import {
-  type Content,
   checkTop,
   contentOf,
   type Data,
   dataKeys,
-  isArrayScalar,
   isContentMap,
   isPlainObject,
   sameValue,
@@ -52,22 +51,33 @@ export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[]
   const { maxDepth, maxBytes, maxKeyBytes, counters, atomic, merge, isAssigned } = options
   const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => weightOf(base))
   // Always the same shape, because its fields are read for each key.
-  const bounded = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined }
+  const bounded = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined, isInItem: false }
   diffObjects(isPlainObject(base) ? base : {}, checkTop(next), '', maxDepth, bounded, edits)
   // A renewed cookie alone must not undo the writes of others.
   if (atomic?.has('') && !edits.every(({ path }) => isBookkeeping(path)))
     return [{ kind: 'whole', path: '', value: toScalar(next, '', maxDepth), was: base }]
-  // A scalar beside an array may be computed from it, such as a total, and would not fit the merged array.
-  if (!edits.some(isUndeclaredList) || !edits.some(setsScalar)) return edits
-  return edits.map((edit) => (isUndeclaredList(edit) ? asOneValue(edit) : edit))
+  // Another change may belong to that of an array, as a total does, and would not fit the merged array.
+  if (edits.length < 2 || edits.filter(isChange).length < 2) return edits
+  return edits.map((edit) => unlessDeclared(edit, options))
 }
 
-const isUndeclaredList = (edit: Edit): edit is ListEdit => edit.kind === 'list' && !edit.isDeclared
+/** Counters, and the fields of session middleware, do not depend on the other data. */
+const isChange = (edit: Edit): boolean =>
+  edit.kind !== 'increment' &&
+  !isBookkeeping(edit.path) &&
+  (edit.kind !== 'list' || !changesOnly(edit, (inner) => !isChange(inner)))
 
-const setsScalar = (edit: Edit): boolean => edit.kind === 'set' && !isBookkeeping(edit.path) && hasScalar(edit.value)
+/** True if an array has kept its elements in their places, and all their edits pass a test. */
+const changesOnly = ({ was, elements }: ListEdit, passes: (edit: Edit) => boolean): boolean =>
+  (was as unknown[] | undefined)?.length === elements.length &&
+  elements.every((one, index) => one.from === index && one.edits.every(passes))
 
-const hasScalar = (content: Content): boolean =>
-  isContentMap(content) ? [...content.values()].some(hasScalar) : !isArrayScalar(content)
+/** Writes an array as one value, unless all its changes are declared to merge. */
+const unlessDeclared = (edit: Edit, options: Pick<DiffOptions, 'merge' | 'atomic'>): Edit => {
+  const isDeclared = (one: Edit): boolean =>
+    one.kind === 'increment' || isMerged(options, one.path) || (one.kind === 'list' && changesOnly(one, isDeclared))
+  return edit.kind === 'list' && !isDeclared(edit) ? asOneValue(edit) : edit
+}
 
 type Plain = Record<string, unknown>
 
@@ -75,6 +85,7 @@ interface Bounded extends Omit<DiffOptions, 'maxDepth' | 'maxBytes'> {
   readonly allowance: Allowance | undefined
   /** Inside an array that was read as one value: the identity of all objects and arrays there. */
   readonly original: ObjectIdentity | undefined
+  readonly isInItem: boolean
 }
 
 /** A value that differs from the one that was read. */
@@ -86,7 +97,7 @@ interface Field {
   readonly within: ObjectIdentity | undefined
 }
 
-const isMerged = ({ merge, atomic }: Bounded, path: Pointer): boolean =>
+const isMerged = ({ merge, atomic }: Pick<DiffOptions, 'merge' | 'atomic'>, path: Pointer): boolean =>
   merge !== undefined && isAtOrBelow(merge, path) && !atomic?.has(path)
 
 const diffObjects = (
@@ -109,7 +120,7 @@ const diffObjects = (
     if (Object.is(old, value) && old !== undefined) continue
     const at = childOf(path, key)
     const areObjects = isPlainObject(old) && isPlainObject(value) && maxDepth > 1 && !atomic?.has(at)
-    if (areObjects && (!isAssigned?.(value, old, at) || isMerged(options, at)))
+    if (areObjects && (!isAssigned?.(value, old, at) || (!options.isInItem && isMerged(options, at))))
       diffObjects(old, value, at, maxDepth - 1, options, edits)
     else if (old === undefined || !sameValue(old, value)) {
       const within = original ?? identityOf(base)
@@ -137,19 +148,29 @@ const diffValues = (field: Field, options: Bounded, edits: Edit[]): void => {
   else assign(field, options, edits)
 }
 
-/** Counters in a new object are written as increments from 0, so that those of concurrently created objects add up. */
+/**
+ * Counters in a new object are written as increments from 0, so that those of concurrently created objects add up. In
+ * `merge`, the fields beside a new object's arrays are written late, so that they cannot keep the arrays from joining.
+ */
 const assign = ({ was, value, path, maxDepth, within }: Field, options: Bounded, edits: Edit[]): void => {
   const { maxKeyBytes, allowance, counters, atomic, merge } = options
-  const sums: Edit[] = []
-  const skips = (at: Pointer, item: unknown): boolean => {
-    if (!isInteger(item) || !counters?.has(at)) return false
-    sums.push({ kind: 'increment', path: at, by: item })
-    return true
+  const after: Edit[] = []
+  const isJoined = was === undefined && !options.isInItem && isMerged(options, path) && holdsArray(value, maxDepth)
+  const skips = (at: Pointer, item: unknown, depth: number): boolean => {
+    if (isInteger(item) && counters?.has(at)) return after.push({ kind: 'increment', path: at, by: item }) > 0
+    if (!isJoined || holdsArray(item, depth)) return false
+    const late: Edit[] = []
+    assign({ was: undefined, value: item, path: at, maxDepth: depth, within: undefined }, options, late)
+    return after.push(...late.map((edit) => ({ ...edit, isLate: true }))) > 0
   }
   const content = contentOf(value, path, { maxDepth, maxKeyBytes, allowance, atomic, skips })
   const joins = merge && isContentMap(content) ? (at: Pointer) => isMerged(options, at) : undefined
-  edits.push({ kind: 'set', path, value: content, within, was, isNew: was === undefined, joins }, ...sums)
+  edits.push({ kind: 'set', path, value: content, within, was, isNew: was === undefined, joins }, ...after)
 }
+
+const holdsArray = (value: unknown, depth: number): boolean =>
+  Array.isArray(value) ||
+  (depth > 0 && isPlainObject(value) && Object.values(value).some((inner) => holdsArray(inner, depth - 1)))
 
 /** Undefined if the array replaces the one that was read. */
 const listEdit = (field: Field, next: readonly unknown[], options: Bounded): ListEdit | undefined => {
@@ -157,44 +178,58 @@ const listEdit = (field: Field, next: readonly unknown[], options: Bounded): Lis
   if (options.atomic?.has(path)) return undefined
   const isDeclared = isMerged(options, path)
   const base = Array.isArray(was) ? was : undefined
-  if (!(base || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
   const known = base && options.isAssigned?.originsOf?.(next, base, path)
-  if (known === undefined && !isDeclared) return undefined
+  if (!(known || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
   const value = toScalar(next, path, maxDepth, options.allowance)
+  const origins = isDeclared
+    ? declaredOrigins(base ?? [], next, known)
+    : simpleOrigins(base!, next, known!, path, options)
+  if (origins === undefined) return undefined
   const list = base && (options.original ?? identityOf(base))
-  const ids = base && elementIdsOf(base)
-  const original = list && !ids ? isConversion : undefined
-  const elements = elementEdits(base ?? [], next, known, field, { ...options, allowance: undefined, original })
-  return { kind: 'list', path, within, was, value, list, ids, elements, isDeclared }
+  const inner = {
+    ...options,
+    allowance: undefined,
+    original: list && !elementIdsOf(base) ? isConversion : undefined,
+    isInItem: true,
+  }
+  const elements = origins.map((from, index): ElementEdit => {
+    const item = { was: base?.[from], value: next[index], path: `${path}/${index}`, maxDepth: maxDepth - 1 }
+    if (from === NEW)
+      return { from: undefined, value: contentOf(item.value, item.path, { maxDepth, atomic: inner.atomic }) }
+    const isCopy = known !== undefined && known[index] !== from
+    return {
+      from,
+      edits: sameValue(item.was, item.value) ? [] : itemEdits({ ...item, within: undefined }, isCopy, inner),
+    }
+  })
+  return { kind: 'list', path, within, was, value, list, elements, isDeclared }
 }
 
-const elementEdits = (
-  base: readonly unknown[],
-  next: readonly unknown[],
-  known: Origins | undefined,
-  array: Field,
-  options: Bounded,
-): ElementEdit[] => {
+/** A new value in the place of a missing one is an assignment. Two insertions would shift the other elements. */
+const declaredOrigins = (base: readonly unknown[], next: readonly unknown[], known: Origins | undefined): Origins => {
   const origins = matchElements(base, next, known)
   const kept = new Set(origins)
-  const maxDepth = array.maxDepth - 1
-  return next.map((value, index) => {
-    const path = `${array.path}/${index}`
-    // As in `steps[2] = answer`. An insertion would shift the others when two requests do this.
-    const isAssignment =
-      origins[index] === NEW &&
-      base.length === next.length &&
-      !kept.has(index) &&
-      itemIdOf(value) === itemIdOf(base[index])
-    const from = isAssignment ? index : origins[index]!
-    if (from === NEW) return { from: undefined, value: contentOf(value, path, { maxDepth, atomic: options.atomic }) }
-    const was = base[from]
-    const edits: Edit[] = []
-    if (!isAssignment && isPlainObject(was) && isPlainObject(value) && !options.atomic?.has(path))
-      diffObjects(was, value, path, maxDepth, options, edits)
-    else if (!sameValue(was, value)) diffValues({ was, value, path, maxDepth, within: undefined }, options, edits)
-    return { from, edits }
-  })
+  const isAssignment = (at: number) => !kept.has(at) && itemIdOf(next[at]) === itemIdOf(base[at])
+  return origins.map((from, at) => (from === NEW && base.length === next.length && isAssignment(at) ? at : from))
+}
+
+/** An item is one value, unless `merge` names it. Its declared fields merge, unless it is assigned with other changes. */
+const itemEdits = (item: Field, isCopy: boolean, options: Bounded): Edit[] => {
+  const { was, value, path, maxDepth } = item
+  const edits: Edit[] = []
+  if (!isPlainObject(was) || !isPlainObject(value) || options.atomic?.has(path)) diffValues(item, options, edits)
+  else if (isUnchanged(was, value, path, options)) diffObjects(was, value, path, maxDepth, options, edits)
+  else if (isCopy || options.isAssigned?.(value, was, path)) assign(item, options, edits)
+  else if (isMerged(options, path)) diffObjects(was, value, path, maxDepth, options, edits)
+  else if (holdsDeclared(value, path, options)) {
+    // The object stays, for its counters. Writing all other fields keeps them together.
+    diffObjects(was, value, path, maxDepth, options, edits)
+    for (const [key, same] of Object.entries(value)) {
+      const field = { was: same, value: same, path: childOf(path, key), maxDepth, within: undefined }
+      if (sameValue(was[key], same) && !holdsDeclared(same, field.path, options)) assign(field, options, edits)
+    }
+  } else assign(item, options, edits)
+  return edits.map((edit) => unlessDeclared(edit, options))
 }
 
 /** The edits that create `data` in an empty document. */

@@ -16,6 +16,8 @@ interface Placed {
   readonly within?: ObjectIdentity | undefined
   /** The value that was read, which shows if the edit overwrites a concurrent one. */
   readonly was?: unknown
+  /** True if it follows the other edits in a second change, so that it is no part of its new object's making. */
+  readonly isLate?: boolean
 }
 
 export interface SetEdit extends Placed {
@@ -41,10 +43,8 @@ export interface ListEdit extends Placed {
   readonly kind: 'list'
   /** The new array as one value, for when it cannot be a list. */
   readonly value: Scalar
-  /** The array that was read, if the caller knows its identity. If it has been replaced since, the edit is dropped. */
+  /** The array that was read, if the caller knows its identity. In another one, elements are found by value. */
   readonly list: ObjectIdentity | undefined
-  /** The ids of the elements that were read. Undefined for an array that was one value, or that has no identity. */
-  readonly ids: readonly string[] | undefined
   /** The new array in order. Elements that were read and are not named here are removed. */
   readonly elements: readonly ElementEdit[]
   /** True if the option `merge` names the array. */

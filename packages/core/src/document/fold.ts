@@ -60,12 +60,10 @@ export const readiness = (fold: Fold, change: Pick<Change, 'actor' | 'seq' | 'op
  * for operation numbers that are far ahead.
  */
 export const changeFault = (fold: Fold, change: Change): string | undefined => {
-  let maxOp = 0
-  for (const seen of fold.seen.values()) maxOp = Math.max(maxOp, seen.maxOp)
   if (change.ops.length === 0) return 'a change is empty'
   if (change.startOp <= (fold.seen.get(change.actor)?.maxOp ?? 0)) return 'a change uses operation numbers again'
   // The operation that made a map counts as seen, because the creation of a counter builds on nothing else.
-  if (change.startOp > maxOp + 1) return 'a change leaves out operation numbers'
+  if (change.startOp > maxOpOf(fold) + 1) return 'a change leaves out operation numbers'
   if (isConversion(change) && !makesList(change)) return 'a conversion makes no list'
   const written = new Set<string>()
   const draft = new FoldDraft(fold.registers, change)
@@ -142,7 +140,10 @@ export const covers = (fold: Pick<Fold, 'seen'>, other: Pick<Fold, 'seen'>): boo
   return true
 }
 
-const hasSeen = (fold: Fold, op: OpId): boolean => (fold.seen.get(op.actor)?.maxOp ?? 0) >= op.counter
+export const maxOpOf = ({ seen }: Fold): number =>
+  [...seen.values()].reduce((max, { maxOp }) => Math.max(max, maxOp), 0)
+
+export const hasSeen = (fold: Fold, op: OpId): boolean => (fold.seen.get(op.actor)?.maxOp ?? 0) >= op.counter
 
 const joinMaps = (ours: Registers, a: Fold, theirs: Registers, b: Fold): Registers => {
   const registers = new Map<string, Register>()

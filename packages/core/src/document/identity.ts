@@ -42,7 +42,7 @@ const tokens = new WeakMap<object, string>()
 const identifyByToken = (object: object, token: string): void => void tokens.set(object, token)
 
 /** The token of an object, wherever it was read. Undefined if it has no identity. */
-const tokenFor = (object: object): string | undefined => {
+export const tokenFor = (object: object): string | undefined => {
   const received = tokens.get(object)
   if (received !== undefined) return received
   const top = maps.get(object)?.[0]

@@ -20,7 +20,7 @@ export interface IsAssigned {
 /** Returns the caller's own object for a copy of it. */
 type SourceOf = (copy: object) => object | undefined
 
-const isContainer = (value: unknown): value is object => Array.isArray(value) || isPlainObject(value)
+export const isContainer = (value: unknown): value is object => Array.isArray(value) || isPlainObject(value)
 
 /** Compares by reference. */
 export const assignedBy = (ofNext: SourceOf, ofBase: SourceOf): IsAssigned => {
@@ -72,21 +72,18 @@ export const traceLineage = (
   isAssigned: IsAssigned,
   into: Lineage,
 ): Lineage => {
+  const trace = (was: unknown, is: unknown, key: string): void => {
+    if (!isContainer(was) || sameValue(was, is)) return
+    const at = childOf(path, key)
+    if (isPlainObject(was) && isPlainObject(is) && isAssigned(is, was, at)) into.assigned.push(at)
+    traceLineage(was, is, at, isAssigned, into)
+  }
   if (isPlainObject(base) && isPlainObject(next)) {
-    for (const key of Object.keys(next)) {
-      const [was, is] = [Object.hasOwn(base, key) ? base[key] : undefined, next[key]]
-      if (!isContainer(was) || sameValue(was, is)) continue
-      const at = childOf(path, key)
-      if (isPlainObject(was) && isPlainObject(is) && isAssigned(is, was, at)) into.assigned.push(at)
-      traceLineage(was, is, at, isAssigned, into)
-    }
+    for (const key of Object.keys(next)) if (Object.hasOwn(base, key)) trace(base[key], next[key], key)
   } else if (Array.isArray(base) && Array.isArray(next)) {
     const known = isAssigned.originsOf?.(next, base, path)
-    if (known === undefined) return into
-    into.origins.push([path, known])
-    for (const [index, from] of matchElements(base, next, known).entries())
-      if (from !== NEW && !sameValue(base[from], next[index]))
-        traceLineage(base[from], next[index], `${path}/${index}`, isAssigned, into)
+    if (known) into.origins.push([path, known])
+    for (const [index, from] of matchElements(base, next, known).entries()) trace(base[from], next[index], `${index}`)
   }
   return into
 }
@@ -95,7 +92,12 @@ export const traceLineage = (
  * Completes the origins of an array's elements: by equal values, and then by equal ids. Each origin is used once.
  * @param known may come from a socket
  */
-export const matchElements = (base: readonly unknown[], next: readonly unknown[], known: Origins = []): number[] => {
+export const matchElements = (
+  base: readonly unknown[],
+  next: readonly unknown[],
+  known: Origins = [],
+  byIds = true,
+): number[] => {
   const origins = new Array<number>(next.length).fill(NEW)
   const isTaken = new Array<boolean>(base.length).fill(false)
   const take = (index: number, from: number | undefined): boolean => {
@@ -124,7 +126,7 @@ export const matchElements = (base: readonly unknown[], next: readonly unknown[]
   for (let index = 0; index < next.length; index++) if (!takeEqual(index, index) && shift !== 0) break
   for (let index = next.length - 1; index >= 0 && takeEqual(index, index + shift); index--);
   takeBy(digestOf, takeEqual)
-  takeBy(itemIdOf, take)
+  if (byIds) takeBy(itemIdOf, take)
   return origins
 }
 

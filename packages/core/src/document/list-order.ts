@@ -1,18 +1,53 @@
 /** Fits the edit of an array into its list, which others may have changed since the array was read. */
 import type { ElementEdit, ListEdit } from './edit.js'
-import { matchElements } from './lineage.js'
-import { type Element, firstId, registersOf, VALUE } from './list.js'
-import type { Content } from './value.js'
+import { isContainer, itemIdOf, matchElements, NEW } from './lineage.js'
+import { type Element, idsOf, registersOf, VALUE } from './list.js'
+import { type Registers, scalarHash } from './live.js'
+import { wasRead } from './place.js'
+import type { Shown } from './shown.js'
+import { asScalar, type Content, contentToValue, fromScalar } from './value.js'
 import { valueIn } from './view.js'
 
 export const valueOfElement = ({ maps }: Element): unknown => valueIn(registersOf(maps), VALUE)
 
-/** For each element that was read, the one in the list; undefined if it has been removed. */
-export const elementsRead = ({ was, list, ids }: ListEdit, current: readonly Element[]): (Element | undefined)[] => {
+/**
+ * For each element that was read, the one in the list; undefined if it has been removed. In an array that has replaced
+ * the one that was read, they are found by value.
+ */
+export const elementsRead = (edit: ListEdit, shown: Shown, current: readonly Element[]): (Element | undefined)[] => {
+  const { was, isDeclared } = edit
   if (!Array.isArray(was)) return []
-  if (list === undefined) return matchElements(current.map(valueOfElement), was).map((from) => current[from])
+  if (!wasRead(edit, shown))
+    return matchElements(current.map(valueOfElement), was, [], isDeclared).map((at) => current[at])
   const byId = new Map(current.map((element) => [element.id, element]))
-  return was.map((_, index) => byId.get(ids?.[index] ?? firstId(index)))
+  return idsOf(was).map((id) => byId.get(id))
+}
+
+/** False if ids or types show that none of the elements is a changed form of one of the values. */
+export const mayBeAmong = (values: readonly unknown[], elements: readonly Element[]): boolean => {
+  const ids = new Set(values.filter(isContainer).map(itemIdOf))
+  return elements.map(valueOfElement).some((value) => isContainer(value) && ids.has(itemIdOf(value)))
+}
+
+/** Leaves out the new elements that others have added, too. */
+export const withoutTwins = (edits: readonly ElementEdit[], others: readonly Element[]): readonly ElementEdit[] => {
+  if (others.length === 0) return edits
+  const added = edits.map((one) => (one.from === undefined ? contentToValue(one.value) : undefined))
+  const twins = matchElements(others.map(valueOfElement), added, [], false)
+  return edits.filter((_, index) => twins[index] === NEW)
+}
+
+/** Returns ids that follow from the values, so that equal ones which two regions add become one element. */
+export const idsByValue = (lists: readonly Registers[]): ((value: Content) => string) => {
+  const last = new Map<string, number>()
+  return (value) => {
+    // Reading a scalar sorts its keys.
+    const hash = scalarHash(asScalar(fromScalar(asScalar(contentToValue(value)))))
+    let id = (last.get(hash) ?? Number.parseInt(hash.slice(0, 11), 16)) + 1
+    while (lists.some((list) => list.has(id.toString(16)))) id++
+    last.set(hash, id)
+    return id.toString(16)
+  }
 }
 
 /** An element of the list after the edit. */

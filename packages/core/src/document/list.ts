@@ -3,6 +3,7 @@
  * Removing an element deletes its key, so a list keeps no tombstones, and a concurrent move or edit goes with it.
  */
 import { converterOf } from './conversion.js'
+import { elementIdsOf } from './identity.js'
 import { type LiveMap, type LiveOp, MARK, type Registers } from './live.js'
 import type { Change, Op, OpId } from './op.js'
 import { keysOf, type Pointer } from './pointer.js'
@@ -37,7 +38,11 @@ export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
 export const registersOf = (maps: readonly LiveMap[]): Registers[] => maps.map((map) => map.value.registers)
 
 /** The id that an element gets when its array becomes a list. */
-export const firstId = (index: number): string => (index + 1).toString(16)
+const firstId = (index: number): string => (index + 1).toString(16)
+
+/** The id of each element of an array that was read. */
+export const idsOf = (array: readonly unknown[]): readonly string[] =>
+  elementIdsOf(array) ?? array.map((_, index) => firstId(index))
 
 /** Larger arrays stay one value, because each write to a list reads all of its operations. */
 const MAX_ELEMENTS = 2_048

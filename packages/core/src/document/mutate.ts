@@ -6,13 +6,13 @@ import type { Conflicts } from './conflict.js'
 import { hasConvertedEnough, MAX_CONVERSIONS } from './conversion.js'
 import type { Edit } from './edit.js'
 import { makeCounter } from './first-increment.js'
-import { advanced, applyChange, type Context, type Fold } from './fold.js'
+import { advanced, applyChange, type Context, type Fold, maxOpOf } from './fold.js'
 import { conversionOf, elementsOf, fitsList } from './list.js'
 import { elementsRead } from './list-order.js'
 import { idOf, latestTimeIn, type Registers, wholeIn } from './live.js'
 import type { ActorId, Change, Scalar } from './op.js'
 import { MAX_COUNTER } from './operation-columns.js'
-import { holderOf, placeOf, type ReadRegisters, ROOT, type Scope, scopeOf, showsArrayOf } from './place.js'
+import { holderOf, placeOf, type ReadRegisters, ROOT, type Scope, scopeOf, showsArray } from './place.js'
 import { keysOf } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
 
@@ -37,6 +37,8 @@ export interface Writing {
    */
   readonly timeAfter?: ((latest: number) => number) | undefined
   readonly maxKeyBytes?: number | undefined
+  /** True if the record has no room for further lists. */
+  readonly isCrowded?: boolean
   /** Receives the edits that are lost. */
   readonly conflicts?: Conflicts | undefined
 }
@@ -51,8 +53,21 @@ export const mutate = (
   fold: Fold,
   actor: ActorId,
   edits: readonly Edit[],
-  { timeAfter, maxKeyBytes, conflicts }: Writing = {},
+  writing: Writing = {},
 ): Mutation | undefined => {
+  const first = writeChange(
+    fold,
+    actor,
+    edits.filter(({ isLate }) => !isLate),
+    writing,
+  )
+  const late = edits.filter(({ isLate }) => isLate)
+  const second = first && late.length > 0 && writeChange(first.fold, actor, late, writing)
+  return second ? { fold: second.fold, changes: [...first.changes, ...second.changes] } : first
+}
+
+const writeChange = (fold: Fold, actor: ActorId, edits: readonly Edit[], writing: Writing): Mutation | undefined => {
+  const { timeAfter, maxKeyBytes, conflicts, isCrowded } = writing
   let current = fold
   const changes: ChangeDelta[] = []
   const commit = (change: Change, registers?: Registers, needs?: Context) => {
@@ -66,19 +81,19 @@ export const mutate = (
     const making = edit.kind === 'increment' && makeCounter(current, edit)
     if (making) commit(making)
   }
-  for (let left = all ? 0 : MAX_CONVERSIONS; left > 0; left--) {
+  for (let left = all || isCrowded ? 0 : MAX_CONVERSIONS; left > 0; left--) {
     const conversion = nextConversion(current, edits, ROOT, maxKeyBytes)
     if (conversion === undefined) break
     commit(conversion.change, undefined, conversion.needs)
   }
-  let maxOp = 0
-  for (const seen of current.seen.values()) maxOp = Math.max(maxOp, seen.maxOp)
+  const maxOp = maxOpOf(current)
   const head = { actor, startOp: maxOp + 1, time: timeAfter?.(latestTimeIn(fold.registers)) }
-  const prefersLists = timeAfter !== undefined && hasConvertedEnough(current.seen.keys())
+  const prefersLists = timeAfter !== undefined && !isCrowded && hasConvertedEnough(current.seen.keys())
   const author = new Author(current.registers, { ...head, prefersLists, maxKeyBytes, conflicts })
   if (all) author.writeAll(all, timeAfter !== undefined || wholeIn(fold.registers) !== undefined)
   else for (const edit of edits) author.write(edit)
   const registers = author.finish()
+  conflicts?.ofCreations(edits, fold.registers, registers)
   const { ops } = author
   if (maxOp + ops.length > MAX_COUNTER)
     throw new SojournError('SESSION_TOO_LARGE', `the session has been changed too often: ${MAX_COUNTER} operations`, {
@@ -114,7 +129,7 @@ const nextConversion = (
   for (const edit of edits) {
     if (edit.kind !== 'list') continue
     const place = placeOf(edit, read, scope)
-    if (place === undefined || place.rest.length > 0 || !showsArrayOf(edit, place.shown)) continue
+    if (!place?.shown || place.rest.length > 0 || !showsArray(place.shown)) continue
     const { top, maps } = place.shown
     if (isArrayScalar(top.value)) {
       const values = fromScalar(top.value as Scalar) as readonly Value[]
@@ -127,9 +142,10 @@ const nextConversion = (
     let elements: ReturnType<typeof elementsRead> | undefined
     for (const [index, one] of edit.elements.entries()) {
       if (maps === undefined || one.from === undefined || !one.edits.some(({ kind }) => kind === 'list')) continue
-      elements ??= elementsRead(edit, elementsOf(maps))
+      elements ??= elementsRead(edit, place.shown, elementsOf(maps))
       const element = elements[one.from]
-      const inner = element && nextConversion(fold, one.edits, scopeOf(edit, scope, index, element), maxKeyBytes)
+      const inner =
+        element && nextConversion(fold, one.edits, scopeOf(edit, scope, place.shown, index, element), maxKeyBytes)
       if (inner) return inner
     }
   }

@@ -18,6 +18,8 @@ export interface Scope {
   readonly path: Pointer
   /** The same with `*` for each element. */
   readonly pattern: Pointer
+  /** True for an element that was found by its value, so that its objects have other identities. */
+  readonly isByValue?: boolean
 }
 
 export const ROOT: Scope = { objects: [undefined], path: '', pattern: '' }
@@ -26,10 +28,11 @@ export const ROOT: Scope = { objects: [undefined], path: '', pattern: '' }
 export const patternOf = (edit: Edit, scope: Scope): Pointer => scope.pattern + edit.path.slice(scope.path.length)
 
 /** @param index the element's index in the edit */
-export const scopeOf = (edit: ListEdit, outer: Scope, index: number, { maps }: Element): Scope => ({
+export const scopeOf = (edit: ListEdit, outer: Scope, shown: Shown, index: number, { maps }: Element): Scope => ({
   objects: maps,
   path: `${edit.path}/${index}`,
   pattern: `${patternOf(edit, outer)}/*`,
+  isByValue: !wasRead(edit, shown),
 })
 
 /** The position of a field, which may be inside an object that is one register. */
@@ -52,16 +55,16 @@ export const placeOf = ({ path, within }: Edit, read: ReadRegisters, scope: Scop
     if (shown.maps) objects = shown.maps
     else return isAtomicObject(shown.top.value) ? { objects, key, shown, rest: segments.slice(index + 1) } : undefined
   }
-  if (within && !objects.some((map) => map && within(map))) return undefined
+  if (within && !objects.some((map) => map && within(map)) && !scope.isByValue) return undefined
   const key = segments.at(-1)!
   return { objects, key, shown: shownAt(objects.map(read), key), rest: [] }
 }
 
-const showsArray = ({ top }: Shown): boolean => isList(top) || isArrayScalar(top.value) || isConverted(top.value)
+export const showsArray = ({ top }: Shown): boolean => isList(top) || isArrayScalar(top.value) || isConverted(top.value)
 
-/** True if a key has the array on which the edit was made. Any array counts if the edit does not know which. */
-export const showsArrayOf = ({ list }: ListEdit, shown: Shown | undefined): shown is Shown =>
-  shown !== undefined && showsArray(shown) && (list === undefined || list(shown.top) || shown.maps?.some(list) === true)
+/** True if a key is known to have the array on which the edit was made. */
+export const wasRead = ({ list }: ListEdit, { top, maps }: Shown): boolean =>
+  list !== undefined && (list(top) || maps?.some(list) === true)
 
 /** The map that holds the visible value; the first one if there is no value. */
 export const holderOf = ({ objects, key, shown }: Omit<Place, 'rest'>, read: ReadRegisters): LiveMap | undefined =>

@@ -90,7 +90,7 @@ export interface ContentOptions {
   /** Objects that are one register. */
   readonly atomic?: PointerSet | undefined
   /** Returns true for a field to leave out, because it is written in another way. */
-  readonly skips?: ((path: Pointer, value: unknown) => boolean) | undefined
+  readonly skips?: ((path: Pointer, value: unknown, maxDepth: number) => boolean) | undefined
 }
 
 /** Converts a value to maps and scalars. @throws INVALID_DATA for a value that could not be read back unchanged */
@@ -108,7 +108,7 @@ export const contentOf = (value: unknown, path: Pointer, options: ContentOptions
       continue
     }
     const child = childOf(path, key)
-    if (!skips?.(child, item)) content.set(key, contentOf(item, child, below))
+    if (!skips?.(child, item, below.maxDepth)) content.set(key, contentOf(item, child, below))
   }
   return content
 }
@@ -167,6 +167,9 @@ export const toScalar = (value: unknown, path: Pointer, maxDepth: number, allowa
   if (isPlainObject(value)) return asText(TAG_OBJECT, fieldsToJson(value, path, maxDepth, allowance))
   return checkLeaf(value, path)
 }
+
+/** Like {@link toScalar}, for a value that has been checked. */
+export const asScalar = (value: Value): Scalar => toScalar(value, '', Number.POSITIVE_INFINITY)
 
 /** The smallest encoded size: a UTF-16 code unit or an array item takes at least one byte. */
 const lengthOf = (value: unknown): number =>

@@ -6,6 +6,8 @@ import type { ArrayEdit, OperationStep } from '../plan.js'
 type Draft = { list: { id: string; note?: string; count: number }[]; [register: string]: unknown }
 
 const DECLARED = { merge: ['/list'] }
+/** Without a declaration, these would replace the array. */
+const ONLY_IN_MERGE: readonly ArrayEdit[] = ['splice', 'sort', 'reverse']
 
 export const elementsOf = (n: number, length: number): Element[] =>
   Array.from({ length }, (_, index) => ({ id: `e${n}.${index}`, count: 0 }))
@@ -51,6 +53,7 @@ const record = (draft: Draft, op: Operation, edit: ArrayEdit, isDeclared: boolea
     inserted: [...after].filter((id) => !before.has(id)),
     removed: [...before.keys()].filter((id) => !after.has(id)),
     changed: changed && before.get(changed.id),
+    isDeclared,
   }
   op.array!.attempts.push(deed)
 }
@@ -59,13 +62,14 @@ const record = (draft: Draft, op: Operation, edit: ArrayEdit, isDeclared: boolea
 export const editArray = (
   api: SessionApi,
   op: Operation,
-  { isDeclared = false }: OperationStep,
+  step: OperationStep,
   id: string,
   base: SessionData | undefined,
   options: UpdateOptions,
   found: () => void,
 ): Promise<Session<SessionData>> => {
   const { edit } = op.array!
+  const isDeclared = step.isDeclared === true || ONLY_IN_MERGE.includes(edit)
   if (base === undefined)
     return api.update<Draft>(
       id,

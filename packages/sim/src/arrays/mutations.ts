@@ -27,6 +27,14 @@ export const ARRAY_MUTATIONS: readonly Mutation[] = [
     300,
   ),
   mutation(
+    'one-id-for-all-values',
+    'different elements that regions add concurrently count as one',
+    'core/dist/document/list-order.js',
+    'Number.parseInt(hash.slice(0, 11), 16)',
+    '2 ** 40',
+    300,
+  ),
+  mutation(
     'highest-id-wins',
     'of concurrent writes, the one with the highest operation id wins',
     'core/dist/document/live.js',

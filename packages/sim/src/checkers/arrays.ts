@@ -46,6 +46,10 @@ const attemptsOf = (op: Operation): readonly ArrayDeed[] => {
 const madeBy = (op: Operation, edit: string, id: string): boolean =>
   op.array?.edit === edit && attemptsOf(op).some(({ changed }) => changed?.id === id)
 
+/** True if another write may have replaced the element as one value. */
+const isRewritten = ({ possible }: ArrayView, id: string, besides?: Operation): boolean =>
+  possible.some((op) => op !== besides && attemptsOf(op).some((deed) => deed.changed?.id === id && !deed.isDeclared))
+
 /** These hold in every format. */
 const strays = function* ({ list, possible }: ArrayView): Iterable<Violation> {
   const inserted = new Set(possible.flatMap(attemptsOf).flatMap((deed) => deed.inserted))
@@ -81,12 +85,12 @@ const mergeFaults = function* (history: History, view: ArrayView): Iterable<Viol
     const { removed: gone, changed } = attemptsOf(op)[0]!
     for (const id of gone) if (shown.has(id)) yield violation('LIST-2', `${id} is back, which step ${op.n} removed`)
     const now = changed && shown.get(changed.id)
-    if (now && op.array!.edit === 'note' && now.note === changed.note)
+    if (now && op.array!.edit === 'note' && now.note === changed.note && !isRewritten(view, now.id, op))
       yield violation('LIST-3', `${now.id} lacks the note of step ${op.n}`)
   }
   for (const { id, count } of list) {
     // A draft assigns the number, which may replace concurrent increments.
-    if (possible.some((op) => madeBy(op, 'count', id) && !op.array!.base)) continue
+    if (possible.some((op) => madeBy(op, 'count', id) && !op.array!.base) || isRewritten(view, id)) continue
     const least = grounded.filter((op) => madeBy(op, 'count', id)).length
     if (count < least) yield violation('LIST-3', `${id} has the count ${count} after ${least} increments`)
   }
