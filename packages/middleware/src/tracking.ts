@@ -206,6 +206,7 @@ const DROPS = {
   away: 'a request changed its session while the store was away (guestsWhenAway)',
   displaced:
     "a request without the browser's session, such as a post from another site, wrote as a guest. The browser has kept its own session. To replace it, call regenerate()",
+  late: 'a request needed a new cookie after its headers had left: it logged in, or kept data for a guest. Change the session before the response begins',
 } as const
 
 /** The reason why the changes of an answered request are lost. */
