@@ -23,9 +23,18 @@ interface SessionRequest extends IncomingMessage {
  */
 export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options, ExpressSession)
-  const { counters, atomic, merge, subject, clock } = options
+  const { counters, atomic, merge, subject, clock, adoptFrom } = options
+  const former = { adoptFrom: adoptFrom?.from, adoptTimeout: adoptFrom?.timeoutMs }
   // For apps that read or end other sessions by their ids.
-  const sessionStore = new SojournStore({ sessions: middleware.sessions, counters, atomic, merge, subject, clock })
+  const sessionStore = new SojournStore({
+    sessions: middleware.sessions,
+    counters,
+    atomic,
+    merge,
+    subject,
+    clock,
+    ...former,
+  })
   return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
     const held: SessionRequest = request
     useDictionaryMode(request)

@@ -169,7 +169,7 @@ const assign = (session: object, key: string, value: unknown): void => {
   if (typeof field === 'function' || (key === 'flash' && hasFlashField(session))) return
   warnOnce(
     `SOJOURN_FIELD: ${key}`,
-    `the app stores session.${key}, which is also a member of Sojourn's session. While the field is not set, reading it gives the member. Give the middleware the option fields: ['${key}']`,
+    `a session has the field ${key}, which hides the member of that name. In sessions without the field, reading it gives the member. Rename the field, or give the middleware the option fields: ['${key}']`,
   )
 }
 
@@ -213,7 +213,8 @@ export const appSession = (Session: SessionClass, owner: SessionOwner, data: Fie
     if (!(key in session)) session[key] = value
     else if (key === 'flash' && Session.adoptsFlash && isMessages(value) && !owner.settings.fields.includes(key))
       keepMessages(session, value)
-    else setField(session, key, flashFields.get(value as object) ?? value)
+    else if (key in Object.prototype || owner.settings.fields.includes(key)) setField(session, key, value)
+    else assign(session, key, value)
   }
   return session as unknown as AppSession
 }

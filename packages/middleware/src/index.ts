@@ -46,6 +46,6 @@ export {
   type Tracked,
   writeTracked,
 } from './tracking.js'
-export { isAborted, Turn } from './turn.js'
+export { Turn } from './turn.js'
 export { isUpgrade } from './upgrade.js'
 export type { Visit } from './visit.js'

@@ -7,7 +7,7 @@ export type VisitState =
   /** `stored` is the last state that the store has reported. */
   | { readonly name: 'live'; readonly stored: Session }
   /** The session has gone since it was read. It must not come back, and a login may have replaced its cookie. */
-  | { readonly name: 'displaced'; readonly id: string }
+  | { readonly name: 'displaced'; readonly id: string; readonly last?: Session }
   /** The store could not be read. A logout or a login has to `find` the session. */
   | { readonly name: 'away'; readonly find: () => MaybePromise<Session | undefined> }
   /** The request has logged out, and nothing is stored since. */

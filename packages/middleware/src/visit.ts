@@ -87,7 +87,8 @@ export class Visit implements SessionOwner, SaverContext {
     this.#options = options
     this.#browser = new BrowserCookies(settings, options, found)
     this.#saver = new Saver(this, state)
-    this.#session = appSession(options.Session, this, found ? this.#read(found) : {})
+    const shown = state.name === 'displaced' ? state.last : found
+    this.#session = appSession(options.Session, this, shown ? this.#read(shown) : {})
     give?.(this.#session)
     // The session must outlast a slow request. The save before the response repeats a renewal that has failed.
     const renewed = found && attempt(() => saveInOrder(this.#order, () => this.#saver.renew(false)))
@@ -187,6 +188,7 @@ export class Visit implements SessionOwner, SaverContext {
       this.#options.send?.(this.failureCookies())
       throw error
     }
+    this.#options.turn?.pass()
     this.#options.send?.(this.#cookies())
   }
 
