@@ -75,7 +75,7 @@ describe('[STORE-7] a store of version 0.1.0', () => {
     await eu.close()
     expect(
       readdirSync(location)
-        .filter((name) => !name.startsWith('owner.'))
+        .filter((name) => !name.startsWith('owner'))
         .sort(),
     ).toEqual(['journal', 'region', 'rows'])
     const again = await reopen({ location })
@@ -159,9 +159,9 @@ describe('[STORE-7] a store of version 0.1.0', () => {
     const location = await left('eu')
     await (await reopen({ location })).close()
     cpSync(join(FIXTURE, 'eu'), location, { recursive: true })
-    const before = readdirSync(location).filter((name) => !name.startsWith('owner.'))
+    const before = readdirSync(location).filter((name) => !name.startsWith('owner'))
     await refuses(reopen({ location }), 'STORE_FORMAT', { message: expect.stringContaining('two stores') })
-    expect(readdirSync(location).filter((name) => !name.startsWith('owner.'))).toEqual(before)
+    expect(readdirSync(location).filter((name) => !name.startsWith('owner'))).toEqual(before)
     expect(existsSync(join(location, 'rows'))).toBe(true)
   })
 })

@@ -3,7 +3,7 @@
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cp, readdir, readFile, rename, symlink, writeFile } from 'node:fs/promises'
+import { cp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -32,13 +32,13 @@ const forge = async (location: string, change: object): Promise<void> => {
   await writeFile(path, JSON.stringify({ ...claim, ...change }))
 }
 
-/** A claim of this process on a directory that is not open. */
+/** A claim of this process without the kernel's lock, as earlier versions make it, on a directory that is not open. */
 const claimed = async (location: string): Promise<void> => {
   const lock = lockDirectory(location)
   lock.confirm()
   const [name] = await claims(location)
   const text = await readFile(join(location, name!), 'utf8')
-  lock.release()
+  await lock.release()
   await writeFile(join(location, name!), text)
 }
 
@@ -101,12 +101,13 @@ describe('[LOCK-1] a directory has one owner', () => {
     expect(await readFile(join(location, 'CURRENT'), 'utf8')).toBe('nonsense')
   })
 
-  it.skipIf(!hasProc)('also among the threads of a process, of which one can end without a word', async () => {
+  it('also among the threads of a process, of which one can end without a word', async () => {
     const location = await place()
     const worker = openInWorker(location)
     expect(await once(worker, 'message')).toEqual(['open'])
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
     await worker.terminate()
+    await (await openRegionProcess({ region: 'eu', location })).close()
     const replica = await open({ location })
     const other = openInWorker(location)
     expect(String((await once(other, 'message'))[0])).toMatch(/^STORE_LOCKED: .* this process/)
@@ -127,6 +128,15 @@ describe('[LOCK-1] a directory has one owner', () => {
     await Promise.all(opened.map((one) => one.close()))
     expect(await claims(location)).toHaveLength(1)
     await open({ location })
+  })
+
+  it('also while its rows are closed, as they are for a moment when their buffer grows', async () => {
+    const location = await place()
+    const storage = await levelEngine.open(location, 'eu')
+    await (storage.rows as unknown as { close(): Promise<void> }).close()
+    await forge(location, { pids: 'pid:[1]' })
+    await expect(openRegionProcess({ region: 'eu', location })).rejects.toThrow(/STORE_LOCKED/)
+    await storage.close()
   })
 
   it('and says who that is, since when, and what to do', async () => {
@@ -153,6 +163,26 @@ describe('[LOCK-2] an owner that is gone locks nobody out', () => {
     await child.kill()
     await open({ location })
     expect(await claims(location)).toHaveLength(1)
+  })
+
+  it('where it was killed, and its number now belongs to a live process that looks the same', async () => {
+    const location = await place()
+    const own = await open({ location })
+    const text = await readFile(join(location, (await claims(location))[0]!), 'utf8')
+    await own.close()
+    await writeFile(join(location, (await claims(location))[0]!), text)
+    await (await openRegionProcess({ region: 'eu', location })).close()
+  })
+
+  it('where the files of the lock are damaged or missing', async () => {
+    const location = await place()
+    await (await open({ location })).close()
+    for (const damage of [(path: string) => writeFile(path, 'nonsense'), rm])
+      for (const pattern of [/CURRENT/, /MANIFEST/, /./]) {
+        for (const name of await readdir(join(location, 'owner')))
+          if (pattern.test(name)) await damage(join(location, 'owner', name))
+        await (await open({ location })).close()
+      }
   })
 
   it.skipIf(!hasProc)('where its number was given to another process, this one or not', async () => {
@@ -213,16 +243,14 @@ describe('[LOCK-2] an owner that is gone locks nobody out', () => {
     await open({ location })
   })
 
-  it.skipIf(!hasProc)('and is not taken for gone because this process cannot see it: LevelDB decides', async () => {
+  it('and is not taken for gone because it runs in another container or on another machine', async () => {
     const location = await place()
     const child = await openRegionProcess({ region: 'eu', location })
-    await forge(location, { pids: 'pid:[1]' })
-    const before = await readFile(join(location, (await claims(location))[0]!), 'utf8')
+    await forge(location, { pids: 'pid:[1]', host: 'other' })
+    const before = await claims(location)
     const refused = await openReplica({ region: 'eu', location }).then(String, (error: Error) => error.message)
-    expect(refused).toMatch(/^STORE_LOCKED: .*A process in another container or on another machine has it/)
-    // The claim was returned after the takeover.
-    const names = await claims(location)
-    expect(await readFile(join(location, names.at(-1)!), 'utf8')).toBe(before)
+    expect(refused).toMatch(/^STORE_LOCKED: .* on "other" has had it .* A directory serves one machine/)
+    expect(await claims(location)).toEqual(before)
     await child.kill()
     await open({ location })
   })

@@ -1,7 +1,8 @@
 /** Restricts a store's directory to its owner, because it contains sessions. */
-import { chmodSync, type Dirent, existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { chmodSync, existsSync, fsyncSync, mkdirSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { refuseOption, SojournError } from '@sojourn/core/internal'
+import { refuseOption } from '@sojourn/core/internal'
+import { fileError, tried } from './small-files.js'
 
 const DIRECTORY_MODE = 0o700
 const FILE_MODE = 0o600
@@ -17,12 +18,22 @@ const newPartOf = (path: string): string => {
   return known === '.' ? path : path.slice(known.length)
 }
 
+/** Node.js checks the permission before it looks at the descriptor. */
+const isSyncDenied = (): boolean => {
+  try {
+    if ('permission' in process) fsyncSync(2 ** 31 - 1)
+    return false
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ERR_ACCESS_DENIED'
+  }
+}
+
 /**
  * Creates a directory that only its owner can enter, or restricts an existing one. This protects its files, whose modes
  * depend on the process's umask.
  * @example
  * makePrivateDirectory('/var/lib/sojourn') // mode 0700
- * @throws STORE_FAILED if it cannot be created; INVALID_OPTION for the address of a database
+ * @throws STORE_FAILED if it cannot be created; INVALID_OPTION for the address of a database, and under --permission
  */
 export const makePrivateDirectory = (path: string): void => {
   // Each machine would have its own sessions, in a directory that is named after the password.
@@ -31,12 +42,15 @@ export const makePrivateDirectory = (path: string): void => {
       'location',
       'is taken for a directory, but looks like the address of a database. Give an address to openRegion, or to a server as SOJOURN_LOCATION. It begins with postgres://, redis://, mongodb:// or ignite://, without quotes or a prefix',
     )
+  if (isSyncDenied())
+    refuseOption(
+      'location',
+      'is a directory, which cannot be used with --permission, because Node.js then forbids fsync. Give a database, or run `sojourn serve` and connect to it',
+    )
   try {
     mkdirSync(path, { recursive: true, mode: DIRECTORY_MODE })
   } catch (cause) {
-    throw new SojournError('STORE_FAILED', `${path} cannot be created as a directory (${(cause as Error).message})`, {
-      cause,
-    })
+    throw fileError(`${path} cannot be created as a directory`, cause)
   }
   restrict(path, DIRECTORY_MODE)
 }
@@ -46,22 +60,9 @@ export const makePrivateDirectory = (path: string): void => {
  * are protected by the directory.
  */
 export const makeFilesPrivate = (directory: string): void => {
-  for (const entry of entriesOf(directory)) if (entry.isFile()) restrict(join(directory, entry.name), FILE_MODE)
-}
-
-const entriesOf = (directory: string): Dirent[] => {
-  try {
-    return readdirSync(directory, { withFileTypes: true })
-  } catch {
-    return []
-  }
+  for (const entry of tried(() => readdirSync(directory, { withFileTypes: true })) ?? [])
+    if (entry.isFile()) restrict(join(directory, entry.name), FILE_MODE)
 }
 
 /** A volume may belong to another user or not support modes. The store opens anyway. */
-const restrict = (path: string, mode: number): void => {
-  try {
-    chmodSync(path, mode)
-  } catch {
-    // EPERM, ENOTSUP, EROFS, or ENOENT for a file that LevelDB has just removed.
-  }
-}
+const restrict = (path: string, mode: number): void => tried(() => chmodSync(path, mode))

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { SojournError } from '@sojourn/core/internal'
-import { writeWhole } from './small-files.js'
+import { fileError, writeWhole } from './small-files.js'
 
 /** A line of JSON with the region and the CRC-32 of its name. */
 export const MARKER = 'region'
@@ -18,16 +18,11 @@ const DIVIDED = ' (divided into shards, which only openRegion opens)'
  */
 export const claimRegion = (directory: string, region: string): boolean => {
   const path = join(directory, MARKER)
-  try {
-    const owner = read(path)
-    if (owner === region) return true
-    if (owner !== undefined && bareName(owner) !== region) throw foreign(directory, owner, region)
-    write(path, region)
-    return owner !== undefined
-  } catch (cause) {
-    if (cause instanceof SojournError) throw cause
-    throw new SojournError('STORE_FAILED', `${path} cannot be read or written (${(cause as Error).message})`, { cause })
-  }
+  const owner = read(path)
+  if (owner === region) return true
+  if (owner !== undefined && bareName(owner) !== region) throw foreign(directory, owner, region)
+  write(path, region)
+  return owner !== undefined
 }
 
 /**
@@ -58,14 +53,8 @@ export const markDivided = (directory: string, region: string, writer: string): 
  * @throws STORE_FAILED
  */
 export const regionIn = (directory: string): string | undefined => {
-  const path = join(directory, MARKER)
-  try {
-    const name = read(path)
-    return name && bareName(name.replace(DIVIDED, ''))
-  } catch (cause) {
-    if (['ENOTDIR', 'EISDIR'].includes((cause as NodeJS.ErrnoException).code!)) return undefined
-    throw new SojournError('STORE_FAILED', `${path} cannot be read (${(cause as Error).message})`, { cause })
-  }
+  const name = read(join(directory, MARKER))
+  return name && bareName(name.replace(DIVIDED, ''))
 }
 
 /** Earlier versions included the quotes and spaces of an env file in the name. */
@@ -92,8 +81,8 @@ const read = (path: string): string | undefined => {
     return typeof region === 'string' && crc32(region) === crc ? region : undefined
   } catch (error) {
     if (error instanceof SyntaxError || error instanceof TypeError) return undefined
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
+    if (['ENOENT', 'ENOTDIR', 'EISDIR'].includes((error as NodeJS.ErrnoException).code!)) return undefined
+    throw fileError(`${path} cannot be read`, error)
   }
 }
 

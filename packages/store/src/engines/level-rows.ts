@@ -3,17 +3,17 @@ import { closeSync, existsSync, fdatasync, openSync, readdirSync, statfsSync, st
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
-import { Level } from 'level'
-import { ONE_OWNER } from '../directory-lock.js'
+import type { Level } from 'level'
+import { codeOf, isLocked, loadLevel, reasonOf } from '../level-module.js'
 import { makeFilesPrivate } from '../private-directory.js'
+import { fileError } from '../small-files.js'
 import { MIN_BUFFER_BYTES, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
-/** In Node.js, `Level` is LevelDB. Its types leave out the methods that browsers lack. */
+/** With the methods that browsers lack. */
 interface Database extends Level<Uint8Array, Uint8Array> {
   compactRange(start: Uint8Array, end: Uint8Array, options: { readonly keyEncoding: 'view' }): Promise<void>
   getProperty(name: string): string
 }
-const LevelDb = Level as typeof Level & { repair(directory: string): Promise<void> }
 
 const ENCODINGS = { keyEncoding: 'view', valueEncoding: 'view' } as const
 const ROWS_A_CHUNK = 1_024
@@ -42,34 +42,28 @@ const RANGE_ENDS = Array.from({ length: COMPACTED_RANGES + 1 }, (_, range) => {
 /** LevelDB writes new tables before it removes old ones, about this many bytes at a time. */
 const COMPACTION_BYTES = 128 * 1024 * 1024
 
-const codeOf = (error: unknown): string | undefined => (error as { code?: string } | undefined)?.code
-
 /** Converts LevelDB's errors. */
 const translate = (error: unknown, doing: string): SojournError => {
   if (error instanceof SojournError) return error
-  const inner = codeOf(error) === 'LEVEL_DATABASE_NOT_OPEN' ? ((error as Error).cause ?? error) : error
-  const text = `${doing}: ${inner instanceof Error ? inner.message : String(inner)}`
-  if (codeOf(inner) === 'LEVEL_LOCKED')
-    return new SojournError(
-      'STORE_LOCKED',
-      `${text}. A process in another container or on another machine has it. ${ONE_OWNER}`,
-      { cause: error },
-    )
-  if (codeOf(inner) === 'LEVEL_CORRUPTION') return new SojournError('STORE_CORRUPT', text, { cause: error })
-  return new SojournError('STORE_FAILED', text, { cause: error })
+  const reason = reasonOf(error)
+  const text = `${doing}: ${(reason as Error).message}`
+  if (isLocked(error))
+    return new SojournError('STORE_LOCKED', `${text}. An earlier version has it open. Stop it first`, { cause: error })
+  if (codeOf(reason) === 'LEVEL_CORRUPTION') return new SojournError('STORE_CORRUPT', text, { cause: error })
+  return fileError(doing, reason)
 }
 
 /** Without compression, a flipped bit damages one row instead of its whole block. */
 const openLevel = async (directory: string, writeBufferSize: number): Promise<Database> => {
   const options = { ...ENCODINGS, compression: false, writeBufferSize }
-  const level = new LevelDb<Uint8Array, Uint8Array>(directory, options) as Database
+  const level = new (await loadLevel())<Uint8Array, Uint8Array>(directory, options) as Database
   await level.open()
   return level
 }
 
 /** After damage to the manifest or a table, LevelDB can rebuild the rest. The peers supply the lost rows. */
 const repairLevel = async (directory: string, bufferBytes: number): Promise<Database> => {
-  await LevelDb.repair(directory)
+  await (await loadLevel()).repair(directory)
   return openLevel(directory, bufferBytes)
 }
 

@@ -48,13 +48,12 @@ const open = async (
   makePrivateDirectory(location)
   const lock = lockDirectory(location)
   try {
+    await lock.secure()
     await migrateDirectory(lock.directory, migrating)
     const isKnown = region !== undefined && claimRegion(lock.directory, region)
-    const storage = await openParts(lock, isKnown)
-    lock.confirm()
-    return storage
+    return await openParts(lock, isKnown)
   } catch (error) {
-    lock.release()
+    await lock.release()
     throw error
   }
 }
@@ -66,6 +65,7 @@ const openParts = async (lock: DirectoryLock, isKnown: boolean): Promise<Complet
   const isEmptied = isKnown && [rowsAt, journalAt].every((part) => readdirSync(part).length === 0)
   const rows = await LevelRows.open(rowsAt, () => lock.isTaken)
   try {
+    lock.confirm()
     const journal = SegmentJournal.open(journalAt)
     for (const part of [lock.directory, rowsAt, journalAt]) makeFilesPrivate(part)
     const { ino, birthtimeNs } = statSync(journalAt, { bigint: true })
@@ -81,7 +81,7 @@ const openParts = async (lock: DirectoryLock, isKnown: boolean): Promise<Complet
           await rows.close()
         } finally {
           // Even if closing has failed, nothing more is read or written.
-          lock.release()
+          await lock.release()
         }
       },
     }

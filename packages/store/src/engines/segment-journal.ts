@@ -16,6 +16,7 @@ import {
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Journal, type JournalEntry, SojournError } from '@sojourn/core/internal'
+import { fileError } from '../small-files.js'
 import { FRAME_BYTES, type Frames, readFrames, writeFrame } from './frames.js'
 
 const SUFFIX = '.journal'
@@ -45,11 +46,6 @@ interface Segment {
 
 const syncData = promisify(fdatasync)
 const syncAll = promisify(fsync)
-
-const failed = (doing: string, error: unknown): SojournError =>
-  new SojournError('STORE_FAILED', `${doing}: ${error instanceof Error ? error.message : String(error)}`, {
-    cause: error,
-  })
 
 export class SegmentJournal implements Required<Journal> {
   readonly readsAnytime = true
@@ -99,7 +95,7 @@ export class SegmentJournal implements Required<Journal> {
       ftruncateSync(file, last.bytes)
       return new SegmentJournal(directory, segments, file, head, segmentBytes)
     } catch (error) {
-      throw error instanceof SojournError ? error : failed('opening the journal', error)
+      throw fileError('opening the journal', error)
     }
   }
 
@@ -119,7 +115,7 @@ export class SegmentJournal implements Required<Journal> {
       if (this.#last.bytes >= this.#segmentBytes) this.#rotate()
       this.#write(bytes)
     } catch (error) {
-      throw failed('appending to the journal', error)
+      throw fileError('appending to the journal', error)
     }
     this.#head++
   }
@@ -196,7 +192,7 @@ export class SegmentJournal implements Required<Journal> {
     } catch (error) {
       this.#unsynced.unshift(...ended)
       this.#isDirectoryUnsynced ||= isDirectoryUnsynced
-      throw failed('syncing the journal', error)
+      throw fileError('syncing the journal', error)
     }
   }
 
@@ -242,7 +238,7 @@ export class SegmentJournal implements Required<Journal> {
       this.#rotate()
       this.#removeThrough(through)
     } catch (error) {
-      throw failed('dropping a part of the journal', error)
+      throw fileError('dropping a part of the journal', error)
     }
   }
 
