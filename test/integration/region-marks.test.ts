@@ -1,4 +1,4 @@
-import { readdirSync, rmSync } from 'node:fs'
+import { copyFileSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { openRegion, type Region } from '@sojourn/region'
 import { afterAll, afterEach, expect, it } from 'vitest'
@@ -27,20 +27,31 @@ const expectFresh = async (writer: Region, readers: readonly Region[]) => {
   for (const read of reads) expect((await read)?.data).toEqual({ n: [1] })
 }
 
-it('[GUAR-2] copies stay right after the file of marks was deleted, also in processes that come later', async () => {
-  const location = await temporary()
-  const [owner, early] = [await enter(location), await enter(location)]
-  await expectFresh(owner, [early])
-  expect(markFiles(location)).toEqual([`${owner.member.id}.marks`])
-  rmSync(join(location, 'processes', markFiles(location)[0]!))
-  const late = await enter(location)
-  await expectFresh(owner, [early, late])
-  await owner.close()
-  await late.close()
-  await expectFresh(early, [await enter(location)])
-  await opened.close()
-  expect(markFiles(location)).toEqual([])
-})
+const replaceByCopy = (path: string): void => {
+  copyFileSync(path, `${path}.copy`)
+  renameSync(`${path}.copy`, path)
+}
+
+it.each([
+  ['deleted', rmSync],
+  ['replaced by a copy', replaceByCopy],
+])(
+  '[GUAR-2] copies stay right after the file of marks was %s, also in processes that come later',
+  async (_, change) => {
+    const location = await temporary()
+    const [owner, early] = [await enter(location), await enter(location)]
+    await expectFresh(owner, [early])
+    expect(markFiles(location)).toEqual([`${owner.member.id}.marks`])
+    change(join(location, 'processes', markFiles(location)[0]!))
+    const late = await enter(location)
+    await expectFresh(owner, [early, late])
+    await owner.close()
+    await late.close()
+    await expectFresh(early, [await enter(location)])
+    await opened.close()
+    expect(markFiles(location)).toEqual([])
+  },
+)
 
 it.skipIf(!disk)('[GUAR-2] copies are granted if the disk has no room for marks', async () => {
   const location = join(disk!.directory, 'eu')

@@ -1,7 +1,9 @@
 /** Keeps the marks of each process in a file beside its socket. */
-import { closeSync, constants, ftruncateSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
+import { closeSync, constants, fstatSync, ftruncateSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { MarkFile, MarkFiles } from '@sojourn/core/internal'
+import { tried } from '@sojourn/store'
+import { MARK_FILE_LENGTH } from '@sojourn/wire'
 
 const MARK_BYTES = Uint32Array.BYTES_PER_ELEMENT
 const { O_RDWR, O_CREAT, O_TRUNC, O_NOATIME = 0 } = constants
@@ -9,19 +11,10 @@ const { O_RDWR, O_CREAT, O_TRUNC, O_NOATIME = 0 } = constants
 /** The name of such a file, with the id of its process. */
 export const MARK_FILE = /^([0-9a-f]+)\.marks$/
 
-/** Undefined if it throws. Callers have a way without marks, whatever the cause. */
-const tried = <T>(step: () => T): T | undefined => {
-  try {
-    return step()
-  } catch {
-    return undefined
-  }
-}
-
 /** The files are never synced, because no copy outlives the machine. */
 export const markFilesIn = (directory: string): MarkFiles => {
   const pathOf = (member: string) => join(directory, `${member}.marks`)
-  const open = (member: string, flags: number): MarkFile | undefined => {
+  const open = (member: string, flags: number): OpenMarkFile | undefined => {
     const openWith = (more: number) => tried(() => new OpenMarkFile(openSync(pathOf(member), flags | more, 0o600)))
     // Otherwise, the first read after each write updates the inode. Only the file's owner may ask for it.
     return openWith(O_NOATIME) ?? openWith(0)
@@ -31,12 +24,17 @@ export const markFilesIn = (directory: string): MarkFiles => {
     create(member, marks) {
       const file = open(member, O_RDWR | O_CREAT | O_TRUNC)
       // Written whole, so that later writes need no new space.
-      if (file?.write(marks, 0, marks.length)) return file
+      if (file?.write(marks, 0, marks.length) && file.writeInode()) return file
       file?.close()
       remove(member)
       return undefined
     },
-    open: (member) => open(member, O_RDWR),
+    open(member) {
+      const file = open(member, O_RDWR)
+      if (!file?.isCopy) return file
+      file.close()
+      return undefined
+    },
     remove,
   }
 }
@@ -48,6 +46,22 @@ class OpenMarkFile implements MarkFile {
 
   constructor(fd: number) {
     this.#fd = fd
+  }
+
+  get #inode(): number | undefined {
+    return tried(() => Number(BigInt.asUintN(32, fstatSync(this.#fd, { bigint: true }).ino)))
+  }
+
+  /** The number of its inode follows the marks. Returns false if it cannot be written. */
+  writeInode(): boolean {
+    const inode = Uint32Array.of(this.#inode ?? 0)
+    return tried(() => writeSync(this.#fd, inode, 0, MARK_BYTES, MARK_FILE_LENGTH * MARK_BYTES)) === MARK_BYTES
+  }
+
+  /** True if a tool has put a copy in its place, whose marks never change. An earlier version writes no inode. */
+  get isCopy(): boolean {
+    const written = this.read(MARK_FILE_LENGTH)
+    return written !== undefined && written !== this.#inode
   }
 
   read(index: number): number | undefined {
