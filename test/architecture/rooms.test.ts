@@ -143,7 +143,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
 
   it('and only these rooms touch disks', () => {
     const doors: Record<string, readonly string[]> = {
-      level: ['packages/store/src/engines/level-rows.ts'],
+      level: ['packages/store/src/engines/level-rows.ts', 'packages/store/src/level-module.ts'],
       'node:fs': [
         'packages/store/src/engines/level.ts',
         'packages/store/src/engines/level-rows.ts',
@@ -155,6 +155,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
         'packages/cli/src/directory-owner.ts',
         'packages/cli/src/restore.ts',
         'packages/console/src/pages.ts',
+        'packages/net/src/local-address.ts',
         'packages/net/src/local-socket.ts',
         'packages/net/src/text-file.ts',
         'packages/region/src/directory.ts',

@@ -2,12 +2,12 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { type StorageEngine, systemClock, systemRandom } from '@sojourn/core'
 import { isListening } from '@sojourn/net'
 import { hostRegion, openRegion, type Region, type RegionOptions } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
-import { levelEngine, lockDirectory } from '@sojourn/store'
+import { levelEngine } from '@sojourn/store'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { closeOpened, refuses, temporary } from '../support/replica.js'
 import { Opened } from '../support/serve.js'
@@ -123,8 +123,45 @@ describe('[PROC-2] a process counts as dead', () => {
     await mkdir(sockets, { recursive: true })
     for (const name of ['0a.sock', '0b.sock']) await writeFile(join(sockets, name), '')
     await utimes(join(sockets, '0b.sock'), 0, 0)
-    expect((await enter(location)).status().processes).toHaveLength(1)
+    const region = await enter(location)
+    await region.refresh()
+    expect(region.status().processes).toHaveLength(1)
     expect((await readdir(sockets)).filter((name) => /^0.\.sock/.test(name))).toEqual(['0a.sock'])
+  })
+
+  it('but a process without a shard removes no socket, because it may be on another machine', async () => {
+    const location = await place()
+    opened.add(await openReplica({ region: 'eu', location }))
+    const socket = join(location, 'processes', '0b.sock')
+    await mkdir(dirname(socket))
+    await writeFile(socket, '')
+    await utimes(socket, 0, 0)
+    const clock = { ...systemClock, monotonic: () => systemClock.monotonic() * 100 }
+    await refuses(enter(location, { ports: { clock } }), 'STORE_LOCKED')
+    expect(await readdir(dirname(socket))).toEqual(['0b.sock'])
+  })
+})
+
+describe('[PROC-1] processes whose files are deleted', () => {
+  it.each(['', 'x'.repeat(200)])('listen again, and a new process finds them (%#)', async (more) => {
+    const location = join(await place(), more)
+    const [owner, other] = [await enter(location), await enter(location)]
+    const before = await readdir(join(location, 'processes'))
+    await rm(join(location, 'processes'), { recursive: true })
+    await Promise.all([owner.refresh(), other.refresh()])
+    expect(await readdir(join(location, 'processes'))).toEqual(before)
+    const late = await enter(location)
+    expect(late.status().processes).toHaveLength(3)
+    await expectOneRegion(owner, late)
+  })
+})
+
+describe('[RUN-4] a region whose processes cannot be listed', () => {
+  it('is refused at once, with the name of the file', async () => {
+    const location = await place()
+    await mkdir(join(location, 'processes', 'owner-of-0'), { recursive: true })
+    const stopped = { ...systemClock, monotonic: () => 0 }
+    await expect(enter(location, { ports: { clock: stopped } })).rejects.toThrow(/owner-of-0 cannot be read/)
   })
 })
 
@@ -199,10 +236,9 @@ describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () =>
     const location = join(small!.directory, 'lock')
     await mkdir(location)
     small!.fill(0)
-    expect(() => lockDirectory(location)).toThrow('ENOSPC')
+    await expect(levelEngine.open(location, 'eu')).rejects.toThrow(/ENOSPC|No space/)
     small!.free()
-    expect(await readdir(location)).toEqual([])
-    lockDirectory(location).release()
+    await (await levelEngine.open(location, 'eu')).close()
   })
 
   it('is refused a read-only directory at once', async () => {

@@ -1,9 +1,9 @@
 /** Frames between processes of one machine, over a Unix socket or a named pipe. */
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
-import { connect, createServer, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
-import { basename, dirname, join } from 'node:path'
+import { timingSafeEqual } from 'node:crypto'
+import { existsSync, rmSync } from 'node:fs'
+import { connect, createServer, type Server, Socket } from 'node:net'
 import { type ConnectionHandler, SojournError } from '@sojourn/core/internal'
+import { dialAt, listenAt, type Passwords } from './local-address.js'
 import type { SocketConnection, SocketHandler } from './websocket.js'
 import { faultOf, textOf } from './websocket-faults.js'
 
@@ -12,8 +12,8 @@ const HEADER_BYTES = 4
 const CLOSING = 0x8000_0000
 const MAX_REASON_BYTES = 1_024
 const MAX_COPIED_BYTES = 16 * 1_024
-/** Systems limit the path of a Unix socket: macOS to 103 bytes, Linux to 107. */
-const MAX_PATH_BYTES = 103
+/** Connections to a named pipe that have not sent the password. Beyond it, the oldest one is closed. */
+const MAX_UNVERIFIED = 256
 
 class LocalConnection implements SocketConnection {
   readonly #socket: Socket
@@ -23,6 +23,7 @@ class LocalConnection implements SocketConnection {
   #buffered = 0
   #why: string | undefined
   #error: Error | undefined
+  #awaitsPassword = false
 
   constructor(socket: Socket, maxFrameBytes: number) {
     // Only an open call keeps the process alive.
@@ -30,11 +31,21 @@ class LocalConnection implements SocketConnection {
     this.#maxFrameBytes = maxFrameBytes
   }
 
-  attach(handler: SocketHandler): void {
+  /** @param password that of the listener of a named pipe. Until it has come, the connection is not open */
+  attach(handler: SocketHandler, password?: string): void {
     this.#handler = handler
+    this.#awaitsPassword = password !== undefined
+    const open = () => {
+      this.#awaitsPassword = false
+      this.#socket.on('data', (chunk: Buffer) => this.#read(chunk))
+    }
+    if (password === undefined) open()
+    else
+      expectPassword(this.#socket, password, () => {
+        open()
+        handler.opened?.()
+      })
     this.#socket
-      .on('connect', () => handler.opened?.())
-      .on('data', (chunk: Buffer) => this.#read(chunk))
       .on('drain', () => this.#handler?.drained())
       .on('error', (error) => {
         this.#error ??= error
@@ -88,7 +99,7 @@ class LocalConnection implements SocketConnection {
   }
 
   #write(header: number, body: Uint8Array): void {
-    if (!this.#socket.writable) return
+    if (this.#awaitsPassword || !this.#socket.writable) return
     // One buffer and one system call, because copying a short frame costs less than writing two buffers.
     const isShort = body.length <= MAX_COPIED_BYTES
     const start = Buffer.allocUnsafe(isShort ? HEADER_BYTES + body.length : HEADER_BYTES)
@@ -130,26 +141,103 @@ class LocalConnection implements SocketConnection {
   }
 }
 
-/** The path that the system gets: the path itself, or a short link to its directory. */
-const withShortPath = <T>(path: string, use: (path: string) => T): T => {
-  if (process.platform === 'win32') return use(`\\\\.\\pipe\\sojourn-${basename(path)}`)
-  if (Buffer.byteLength(path) <= MAX_PATH_BYTES) return use(path)
-  const place = mkdtempSync(join(tmpdir(), 'sj-'))
-  const link = join(place, 'd')
-  symlinkSync(dirname(path), link)
-  try {
-    // The system resolves the path during the call.
-    return use(join(link, basename(path)))
-  } finally {
-    rmSync(place, { recursive: true, force: true })
-  }
+/** Calls back when the socket has delivered the password, and destroys it if it begins with anything else. */
+const expectPassword = (socket: Socket, password: string, verified: () => void): void => {
+  const expected = Buffer.from(password)
+  socket.once('data', (sent: Buffer) => {
+    const start = sent.subarray(0, expected.length)
+    if (start.length < expected.length || !timingSafeEqual(start, expected)) return void socket.destroy()
+    verified()
+    if (sent.length > start.length) socket.emit('data', sent.subarray(start.length))
+  })
 }
 
 export interface LocalListener {
+  /** Listens again if the file at its path was deleted. @throws STORE_FAILED */
+  restore(): Promise<void>
   /** Accepts no more connections, and keeps the open ones. */
   stop(): void
   /** Closes all connections, and resolves when they have ended. */
   close(): Promise<void>
+}
+
+class Listener implements LocalListener {
+  readonly #path: string
+  #server: Server | undefined
+  readonly #serve: (socket: Socket) => void
+  readonly #sockets = new Set<Socket>()
+  readonly #unverified = new Set<Socket>()
+  #passwords: Passwords | undefined
+  #isStopped = false
+
+  constructor(path: string, serve: (socket: Socket) => void) {
+    this.#path = path
+    this.#serve = serve
+  }
+
+  #admit(socket: Socket): void {
+    this.#sockets.add(socket)
+    socket.once('close', () => {
+      this.#sockets.delete(socket)
+      this.#unverified.delete(socket)
+    })
+    const passwords = this.#passwords
+    if (passwords === undefined) this.#serve(socket)
+    else this.#verify(socket, passwords)
+  }
+
+  #verify(socket: Socket, passwords: Passwords): void {
+    this.#unverified.add(socket.unref().on('error', () => {}))
+    if (this.#unverified.size > MAX_UNVERIFIED) this.#unverified.values().next().value?.destroy()
+    expectPassword(socket, passwords.other, () => {
+      this.#unverified.delete(socket)
+      socket.write(passwords.own)
+      this.#serve(socket)
+    })
+  }
+
+  async listen(): Promise<void> {
+    const server = createServer((socket) => this.#admit(socket)).unref()
+    this.#server = server
+    try {
+      await new Promise<void>((resolve, reject) => {
+        server.on('error', reject)
+        listenAt(this.#path, (path, passwords) => {
+          this.#passwords = passwords
+          // Otherwise, workers of node:cluster would ask their primary to listen.
+          server.listen({ path, exclusive: true }, resolve)
+        })
+      })
+    } catch (cause) {
+      server.close()
+      if (cause instanceof SojournError) throw cause
+      const text = `${this.#path}: cannot listen for other processes (${(cause as Error).message})`
+      throw new SojournError('STORE_FAILED', text, { cause })
+    }
+  }
+
+  async restore(): Promise<void> {
+    if (this.#isStopped || existsSync(this.#path)) return
+    this.#server?.close()
+    await this.listen()
+  }
+
+  stop(): void {
+    if (this.#isStopped) return
+    this.#isStopped = true
+    this.#server?.close()
+    // Node.js removes neither the file of a pipe, nor a socket that was reached through a link.
+    try {
+      rmSync(this.#path, { force: true })
+    } catch {
+      // The other processes remove it.
+    }
+  }
+
+  async close(): Promise<void> {
+    this.stop()
+    await Promise.all([...this.#sockets].map((socket) => new Promise((done) => socket.once('close', done).destroy())))
+  }
 }
 
 /**
@@ -162,34 +250,20 @@ export const listenLocally = async (
   maxFrameBytes: number,
   accept: (connection: SocketConnection) => SocketHandler,
 ): Promise<LocalListener> => {
-  const sockets = new Set<Socket>()
-  const server = createServer((socket) => {
-    sockets.add(socket)
-    socket.once('close', () => sockets.delete(socket))
+  const listener = new Listener(path, (socket) => {
     const connection = new LocalConnection(socket, maxFrameBytes)
     connection.attach(accept(connection))
   })
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (cause) =>
-      reject(
-        new SojournError('STORE_FAILED', `${path}: cannot listen for other processes (${cause.message})`, { cause }),
-      ),
-    )
-    // Otherwise, workers of node:cluster would ask their primary to listen.
-    withShortPath(path, (short) => server.listen({ path: short, exclusive: true }, resolve))
-  })
-  server.unref()
-  const closed = new Promise<void>((resolve) => server.once('close', resolve))
-  const stop = () => {
-    if (server.listening) server.close()
-  }
-  return {
-    stop,
-    async close() {
-      stop()
-      for (const socket of sockets) socket.destroy()
-      await closed
-    },
+  await listener.listen()
+  return { restore: () => listener.restore(), stop: () => listener.stop(), close: () => listener.close() }
+}
+
+/** Every failure becomes an error of the socket. */
+const connectTo = (path: string): { readonly socket: Socket; readonly passwords?: Passwords | undefined } => {
+  try {
+    return dialAt(path, (address, passwords) => ({ socket: connect(address), passwords }))
+  } catch (error) {
+    return { socket: new Socket().destroy(error as Error) }
   }
 }
 
@@ -198,24 +272,24 @@ export const listenLocally = async (
  * @example const connection = dialLocally('./data/processes/1.sock', handler, maxFrameBytes)
  */
 export const dialLocally = (path: string, handler: ConnectionHandler, maxFrameBytes: number): SocketConnection => {
-  const connection = new LocalConnection(
-    withShortPath(path, (short) => connect(short)),
-    maxFrameBytes,
-  )
-  connection.attach(handler)
+  const { socket, passwords } = connectTo(path)
+  const connection = new LocalConnection(socket, maxFrameBytes)
+  connection.attach(handler, passwords?.other)
+  if (passwords) socket.write(passwords.own)
+  else socket.once('connect', () => handler.opened?.())
   return connection
 }
 
 const NOBODY_LISTENS = ['ECONNREFUSED', 'ENOENT', 'ENOTSOCK']
 
 /**
- * False if it is certain that no process listens at this path. A paused process with a full backlog still does, and a
- * shortage of file descriptors proves nothing.
+ * False if it is certain that no process of this machine listens at this path. A paused process with a full backlog
+ * still does, and a shortage of file descriptors proves nothing.
  * @example if (!(await isListening('./data/processes/1.sock'))) removeProcess()
  */
 export const isListening = (path: string): Promise<boolean> =>
   new Promise((resolve) => {
-    const socket = withShortPath(path, (short) => connect(short))
+    const { socket } = connectTo(path)
     socket.once('connect', () => {
       socket.destroy()
       resolve(true)

@@ -2,13 +2,14 @@
 import { createServer as createPlainServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Clock, SojournError } from '@sojourn/core/internal'
-import { WebSocketServer } from 'ws'
+import type { WebSocketServer } from 'ws'
 import { Admission } from './admission.js'
 import { AdmittedConnections } from './admitted-connections.js'
 import { ConnectionBudget, type ConnectionBudgetOptions, type UnauthenticatedStatus } from './connection-budget.js'
 import { type ListeningAddress, listenOn } from './listening.js'
 import type { CreateServer } from './tls.js'
 import { AttachedSocket, type SocketConnection, type SocketHandler } from './websocket.js'
+import { ws } from './websocket-library.js'
 
 /** Answers the plain requests of a listener for WebSockets. */
 export interface RequestHandler {
@@ -149,7 +150,7 @@ const webSocketServer = (
   http: Server,
   { protocol, maxFrameBytes, allowedOrigins }: WebSocketListenerOptions,
 ): WebSocketServer => {
-  const server = new WebSocketServer({
+  const server = new (ws().WebSocketServer)({
     server: http,
     perMessageDeflate: false,
     // ws would queue a pong for every ping without limit; `AttachedSocket` answers them.

@@ -2,12 +2,13 @@
 import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Clock, Connection, ConnectionFault, ConnectionHandler, ErrorCode } from '@sojourn/core/internal'
-import { WebSocket } from 'ws'
+import type { WebSocket } from 'ws'
 import { Admission } from './admission.js'
 import { verifiedCertificate } from './certificate.js'
 import type { TlsOptions } from './tls.js'
 import { CLOSE_TIMEOUT_MS, closeWebSocket, frameFault } from './websocket-closing.js'
 import { faultOf, textOf } from './websocket-faults.js'
+import { ws } from './websocket-library.js'
 
 /** The code of a connection that ended without a close frame (RFC 6455, 7.1.5). */
 const ABNORMAL_CLOSE = 1006
@@ -78,7 +79,7 @@ export class AttachedSocket implements SocketConnection {
   }
 
   send(frame: Uint8Array): void {
-    if (this.#socket.readyState === WebSocket.OPEN)
+    if (this.#socket.readyState === this.#socket.OPEN)
       this.#socket.send(frame, { binary: true }, () => this.#handler?.drained())
   }
 
@@ -104,7 +105,7 @@ export class AttachedSocket implements SocketConnection {
   }
 
   close(why: string): void {
-    if (this.#socket.readyState === WebSocket.CONNECTING) this.#socket.terminate()
+    if (this.#socket.readyState === this.#socket.CONNECTING) this.#socket.terminate()
     else closeWebSocket(this.#socket, this.#clock, why, this.#closeTimeoutMs)
   }
 
@@ -186,7 +187,7 @@ export const dialWebSocket = (url: string, handler: ConnectionHandler, options: 
     clock,
   } = options
   const { ca, ...rest } = tls
-  const socket = new WebSocket(url, protocol, {
+  const socket = new (ws().WebSocket)(url, protocol, {
     ...rest,
     ...(ca !== undefined && { ca: Array.isArray(ca) ? [...ca] : (ca as string | Buffer) }),
     perMessageDeflate: false,

@@ -1,8 +1,7 @@
 /** Shares a directory between the processes of one machine. */
-import { existsSync, linkSync, readdirSync, renameSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, linkSync, readdirSync, rmSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import {
-  type Clock,
   isSojournError,
   type MarkFiles,
   type Member,
@@ -18,7 +17,9 @@ import {
 } from '@sojourn/core/internal'
 import { isListening } from '@sojourn/net'
 import {
+  fileError,
   levelEngine,
+  loadLevel,
   makePrivateDirectory,
   markDivided,
   readIfThere,
@@ -56,13 +57,19 @@ export const splitDirectory = (location: string, shards: number): string => join
  * The lock of each store decides which process runs it. A process that ends loses its locks, so the leases do not
  * expire.
  * @param engine stores the shards
+ * @param restoreSocket lets a member listen again if its socket was deleted
  */
-export const directoryEngine = (engine: StorageEngine = reportingLevelEngine()): SharedEngine => ({
+export const directoryEngine = (
+  engine: StorageEngine = reportingLevelEngine(),
+  restoreSocket?: (member: string) => Promise<void>,
+): SharedEngine => ({
   async connect(location, options) {
     refuseServerDirectory(location)
     makePrivateDirectory(location)
     makePrivateDirectory(processesIn(location))
-    return new SharedDirectory(location, shardsIn(location, options), engine, options)
+    // By the time of a takeover, a deployment may have replaced the code.
+    await loadLevel()
+    return new SharedDirectory(location, shardsIn(location, options), { ...options, engine, restoreSocket })
   },
 })
 
@@ -114,6 +121,11 @@ export const aloneEngine = (engine: StorageEngine = levelEngine): SharedEngine =
   },
 })
 
+interface DirectoryOptions extends SharedStorageOptions {
+  readonly engine: StorageEngine
+  readonly restoreSocket: ((member: string) => Promise<void>) | undefined
+}
+
 class SharedDirectory implements SharedStorage {
   readonly shards: number
   readonly leaseMs = undefined
@@ -122,29 +134,37 @@ class SharedDirectory implements SharedStorage {
   readonly #location: string
   /** Changes if the directory is deleted or replaced. */
   readonly #identity: string | undefined
-  readonly #engine: StorageEngine
-  readonly #region: string
+  readonly #options: DirectoryOptions
   readonly #member: Member
-  readonly #clock: Clock
   /** The shards that are locked although no process of the region runs them, and since when. */
   readonly #lockedSince = new Map<number, number>()
   /** The other processes whose address was read. A process that closes removes its file before its socket. */
   readonly #known = new Map<string, Member>()
+  /** The shards that this process has open. */
+  readonly #own = new Set<number>()
 
-  constructor(location: string, shards: number, engine: StorageEngine, options: SharedStorageOptions) {
+  constructor(location: string, shards: number, options: DirectoryOptions) {
     this.shards = shards
     this.#location = location
-    this.#engine = engine
-    this.#region = options.region
+    this.#options = options
     this.#member = options.member
-    this.#clock = options.clock
     this.notes = notesIn(location, this.#member.id)
     this.marks = markFilesIn(processesIn(location))
     this.#identity = identityOf(location)
-    refuseForeign(this.#placeOf(0), this.#region)
-    if (shards > 1) markDivided(location, this.#region, this.#member.id)
+    refuseForeign(this.#placeOf(0), options.region)
+    if (shards > 1) markDivided(location, options.region, this.#member.id)
+    this.#announce()
+  }
+
+  /** Writes the files of this process that are missing: at its start, and if another program has deleted them. */
+  #announce(): void {
     const { id, address } = this.#member
-    if (address !== '') publish(this.#addressFile(id), address, id)
+    if (address !== '' && !existsSync(this.#addressFile(id))) this.#publish(this.#addressFile(id), address)
+    for (const shard of this.#own) if (!existsSync(this.#ownerFile(shard))) this.#publish(this.#ownerFile(shard), id)
+  }
+
+  #publish(file: string, text: string): void {
+    writeWhole(file, text, this.#member.id, false)
   }
 
   get #isGone(): boolean {
@@ -165,20 +185,39 @@ class SharedDirectory implements SharedStorage {
 
   async renew(): Promise<Roster> {
     this.#checkPresent()
-    const files = readdirSync(processesIn(this.#location))
+    try {
+      return await this.#renew()
+    } catch (cause) {
+      throw fileError(`the processes of ${this.#location} cannot be listed`, cause)
+    }
+  }
+
+  async #renew(): Promise<Roster> {
+    const folder = processesIn(this.#location)
+    if (!existsSync(folder)) makePrivateDirectory(folder)
+    await this.#options.restoreSocket?.(this.#member.id)
+    this.#announce()
+    const files = readdirSync(folder)
     const names = files.flatMap((name) => SOCKET.exec(name)?.[1] ?? [])
-    for (const id of files.flatMap((name) => ADDRESS.exec(name)?.[1] ?? []))
-      if (!existsSync(this.#socketFile(id))) rmSync(this.#addressFile(id), { force: true })
     for (const id of this.#known.keys()) if (!names.includes(id)) this.#known.delete(id)
     const members = await Promise.all(names.sort().map((name) => this.#live(name)))
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
     const named = Array.from({ length: this.shards }, (_, shard) => readIfThere(this.#ownerFile(shard)) ?? '')
     const owners = named.map((id) => byId.get(id))
-    // The next owner of a shard needs the marks of the process that has lost it.
-    for (const id of files.flatMap((name) => MARK_FILE.exec(name)?.[1] ?? []))
-      if (!named.includes(id) && !existsSync(this.#socketFile(id))) this.marks.remove(id)
+    // To a process of another machine, every socket looks dead. But it gets no shard.
+    if (this.#own.size > 0) this.#removeDead(files, byId, named)
     for (const [shard, owner] of owners.entries()) if (owner) this.#lockedSince.delete(shard)
     return { members: [...byId.values()].filter((each) => owners.includes(each) || !this.#isStarting(each)), owners }
+  }
+
+  /** @param owners the ids in the files of the shards. The next owner needs the marks of the process that has lost one */
+  #removeDead(files: readonly string[], live: ReadonlyMap<string, Member>, owners: readonly string[]): void {
+    const idsOf = (pattern: RegExp) => files.flatMap((name) => pattern.exec(name)?.[1] ?? [])
+    const isGone = (id: string) => !existsSync(this.#socketFile(id))
+    for (const id of idsOf(SOCKET))
+      if (!live.has(id) && this.#ageOfSocket(id) > NEW_SOCKET_MS) rmSync(this.#socketFile(id), { force: true })
+    for (const id of idsOf(ADDRESS)) if (isGone(id)) rmSync(this.#addressFile(id), { force: true })
+    for (const id of idsOf(MARK_FILE)) if (isGone(id) && !owners.includes(id)) this.marks.remove(id)
   }
 
   /** True until a new process has published its settings. It may be a guest, for which no shard should move. */
@@ -187,15 +226,13 @@ class SharedDirectory implements SharedStorage {
   }
 
   #ageOfSocket(id: string): number {
-    return Math.abs(this.#clock.now() - (statSync(this.#socketFile(id), { throwIfNoEntry: false })?.mtimeMs ?? 0))
+    const madeAt = statSync(this.#socketFile(id), { throwIfNoEntry: false })?.mtimeMs ?? 0
+    return Math.abs(this.#options.clock.now() - madeAt)
   }
 
   async #live(id: string): Promise<Member | undefined> {
     if (id === this.#member.id) return this.#member
-    const path = this.#socketFile(id)
-    if (await isListening(path)) return this.#known.get(id) ?? this.#read(id)
-    if (this.#ageOfSocket(id) > NEW_SOCKET_MS) rmSync(path, { force: true })
-    return undefined
+    return (await isListening(this.#socketFile(id))) ? (this.#known.get(id) ?? this.#read(id)) : undefined
   }
 
   /** A process of an earlier version has no address file, and one that starts has none yet. */
@@ -222,9 +259,9 @@ class SharedDirectory implements SharedStorage {
     this.#checkPresent()
     let storage: Storage
     try {
-      storage = await this.#engine.open(this.#placeOf(shard), this.#region)
+      storage = await this.#options.engine.open(this.#placeOf(shard), this.#options.region)
     } catch (error) {
-      const now = this.#clock.monotonic()
+      const now = this.#options.clock.monotonic()
       const since = this.#lockedSince.get(shard) ?? now
       if (!isSojournError(error, 'STORE_LOCKED') || now - since > LOCKED_MS) throw error
       this.#lockedSince.set(shard, since)
@@ -235,12 +272,14 @@ class SharedDirectory implements SharedStorage {
     let formerOwner: string | undefined
     try {
       formerOwner = readIfThere(file)
-      publish(file, this.#member.id, this.#member.id)
+      this.#publish(file, this.#member.id)
     } catch (error) {
       await storage.close()
       throw error
     }
+    this.#own.add(shard)
     const close = async () => {
+      this.#own.delete(shard)
       // Removed while the store is still locked, so that it cannot be the next owner's.
       if (!this.#isGone) rmSync(file, { force: true })
       await storage.close()
@@ -257,18 +296,6 @@ class SharedDirectory implements SharedStorage {
 
   async close(): Promise<void> {
     rmSync(this.#addressFile(this.#member.id), { force: true })
-  }
-}
-
-/** Writes a file that others see whole or not at all, and that no restart needs. @throws STORE_FAILED */
-const publish = (file: string, text: string, writer: string): void => {
-  const draft = `${file}.${writer}`
-  try {
-    writeFileSync(draft, text, { mode: 0o600 })
-    renameSync(draft, file)
-  } catch (cause) {
-    rmSync(draft, { force: true })
-    throw new SojournError('STORE_FAILED', `${file} cannot be written (${(cause as Error).message})`, { cause })
   }
 }
 

@@ -73,21 +73,24 @@ export const aboutMovedFrom = (error: unknown): never => {
   throw new SojournError('INVALID_OPTION', messageOf(error).replace(/^location/, 'movedFrom'), { option: 'movedFrom' })
 }
 
-const inDirectory = (root: string, location: string, engine: StorageEngine | undefined): Place => ({
-  location,
-  placeName: root,
-  engine: directoryEngine(engine),
-  currentLocation: undefined,
-  sockets: localSockets(processesIn(location)),
-  host: (id) => id,
-  advertise: undefined,
-  secret: '',
-  async exists() {
-    refuseServerDirectory(location)
-    return shardsAt(location) !== undefined
-  },
-  split: (shards) => inDirectory(root, splitDirectory(root, shards), engine),
-})
+const inDirectory = (root: string, location: string, engine: StorageEngine | undefined): Place => {
+  const sockets = localSockets(processesIn(location))
+  return {
+    location,
+    placeName: root,
+    engine: directoryEngine(engine, sockets.restore),
+    currentLocation: undefined,
+    sockets,
+    host: (id) => id,
+    advertise: undefined,
+    secret: '',
+    async exists() {
+      refuseServerDirectory(location)
+      return shardsAt(location) !== undefined
+    },
+    split: (shards) => inDirectory(root, splitDirectory(root, shards), engine),
+  }
+}
 
 const inDatabase = async (root: Place['location'], engine: SharedEngine, options: PlaceOptions): Promise<Place> => {
   const { processes, ports, secret, sockets, shared, currentLocation } = options

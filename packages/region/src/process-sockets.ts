@@ -3,7 +3,14 @@ import { join } from 'node:path'
 import type { Dial } from '@sojourn/client'
 import type { Clock } from '@sojourn/core/internal'
 import type { ListenForSockets } from '@sojourn/gateway'
-import { dialLocally, dialWebSocket, listenForWebSockets, listenLocally, type TlsFiles } from '@sojourn/net'
+import {
+  dialLocally,
+  dialWebSocket,
+  type LocalListener,
+  listenForWebSockets,
+  listenLocally,
+  type TlsFiles,
+} from '@sojourn/net'
 import { makePrivateDirectory } from '@sojourn/store'
 import { CLIENT_PROTOCOL } from '@sojourn/wire'
 
@@ -20,23 +27,31 @@ export interface SharedSockets {
   at(path: string): ProcessSockets
 }
 
+interface LocalSockets extends SharedSockets {
+  /** Lets a member listen again if its socket was deleted. @throws STORE_FAILED */
+  readonly restore: (member: string) => Promise<void>
+}
+
 const NOBODY = { connections: 0, evicted: 0 }
 
 /** Not by `URL`, which refuses the name of an earlier version's process if it has only digits. */
 const hostIn = (url: string): string => /^ws:\/\/(\w*)/.exec(url)?.[1] ?? ''
 
 /** @param directory only processes that may enter it can connect */
-export const localSockets = (directory: string): SharedSockets => {
+export const localSockets = (directory: string): LocalSockets => {
+  const listeners = new Map<string, LocalListener>()
   const pathOf = (name: string) => join(directory, `${name}.sock`)
   const sockets: ProcessSockets = {
     async listen({ host, maxFrameBytes }, accept) {
       makePrivateDirectory(directory)
       const listener = await listenLocally(pathOf(host), maxFrameBytes, accept)
-      return { ...listener, address: { host, port: 0 }, unauthenticated: NOBODY }
+      listeners.set(host, listener)
+      const close = () => listener.close().finally(() => listeners.delete(host))
+      return { stop: listener.stop, close, address: { host, port: 0 }, unauthenticated: NOBODY }
     },
     dial: (url, handler, { maxFrameBytes }) => dialLocally(pathOf(hostIn(url)), handler, maxFrameBytes),
   }
-  return { hasPaths: false, at: () => sockets }
+  return { hasPaths: false, at: () => sockets, restore: async (member) => listeners.get(member)?.restore() }
 }
 
 /** @param tls the certificates of links. All processes of a region have the same one */

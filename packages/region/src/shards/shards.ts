@@ -71,8 +71,8 @@ export class Shards {
   #heldUntil = 0
   #isReading = false
   #isPoked = false
-  /** Attempts to read the roster that have failed since the last success. */
-  #failures = 0
+  /** The attempts to read the roster that have failed since the last success. */
+  #failure: Failure | undefined
   /** When the roster was last read, monotonic. */
   #readAt = Number.NEGATIVE_INFINITY
   readonly #handovers = new Handovers()
@@ -170,10 +170,11 @@ export class Shards {
     this.#isReading = true
     try {
       await this.#turn()
-      this.#failures = 0
+      this.#failure = undefined
     } catch (error) {
       // Repeated while the storage does not answer.
-      if (this.#failures++ === 0) this.#options.failed(error)
+      this.#failure = { error, count: (this.#failure?.count ?? 0) + 1 }
+      if (this.#failure.count === 1) this.#options.failed(error)
     }
     this.#isReading = false
     this.#readAt = this.#options.clock.monotonic()
@@ -187,7 +188,7 @@ export class Shards {
 
   /** Doubles while the storage does not answer. */
   get #retryMs(): number {
-    return Math.min(ROSTER_MS, RETRY_MS * 2 ** this.#failures)
+    return Math.min(ROSTER_MS, RETRY_MS * 2 ** (this.#failure?.count ?? 0))
   }
 
   get #intervalMs(): number {
@@ -346,7 +347,7 @@ export class Shards {
     this.#states[own.number] = ELSEWHERE
   }
 
-  /** @throws UNAVAILABLE, or the error with which a shard could not be opened */
+  /** @throws UNAVAILABLE, or the error with which the roster could not be read or a shard not be opened */
   async ready(untilMs: number): Promise<void> {
     const { clock } = this.#options
     this.#isStarted = true
@@ -357,8 +358,11 @@ export class Shards {
       const error = this.errorOf(missing)
       // A shard that another process took while it opened here has an owner soon.
       if (error !== undefined && !isSojournError(error, 'STORE_FENCED')) throw error
-      if (clock.monotonic() > untilMs)
-        throw new SojournError('UNAVAILABLE', `no process opened shard ${missing} in time`)
+      const isLate = clock.monotonic() > untilMs
+      // A database that has answered before may be in a failover.
+      const mayReturn = this.mayLose && this.#roster.members.length > 0 && !isLate
+      if (this.#failure && !mayReturn) throw this.#failure.error
+      if (isLate) throw new SojournError('UNAVAILABLE', `no process opened shard ${Math.max(0, missing)} in time`)
       await this.changed()
     }
   }
