@@ -2,7 +2,7 @@
 #
 #   docker build -t sojourn .                    the server
 #   docker build -t sojourn-shop --target shop .
-ARG NODE_IMAGE=node:22-bookworm-slim
+ARG NODE_IMAGE=node:26-bookworm-slim
 
 # The manifests alone: the libraries are fetched anew only when one of these changes.
 FROM ${NODE_IMAGE} AS manifests

@@ -26,7 +26,7 @@ x-server: &server
   build:
     context: .
     target: server
-    args: { NODE_IMAGE: "${NODE_IMAGE:-node:22-bookworm-slim}" }
+    args: { NODE_IMAGE: "${NODE_IMAGE:-node:26-bookworm-slim}" }
   restart: unless-stopped
   init: true
   deploy: { replicas: 3 }
@@ -57,7 +57,7 @@ x-shop: &shop
   build:
     context: .
     target: shop
-    args: { NODE_IMAGE: "${NODE_IMAGE:-node:22-bookworm-slim}" }
+    args: { NODE_IMAGE: "${NODE_IMAGE:-node:26-bookworm-slim}" }
   restart: unless-stopped
   init: true
   read_only: true

@@ -58,7 +58,7 @@ services:
     build: &server-build
       context: .
       target: server
-      args: { NODE_IMAGE: "${NODE_IMAGE:-node:22-bookworm-slim}" }
+      args: { NODE_IMAGE: "${NODE_IMAGE:-node:26-bookworm-slim}" }
     environment:
       <<: *server-environment
       SOJOURN_REGION: eu
@@ -95,7 +95,7 @@ services:
     build: &shop-build
       context: .
       target: shop
-      args: { NODE_IMAGE: "${NODE_IMAGE:-node:22-bookworm-slim}" }
+      args: { NODE_IMAGE: "${NODE_IMAGE:-node:26-bookworm-slim}" }
     environment:
       <<: *shop-environment
       SHOP_REGION: eu

@@ -19,7 +19,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       # MongoDB and Valkey come from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
       - run: docker pull postgres:17-alpine

@@ -9,7 +9,7 @@ import { Visitor } from '../support/workers.js'
 const without = (await whyNoCluster()) ?? (await whyNoDatabase())
 if (without !== undefined) process.stderr.write(`SKIPPED: the app of the manual in containers, because ${without}\n`)
 
-const NODE_IMAGE = process.env.NODE_IMAGE ?? 'node:22-bookworm-slim'
+const NODE_IMAGE = process.env.NODE_IMAGE ?? 'node:26-bookworm-slim'
 const NETWORK = `sojourn-app-${process.pid}`
 
 const app = snippetsOfPage('docs/getting-started.md')

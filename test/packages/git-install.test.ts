@@ -1,4 +1,4 @@
-/** `npm install git+…`: the package at the top of the repository is `sojourn`, which is built during installation. */
+/** The package at the top of the repository is `sojourn`, which `npm pack` and `npm install git+…` build. */
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -46,6 +46,19 @@ describe('[PACK-6] the package at the top of the repository', () => {
     // The first versions with `require` of ES modules.
     expect([...new Set(engines)]).toEqual(['^20.19.0 || >=22.12.0'])
   })
+
+  it.runIf(isInstalling)(
+    "runs the README's app after the README's steps",
+    async () => {
+      const clone = join(await mkdtemp(join(tmpdir(), 'sojourn-steps-')), 'clone')
+      await output('git', ['clone', '--quiet', ROOT, clone])
+      const steps = /^npm pack .*?(?=^```)/ms.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))![0]
+      await output('sh', ['-ec', `npm ci\n${steps}`], { cwd: clone })
+      await output(process.execPath, [join(ROOT, 'test/suite/dist/readme-app.js'), '../shop'], { cwd: clone })
+      await rm(join(clone, '..'), { recursive: true })
+    },
+    INSTALLING_MS,
+  )
 
   it.runIf(isInstalling)(
     'runs the app of the README from a git address',

@@ -1,6 +1,6 @@
 /**
  * The published packages are complete, and work once installed. SOJOURN_PACKAGES=registry installs from the registry
- * instead of this repository's node_modules, and also tests newer versions of Node.js.
+ * instead of this repository's node_modules, and also tests other versions of Node.js.
  */
 import { readFileSync } from 'node:fs'
 import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
@@ -24,7 +24,7 @@ const INSTALLING_MS = 300_000
 /** The other packages of the README's app, and its types. */
 const APP = ['express', 'express-session']
 const TYPES = ['@types/express', '@types/express-session']
-const NEWER = registry ? ['22', '24'] : []
+const OTHER_NODES = registry ? ['20', '22', '24'] : []
 /** The first version that lets CommonJS require ES modules. */
 const OLDEST_TYPESCRIPT = '5.8'
 
@@ -232,7 +232,7 @@ describe('the app of the README, where the packages are installed', () => {
     INSTALLING_MS,
   )
 
-  it.each(NEWER)(
+  it.each(OTHER_NODES)(
     '[PACK-4] runs on Node.js %s',
     async (major) => {
       const platform = process.platform === 'win32' ? 'win' : process.platform

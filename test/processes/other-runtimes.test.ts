@@ -1,8 +1,11 @@
-/** The client over `fetch` in Bun and Deno, as their makers publish them on npm. */
+/** Regions and the client over `fetch` in Bun and Deno, as their makers publish them on npm. */
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
 import { install } from '../support/framework-project.js'
+import { hasPostgres, PostgresServer } from '../support/postgres.js'
 import { output } from '../support/program.js'
+import { expectReadmeApp } from '../support/readme-app.js'
+import { closeOpened } from '../support/replica.js'
 import { Opened } from '../support/serve.js'
 import { ROOT } from '../support/sources.js'
 
@@ -10,6 +13,9 @@ const installed = await install('runtimes', { bun: '1.5.0', deno: '2.9.6' })
 
 const opened = new Opened()
 afterEach(() => opened.close())
+afterEach(closeOpened)
+
+const inEach = it.skipIf(!installed).each([['bun'], ['deno', '--allow-all']])
 
 const programFor = (url: string): string => `
 import { connect } from '@sojourn/client'
@@ -19,7 +25,7 @@ await sessions.update(id, (draft) => { draft.cart.tea += 1 })
 console.log(JSON.stringify((await sessions.get(id)).data))
 await sessions.close()`
 
-it.skipIf(!installed).each([['bun'], ['deno', '--allow-all']])('[EDGE-4] runs in %s', async (runtime, ...args) => {
+inEach('[EDGE-4] runs in %s', async (runtime, ...args) => {
   const { listener } = await opened.serve()
   const input = programFor(`http://127.0.0.1:${listener.address.port}`)
   const env = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
@@ -29,4 +35,9 @@ it.skipIf(!installed).each([['bun'], ['deno', '--allow-all']])('[EDGE-4] runs in
     env,
   })
   expect(JSON.parse(printed)).toEqual({ cart: { tea: 2 } })
+})
+
+inEach("[RUN-1] the README's app runs in %s, with a second region and on a database", async (runtime, ...args) => {
+  await using database = (await hasPostgres()) ? await PostgresServer.start() : undefined
+  await expectReadmeApp([join(installed!, 'node_modules/.bin', runtime), 'run', ...args], database?.url)
 })

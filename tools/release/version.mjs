@@ -1,5 +1,5 @@
 /**
- * Raises the version of all packages according to the changesets, and that of sojourn in the examples, and moves the
+ * Raises the version of all packages according to the changesets, and that of sojourn in the examples and pages, and moves the
  * changesets' texts to CHANGELOG.md.
  */
 import { execFileSync } from 'node:child_process'
@@ -30,5 +30,7 @@ for (const { name } of folders) {
   const manifest = inRoot(`examples/${name}/package.json`)
   writeFileSync(manifest, readFileSync(manifest, 'utf8').replace(/"sojourn": "[^"]*"/, `"sojourn": "^${version}"`))
 }
+for (const page of ['README.md', 'docs/getting-started.md', '.github/workflows/push.yml'].map(inRoot))
+  writeFileSync(page, readFileSync(page, 'utf8').replace(/sojourn-[\w.-]+\.tgz/g, `sojourn-${version}.tgz`))
 run('npm', 'install', '--package-lock-only', '--ignore-scripts', '--no-audit', '--no-fund')
 console.log(`${version}: read CHANGELOG.md and the difference, commit, and publish with: npx changeset publish`)

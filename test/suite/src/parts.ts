@@ -55,8 +55,19 @@ export const PARTS: { readonly [name: string]: Part } = {
     commands: ['vitest run test/processes/framework-'],
   },
   packages: {
-    about: 'the packages as apps install them, also on newer Node.js',
+    about: 'the packages as apps install them, also on other versions of Node.js',
     commands: ['SOJOURN_PACKAGES=registry vitest run test/packages'],
+  },
+  platforms: {
+    about: "the session API and the README's app on Node.js 20, 22 and 24, and the app on Windows",
+    needs: ['windows'],
+    commands: [
+      ...[20, 22, 24].map(
+        (major) =>
+          `bin=$(test/services/node.sh path ${major}) && PATH=$bin:$PATH vitest run test/api test/processes/platforms`,
+      ),
+      'vitest run test/platforms',
+    ],
   },
   engines: {
     about: 'the storage contract on every database',

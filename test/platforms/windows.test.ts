@@ -1,0 +1,36 @@
+/** The real Node.js for Windows, under Wine. */
+import { join } from 'node:path'
+import { afterEach, describe, expect, it } from 'vitest'
+import { has, output } from '../support/program.js'
+import { expectReadmeApp } from '../support/readme-app.js'
+import { closeOpened, temporary } from '../support/replica.js'
+import { ROOT } from '../support/sources.js'
+
+const SCRIPT = join(ROOT, 'test/services/windows.sh')
+const hasWine = await has(SCRIPT, ['check'], 'the tests on Windows')
+
+afterEach(closeOpened)
+
+describe.skipIf(!hasWine)('on Windows', () => {
+  it("[RUN-1] the README's app runs with two workers, the commands and a second region", () =>
+    expectReadmeApp([SCRIPT, 'node']))
+
+  it('[RUN-2] a named pipe needs the passwords in its file', async () => {
+    const printed = await output(SCRIPT, ['node', join(ROOT, 'test/support/named-pipe.mjs')], {
+      cwd: await temporary(),
+    })
+    expect(printed).toContain('passed')
+  })
+
+  it('[LOCK-1] a directory has one owner, also within a process', async () => {
+    const program = `import('@sojourn/replica').then(async ({ openReplica }) => {
+      const open = () => openReplica({ region: 'eu', location: process.argv[1] })
+      const first = await open()
+      console.log(await open().catch((error) => error.message))
+      await first.close()
+      await (await open()).close()
+    })`
+    const printed = await output(SCRIPT, ['node', '--eval', program, await temporary()], { cwd: ROOT })
+    expect(printed).toMatch(/STORE_LOCKED: .* this process/)
+  })
+})

@@ -1,0 +1,85 @@
+/** The README's app on this Node.js, and the limits that systems and flags set. */
+import { mkdir, readdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { afterEach, describe, expect, it } from 'vitest'
+import { output } from '../support/program.js'
+import { expectReadmeApp } from '../support/readme-app.js'
+import { closeOpened, temporary } from '../support/replica.js'
+import { ROOT } from '../support/sources.js'
+
+afterEach(closeOpened)
+
+/** Prints "open", or the message of the error. */
+const OPEN = `await openRegion({ region: 'eu', location: process.argv[1], expectEmpty: true }).then(
+  async (sessions) => { await sessions.create({}); console.log('open') }, (error) => console.log(error.message))
+process.exit()`
+
+const node = (flags: readonly string[], code: string, location: string, env: NodeJS.ProcessEnv = {}) => {
+  const program = `import { connect, openRegion } from 'sojourn'\n${code}`
+  return output(process.execPath, [...flags, '--input-type=module', '--eval', program, location], {
+    cwd: join(ROOT, 'demo'),
+    env,
+  })
+}
+
+it(`[RUN-1] the README's app runs on Node.js ${process.versions.node}`, () => expectReadmeApp([process.execPath]))
+
+it('[RUN-2] a named pipe needs the passwords in its file', async () => {
+  const printed = await output(process.execPath, [join(ROOT, 'test/support/named-pipe.mjs')], {
+    cwd: await temporary(),
+  })
+  expect(printed).toBe('passed')
+})
+
+describe('[RUN-3] only a directory loads a native module', () => {
+  it('so importing `sojourn` and dialing load none', async () => {
+    const code = `await connect({ url: 'ws://127.0.0.1:1', timeout: 1 }).then((client) => client.close(), () => {})
+      console.log(process.report.getReport().sharedObjects.filter((path) => path.endsWith('.node')))`
+    expect(await node([], code, '')).toBe('[]')
+  })
+
+  it('and names it where addons are off', async () => {
+    expect(await node(['--no-addons'], OPEN, await temporary())).toMatch(/^STORE_FAILED: LevelDB's native module/)
+  })
+})
+
+describe('[RUN-4] a directory that cannot be used is refused with the remedy', () => {
+  it('under --permission, also if it exists', async () => {
+    const location = await temporary()
+    const known = (...flags: string[]) => flags.filter((flag) => process.allowedNodeEnvironmentFlags.has(flag))
+    const flags = [known('--permission')[0] ?? '--experimental-permission', '--allow-fs-read=*', '--allow-fs-write=*']
+    expect(await node([], OPEN, location)).toBe('open')
+    const message = await node([...flags, ...known('--allow-addons', '--allow-net')], OPEN, location)
+    expect(message).toMatch(/cannot be used with --permission.* Give a database/)
+  })
+
+  it.each([
+    ['is missing', 'missing'],
+    ['has a long path, too', 'y'.repeat(100)],
+  ])('if its path is too long for a socket, and the temporary directory %s', async (_, name) => {
+    const folder = await temporary()
+    await mkdir(join(folder, 'y'.repeat(100)))
+    const message = await node([], OPEN, join(folder, 'x'.repeat(100)), { TMPDIR: join(folder, name) })
+    expect(message).toMatch(/too long for a socket.* Shorten `location`, or set TMPDIR/)
+    expect(await readdir(join(folder, 'y'.repeat(100)))).toEqual([])
+  })
+
+  const asUser = (id: number) => `await (await import('@sojourn/store')).loadLevel(); process.setuid(${id})\n`
+  it.skipIf(process.getuid?.() !== 0).each([
+    ['was killed', OPEN],
+    ['has closed it', `await (await openRegion({ region: 'eu', location: process.argv[1] })).close()`],
+  ])('if root has run the app, and %s', async (_, ofRoot) => {
+    const location = (await output('mktemp', ['-d', '/tmp/sojourn-XXXXXX'])).trim()
+    await output('chown', ['65534', location])
+    try {
+      expect(await node([], asUser(65_534) + OPEN, location)).toBe('open')
+      await node([], ofRoot, location)
+      const message = await node([], asUser(65_534) + OPEN, location)
+      expect(message).toMatch(new RegExp(`^STORE_FAILED: .*${location}/.*chown -R`))
+      await output('chown', ['-R', '65534', location])
+      expect(await node([], asUser(65_534) + OPEN, location)).toBe('open')
+    } finally {
+      await output('rm', ['-r', location])
+    }
+  })
+})
