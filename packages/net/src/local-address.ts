@@ -50,7 +50,7 @@ const withShortPath = <T>(path: string, use: Use<T>): T => {
   try {
     place = mkdtempSync(join(tmpdir(), 'sj-'))
     const short = join(place, 'd', basename(path))
-    if (Buffer.byteLength(short) > MAX_PATH_BYTES) throw new Error('its path is too long, too')
+    if (Buffer.byteLength(short) > MAX_PATH_BYTES) throw new SojournError('STORE_FAILED', 'its path is too long, too')
     symlinkSync(dirname(path), dirname(short))
     return use(short)
   } catch (cause) {
