@@ -166,8 +166,9 @@ const intoDirectory = async (
   makeData(data)
   // Concurrent restores would use the same draft.
   const lock = lockDirectory(data)
-  lock.confirm()
   try {
+    await lock.secure()
+    lock.confirm()
     const draft = join(data, 'store.restoring')
     rmSync(draft, { recursive: true, force: true })
     await fill(draft)
@@ -181,7 +182,7 @@ const intoDirectory = async (
     }
     syncDirectory(data)
   } finally {
-    lock.release()
+    await lock.release()
   }
 }
 

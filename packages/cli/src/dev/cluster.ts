@@ -45,7 +45,7 @@ const codeOf = ({ code }: Ended): number =>
 
 /** Runs until a signal, a closed output, or the end of all regions. @throws INVALID_OPTION, STORE_FAILED, STORE_LOCKED */
 export const runCluster = async (options: DevOptions, out: Output): Promise<number> => {
-  const directory = openClusterDirectory(options.data)
+  const directory = await openClusterDirectory(options.data)
   try {
     for (let tries = 0; ; tries++) {
       const plan = await choosePlan(options, directory, tries)
@@ -59,7 +59,7 @@ export const runCluster = async (options: DevOptions, out: Output): Promise<numb
       return codeOf(end)
     }
   } finally {
-    directory.close()
+    await directory.close()
   }
 }
 

@@ -34,7 +34,7 @@ export interface ClusterDirectory {
   write(plan: readonly RegionPlan[]): void
   settingsOf(region: string): string
   /** Unlocks the directory, or removes a temporary one. */
-  close(): void
+  close(): Promise<void>
 }
 
 /** Reads a secret, or creates it. It is kept, so that clients of a previous run still work. */
@@ -82,11 +82,12 @@ const readPlan = (file: string): readonly RegionPlan[] | undefined => {
  * @param given the directory. Default: a temporary one
  * @throws STORE_FAILED; STORE_LOCKED if another cluster uses it
  */
-export const openClusterDirectory = (given: string | undefined): ClusterDirectory => {
+export const openClusterDirectory = async (given: string | undefined): Promise<ClusterDirectory> => {
   const isTemporary = given === undefined
   const path = isTemporary ? mkdtempSync(join(tmpdir(), 'sojourn-dev-')) : resolve(given)
   makePrivateDirectory(path)
   const lock = lockDirectory(path)
+  await lock.secure()
   lock.confirm()
   secretIn(join(path, 'link.secret'))
   const tokens = { app: secretIn(join(path, 'app.token')), ops: secretIn(join(path, 'ops.token')) }
@@ -103,8 +104,8 @@ export const openClusterDirectory = (given: string | undefined): ClusterDirector
       for (const own of plan) writeWhole(settingsOf(own.name), settingsText(plan, own, path))
       writeWhole(planFile, `${JSON.stringify(plan)}\n`)
     },
-    close() {
-      lock.release()
+    async close() {
+      await lock.release()
       if (isTemporary) rmSync(path, { recursive: true, force: true })
     },
   }
