@@ -1,40 +1,21 @@
-/**
- * Upgrades from a real build of format 4. It is built from the git history, unless SOJOURN_EARLIER_BUILD names a
- * checkout that is built already.
- */
-import { mkdir } from 'node:fs/promises'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+/** Upgrades from a real build of format 4. */
 import { isDeepStrictEqual } from 'node:util'
 import type { RegionOptions, RegionStatus } from '@sojourn/region'
-import { afterEach, beforeAll, expect, inject, it } from 'vitest'
-import { output } from '../support/program.js'
+import { afterEach, beforeAll, expect, it } from 'vitest'
+import { BUILDING_MS, buildOf } from '../support/earlier-build.js'
 import { type Address, openProxy } from '../support/proxy.js'
 import { SECRET } from '../support/region.js'
 import { type MemberProcess, startMember } from '../support/region-member.js'
 import { closeOpened, open, temporary } from '../support/replica.js'
 import { EVERYTHING } from '../support/runs.js'
 import { Opened } from '../support/serve.js'
-import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
-const EARLIER_COMMIT = '38f02203'
-const BUILDING_MS = 900_000
 const EVERYWHERE = { write: 'all', timeout: '30s' }
 
-let checkout: string
-const earlier = (name: string): string => pathToFileURL(join(checkout, `packages/${name}/dist/index.js`)).href
-
+let earlier: (name: string) => string
 beforeAll(async () => {
-  checkout = process.env.SOJOURN_EARLIER_BUILD ?? join(inject('scratch'), EARLIER_COMMIT)
-  if (process.env.SOJOURN_EARLIER_BUILD) return
-  await mkdir(checkout)
-  await output('git', ['archive', '--output', `${checkout}.tar`, EARLIER_COMMIT], { cwd: ROOT })
-  await output('tar', ['-xf', `${checkout}.tar`], { cwd: checkout })
-  await output('npm', ['ci', '--ignore-scripts', '--no-audit'], { cwd: checkout })
-  // The build reads the options of all these.
-  const packages = ['region', 'express', 'identity', 'engines'].map((name) => `packages/${name}`)
-  await output('npm', ['run', 'build', '--', ...packages], { cwd: checkout })
+  earlier = await buildOf('38f02203')
 }, BUILDING_MS)
 
 const opened = new Opened()
