@@ -1,13 +1,13 @@
 /** Encodes the document of a new session, and the hash of its only change, directly from the data. */
 import { BLOCK_BYTES, ByteWriter } from './bytes.js'
 import { Allowance } from './document/allowance.js'
-import { hashOfCreation } from './document/change.js'
+import { encodeChange } from './document/change.js'
 import { type DiffOptions, editsFor } from './document/diff.js'
-import { type FieldList, listFields } from './document/field-list.js'
 import { EMPTY_FOLD } from './document/fold.js'
 import { mutate } from './document/mutate.js'
-import { type ActorId, isInteger } from './document/op.js'
-import { checkTop } from './document/value.js'
+import { type ActorId, isInteger, type Op, type OpId } from './document/op.js'
+import type { PointerSet } from './document/pointer.js'
+import { type ContentMap, checkTop, contentOf, isContentMap } from './document/value.js'
 import { SCALAR, TIMED, writeDocument, writeScalar } from './document-codec.js'
 
 export type CreationOptions = Pick<DiffOptions, 'maxDepth' | 'maxBytes' | 'maxKeyBytes' | 'atomic' | 'merge'>
@@ -23,19 +23,37 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
   if (time && options.merge) return withLists(data, actor, options, time)
   const { maxDepth, maxBytes, maxKeyBytes, atomic } = options
   const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => 0)
-  const fields: FieldList = { keys: [], values: [], sizes: [], maps: [] }
-  const size = listFields(checkTop(data), '', maxDepth - 1, { maxDepth, maxKeyBytes, atomic, allowance }, fields)
+  const content = contentOf(checkTop(data), '', {
+    maxDepth,
+    maxKeyBytes,
+    atomic: notRoot(atomic),
+    allowance,
+  }) as ContentMap
   // A failed encoding may have left a part of its output.
   out.clear()
-  const count = fields.keys.length
   // Without a change, there are no actors and heads.
-  if (count === 0) return out.u8(0).u8(0).u8(0).take()
-  const hash = hashOfCreation(actor, fields, time)
-  out.u8(1).hex(actor).u8(1).uint(count)
+  if (content.size === 0) return out.u8(0).u8(0).u8(0).take()
+  const ops = opsFor(content, undefined, actor, [])
+  const { hash } = encodeChange({ actor, seq: 1, startOp: 1, deps: [], time, ops })
+  out.u8(1).hex(actor).u8(1).uint(ops.length)
   out.u8(1).u8(0).u8(1).hex(hash)
-  out.uint(size)
-  for (let index = 0; index < count; index++) writeField(fields, index, time)
+  writeFields(content, 0, ops.length, time)
   return out.take()
+}
+
+/** A new session is written by field, even if it is atomic as a whole. */
+const notRoot = (atomic: PointerSet | undefined): PointerSet | undefined =>
+  atomic?.has('') ? { has: (path) => path !== '' && atomic.has(path) } : atomic
+
+const NO_PREDS: readonly OpId[] = []
+
+/** Each map comes before its fields. */
+const opsFor = (map: ContentMap, obj: OpId | undefined, actor: ActorId, ops: Op[]): Op[] => {
+  for (const [key, value] of map) {
+    if (!isContentMap(value)) ops.push({ action: 'set', obj, key, value, pred: NO_PREDS })
+    else opsFor(value, { counter: ops.push({ action: 'make', obj, key, pred: NO_PREDS }), actor }, actor, ops)
+  }
+  return ops
 }
 
 /** Writes the arrays in `merge` as lists, which join those of a concurrent creation. */
@@ -47,24 +65,29 @@ const withLists = (data: unknown, actor: ActorId, options: CreationOptions, time
   return out.take()
 }
 
-/** Writes a field with its only operation, by the only actor. The fields of a map follow it, as in the list. */
-const writeField = ({ keys, values, sizes, maps }: FieldList, index: number, time: number | undefined): void => {
-  const counter = index + 1
-  out.text(keys[index]!).u8(1).u8(0).uint(counter)
-  if (time && maps[index] === null) out.u8(TIMED).uint(time)
-  const size = sizes[index]!
-  // A fresh map, of which nothing is overwritten.
-  if (size >= 0)
-    out
-      .u8(SCALAR.map)
-      .u8(1)
-      .uint(keys.length - counter)
-      .u8(0)
-      .uint(size)
-  else {
-    const value = values[index]!
-    writeScalar(out, value)
-    // No additions.
-    if (isInteger(value)) out.u8(0)
+/**
+ * Writes each field with its only operation, by the only actor, in the order of {@link opsFor}.
+ * @returns the last operation that it has written
+ */
+const writeFields = (map: ContentMap, after: number, end: number, time?: number): number => {
+  let counter = after
+  out.uint(map.size)
+  for (const [key, value] of map) {
+    out.text(key).u8(1).u8(0).uint(++counter)
+    if (time) out.u8(TIMED).uint(time)
+    if (isContentMap(value)) {
+      // A fresh map, of which nothing is overwritten.
+      out
+        .u8(SCALAR.map)
+        .u8(1)
+        .uint(end - counter)
+        .u8(0)
+      counter = writeFields(value, counter, end)
+    } else {
+      writeScalar(out, value)
+      // No additions.
+      if (isInteger(value)) out.u8(0)
+    }
   }
+  return counter
 }

@@ -2,10 +2,9 @@
 import { hash as digest } from 'node:crypto'
 import { BLOCK_BYTES, ByteReader, ByteWriter } from '../bytes.js'
 import { wordOf } from '../hex.js'
-import type { FieldList } from './field-list.js'
 import type { ActorId, Change, ChangeHash, ChangeLimits } from './op.js'
 import { NO_TIME } from './op.js'
-import { otherActors, writeFields, writeOps } from './operations.js'
+import { otherActors, writeOps } from './operations.js'
 import { readOps } from './read-operations.js'
 
 /**
@@ -46,25 +45,8 @@ const chunk = new ByteWriter(BLOCK_BYTES)
  * @throws SojournError CHANGE_INVALID if an increment is not a safe integer or a date is invalid
  */
 export const encodeChange = (change: Change): EncodedChange => {
+  const { actor, seq, startOp, deps, time = NO_TIME } = change
   const others = otherActors(change)
-  writeHead(change, others)
-  writeOps(content, columns, change, others)
-  return sealed()
-}
-
-/** The hash of the first change of a document and its actor, which creates these fields. There must be at least one. */
-export const hashOfCreation = (actor: ActorId, fields: FieldList, time?: number): ChangeHash => {
-  writeHead({ actor, seq: 1, startOp: 1, deps: NOBODY, time }, NOBODY)
-  writeFields(content, columns, fields)
-  return sealed().hash
-}
-
-const NOBODY: readonly string[] = []
-
-const writeHead = (
-  { actor, seq, startOp, deps, time = NO_TIME }: Omit<Change, 'ops'>,
-  others: readonly ActorId[],
-): void => {
   // A failed encoding may have left a part of its output.
   content.clear()
   columns.clear()
@@ -75,10 +57,7 @@ const writeHead = (
   content.int(time).u8(0)
   content.uint(others.length)
   for (const other of others) content.u8(ACTOR_BYTES).hex(other)
-}
-
-/** The chunk of the written content, and its hash. */
-const sealed = (): EncodedChange => {
+  writeOps(content, columns, change, others)
   chunk.raw(HEAD).uint(content.length + columns.length)
   chunk.append(content).append(columns)
   const bytes = chunk.take()

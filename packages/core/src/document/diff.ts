@@ -12,6 +12,7 @@ import { isInteger } from './op.js'
 import { childOf, isAtOrBelow, type Pointer, type PointerSet } from './pointer.js'
 import { holdsDeclared, isUnchanged, simpleOrigins } from './simple-edit.js'
 import {
+  type ContentOptions,
   checkTop,
   contentOf,
   type Data,
@@ -24,17 +25,11 @@ import {
   weightOf,
 } from './value.js'
 
-export interface DiffOptions {
-  /** The limit for nested objects and arrays. */
-  readonly maxDepth: number
+export interface DiffOptions extends Pick<ContentOptions, 'maxDepth' | 'maxKeyBytes' | 'atomic'> {
   /** The limit for the encoded session. Data that is far larger is refused without reading all of it. Default: none. */
   readonly maxBytes?: number | undefined
-  /** The limit for a key of an object, in bytes. Default: none. */
-  readonly maxKeyBytes?: number | undefined
   /** Integer fields whose changes are written as increments, so that concurrent ones add up. */
   readonly counters?: PointerSet | undefined
-  /** Objects and arrays that are written as a whole. */
-  readonly atomic?: PointerSet | undefined
   /** Objects and arrays in which everything merges, also if it was assigned. */
   readonly merge?: PointerSet | undefined
   /** Default: an object in both places was changed, and an array was assigned. */
@@ -248,51 +243,15 @@ export interface Drafted {
  * if it does not return a plain object; and the function's own errors
  */
 export const runDraft = <T extends object>(data: Data, change: (draft: T) => unknown): Drafted => {
-  // Each copy is followed by its original.
-  const pairs: object[] = []
-  const draft = draftOf(data, pairs) as T
+  const originals = new Map<object, object>()
+  const draft = thaw(data, (copy, original) => originals.set(copy, original)) as T
   const result = change(draft)
   if (isThenable(result))
     throw new SojournError('INVALID_OPTION', 'update: the draft function must not be async. Read first, then update', {
       option: 'update',
     })
-  return { next: checkTop(result === undefined ? draft : result), isAssigned: assignedBy(lookupIn(pairs), itself) }
-}
-
-/**
- * Like `thaw`, for stored data, which has no symbols, getters or holes. So it can be spread, which copies a frozen object
- * or array several times faster.
- */
-const draftOf = (value: unknown, pairs: object[]): unknown => {
-  if (Array.isArray(value)) {
-    const items = [...value]
-    for (let at = 0; at < items.length; at++) if (typeof items[at] === 'object') items[at] = draftOf(items[at], pairs)
-    pairs.push(items, value)
-    return items
-  }
-  if (!isPlainObject(value)) return thaw(value)
-  const out = { ...value }
-  for (const key in out)
-    if (typeof out[key] === 'object' && Object.hasOwn(out, key)) out[key] = draftOf(out[key], pairs)
-  pairs.push(out, value)
-  return out
-}
-
-/** Up to this length, searching a list is faster than building a map. */
-const SHORT_LIST = 32
-
-/** Finds the value after a key in a list of keys and values. */
-const lookupIn = (pairs: readonly object[]): ((key: object) => object | undefined) => {
-  let map: Map<object, object> | undefined
-  return (key) => {
-    if (pairs.length <= SHORT_LIST) {
-      for (let at = 0; at < pairs.length; at += 2) if (pairs[at] === key) return pairs[at + 1]
-      return undefined
-    }
-    if (map === undefined) {
-      map = new Map()
-      for (let at = 0; at < pairs.length; at += 2) map.set(pairs[at]!, pairs[at + 1]!)
-    }
-    return map.get(key)
+  return {
+    next: checkTop(result === undefined ? draft : result),
+    isAssigned: assignedBy((copy) => originals.get(copy), itself),
   }
 }

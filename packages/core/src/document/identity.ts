@@ -5,8 +5,7 @@
 import { sha256Of } from '../platform.js'
 import { nameOf } from './live.js'
 import type { OpId } from './op.js'
-import type { Pointer } from './pointer.js'
-import { childOf, keysOf } from './pointer.js'
+import { childOf, keysOf, type Pointer } from './pointer.js'
 import { type Data, isPlainObject } from './value.js'
 
 /** Returns true for a map that the object showed. */
@@ -38,9 +37,6 @@ export const isSameObject = (one: object, other: object): boolean => {
 /** The tokens of objects that were received from another process. */
 const tokens = new WeakMap<object, string>()
 
-/** Gives an object the identity that a token stands for. */
-const identifyByToken = (object: object, token: string): void => void tokens.set(object, token)
-
 /** The token of an object, wherever it was read. Undefined if it has no identity. */
 export const tokenFor = (object: object): string | undefined => {
   const received = tokens.get(object)
@@ -54,7 +50,7 @@ export const identityOf = (object: object): ObjectIdentity | undefined => {
   const shown = maps.get(object)
   if (shown) return (map) => shown.some(({ counter, actor }) => counter === map.counter && actor === map.actor)
   const token = tokens.get(object)
-  return token === undefined || token === NO_TOKEN ? undefined : identityOfToken(token)
+  return token === undefined || token === NO_TOKEN ? undefined : (map) => tokenOf(map) === token
 }
 
 /** Hex digits of a token. Only the author of two maps can make them collide, and affects nobody else. */
@@ -64,12 +60,6 @@ export const TOKEN_BYTES = TOKEN_DIGITS / 2
 const NO_TOKEN = '0'.repeat(TOKEN_DIGITS)
 
 export const tokenOf = (map: OpId): string => sha256Of(nameOf(map)).slice(0, TOKEN_DIGITS)
-
-/** The identity that a token stands for. */
-const identityOfToken =
-  (token: string): ObjectIdentity =>
-  (map) =>
-    tokenOf(map) === token
 
 /**
  * The tokens of all objects in the data, in the order of {@link objectsIn}, and then those of its arrays, for callers
@@ -102,7 +92,7 @@ export const tokensIn = (base: object, part: object, path: Pointer = ''): (reado
 export const identifyAt = (base: object, path: Pointer, token: string): void => {
   let value: unknown = base
   for (const key of keysOf(path)) value = isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined
-  if (isPlainObject(value)) identifyByToken(value, token)
+  if (isPlainObject(value)) tokens.set(value, token)
 }
 
 /** The ids of the elements of arrays that show a list. */
@@ -152,7 +142,7 @@ export const identifyArrays = (data: object, given: readonly string[], from = 0)
   const visit = (value: unknown, isInList: boolean): void => {
     if (at >= given.length) return
     if (isPlainObject(value)) {
-      if (isInList) identifyByToken(value, given[at++]!)
+      if (isInList) tokens.set(value, given[at++]!)
       for (const inner of innerValues(value)) visit(inner, isInList)
     } else if (Array.isArray(value)) {
       const token = given[at++]!
@@ -165,7 +155,7 @@ export const identifyArrays = (data: object, given: readonly string[], from = 0)
         })
         identifyElements(value, ids)
       }
-      if (at <= given.length) identifyByToken(value, token)
+      if (at <= given.length) tokens.set(value, token)
     }
   }
   visit(data, false)
@@ -175,6 +165,6 @@ export const identifyArrays = (data: object, given: readonly string[], from = 0)
 export const identifyAll = (data: object, given: readonly string[]): void => {
   if (given.length === 0) return
   const objects = objectsIn(data)
-  for (const [index, object] of objects.entries()) identifyByToken(object, given[index] ?? NO_TOKEN)
+  for (const [index, object] of objects.entries()) tokens.set(object, given[index] ?? NO_TOKEN)
   identifyArrays(data, given, objects.length)
 }

@@ -160,7 +160,8 @@ export const makingOf = (map: LiveMap): LostMap => {
   const known = makings.get(map.value)
   if (known) return known
   const making = new Map(map.value.lost)
-  for (const [key, made] of madeIn(map)) making.set(key, lostOf(made))
+  for (const [key, register] of map.value.registers)
+    for (const live of register) if (isOfMaking(map, live)) making.set(key, lostOf(live))
   makings.set(map.value, making)
   return making
 }
@@ -168,12 +169,6 @@ export const makingOf = (map: LiveMap): LostMap => {
 /** True if an operation is part of a map's making. */
 export const isOfMaking = (map: LiveMap, op: OpId): boolean =>
   op.actor === map.actor && op.counter > map.counter && op.counter <= map.value.end
-
-/** The values of a making that are not overwritten. */
-function* madeIn(map: LiveMap): Generator<readonly [string, LiveOp]> {
-  for (const [key, register] of map.value.registers)
-    for (const live of register) if (isOfMaking(map, live)) yield [key, live]
-}
 
 /** True if no field has different values in the two makings. */
 export const makingsAgree = (a: Lost, b: Lost): boolean => {

@@ -2,7 +2,6 @@
 import { ByteWriter } from '../bytes.js'
 import { SojournError } from '../errors.js'
 import { writeDeltas, writeNullableUints, writeTexts, writeUints } from './columns.js'
-import type { FieldList } from './field-list.js'
 import type { ActorId, Change, Op, OpId, Scalar } from './op.js'
 import { compareOpIds, isInteger } from './op.js'
 import {
@@ -21,7 +20,6 @@ import {
   NULL,
   OBJECT_ACTOR,
   OBJECT_COUNTER,
-  ONE_VALUE,
   PRED_ACTOR,
   PRED_COUNT,
   PRED_COUNTER,
@@ -69,16 +67,9 @@ const writeScalar = (value: Scalar): number => {
 /** Writes the operation's value and returns its metadata. */
 const writeValue = (op: Op): number => {
   if (op.action === 'del' || op.action === 'make') return NULL
-  if (op.action === 'set') return writeMeta(op.value)
   const before = values.length
-  writeInteger(op.value)
-  return (values.length - before) * 16 + INT
-}
-
-/** Writes a value and returns its metadata. */
-const writeMeta = (value: Scalar): number => {
-  const before = values.length
-  const type = writeScalar(value)
+  if (op.action === 'inc') writeInteger(op.value)
+  const type = op.action === 'inc' ? INT : writeScalar(op.value)
   return (values.length - before) * 16 + type
 }
 
@@ -103,21 +94,8 @@ const withOther = (others: ActorId[] | undefined, named: OpId | undefined, autho
 
 const ACTIONS: { readonly [action in Op['action']]: number } = { make: MAKE_MAP, set: SET, del: DEL, inc: INC }
 
-/** Each column of the operations as a list. Their values are in `values`. */
-interface ColumnLists {
-  readonly keys: readonly string[]
-  readonly actions: readonly number[]
-  readonly metas: readonly number[]
-  readonly predCounts: readonly number[]
-  /** Undefined if all operations are at the top level. */
-  readonly objectActors: readonly (number | null)[] | undefined
-  readonly objectCounters: readonly (number | null)[] | undefined
-  /** Undefined if nothing is overwritten. */
-  readonly predActors: readonly number[] | undefined
-  readonly predCounters: readonly number[] | undefined
-}
-
-const columnsOf = (ops: readonly Op[], others: readonly ActorId[]): ColumnLists => {
+/** Each column as a list; undefined if it is empty. The values go to `values`. */
+const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
   const count = ops.length
   const keys = new Array<string>(count)
   const actions = new Array<number>(count)
@@ -153,30 +131,6 @@ const columnsOf = (ops: readonly Op[], others: readonly ActorId[]): ColumnLists 
   return { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters }
 }
 
-/** The columns of operations that set new fields, in maps of the same author. */
-const columnsOfFields = ({ keys, values: scalars, sizes, maps }: FieldList): ColumnLists => {
-  const count = keys.length
-  const actions = new Array<number>(count)
-  const metas = new Array<number>(count)
-  let isNested = false
-  for (let index = 0; index < count; index++) {
-    const isMap = sizes[index]! >= 0
-    isNested ||= maps[index] !== null
-    actions[index] = isMap ? MAKE_MAP : SET
-    metas[index] = isMap ? NULL : writeMeta(scalars[index]!)
-  }
-  return {
-    keys,
-    actions,
-    metas,
-    predCounts: new Array<number>(count).fill(0),
-    objectActors: isNested ? maps.map((map) => (map === null ? null : 0)) : undefined,
-    objectCounters: isNested ? maps : undefined,
-    predActors: undefined,
-    predCounters: undefined,
-  }
-}
-
 /**
  * Writes the number, specifications and lengths of the columns to `header`, and their content to `columns`, which must
  * be empty. As in Automerge, empty columns are left out.
@@ -193,21 +147,10 @@ export const writeOps = (
   }
   // A failed encoding may have left a part of its output.
   values.clear()
-  if (ops.length === 1 && ops[0]!.pred.length < 2) {
-    writeOp(header, columns, ops[0]!, others)
-    return
-  }
-  writeColumns(header, columns, columnsOf(ops, others))
-}
-
-/** Like {@link writeOps}, for the operations that create a document with these fields. There must be at least one. */
-export const writeFields = (header: ByteWriter, columns: ByteWriter, fields: FieldList): void => {
-  values.clear()
-  writeColumns(header, columns, columnsOfFields(fields))
-}
-
-const writeColumns = (header: ByteWriter, columns: ByteWriter, lists: ColumnLists): void => {
-  const { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters } = lists
+  const { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters } = columnsOf(
+    ops,
+    others,
+  )
   const hasValues = values.length > 0
   header.uint(COLUMNS.length - (objectActors ? 0 : 2) - (hasValues ? 0 : 1) - (predActors ? 0 : 2))
 
@@ -241,45 +184,6 @@ const writeColumns = (header: ByteWriter, columns: ByteWriter, lists: ColumnList
     writeUints(columns, predActors)
     close(PRED_ACTOR)
     writeDeltas(columns, predCounters)
-    close(PRED_COUNTER)
-  }
-}
-
-/** Fast path for the most common change: a single operation with at most one predecessor. */
-const writeOp = (header: ByteWriter, columns: ByteWriter, op: Op, others: readonly ActorId[]): void => {
-  const [pred] = op.pred
-  const meta = writeValue(op)
-  const hasValue = values.length > 0
-  header.uint(COLUMNS.length - (op.obj ? 0 : 2) - (hasValue ? 0 : 1) - (pred ? 0 : 2))
-  let start = 0
-  const close = (column: number): void => {
-    header.u8(column).uint(columns.length - start)
-    start = columns.length
-  }
-  if (op.obj) {
-    columns.u8(ONE_VALUE).uint(others.indexOf(op.obj.actor) + 1)
-    close(OBJECT_ACTOR)
-    columns.u8(ONE_VALUE).uint(op.obj.counter)
-    close(OBJECT_COUNTER)
-  }
-  columns.u8(ONE_VALUE).text(op.key)
-  close(KEY)
-  columns.u8(1)
-  close(INSERT)
-  columns.u8(ONE_VALUE).u8(ACTIONS[op.action])
-  close(ACTION)
-  columns.u8(ONE_VALUE).uint(meta)
-  close(VALUE_META)
-  if (hasValue) {
-    columns.append(values)
-    close(VALUE_RAW)
-  }
-  columns.u8(ONE_VALUE).u8(pred ? 1 : 0)
-  close(PRED_COUNT)
-  if (pred) {
-    columns.u8(ONE_VALUE).uint(others.indexOf(pred.actor) + 1)
-    close(PRED_ACTOR)
-    columns.u8(ONE_VALUE).int(pred.counter)
     close(PRED_COUNTER)
   }
 }

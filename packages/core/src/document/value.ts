@@ -50,8 +50,7 @@ const refuse = (path: Pointer, what: string): never => {
   throw new SojournError('INVALID_DATA', `${what} at ${path === '' ? 'the top level' : shownValue(path)}`, { path })
 }
 
-/** @throws INVALID_DATA */
-export const refuseDepth = (path: Pointer): never =>
+const refuseDepth = (path: Pointer): never =>
   refuse(path, 'the data is nested too deep (limits.maxDepth), or in a cycle,')
 
 export const isPlainObject = (value: unknown): value is Record<string, unknown> => {
@@ -114,7 +113,7 @@ export const contentOf = (value: unknown, path: Pointer, options: ContentOptions
 }
 
 /** True for values that are valid as they are. Checking them needs no pointer for errors. */
-export const isSimple = (value: unknown): value is string | number | boolean | null =>
+const isSimple = (value: unknown): value is string | number | boolean | null =>
   typeof value === 'string'
     ? value.isWellFormed()
     : typeof value === 'number'
@@ -365,20 +364,21 @@ export const weightOf = (value: unknown, depth = 0): number => {
 }
 
 /**
- * Returns a mutable copy. Invalid values are kept, and refused when the copy is written.
+ * Returns a mutable copy. Invalid values are kept, and refused when the copy is written. A spread copies a frozen object
+ * or array several times faster than a loop.
  * @param copied called with each object and array of the copy and its original
  */
 export const thaw = <T>(value: T, copied?: Copied): T => {
-  if (typeof value !== 'object') return value
   if (Array.isArray(value)) {
-    const items = value.map((item) => thaw(item, copied))
+    const items = [...value]
+    for (let at = 0; at < items.length; at++) if (typeof items[at] === 'object') items[at] = thaw(items[at], copied)
     copied?.(items, value)
     return items as T
   }
   if (!isPlainObject(value))
     return (isDate(value) ? new Date(value) : isBytes(value) ? new Uint8Array(value) : value) as T
-  const out: Record<string, unknown> = {}
-  for (const key of Object.keys(value)) out[key] = thaw(value[key], copied)
+  const out: Record<string, unknown> = { ...value }
+  for (const key in out) if (typeof out[key] === 'object' && Object.hasOwn(out, key)) out[key] = thaw(out[key], copied)
   copied?.(out, value)
   return out as T
 }
