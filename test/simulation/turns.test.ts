@@ -172,7 +172,7 @@ it('[TURN-5] a holder that claims its turn late, from a new owner, does not over
   await expect(append(holder, '2')).rejects.toMatchObject({ code: 'LOCK_LOST' })
 })
 
-it('[TURN-2] the waiters of a process ask together, so that a client over fetch needs few requests', async () => {
+it('[TURN-2] one waiter of a process keeps a call open, and the others renew their places together', async () => {
   const { world, all, open, now } = await begin('polls')
   const [, b] = all
   const holder = await open(b)
@@ -183,14 +183,14 @@ it('[TURN-2] the waiters of a process ask together, so that a client over fetch 
   }
   await world.after(100)
   const { turn } = b.region
-  const askedAt: number[] = []
+  const [renewedAt, polling] = [[] as number[], new Set<string>()]
   b.region.turn = (handle, options) => {
-    if (options.step === 'take') askedAt.push(now())
+    if (options.pollMs) polling.add(options.ticket)
+    else if (options.step === 'take') renewedAt.push(now())
     return turn.call(b.region, handle, options)
   }
   await world.after(1_000)
-  expect(askedAt.length).toBeGreaterThanOrEqual(75)
-  expect(askedAt.filter((time, n) => time - askedAt[n - 1]! > 5).length).toBeLessThanOrEqual(4)
+  expect([polling.size, new Set(renewedAt).size, renewedAt.length]).toEqual([1, 4, 4 * 24])
   await Promise.all([holder.close(), ...waiters])
 })
 

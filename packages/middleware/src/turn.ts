@@ -23,6 +23,7 @@ import {
   type TurnOptions,
 } from '@sojourn/core/internal'
 import type { Sessions } from './sessions.js'
+import { type Waiter, WaitingLine } from './waiting-line.js'
 
 /** How often a holder renews its lease, and the longest wait of one call. Several fit into {@link TURN_CLAIM_MS}. */
 const RENEW_MS = 250
@@ -40,7 +41,7 @@ export interface TurnSettings {
 /** A request of Node.js or of the Fetch standard. */
 type TurnRequest = Partial<IncomingMessage> & { readonly signal?: AbortSignal }
 
-export const isAborted = ({ socket, signal }: TurnRequest): boolean => (socket ? socket.destroyed : signal?.aborted) === true
+const isAborted = ({ socket, signal }: TurnRequest): boolean => (socket ? socket.destroyed : signal?.aborted) === true
 
 /** At an abort, Node.js discards a body that nobody has read. The handler would hang, or run without it. */
 const hasLostBody = ({ readableAborted, headers }: TurnRequest): boolean =>
@@ -107,20 +108,25 @@ export class Turn {
     const ticket = Buffer.from(random.bytes(TICKET_BYTES)).toString('hex')
     const until = clock.monotonic() + lockTimeout
     const longestMs = Math.min(RENEW_MS, (this.#sessions.answersWithinMs ?? Number.POSITIVE_INFINITY) / 2)
+    const waiter: Waiter = {}
+    const line = WaitingLine.join(this.#sessions, this.handle, waiter)
     try {
-      // The first call returns at once, so that the place survives a takeover.
-      for (let place: number | undefined; ; ) {
+      for (;;) {
         const sentAt = clock.monotonic()
         if (sentAt >= until) throw timedOut(lockTimeout)
-        // All waiters of a process ask at the same moments, so that a client sends their calls together.
-        const pollMs = place === undefined ? 0 : Math.ceil(Math.min(longestMs - (sentAt % longestMs), until - sentAt))
-        place = await this.#ask({ step: 'take', ticket, place, pollMs })
+        // The first call returns at once, so that the place survives a takeover.
+        const pollMs = line.first === waiter ? Math.ceil(Math.min(longestMs, until - sentAt)) : 0
+        const place = await this.#ask({ step: 'take', ticket, place: waiter.place, pollMs })
         if (isPointless()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
         if (place === GRANTED) return this.#hold(ticket, sentAt)
+        waiter.place = place
+        if (line.first !== waiter) await line.rest(waiter, clock, RENEW_MS)
       }
     } catch (error) {
       void this.#giveBack(ticket)
       throw error
+    } finally {
+      line.leave(waiter)
     }
   }
 

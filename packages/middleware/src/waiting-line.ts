@@ -1,0 +1,57 @@
+/**
+ * The requests of this process that wait for the same turn. Only the first can be next, so only it keeps a call open.
+ * Over `fetch`, a call for each would take the time and the connections that the holder needs.
+ */
+import { type Clock, type SessionKey, sleep } from '@sojourn/core/internal'
+
+/** By the region or client, and the session. */
+const lines = new WeakMap<object, Map<SessionKey, WaitingLine>>()
+
+export interface Waiter {
+  /** The owner's last answer. */
+  place?: number
+  wake?: () => void
+}
+
+export class WaitingLine {
+  readonly #waiters = new Set<Waiter>()
+  readonly #forget: () => void
+  #rest: Promise<void> | undefined
+
+  private constructor(forget: () => void) {
+    this.#forget = forget
+  }
+
+  static join(sessions: object, handle: SessionKey, waiter: Waiter): WaitingLine {
+    const all = lines.get(sessions) ?? new Map<SessionKey, WaitingLine>()
+    const line = all.get(handle) ?? new WaitingLine(() => all.delete(handle))
+    lines.set(sessions, all.set(handle, line))
+    line.#waiters.add(waiter)
+    return line
+  }
+
+  /** By place, because calls may overtake each other on their way to the owner. */
+  get first(): Waiter | undefined {
+    let first: Waiter | undefined
+    for (const each of this.#waiters)
+      if (each.place !== undefined && each.place < (first?.place ?? Infinity)) first = each
+    return first
+  }
+
+  /** Pauses a waiter, unless it becomes the first. One timer wakes all, so that a client sends their calls together. */
+  rest(waiter: Waiter, clock: Clock, ms: number): Promise<void> {
+    this.#rest ??= sleep(clock, ms).then(() => {
+      this.#rest = undefined
+    })
+    return new Promise((resolve) => {
+      waiter.wake = resolve
+      void this.#rest!.then(resolve)
+    })
+  }
+
+  leave(waiter: Waiter): void {
+    this.#waiters.delete(waiter)
+    if (this.#waiters.size === 0) this.#forget()
+    else this.first?.wake?.()
+  }
+}
