@@ -20,6 +20,7 @@ const SIGNED = { secret: 'signs the cookies of the tests', cookie: 'sid' }
 const moved = async (options: Parameters<typeof session>[0]) => {
   const app = express()
   app.use(session({ ...CONTRACT_OPTIONS, ...options }))
+  app.get('/revoke/:id', (req, res) => req.sessionStore.destroy(req.params.id, () => res.end()))
   app.use((req, res, next) => void answer(req.url, req.session).then((result) => res.json(result), next))
   const server = createServer(app as RequestListener).listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -51,6 +52,30 @@ describe('[EXPR-15] with adoptFrom, the middleware without express-session', () 
     await browser.json('GET', `${url}/logout`)
     for (const each of [browser, copy]) expect((await each.json('GET', url)).before).toEqual({})
     expect(adoptFrom).toMatchObject({ adopted: 1, failed: 0 })
+  })
+
+  it('ends a login that has not moved yet by `req.sessionStore.destroy`', async () => {
+    const store = new MemoryStore()
+    const { eu } = await regionsOf(['eu'])
+    const legacy = await serve(eu, { '/login': login }, { session: { store } })
+    const browser = new Browser()
+    const { id } = await browser.json('GET', `${legacy.url}/login`)
+    const url = await moved({ sessions: eu, adoptFrom: formerSessions({ store, ...SIGNED }) })
+    await fetch(`${url}/revoke/${id}`)
+    expect((await browser.json('GET', url)).before).toEqual({})
+  })
+
+  it('warns of an adopted field that hides a method', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const legacy = await serve(eu, { '/login': login }, { session: { store: new MemoryStore() } })
+    const browser = new Browser()
+    await browser.json('GET', `${legacy.url}/login`)
+    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warned.mockRestore())
+    const store = { get: async () => ({ user: 'ada', resetMaxAge: true }) }
+    const url = await moved({ sessions: eu, adoptFrom: formerSessions({ store, ...SIGNED }) })
+    expect((await browser.json('GET', url)).before).toEqual({ user: 'ada', resetMaxAge: true })
+    expect(warned).toHaveBeenCalledWith(expect.stringContaining("fields: ['resetMaxAge']"), expect.anything())
   })
 
   it('keeps a login while the previous store fails', async () => {

@@ -163,6 +163,22 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     expect(await get('/')).toEqual({ step: 'one' })
   })
 
+  it('[TURN-3] `save()` ends the turn, and later changes merge', async () => {
+    const rest = pause()
+    const { sessions, get, go, answer } = await held(async (req) => {
+      await called(Object.assign(req.session, { step: 'two' }), 'save')
+      await rest.wait()
+      req.session.late = 'kept'
+    })
+    const next = get('/set?note=next')
+    await waiting(sessions, 1)
+    go()
+    expect(await next).toEqual({ step: 'two', note: 'next' })
+    rest.go()
+    await (await answer).text()
+    expect(await get('/')).toEqual({ step: 'two', note: 'next', late: 'kept' })
+  })
+
   it('[TURN-6] a request that waits during a login neither sees nor replaces it', async () => {
     const { sessions, url, browser, get, go, answer } = await held((req) => Object.assign(req.session, { user: 'ada' }))
     const late = browser.request('GET', `${url}/set?note=late`)

@@ -92,7 +92,7 @@ export class SessionMiddleware {
       const isLocked = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))
       if (!isLocked) return visit({ name: 'live', stored })
       return this.#inTurn(request, stored).then(
-        ({ stored, turn }) => visit({ name: 'live', stored }, turn),
+        ({ state, turn }) => visit(state, turn),
         (error: unknown) =>
           failed(
             error,
@@ -112,10 +112,11 @@ export class SessionMiddleware {
    * Only a request that has opened the session may queue for it. It reads the session again in its turn. If a login or
    * logout has ended the id by then, it goes on with its first read, as it would have without the lock.
    */
-  async #inTurn(request: object, first: Session) {
+  async #inTurn(request: object, first: Session): Promise<{ state: VisitState; turn: Turn }> {
     const sessions = await this.sessions()
     const turn = new Turn(sessions, first.handle, this.#settings, request)
-    return { turn, stored: (await turn.take(() => getSession(sessions, first.id))) ?? first }
+    const stored = await turn.take(() => getSession(sessions, first.id))
+    return { state: stored ? { name: 'live', stored } : { name: 'displaced', id: first.id, last: first }, turn }
   }
 
   /** Returns the first live session. A browser may send several cookies: see `readAll`. */
