@@ -79,7 +79,7 @@ export class Changes {
     const { key } = resolved
     const touch = options.touch !== false
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
-    const { maxKeyBytes } = this.#runtime.settings.limits
+    const { maxKeyBytes, maxRecordBytes } = this.#runtime.settings.limits
     const readAt = readAtOf(options)
     const { format } = this
     const writer = { format, stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.for(key, seen) }
@@ -97,6 +97,7 @@ export class Changes {
             renewal,
             writer,
             maxKeyBytes,
+            maxRecordBytes,
           }),
         (made) => {
           conflicts.note(key, made, 'local', options.merge)
