@@ -255,6 +255,8 @@ describe('[ARCH-4] errors have a code from the one table', () => {
       // Caught in the same file.
       'packages/core/src/document/value.ts',
       'packages/store/src/contract-runner.ts',
+      // A response that waits throws as one that has begun.
+      'packages/middleware/src/held-response.ts: throw new HeadersSent',
       // Hono answers with its status.
       'packages/sojourn/src/hono.ts: throw new HTTPException',
     ]

@@ -4,6 +4,7 @@ import { session } from '@sojourn/express'
 import type { Response } from 'express'
 import { change, describeAnswers, serving } from '../support/framework-answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/framework-contract.js'
+import { overHttp2 } from '../support/framework-http2.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (response: Response) => unknown> = {
@@ -40,3 +41,17 @@ for (const [name, module] of [
   describeFramework(name, underExpress(module))
   describeAnswers(name, underExpress(module), { '/redirect': 302, '/stream': 200, '/throw': 409, '/large': 413 })
 }
+
+/** An Express app does not run on HTTP/2, but its middleware does. */
+const underNode: StartApp = (sessions) => {
+  const middleware = session({ sessions, ...CONTRACT_OPTIONS })
+  const server = createServer((request, response) =>
+    middleware(request, response, async (error) => {
+      if (error) response.writeHead((error as { status: number }).status).end()
+      else response.end(JSON.stringify(await answer(request.url!, Reflect.get(request, 'session'))))
+    }),
+  )
+  return serving(server.listen(0, '127.0.0.1'))
+}
+
+describeFramework('Node.js over HTTP/2', overHttp2(underNode))

@@ -3,6 +3,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { session } from 'sojourn/fastify'
 import { change, describeAnswers, serving } from '../support/framework-answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/framework-contract.js'
+import { overHttp2 } from '../support/framework-http2.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (reply: FastifyReply) => unknown> = {
@@ -38,12 +39,13 @@ const underFastify =
     return serving(app.server)
   }
 
-for (const [name, module] of [
-  ['Fastify 4', 'fastify-4'],
-  ['Fastify 5', 'fastify'],
+for (const [name, start] of [
+  ['Fastify 4', underFastify('fastify-4')],
+  ['Fastify 5', underFastify('fastify')],
+  ['Fastify 5 over HTTP/2', overHttp2(underFastify('fastify'))],
 ] as const) {
-  describeFramework(name, underFastify(module))
-  describeAnswers(name, underFastify(module), {
+  describeFramework(name, start)
+  describeAnswers(name, start, {
     '/redirect': 302,
     '/stream': 200,
     '/throw': 409,

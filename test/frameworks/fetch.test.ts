@@ -6,6 +6,7 @@ import { session } from 'sojourn/hono'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { serveFetch } from '../support/fetch-server.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/framework-contract.js'
+import { overHttp2 } from '../support/framework-http2.js'
 import { openRegions } from '../support/region.js'
 import { answer } from './routes.mjs'
 
@@ -30,6 +31,8 @@ const underHono =
 describeFramework('Fetch', underFetch)
 describeFramework('Hono 4.5', underHono('hono-4.5'))
 describeFramework('Hono 4', underHono('hono'))
+describeFramework('Fetch over HTTP/2', overHttp2(underFetch))
+describeFramework('Hono 4 over HTTP/2', overHttp2(underHono('hono')))
 
 describe('a handler of the Fetch standard', () => {
   type Shop = { user?: string; cart?: string }

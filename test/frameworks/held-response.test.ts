@@ -14,6 +14,16 @@ import { regionOfTest } from '../support/session-app.js'
 // It has no types.
 const compression: (options: object) => RequestHandler = createRequire(import.meta.url)('compression')
 
+/** As compression before 1.8, which asks Node.js's own field if the headers are made. */
+const older: RequestHandler = (_req, res, next) => {
+  const { write } = res
+  res.write = ((...args: Parameters<typeof write>) => {
+    if (!Reflect.get(res, '_header')) res.writeHead(res.statusCode)
+    return write.apply(res, args)
+  }) as typeof write
+  next()
+}
+
 const LONG = 'x'.repeat(300_000)
 
 /** Routes, each with the body that the browser must get. */
@@ -26,6 +36,13 @@ const ROUTES: Record<string, readonly [RequestHandler, string]> = {
       setImmediate(() => res.end('three'))
     },
     'onetwothree',
+  ],
+  '/flushed': [
+    (_, res) => {
+      res.flushHeaders()
+      res.end('one')
+    },
+    'one',
   ],
   '/piped': [(_, res) => void Readable.from(['one', 'two']).pipe(res), 'onetwo'],
   '/piped-long': [(_, res) => void Readable.from(['one', LONG, LONG]).pipe(res), `one${LONG}${LONG}`],
@@ -60,6 +77,7 @@ describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression: %s 
     if (place === 'before') app.use(compression({ threshold: 0 }))
     app.use(session({ sessions: regions.eu, ...CONTRACT_OPTIONS }))
     if (place === 'after') app.use(compression({ threshold: 0 }))
+    if (place === 'without') app.use(older)
     app.use((req, res, next) => {
       if (req.query.change) change(req.query.change as string, req.session)
       res.type('text')
@@ -104,6 +122,8 @@ it.each<[string, ErrorRequestHandler]>([
   const { sessions } = await regionOfTest()
   const { id } = await sessions.create({ user: 'ada' }, { subject: 'ada' })
   vi.spyOn(sessions, 'end').mockRejectedValue(new SojournError('UNAVAILABLE', 'away'))
+  const logged = vi.spyOn(console, 'error').mockImplementation(() => {})
+  onTestFinished(() => logged.mockRestore())
   const { subject } = CONTRACT_OPTIONS
   const logOut: RequestHandler = (req, _res, next) => void req.session.destroy(next)
   const app = express().use(session({ sessions, subject }), logOut, handler)
@@ -112,4 +132,5 @@ it.each<[string, ErrorRequestHandler]>([
   const response = await fetch(server.url, { headers: { cookie: `__Host-sid=${id}` } })
   expect([response.status, await response.text()]).toEqual([503, 'UNAVAILABLE'])
   expect(response.headers.getSetCookie()).toEqual([expect.stringMatching(/^__Host-sid=;/)])
+  expect(logged.mock.calls).toEqual([[expect.objectContaining({ code: 'UNAVAILABLE' })]])
 })

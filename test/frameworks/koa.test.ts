@@ -3,6 +3,7 @@ import type Koa from 'koa'
 import { session } from 'sojourn/koa'
 import { change, describeAnswers, serving } from '../support/framework-answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/framework-contract.js'
+import { overHttp2 } from '../support/framework-http2.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (ctx: Koa.Context) => void> = {
@@ -48,12 +49,13 @@ const underKoa =
     return serving(app.listen(0, '127.0.0.1'))
   }
 
-for (const [name, module] of [
-  ['Koa 2', 'koa-2'],
-  ['Koa 3', 'koa'],
+for (const [name, start] of [
+  ['Koa 2', underKoa('koa-2')],
+  ['Koa 3', underKoa('koa')],
+  ['Koa 3 over HTTP/2', overHttp2(underKoa('koa'))],
 ] as const) {
-  describeFramework(name, underKoa(module))
-  describeAnswers(name, underKoa(module), {
+  describeFramework(name, start)
+  describeAnswers(name, start, {
     '/redirect': 302,
     '/stream': 200,
     '/throw': 409,

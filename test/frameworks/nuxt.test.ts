@@ -6,6 +6,7 @@ import { session } from 'sojourn/nuxt'
 import { afterAll, beforeAll, vi } from 'vitest'
 import { change, describeAnswers, serving } from '../support/framework-answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/framework-contract.js'
+import { overHttp2 } from '../support/framework-http2.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (event: H3Event) => unknown> = {
@@ -36,12 +37,17 @@ const underH3: StartApp = async (sessions) => {
 beforeAll(() => void vi.spyOn(console, 'error').mockImplementation(() => {}))
 afterAll(() => vi.restoreAllMocks())
 
-describeFramework('h3 1', underH3)
-describeAnswers('h3 1', underH3, {
-  '/redirect': 302,
-  '/stream': 200,
-  '/response': 203,
-  '/nothing': 204,
-  '/throw': 409,
-  '/large': 413,
-})
+for (const [name, start] of [
+  ['h3 1', underH3],
+  ['h3 1 over HTTP/2', overHttp2(underH3)],
+] as const) {
+  describeFramework(name, start)
+  describeAnswers(name, start, {
+    '/redirect': 302,
+    '/stream': 200,
+    '/response': 203,
+    '/nothing': 204,
+    '/throw': 409,
+    '/large': 413,
+  })
+}

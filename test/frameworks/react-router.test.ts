@@ -4,6 +4,7 @@ import { type AppSession, createSojournSessionStorage, session } from 'sojourn/r
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { serveFetch } from '../support/fetch-server.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '../support/framework-contract.js'
+import { overHttp2 } from '../support/framework-http2.js'
 import { openRegions } from '../support/region.js'
 import { type SteppedClock, steppedClock } from '../support/regions.js'
 import { answer } from './routes.mjs'
@@ -25,6 +26,7 @@ const underReactRouter: StartApp = (sessions) => {
 }
 
 describeFramework('React Router 7', underReactRouter)
+describeFramework('React Router 7 over HTTP/2', overHttp2(underReactRouter))
 
 describe('the session storage for React Router', () => {
   type Shop = { user: string; tea: number; honey: number }

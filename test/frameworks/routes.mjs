@@ -34,6 +34,9 @@ const ROUTES = {
     session.user = name
   },
   '/logout': (session) => session.destroy(),
+  '/logout-logged': (session) => session.destroy().then(() => ({ id: session.id })),
+  '/enter': (session, { name }) =>
+    session.regenerate().then(() => void Object.assign(session, { user: name, since: name })),
   '/regenerate': (session, { name }) => session.regenerate([name]),
   '/remember': (session) => {
     session.user = 'ada'

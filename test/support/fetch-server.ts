@@ -9,6 +9,7 @@ export const serveFetch = async (fetch: (request: Request) => Response | Promise
   await once(server, 'listening')
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    server,
     async stop() {
       server.closeAllConnections()
       server.close()

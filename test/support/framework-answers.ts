@@ -11,6 +11,7 @@ export const serving = async (server: Server): ReturnType<StartApp> => {
   if (!server.listening) await once(server, 'listening')
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    server,
     async stop() {
       server.closeAllConnections()
       server.close()

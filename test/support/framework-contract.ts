@@ -1,4 +1,5 @@
 /** The contract of sessions in web frameworks: each adapter keeps it, in the oldest and newest version it supports. */
+import type { Server } from 'node:http'
 import { type SessionApi, SojournError } from '@sojourn/core/internal'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { Browser } from './browser.js'
@@ -17,7 +18,9 @@ export const CONTRACT_OPTIONS = {
  * as JSON, and errors with their status.
  * @returns its address, and a function that stops it
  */
-export type StartApp = (sessions: SessionApi) => Promise<{ readonly url: string; stop(): Promise<unknown> }>
+export type StartApp = (
+  sessions: SessionApi,
+) => Promise<{ readonly url: string; readonly server?: Server; stop(): Promise<unknown> }>
 
 const MINUTE_MS = 60_000
 const DAY_MS = 1_440 * MINUTE_MS
@@ -110,6 +113,23 @@ export const describeFramework = (name: string, start: StartApp): void => {
       await get(browser, '/regenerate?name=fields')
       expect((await get(browser, '/')).before).toEqual({ fields: { tea: 1 } })
       expect((await get(old, '/')).before).toEqual({})
+    })
+
+    it('[WEB-13] a write to the object that the handler holds counts after regenerate, also of the same value', async () => {
+      const browser = await loggedIn()
+      await get(browser, '/add?name=tea')
+      for (const name of ['ada', 'grace']) {
+        await get(browser, `/enter?name=${name}`)
+        expect((await get(browser, '/')).before).toEqual({ user: name, since: name })
+      }
+    })
+
+    it('[WEB-7] reading the id after a logout begins no session', async () => {
+      const browser = await loggedIn()
+      const before = await regions.eu.count()
+      await get(browser, '/logout-logged')
+      await get(browser, '/logout-logged')
+      expect(await regions.eu.count()).toBe(before - 1)
     })
 
     it('[WEB-1] a logout beside a slow request stays a logout', async () => {

@@ -34,10 +34,13 @@ function flush(this: Held, ...args: unknown[]) {
   this[HOLD].call('flush', args)
 }
 
-/** Throws as Node.js does. */
+/** Apps know this error of Node.js by its code. */
+class HeadersSent extends Error {
+  readonly code = 'ERR_HTTP_HEADERS_SENT'
+}
+
 const refuseHeaders = (): never => {
-  const error = new Error('Cannot set headers after they are sent to the client')
-  throw Object.assign(error, { code: 'ERR_HTTP_HEADERS_SENT' })
+  throw new HeadersSent('Cannot set headers after they are sent to the client')
 }
 
 const HEADERS_SENT: PropertyDescriptor & ThisType<Held> = {

@@ -146,7 +146,7 @@ export class Saver implements Tracked {
     if (write === 'too late') {
       // No later write may put the user into the guest's session.
       if (state.name === 'live') this.state = { name: 'displaced', id: state.stored.id }
-      return this.#drop(next, 'ended')
+      return this.#drop(next, 'late')
     }
     if (write === 'succeed') return this.#succeed(next, id)
     if (write === 'create' || state.name !== 'live') return this.#create(next, id)

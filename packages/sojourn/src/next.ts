@@ -1,13 +1,8 @@
 /** The entry point `sojourn/next`: sessions for the App Router of Next.js. */
-import type { AnyData } from '@sojourn/core'
-import {
-  type AppSession,
-  checkPeer,
-  type MiddlewareOptions,
-  openOnce,
-  respond,
-  SessionMiddleware,
-} from '@sojourn/middleware'
+import { resolve } from 'node:path'
+import { type AnyData, isSojournError, type SessionApi } from '@sojourn/core'
+import { type AppSession, checkPeer, type MiddlewareOptions, respond, SessionMiddleware } from '@sojourn/middleware'
+import type { Replica } from '@sojourn/replica'
 
 export type { AppSession, MiddlewareOptions }
 
@@ -33,15 +28,31 @@ export interface NextSessions<T extends object> {
   proxy(request: Request): Promise<Response>
 }
 
-/** By the name of their cookie, because bundlers load the file of an app several times. */
-const opened = new Map<string | undefined, MiddlewareOptions['sessions']>()
+type Open = () => SessionApi | Promise<SessionApi>
 
-const shared = ({ sessions, cookie }: MiddlewareOptions): MiddlewareOptions['sessions'] => {
-  if (typeof sessions !== 'function') return sessions
-  const found = opened.get(cookie?.name) ?? openOnce(sessions)
-  opened.set(cookie?.name, found)
-  return found
+/** The open replicas, by their directory. */
+const replicas = new Map<string, SessionApi>()
+
+/**
+ * Bundlers load the file of an app several times, and nothing tells such a copy from another tenant. So each one calls
+ * its function. A region or a client can be opened again; a replica names the directory that another copy has open.
+ */
+const openCopy = async (open: Open): Promise<SessionApi> => {
+  try {
+    const sessions = await open()
+    const location = (sessions as Partial<Replica> | undefined)?.runtime?.settings.location
+    if (location) replicas.set(resolve(location), sessions)
+    return sessions
+  } catch (error) {
+    for (const [directory, replica] of replicas)
+      if (isSojournError(error, 'STORE_LOCKED') && error.message.includes(` ${directory} is open already`))
+        return replica
+    throw error
+  }
 }
+
+/** A hot reload knows the function by its source text. */
+const forEachCopy = (open: Open): Open => Object.assign(() => openCopy(open), { toString: () => String(open) })
 
 /** Next.js's own files, and those of `public` by their usual extensions. */
 const FILE =
@@ -71,7 +82,11 @@ const cookieIn = (header: string): object => {
  * @throws INVALID_OPTION
  */
 export const session = <T extends object = { [key: string]: AnyData }>(options: MiddlewareOptions): NextSessions<T> => {
-  const middleware = new SessionMiddleware({ ...options, sessions: shared(options) })
+  const { sessions } = options
+  const middleware = new SessionMiddleware({
+    ...options,
+    sessions: typeof sessions === 'function' ? forEachCopy(sessions) : sessions,
+  })
   const held = new WeakMap<Cookies, Promise<AppSession>>()
 
   /** The headers of requests that have asked for their turn. The page after a server action has other `cookies`. */

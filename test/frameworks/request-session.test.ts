@@ -1,0 +1,250 @@
+/** The session of a request where it cannot do what express-session does, or does more. stacks.test.ts has the rest. */
+import { createServer } from 'node:http'
+import type { AnyData } from '@sojourn/core'
+import { SessionMiddleware } from '@sojourn/middleware'
+import fastify from 'fastify'
+import { createApp, eventHandler, toNodeListener, toWebHandler } from 'h3'
+import Koa from 'koa'
+import { session as onFastify } from 'sojourn/fastify'
+import { sessionHandler } from 'sojourn/fetch'
+import { session as onKoa } from 'sojourn/koa'
+import { session as onNuxt } from 'sojourn/nuxt'
+import { session as onSvelteKit } from 'sojourn/sveltekit'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Browser } from '../support/browser.js'
+import { serving } from '../support/framework-answers.js'
+import { CONTRACT_OPTIONS } from '../support/framework-contract.js'
+import { type Handler, regionOfTest, sessionApp } from '../support/session-app.js'
+
+const MINUTE_MS = 60_000
+const TOO_LARGE = 'x'.repeat(70_000)
+
+type Change = (session: AnyData, request: AnyData) => unknown
+
+/** Returns the data after a request on a session with `start`, and the reasons of drops. */
+const outcomeOf = async (start: object, route: Handler) => {
+  const dropped: string[] = []
+  const routes = { '/start': ({ session }: AnyData) => Object.assign(session, structuredClone(start)), '/route': route }
+  const { url, sessions } = await sessionApp(routes, { onDropped: (reason) => dropped.push(reason) })
+  const browser = new Browser()
+  await browser.json('GET', `${url}/start`)
+  await (await browser.request('GET', `${url}/route`)).text()
+  return [await browser.json('GET', url), dropped, await sessions.count()]
+}
+
+const streaming =
+  (change: Change): Handler =>
+  async (req, res) => {
+    await new Promise((resolve) => res.write('pending', resolve))
+    await change(req.session, req)
+    return res.end()
+  }
+
+const set = (fields: object) => (session: AnyData) => Object.assign(session, fields)
+
+describe('[WEB-12] a change after the headers', () => {
+  it.each<[string, object, Change, object, string[], number]>([
+    ['a write is saved', { a: 1 }, set({ b: 2 }), { a: 1, b: 2 }, [], 1],
+    ['a logout holds', { user: 'ada' }, (session) => delete session.user, {}, [], 0],
+    ['so does null', { user: 'ada' }, (_, req) => set({ session: null })(req), {}, [], 0],
+    ['the data that a logout leaves', { user: 'ada', a: 1 }, (session) => delete session.user, {}, ['late'], 0],
+    ["a guest's first write", {}, set({ a: 1 }), {}, ['late'], 0],
+    ['a login', { a: 1 }, set({ user: 'ada' }), { a: 1 }, ['late'], 1],
+    ['a login with save', { a: 1 }, (session) => set({ user: 'ada' })(session).save(), { a: 1 }, ['late'], 1],
+    ["another user's login", { user: 'ada' }, set({ user: 'bob' }), {}, ['late'], 0],
+    ["reading a guest's id", {}, (session) => session.id, {}, [], 0],
+  ])('%s', async (_, start, change, ...outcome) => {
+    expect(await outcomeOf(start, streaming(change))).toEqual(outcome)
+  })
+
+  it('breaks the body if its save fails, and reaches the error handler', async () => {
+    const onError = vi.fn((_error, _req, _res, _next) => {})
+    const routes = { '/large': streaming(set({ large: TOO_LARGE })) }
+    const { url } = await sessionApp(routes, { onError: (error, req, res, next) => onError(error, req, res, next) })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    await expect(browser.request('GET', `${url}/large`).then((response) => response.text())).rejects.toThrow()
+    expect(onError.mock.calls.map(([error]) => error.code)).toEqual(['SESSION_TOO_LARGE'])
+  })
+
+  type Answer = (session: AnyData) => Response
+  type Serve = (options: AnyData, answer: Answer) => (request: Request) => Promise<Response>
+  const fetching: Serve = (options, answer) => sessionHandler(options, (_, session) => answer(session))
+  const svelteKit: Serve = (options, answer) => (request) =>
+    onSvelteKit(options)({ event: { request, locals: {} as AnyData }, resolve: ({ locals }) => answer(locals.session) })
+  const nitro: Serve = (options, answer) =>
+    toWebHandler(
+      createApp().use([eventHandler(onNuxt(options)), eventHandler(({ context }) => answer(context.session))]),
+    )
+
+  it.each<[string, Serve, Record<string, string>]>([
+    ['without a type', fetching, {}],
+    ['in chunks', fetching, { 'content-type': 'application/json', 'transfer-encoding': 'chunked' }],
+    ['of SvelteKit', svelteKit, { 'content-type': 'text/html' }],
+    ['of Nitro without a socket', nitro, {}],
+  ])('is saved at the end of a Response %s', async (_, serve, headers) => {
+    const { sessions } = await regionOfTest()
+    const { id } = await sessions.create({ a: 1 })
+    const { readable, writable } = new TransformStream()
+    let held: AnyData
+    const handler = serve({ sessions }, (session) => {
+      held = session
+      return new Response(readable, { headers })
+    })
+    const response = await handler(new Request('http://localhost', { headers: { cookie: `__Host-sid=${id}` } }))
+    held.b = 2
+    await Promise.all([writable.close(), response.text()])
+    expect((await sessions.get(id))?.data).toEqual({ a: 1, b: 2 })
+  })
+})
+
+describe('[WEB-13] the object that the app holds', () => {
+  const ADA = { user: { name: 'ada' }, cart: ['tea'] }
+  const upon =
+    (call: string, change: Change, ...args: unknown[]): Handler =>
+    async (req) => {
+      const held = req.session
+      await held[call](...args)
+      await change(held, req)
+    }
+  const copy: Change = (held, req) => Object.assign(req.session, held)
+
+  it.each<[string, Handler, object, string[]]>([
+    ['stays readable, and passes nothing on by itself', upon('regenerate', (held) => JSON.stringify(held)), {}, []],
+    ['can be copied', upon('regenerate', copy), { user: 'ada', cart: ['tea'] }, []],
+    [
+      'passes a write on at once',
+      upon('regenerate', (held, req) => set({ b: set({ a: 1 })(held) && req.session.a })(held)),
+      { a: 1, b: 1 },
+      [],
+    ],
+    [
+      'passes on a change inside a field',
+      upon('regenerate', ({ cart }) => cart.push('jam')),
+      { cart: ['tea', 'jam'] },
+      [],
+    ],
+    ['passes on a deletion', upon('regenerate', (held) => delete held.cart, ['user', 'cart']), { user: 'ada' }, []],
+    ['undoes no logout', upon('destroy', set({ user: 'ada' })), {}, ['ended']],
+    ['saves after reload', upon('reload', (held) => set({ cart: [] })(held).save()), { user: 'ada', cart: [] }, []],
+  ])('%s', async (_, route, ...outcome) => {
+    expect((await outcomeOf({ ...ADA, user: 'ada' }, route)).slice(0, 2)).toEqual(outcome)
+  })
+
+  it('brings no login back by a change inside the user', async () => {
+    const { sessions } = await regionOfTest()
+    const { id } = await sessions.create(ADA)
+    const onDropped = vi.fn()
+    const middleware = new SessionMiddleware({ sessions, subject: (data) => data.user?.name, onDropped })
+    const visit = await middleware.open({ headers: { cookie: `__Host-sid=${id}` } }, () => {})
+    const held = visit.session
+    await held.regenerate()
+    held.user.lastSeen = 1
+    await visit.close()
+    expect([await sessions.count(), onDropped.mock.calls]).toEqual([0, [['ended']]])
+  })
+})
+
+describe('[WEB-11] a renewal of the cookie', () => {
+  const cached: Handler = (req, res) => res.writeHead(200, JSON.parse(req.query.headers)).end()
+
+  it.each<[Record<string, string>, boolean]>([
+    [{ 'surrogate-control': 'no-store' }, true],
+    [{ 'surrogate-control': 'content="ESI/1.0"' }, true],
+    [{ 'cloudflare-cdn-cache-control': 'max-age=0' }, true],
+    [{ 'cdn-cache-control': 'private, max-age=60' }, true],
+    [{ 'x-accel-expires': '0' }, true],
+    [{ 'cache-control': 'public, s-maxage=0' }, true],
+    [{ 'cache-control': 'public, no-store' }, true],
+    [{ 'x-accel-expires': '60' }, false],
+    [{ 'x-accel-expires': '@1900000000' }, false],
+    [{ 'cache-control': 'no-store', 'surrogate-control': 'max-age=600' }, false],
+    [{ 'cache-control': 'public', 'cdn-cache-control': 'no-store' }, false],
+  ])('comes with %j: %s', async (headers, isRenewed) => {
+    const { url, clock } = await sessionApp({ '/page': cached })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    clock.advance(10 * MINUTE_MS)
+    const response = await browser.request('GET', `${url}/page?headers=${JSON.stringify(headers)}`)
+    expect(response.headers.has('set-cookie')).toBe(isRenewed)
+  })
+
+  it('is missed with a warning if all responses are public', async () => {
+    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warned.mockRestore())
+    const { url, clock } = await sessionApp({ '/page': cached })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    const counts = []
+    for (const minutes of [20, 2, 2]) {
+      clock.advance(minutes * MINUTE_MS)
+      await browser.request('GET', `${url}/page?headers={"cache-control":"public"}`)
+      counts.push(warned.mock.calls.filter(([message]) => /all responses were public/.test(String(message))).length)
+    }
+    expect(counts).toEqual([0, 1, 1])
+  })
+})
+
+describe("[WEB-5] a save that fails behind the app's own status 500 is reported", () => {
+  const fail = (session: AnyData, response: AnyData) => {
+    session.large = TOO_LARGE
+    response.writeHead(500).end('the fault of the app')
+  }
+  type Start = (options: AnyData, report: (error: unknown) => void) => Promise<AnyData> | AnyData
+
+  it.each<[string, Start]>([
+    [
+      'Koa',
+      (options, report) =>
+        new Koa()
+          .use(onKoa(options))
+          .use((ctx) => fail(ctx.session, Object.assign(ctx, { respond: false }).res))
+          .on('error', report)
+          .callback(),
+    ],
+    [
+      'Fastify',
+      async (options, report) => {
+        const app = fastify().register(onFastify, options)
+        await app
+          .get('/', (request, reply) => {
+            request.log = { ...request.log, error: report }
+            fail(request.session, reply.hijack().raw)
+          })
+          .ready()
+        return app.routing
+      },
+    ],
+    [
+      'Nitro',
+      (options, report) => {
+        const logged = vi.spyOn(console, 'error').mockImplementation(report)
+        onTestFinished(() => logged.mockRestore())
+        const handler = eventHandler(({ context, node }) => fail(context.session, node.res))
+        return toNodeListener(createApp().use([eventHandler(onNuxt(options)), handler]))
+      },
+    ],
+  ])('to %s', async (_, start) => {
+    const report = vi.fn()
+    const listener = await start({ sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS }, report)
+    const { url, stop } = await serving(createServer(listener).listen(0, '127.0.0.1'))
+    onTestFinished(async () => void (await stop()))
+    expect(await (await fetch(url)).text()).toBe('the fault of the app')
+    expect(report.mock.calls.map(([error]) => error.code)).toEqual(['SESSION_TOO_LARGE'])
+  })
+})
+
+it.each<[string, object, number]>([
+  ['a WebSocket', { method: 'GET' }, 0],
+  ['a post', { method: 'POST' }, 1],
+  ['a request that Node.js serves as any other', { method: 'GET', upgrade: false }, 1],
+])('[TURN-7] with the header Upgrade, only a handshake is exempt from the lock: %s', async (_, request, locks) => {
+  const { sessions } = await regionOfTest()
+  const { id } = await sessions.create({ a: 1 })
+  const lock = vi.fn(() => false)
+  await new SessionMiddleware({ sessions, lock }).open({
+    ...request,
+    headers: { cookie: `__Host-sid=${id}`, upgrade: 'WebSocket' },
+  })
+  expect(lock).toHaveBeenCalledTimes(locks)
+})
