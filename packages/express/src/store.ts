@@ -120,7 +120,7 @@ export class SojournStore extends session.Store {
   override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null> {
     const second = callback as Second<SessionData | null>
     const give = (found: Found | undefined) => this.#given(sid, found, contextOf(callback, call))
-    const inTurn = this.#locks.read(() => this.#answer(undefined, () => andThen(this.#find(sid), this.#renewAhead)))
+    const inTurn = this.#locks.read(() => this.#answer(undefined, () => this.#find(sid)))
     if (inTurn)
       return this.#answers.answer(second as Callback<SessionData | null>, () => inTurn.then(give), { isTimed: false })
     return this.#answer(second, () => andThen(this.#find(sid), give), { isNextTurn: true })
@@ -135,10 +135,9 @@ export class SojournStore extends session.Store {
    * Renews the session of a request that begins, so that it cannot expire while the request runs. Apps also call `get`
    * to look at a session, which is no use of it.
    */
-  readonly #renewAhead = (found: Found | undefined): Found | undefined => {
+  #renewAhead(found: Found | undefined): void {
     // The renewal at the end of the request reports a failure.
     if (found && !isRenewed(found)) void promised(() => touchSession(this.#sessions, found.id, {})).catch(nothing)
-    return found
   }
 
   /**

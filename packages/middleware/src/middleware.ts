@@ -27,8 +27,9 @@ import { GUEST, type VisitState } from './visit-state.js'
 /** On a request, the name of the cookie by which it has got its session. */
 const COOKIE_NAME = Symbol.for('sojourn.cookie')
 
-/** The errors of a turn that mean that the store is away. The others need the developer's attention. */
-const OUTAGES = ['UNAVAILABLE', 'TIMEOUT', 'CONNECTION_LOST'] as const
+/** True if a turn has failed because the store is away. Other errors of a turn need the developer's attention. */
+const isOutage = (error: unknown): boolean =>
+  isSojournError(error) && ['UNAVAILABLE', 'TIMEOUT', 'CONNECTION_LOST'].includes(error.code)
 
 export class SessionMiddleware {
   readonly #settings: Settings
@@ -82,8 +83,8 @@ export class SessionMiddleware {
     if (values.length === 0 && formerId === undefined) return visit(GUEST)
     const find = () =>
       andThen(this.#find(values), (session) => (session || formerId === undefined ? session : this.#adopt(formerId)))
-    const failed = (error: unknown, isOutage: boolean) => {
-      if (settings.guestsWhenAway && isOutage) return visit({ name: 'away', find })
+    const failed = (error: unknown, isAway: boolean) => {
+      if (settings.guestsWhenAway && isAway) return visit({ name: 'away', find })
       throw withStatus(error)
     }
     const visitWith = (stored: Session | undefined) => {
@@ -93,11 +94,7 @@ export class SessionMiddleware {
       if (!isLocked) return visit({ name: 'live', stored })
       return this.#inTurn(request, stored).then(
         ({ state, turn }) => visit(state, turn),
-        (error: unknown) =>
-          failed(
-            error,
-            OUTAGES.some((code) => isSojournError(error, code)),
-          ),
+        (error: unknown) => failed(error, isOutage(error)),
       )
     }
     const found = attempt(() => {
