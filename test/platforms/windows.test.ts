@@ -12,8 +12,11 @@ const hasWine = await has(SCRIPT, ['check'], 'the tests on Windows')
 afterEach(closeOpened)
 
 describe.skipIf(!hasWine)('on Windows', () => {
-  it("[RUN-1] the README's app runs with two workers, the commands and a second region", () =>
-    expectReadmeApp([SCRIPT, 'node']))
+  it(
+    "[RUN-1] the README's app runs with two workers, the commands and a second region",
+    () => expectReadmeApp([SCRIPT, 'node']),
+    900_000,
+  )
 
   it('[RUN-2] a named pipe needs the passwords in its file', async () => {
     const printed = await output(SCRIPT, ['node', join(ROOT, 'test/support/named-pipe.mjs')], {

@@ -7,8 +7,10 @@ import { deepStrictEqual, match } from 'node:assert'
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { get, type IncomingMessage } from 'node:http'
 import { type AddressInfo, createServer } from 'node:net'
 import { join, resolve } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 
 /** Ends a run that hangs. It is no measure of speed. */
@@ -38,6 +40,12 @@ const until = async (what: string, isTrue: () => Promise<boolean>): Promise<void
     if (Date.now() > end) throw new Error(`waited ${DEADLINE_MS} ms for ${what}`)
 }
 
+/** Not by `fetch`, which cannot connect under Wine. */
+const load = async (url: string, cookie = '') => {
+  const [response] = (await once(get(url, { agent: false, headers: { cookie } }), 'response')) as [IncomingMessage]
+  return { body: await text(response), cookie: response.headers['set-cookie']?.[0]?.split(';')[0] ?? cookie }
+}
+
 const kill = async (child: ChildProcess): Promise<void> => {
   if (running.has(child)) await Promise.all([once(child, 'exit'), child.kill('SIGKILL')])
 }
@@ -51,7 +59,7 @@ const start = async (code: string, env: NodeJS.ProcessEnv = {}) => {
   const url = `http://127.0.0.1:${PORT}`
   await until('the app to listen', async () => {
     if (!running.has(child)) throw new Error('the app has ended')
-    return fetch(`${url}/missing`).then(Boolean, () => false)
+    return load(`${url}/missing`).then(Boolean, () => false)
   })
   return { url, kill: () => kill(child) }
 }
@@ -60,9 +68,9 @@ const start = async (code: string, env: NodeJS.ProcessEnv = {}) => {
 const browser = () => {
   let cookie = ''
   return async ({ url }: { readonly url: string }): Promise<number> => {
-    const response = await fetch(url, { headers: { cookie } })
-    cookie = response.headers.get('set-cookie')?.split(';')[0] ?? cookie
-    return ((await response.json()) as { views: number }).views
+    const answer = await load(url, cookie)
+    cookie = answer.cookie
+    return JSON.parse(answer.body).views
   }
 }
 
@@ -107,7 +115,7 @@ const STEPS: { readonly [name: string]: () => Promise<void> } = {
     const code = `${app.replace(OPENING, opening)}\napp.get('/count', async (_, res) => res.json(await sessions.count()))`
     const [eu, us, view] = [await start(code), await start(code, { REGION: 'us' }), browser()]
     deepStrictEqual(await view(eu), 1)
-    await until('the session to reach us', async () => (await (await fetch(`${us.url}/count`)).json()) === 1)
+    await until('the session to reach us', async () => (await load(`${us.url}/count`)).body === '1')
     await eu.kill()
     deepStrictEqual(await view(us), 2)
   },
