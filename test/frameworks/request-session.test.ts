@@ -67,6 +67,17 @@ describe('[WEB-12] a change after the headers', () => {
     expect(onError.mock.calls.map(([error]) => error.code)).toEqual(['SESSION_TOO_LARGE'])
   })
 
+  it("is not one that an error handler saves after the request's own save has failed", async () => {
+    const onError = async (_error: unknown, { session }: AnyData, res: AnyData, _next: unknown) => {
+      await set({ large: 'too large' })(session).save()
+      res.status(413).end()
+    }
+    const { url } = await sessionApp({ '/large': ({ session }) => set({ large: TOO_LARGE })(session) }, { onError })
+    const browser = new Browser()
+    await browser.request('GET', `${url}/large`)
+    expect(await browser.json('GET', url)).toEqual({ large: 'too large' })
+  })
+
   type Answer = (session: AnyData) => Response
   type Serve = (options: AnyData, answer: Answer) => (request: Request) => Promise<Response>
   const fetching: Serve = (options, answer) => sessionHandler(options, (_, session) => answer(session))

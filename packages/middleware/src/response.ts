@@ -71,7 +71,7 @@ export const respond = async (
     }
     const cookies = await close(false)
     // After an upgrade to a WebSocket, Deno has a response that cannot be copied, and Bun has none.
-    if (response === undefined || response.status < 200) return response as Response
+    if (!response?.headers || response.status < 200) return response as Response
     const body = isStream(response, mayStream) && response.body
     return withCookies(
       body

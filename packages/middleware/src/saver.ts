@@ -67,7 +67,6 @@ export class Saver implements Tracked {
   idleTimeout: number | 'default' | undefined
   hasWritten = false
   #promised: PromisedId | undefined
-  /** Monotonic. */
   #renewedAt = Number.NEGATIVE_INFINITY
 
   constructor(context: SaverContext, state: VisitState) {
@@ -120,7 +119,7 @@ export class Saver implements Tracked {
     // Near the end of its lifetime, a session never looks renewed.
     const isRenewed =
       (idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout)) ||
-      (idleTimeout === undefined && clock.monotonic() - this.#renewedAt < JUST_RENEWED_MS)
+      (idleTimeout === undefined && clock.now() - this.#renewedAt < JUST_RENEWED_MS)
     if (isRenewed && !isChecked) return
     // A region's copy is current, and saves the way to the owner of the shard. A client's near cache may be behind.
     const ask = (sessions: Sessions) =>
@@ -128,7 +127,7 @@ export class Saver implements Tracked {
         ? sessions.getNow<Data>(stored.id, LOCAL)
         : touchSession(sessions, stored.id, this.#lifetime(sessions))
     return andThen(andThen(this.#context.sessions(), ask), (renewed) => {
-      this.#renewedAt = clock.monotonic()
+      this.#renewedAt = clock.now()
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
     })
   }

@@ -275,13 +275,19 @@ export class Visit implements SessionOwner, SaverContext {
 
   /** Makes the save before the response, which ends the turn. */
   #finish(held: object | null, isLate = false): MaybePromise<void> {
+    const saved = attempt(() => (held === null ? this.destroy() : this.#save(held, isLate)))
+    const finished = (isClosed: boolean) => {
+      this.#isClosed = isClosed
+      void this.leave()
+    }
     this.#isClosed = true
-    const save = () => (held === null ? this.destroy() : this.#save(held, isLate))
-    if (this.#options.turn === undefined) return save()
-    const saved = attempt(save)
-    const leave = () => void this.leave()
-    if (types.isPromise(saved)) saved.then(leave, leave)
-    else leave()
+    // The answer to a failure brings the cookie of a save that an error handler makes.
+    if (types.isPromise(saved))
+      saved.then(
+        () => finished(true),
+        () => finished(isLate),
+      )
+    else finished(true)
     return saved
   }
 
@@ -338,7 +344,7 @@ export class Visit implements SessionOwner, SaverContext {
 
   /** Returns the cookies at once, for a response that cannot wait for its save. */
   closeAhead(held: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
-    const saved = attempt(() => this.#finish(held))
+    const saved = this.#finish(held)
     if (!types.isPromise(saved) || held === null) return { cookies: this.#cookies(), saved }
     const [saver, { data }] = [this.#saver, snapshotOf(held)]
     const isStored = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
