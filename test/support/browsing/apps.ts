@@ -56,6 +56,8 @@ export interface Limits {
   readonly foreignCookies?: true
   /** The adapter sees only the Cookie header of the request, and nothing of the response. */
   readonly seesOnlyCookie?: true
+  /** A request reads its session only when the saves of earlier responses are over. */
+  readonly readsLate?: true
   /** The requests of a session take turns. */
   readonly lock?: boolean
 }
@@ -273,6 +275,7 @@ export const ADAPTERS: Record<string, Adapter> = {
   Nitro: { start: (options, route) => overHttp(createServer(toNodeListener(h3App(options, route)))) },
   'Nitro without a socket': {
     answersEarly: true,
+    readsLate: true,
     start: (options, route) => overFetch(toWebHandler(h3App(options, route))),
   },
   Fetch: {

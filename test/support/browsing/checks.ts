@@ -134,10 +134,16 @@ class Browsing {
     // express-session has no session after a logout.
     if (this.#limits.foreignCookies && write.steps.some(isLogout)) return false
     if (write.kind === 'return' || this.#isSpoiled(write, page)) return false
+    // The write came with the id of a refused login, and a slower response has brought the previous session back.
+    const isUndone = (login: Exchange) =>
+      isRefused(login) &&
+      login.setIds.some((id) => write.sentIds.includes(id) && page.sentIds.some((sent) => login.sentIds.includes(sent)))
+    if (this.#limits.answersEarly && write.hasSpare && this.#all.some(isUndone)) return false
+    const readsAtOnce = !this.#limits.readsLate && page.sentIds.length === 1
     const ends = (other: Exchange): boolean => {
       if (other === page || isBefore(other, write) || isBefore(page, other)) return false
       // The page came in time, however long it has waited since.
-      if (!overlap(other, write) && page.sentIds.length === 1 && page.sentAt < other.switchedAt!) return false
+      if (readsAtOnce && !overlap(other, write) && page.sentAt < other.switchedAt!) return false
       const step = identityStep(other)
       const isAlone = !this.#all.some((each) => overlap(each, other))
       // Requests that overlap may each begin a session. The browser keeps one.
