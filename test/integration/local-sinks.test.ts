@@ -71,7 +71,16 @@ describe('[SINK-1] a file sink', () => {
     const sink = await opened(sinkFromUrl(`file://${directory}/events.ndjson?maxFileBytes=1&maxFiles=2`))
     for (let number = 0; number < 6; number++) await sink.send([sampleEvent(number)])
     expect(await eventsIn(directory)).toEqual(['mine', sampleEvent(3), sampleEvent(4), sampleEvent(5)])
-    expect((await stat(join(directory, 'events.ndjson'))).mode & 0o777).toBe(0o600)
+    if (process.platform !== 'win32') expect((await stat(join(directory, 'events.ndjson'))).mode & 0o777).toBe(0o600)
+  })
+
+  it('escapes the characters that control a terminal', async () => {
+    const path = join(await scratchDirectory(), 'events.ndjson')
+    const event = { ...sampleEvent(1), subject: 'a\u009b2J\u202eb' }
+    await (await opened(fileSink({ path }))).send([event])
+    const line = await readFile(path, 'utf8')
+    expect(line).toContain('a\\u009b2J\\u202eb')
+    expect(JSON.parse(line)).toEqual(event)
   })
 
   it('starts a new line after a torn one', async () => {

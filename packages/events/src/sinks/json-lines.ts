@@ -5,8 +5,12 @@ import { SojournError } from '@sojourn/core/internal'
 
 export const NEWLINE = 0x0a
 
+/** `JSON.stringify` leaves these, with which a user's text could control a terminal, or reorder a line. */
+const CONTROLS = /[\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g
+const escaped = (control: string): string => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`
+
 export const jsonLines = (values: readonly object[]): string =>
-  values.map((value) => `${JSON.stringify(value)}\n`).join('')
+  values.map((value) => `${JSON.stringify(value).replace(CONTROLS, escaped)}\n`).join('')
 
 /** For `catch`: another process may have rotated or deleted a file. */
 export const unlessMissing = (error: NodeJS.ErrnoException): undefined => {
