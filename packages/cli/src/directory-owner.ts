@@ -33,11 +33,12 @@ const mayWrite = (directory: string): boolean => {
 }
 
 /**
- * Load all code and open all other files first: the app's user may not be allowed to.
+ * Load all other code and open all other files first: the app's user may not be allowed to.
  * @returns a function that makes this process root again
  * @throws STORE_FAILED if the process cannot act as that user
  */
-export const actAsOwner = (directory: string): (() => void) => {
+export const actAsOwner = async (directory: string): Promise<() => void> => {
+  await (await import('@sojourn/store')).loadLevel()
   const owner = ownerOf(directory)
   if (owner === undefined || process.getuid === undefined) return () => {}
   if (process.getuid() !== 0) {

@@ -82,10 +82,7 @@ export class LocationClient extends AdminClient {
     const alive = systemClock.after(FOREVER_MS, () => {})
     alive.hold()
     this.#undo.push(alive.cancel)
-    if (!isDatabase(this.#location)) {
-      await (await import('@sojourn/store')).loadLevel()
-      this.#undo.push(actAsOwner(String(this.#options.visit.location)))
-    }
+    if (!isDatabase(this.#location)) this.#undo.push(await actAsOwner(String(this.#options.visit.location)))
     this.#guest = await Guest.join(this.#options)
     return this.#guest
   }

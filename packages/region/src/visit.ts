@@ -62,6 +62,12 @@ const notesAt = async (root: Location, region: string | undefined): Promise<AppN
  */
 export const notedOptions = async (location: Location): Promise<AppNotes> => notesAt(location, await regionAt(location))
 
+/**
+ * @internal @deprecated Use `notedOptions`.
+ * @example (await notedSession('./data/eu'))?.maxLifetime
+ */
+export const notedSession = async (location: Location) => (await notedOptions(location)).session
+
 /** The options with which the shards behave as the app's, as far as a command can know. */
 const optionsLike = ({ session, app }: AppNotes, secret: string | undefined): Partial<RegionOptions> => ({
   session,

@@ -11,6 +11,8 @@ export const openPostgres = async (address: string, table: string): Promise<Sour
   const name = table.split('.').map(pg.escapeIdentifier).join('.')
   const failed = unavailable(`PostgreSQL at ${hostOf(address)}`)
   const client = new pg.Client({ connectionString: address, connectionTimeoutMillis: CONNECT_TIMEOUT_MS })
+  // Drivers before 8.23.1 omit an IP address, and Node.js 20 then checks the certificate against "localhost".
+  if (typeof client.ssl === 'object') Object.assign(client.ssl, { host: client.host })
   // Each call gets the error as well.
   client.on('error', () => {})
   await client.connect().catch(failed)

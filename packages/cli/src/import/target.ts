@@ -57,7 +57,7 @@ export const openTarget = async ({ flags, env }: Pick<Call<typeof TARGET_FLAGS>,
   const { notedOptions, regionAt, visitRegion } = await import('@sojourn/region')
   const { maxLifetime } = flags
   const options = { ...secretsOf({ flags, env }), session: maxLifetime === undefined ? undefined : { maxLifetime } }
-  const restoreUser = actAsOwner(location!)
+  const restoreUser = await actAsOwner(location!)
   try {
     // Only a command that names a region may create it.
     const isNamed =
