@@ -92,7 +92,8 @@ describe('[OAUTH-7] keys from files', () => {
     const start = (keysFile: string, more: Flags = {}) =>
       startServer('eu', ':memory:', { flags: { ...flags, 'identity.keysFile': keysFile, ...more } })
     const pair = { keys: [privateJwk(OWN_KEY)] }
-    for (const mode of [0o640, 0o604, 0o644, 0o620])
+    // Windows has no such modes.
+    for (const mode of process.platform === 'win32' ? [] : [0o640, 0o604, 0o644, 0o620])
       await expect(start(keys.write('shared.json', pair, mode)), mode.toString(8)).rejects.toThrow(
         /identity\.keysFile is "[^"]+", which contains a private key, and other users can read it; run chmod 600/,
       )

@@ -52,7 +52,7 @@ it('[BACKUP-3] a restored directory of several shards is refused to an app, by a
   const [location, link] = [join(data, 'store'), join(data, 'link')]
   await (await openRegion({ region: 'eu', location, shards: 2 })).close()
   await writeFile(join(data, 'restored.json'), '{"takenAt":0}')
-  await symlink(location, link)
+  await symlink(location, link, 'junction')
   for (const path of [location, link])
     await expect(openRegion({ region: 'eu', location: path })).rejects.toThrow('was restored from a backup')
   await using server = await hostRegion({ region: 'eu', location }, { awaitsRestored: true })

@@ -53,7 +53,7 @@ describe('[PROC-1] a region is the same', () => {
     const location = await place()
     await mkdir(location)
     const link = await place()
-    await symlink(location, link)
+    await symlink(location, link, 'junction')
     await expectOneRegion(await enter(location), await enter(link))
   })
 })
@@ -104,18 +104,21 @@ describe('[PROC-3] a directory of several shards', () => {
 })
 
 describe('[PROC-2] a process counts as dead', () => {
-  it('only if that is certain, and not when it is too busy to accept connections', async () => {
-    const path = join(await temporary(), 'paused.sock')
-    const program = `require('net').createServer().listen({ path: process.argv[1], backlog: 1 }, () => console.log())`
-    const child = spawn(process.execPath, ['-e', program, path])
-    onTestFinished(() => void child.kill('SIGKILL'))
-    await once(child.stdout, 'data')
-    child.kill('SIGSTOP')
-    for (let probe = 0; probe < 10; probe++) expect(await isListening(path)).toBe(true)
-    child.kill('SIGKILL')
-    await once(child, 'exit')
-    expect(await isListening(path)).toBe(false)
-  })
+  it.skipIf(process.platform !== 'linux')(
+    'only if that is certain, and not when it is too busy to accept connections',
+    async () => {
+      const path = join(await temporary(), 'paused.sock')
+      const program = `require('net').createServer().listen({ path: process.argv[1], backlog: 1 }, () => console.log())`
+      const child = spawn(process.execPath, ['-e', program, path])
+      onTestFinished(() => void child.kill('SIGKILL'))
+      await once(child.stdout, 'data')
+      child.kill('SIGSTOP')
+      for (let probe = 0; probe < 10; probe++) expect(await isListening(path)).toBe(true)
+      child.kill('SIGKILL')
+      await once(child, 'exit')
+      expect(await isListening(path)).toBe(false)
+    },
+  )
 
   it('but its socket stays while it may be about to listen', async () => {
     const location = await place()
