@@ -19,6 +19,7 @@ describe('status', () => {
       region: 'eu',
       replica: expect.stringMatching(/^[0-9a-f]{32}$/),
       isolated: false,
+      isCaughtUp: true,
       takenAt: [],
       sessions: 1,
       expired: 0,
@@ -118,7 +119,6 @@ describe('status', () => {
 
     // Its store was in memory.
     await regions.reopen('us')
-    expect(await regions.us.get(ids[0]!)).toBeUndefined()
     await regions.settled()
     await until(() => regions.us.status().links.eu!.toReceive === 0, 'us to have it all')
     expect(eu.status().totals.fullCatchUps).toBe(before.totals.fullCatchUps + 1)

@@ -48,6 +48,24 @@ describe('links of a region with several shards', () => {
     await readAll(await writeAll(us.processes[1]!), eu)
   })
 
+  it('[CATCH-4] bring logins and logouts to the first calls in every process of a region that starts again', async () => {
+    const { eu, us } = await regionsOf(opened, ['eu', 'us'], { shards: SHARDS, consistency: { timeout: '30s' } })
+    const other = await eu.join()
+    const before = await us.join()
+    const ended = await writeAll(other)
+    await readAll(ended, us)
+    await us.leave(before)
+    for (const id of ended) await other.end(id)
+    const begun = await writeAll(other)
+    const foundAtStart = async () => {
+      const region = await us.join()
+      const found = await Promise.all([...ended, ...begun].map((id) => region.get(id)))
+      await until(() => region.isCaughtUp(), 'the region to catch up')
+      return found.flatMap((session) => session?.id ?? [])
+    }
+    expect([await foundAtStart(), await foundAtStart()]).toEqual([begun, begun])
+  })
+
   it('come up again when a process ends, and calls wait for them', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'], {
       shards: SHARDS,

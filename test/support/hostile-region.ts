@@ -42,7 +42,7 @@ export const openBoth = async (more: Partial<ReplicaOptions> = {}) => {
   const limits = { maxFrameBytes: MAX_FRAME_BYTES, maxRecordBytes: 128 * 1024 }
   a = await open('a', {
     listen: { port: 0 },
-    peers: { b: null, c: null },
+    peers: { c: null },
     limits,
     ...more,
   })
@@ -51,6 +51,9 @@ export const openBoth = async (more: Partial<ReplicaOptions> = {}) => {
   a.on('link', (change) => changes.push(change))
   await a.create({ user: 'u1', cart: { x: 1 }, n: 1 }, { id: ID })
   await until(() => a.status().links.c?.state === 'live' && c.get(ID), 'the honest link')
+  // Added later, so that no call waits for its answers.
+  await until(() => a.isCaughtUp(), 'the catch-up')
+  a.addPeer('b', null)
 }
 
 export const closeBoth = async (): Promise<void> => {

@@ -1,5 +1,5 @@
 /** A process as a member of a region in one place: its listener for the others, its shards, and the way of its calls. */
-import { Call, isSojournError, type SharedStorage, type Storage } from '@sojourn/core/internal'
+import { Call, isSojournError, type SessionKey, type SharedStorage, type Storage } from '@sojourn/core/internal'
 import { type MoveHost, openShard } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
@@ -117,7 +117,7 @@ export class Membership implements NewPlace {
       failed,
     })
     const served = new ServedShards(settings, () => joined?.shards)
-    const grants = new Grants(id, clock, settings.maxGrants)
+    const grants = new Grants(id, clock, settings.maxGrants, (key) => served.runs(key))
     // The next owner of a shard does not know the copies, so they end before the lease.
     const mayGrant = () => joined?.shards.isHeld(GRANT_MS) === true && joined.shards.all.every(({ isOpen }) => isOpen)
     const listening = await processes.listen(served, { watches: grants.watches, marks: grants.marks, mayGrant })
@@ -171,6 +171,7 @@ export class Membership implements NewPlace {
       throw movedAway(departure)
     }
     const { isSplitting, heard } = hooks
+    const others = this.shards.all.filter(({ isOpen }) => isOpen)
     return openShard(
       {
         ...hooks.replicaOptions(),
@@ -186,6 +187,7 @@ export class Membership implements NewPlace {
       },
       {
         ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: guests },
+        isCutOff: others.length > 0 && others.every(({ replica }) => replica.states.catchUp.isCutOff),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, hooks.failed),
         move: { moves: where.arrival?.moves ?? 0, index, checkStayed, isSplitting, heard },
@@ -206,6 +208,11 @@ export class Membership implements NewPlace {
       await shards.changed()
     }
     await shards.ready(untilMs + waitMs)
+  }
+
+  /** See `Served`. */
+  runs(key: SessionKey): boolean {
+    return this.#joining.served.runs(key)
   }
 
   get count(): number {

@@ -19,7 +19,7 @@ import {
   type TouchOptions,
 } from '@sojourn/core/internal'
 import { checkPeer, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
-import { shardOf } from '@sojourn/wire'
+import { hasCaughtUp } from './caught-up.js'
 import type { RegionHost } from './host.js'
 import type { RegionSettings } from './options.js'
 import type { Place } from './place.js'
@@ -39,6 +39,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   readonly #events: RegionEvents
   /** The options of shards that this process opens from now on. */
   #replica: RegionSettings['replica']
+  #isCaughtUp = false
   #closing: Promise<void> | undefined
 
   private constructor(settings: RegionSettings, host: RegionHost) {
@@ -125,6 +126,15 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return { ...shards, unauthenticated, certificateExpiresAt, ...(move && { move }) }
   }
 
+  /**
+   * For health checks: false from the start until every shard, in whichever process, holds the sessions of every peer
+   * that it can reach. Then it stays true, also during a takeover.
+   */
+  async isCaughtUp(): Promise<boolean> {
+    if (!this.#isCaughtUp && (await hasCaughtUp(this.#residence.current))) this.#isCaughtUp = true
+    return this.#isCaughtUp
+  }
+
   /** @internal See `RegionStatus`. */
   get move(): RegionStatus['move'] {
     return this.#residence.move
@@ -192,9 +202,9 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return new Map(this.#shards.all.map(({ number, replica }) => [number, replica]))
   }
 
-  /** @internal True if this process runs the session, so that its events report all changes. */
+  /** @internal True if this process runs the session and has caught up, so that its events report all changes. */
   runs(key: SessionKey): boolean {
-    return this.#shards.own(shardOf(key, this.#shards.count))?.isOpen === true
+    return this.#residence.current.runs(key)
   }
 
   /** @internal See `Served`. */

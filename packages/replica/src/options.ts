@@ -142,6 +142,8 @@ export interface ShardRole extends LinkShard {
   readonly newId: (random: Random) => string
   /** Returns false if another process may have taken the shard over. Then peers get no answers, and links close. */
   readonly isOwner: () => boolean
+  /** True if the other shards of the process reach no peer, so that calls need not wait for a first link. */
+  readonly isCutOff?: boolean
   /** The sink of the option `archive`, which the shards of a process share. */
   readonly archive?: EventSink | undefined
   readonly formatHost?: FormatHost | undefined
@@ -157,7 +159,7 @@ const MAX_OFFSETS = 1_000
 
 /** @throws INVALID_OPTION, which names the option */
 export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
-  const { shard, shards, newId, isOwner, formatHost, host, move } = role
+  const { shard, shards, newId, isOwner, isCutOff, formatHost, host, move } = role
   const settings = read(given)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
   warnOfShort(shortTimeout(given.session ?? {}) ?? shortPeriod(given))
@@ -207,7 +209,7 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
     purgeGraceMs: others.purgeGrace,
     ...linkSettings(links),
     maxFormat: others.maxFormat,
-    ...{ isOwner, formatHost, host, move },
+    ...{ isOwner, isCutOff, formatHost, host, move },
     limits,
     ports: {
       clock: new TrustedClock({

@@ -30,6 +30,7 @@ import type {
   UpdateOptions,
 } from '@sojourn/core/internal'
 import {
+  andThen,
   assignedFor,
   checkCall,
   checkHandle,
@@ -43,12 +44,11 @@ import {
   promised,
   quoted,
   resolveId,
-  runDraft,
   SojournError,
 } from '@sojourn/core/internal'
 import type { Encryption } from '@sojourn/store'
 import type { Inspection, ReplicaStatus } from '@sojourn/wire'
-import { Changes, mergePatch } from './calls/changes.js'
+import { Changes } from './calls/changes.js'
 import { Commits } from './calls/commits.js'
 import { Ends } from './calls/ends.js'
 import { HeldStates } from './calls/held-states.js'
@@ -95,7 +95,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     this.#logins = new LoginCalls(runtime, this.#commits, this.#changes)
     this.#subjects = new SubjectCalls(runtime, this.#commits, this.#ends)
     this.turns = Turns.of(runtime)
-    this.states = new HeldStates(runtime)
+    this.states = new HeldStates(runtime, this.#commits.catchUp)
   }
 
   get region(): string {
@@ -128,7 +128,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** A call may first request a corrupt record, then ask a quorum. The time of the disk comes on top. */
   get answersWithinMs(): number {
-    return 2 * this.#runtime.settings.timeoutMs
+    return 2 * this.#runtime.settings.timeoutMs + this.#commits.catchUp.longestMs
   }
 
   /** @internal Answers the waiting calls of a client that is gone (see CALLER in core). */
@@ -155,16 +155,9 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   }
 
   update<T extends object = AnyData>(id: string, update: Update<T>, options: UpdateOptions = {}): Promise<Session<T>> {
-    return promised(() => this.#update(id, update, options))
-  }
-
-  #update<T extends object>(id: string, update: Update<T>, options: UpdateOptions): MaybePromise<Session<T>> {
-    this.#open('update', options)
-    return this.#changes.change<T>(id, options, (data) => {
-      if (typeof update !== 'function')
-        return diff(data, mergePatch(data, checkTop(update)), this.#changes.dataOptions(options))
-      const { next, isAssigned } = runDraft(data, update)
-      return diff(data, next, this.#changes.dataOptions(options, isAssigned))
+    return promised(() => {
+      this.#open('update', options)
+      return this.#changes.update(id, update, options)
     })
   }
 
@@ -224,7 +217,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   }
 
   async *sessionsOf(subject: string | number): AsyncIterable<SubjectSession> {
-    this.#open()
+    await this.#whole()
     yield* this.#subjects.sessionsOf(subject)
   }
 
@@ -235,7 +228,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   /** @internal Like `isLive`; see {@link AtOnce}. */
   isLiveNow(handle: SessionKey): MaybePromise<boolean> {
     this.#open()
-    return isHandle(handle) && this.#commits.order.next(handle, () => this.#commits.isLive(handle))
+    return isHandle(handle) && this.#reads.isLive(handle)
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions = {}): Promise<EndReceipt> {
@@ -254,17 +247,17 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   }
 
   async *sessions(): AsyncIterable<StoredSession> {
-    yield* listSessions(this.#open())
+    yield* listSessions(await this.#whole())
   }
 
   async count(): Promise<number> {
-    return this.#open().store.counts.sessions
+    return andThen(this.#whole(), ({ store }) => store.counts.sessions)
   }
 
   async endAll(options: EndOptions = {}): Promise<number> {
     this.#open('endAll', options)
-    // Calls `#open` for each slice, so that a replica that closes meanwhile fails the call.
-    const keysIn = async (slice: number) => keysAlive(this.#open(), slice)
+    // A replica that closes meanwhile fails the call.
+    const keysIn = async (slice: number) => keysAlive(await this.#whole(), slice)
     return this.#ends.all(options.reason ?? DEFAULT_END_REASON, options, keysIn, this.answersWithinMs)
   }
 
@@ -276,7 +269,12 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** The replica's state, figures and links. After `close`, the last state. */
   status(): ReplicaStatus {
-    return { ...statusOf(this.#runtime), turns: this.turns.status }
+    return { ...statusOf(this.#runtime), turns: this.turns.status, isCaughtUp: this.#commits.catchUp.isOver }
+  }
+
+  /** For health checks: false from the opening until it holds the sessions of every peer that it can reach. */
+  async isCaughtUp(): Promise<boolean> {
+    return this.#commits.catchUp.isOver
   }
 
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this {
@@ -379,12 +377,17 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** Writes pending commits, sends them to the peers in step, and closes the links and the store. */
   close(): Promise<void> {
-    this.#closing ??= this.#runtime.close()
+    this.#closing ??= this.#commits.catchUp.close(() => this.#runtime.close())
     return this.#closing
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** For calls about many sessions. */
+  #whole(): MaybePromise<Runtime> {
+    return andThen(this.#closing ? undefined : this.#commits.catchUp.whole(), () => this.#open())
   }
 
   /** @param call to check its options first */

@@ -14,7 +14,7 @@ const DOWN = {
   capabilities: [],
 } as const
 
-export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
+export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCaughtUp'> => {
   const { settings, store, progress, links, writes, reads, subjects, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)

@@ -32,8 +32,17 @@ const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ l
 
 const EVERYWHERE = { write: 'all', timeoutMs: 5_000 } as const
 
+/** The session ends while the last region is down, and its first calls follow the start closely. */
+const missedEnd = (_: Plan, last: string): Step[] => [
+  fault(2_000, last, 'kill', 3_000),
+  call(3_000, 'ap', 'end'),
+  ...times(60, (at) => call(5_000 + 5 * at, last, at % 2 ? 'add' : 'get')),
+]
+
 /** The steps after the creation of a session, by the name of the bug. */
 const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
+  'serve-before-catching-up': missedEnd,
+  'ask-only-who-is-linked': missedEnd,
   'count-an-ack-twice': (plan, last) => [
     alone(plan, last),
     ...times(8, (at) => call(3_000 + 200 * at, 'ap', 'add', EVERYWHERE)),

@@ -13,6 +13,7 @@ const BETWEEN: ReadonlySet<FaultKind> = new Set(FAULTS_BETWEEN)
 
 /** Faults of a region whose end is not known in advance. */
 const LASTING: ReadonlySet<FaultKind> = new Set(['crash-in-call', 'restore', 'rollback', 'rot', 'old-row', 'fence'])
+const STOPS: ReadonlySet<FaultKind> = new Set(['kill', 'restart', 'reconfigure', 'wipe'])
 
 /** Causes and repairs faults. */
 export class Faults {
@@ -63,7 +64,13 @@ export class Faults {
     // Lost frames are not sent again, and membership changes reach regions one by one.
     if (fault === 'loss' || fault === 'duplication' || fault === 'membership')
       return { ways: Object.keys(plan.wires), from, until: Number.POSITIVE_INFINITY }
-    return { region, ways: [], from, until: LASTING.has(fault) ? Number.POSITIVE_INFINITY : from + ms }
+    return {
+      region,
+      ways: [],
+      from,
+      until: LASTING.has(fault) ? Number.POSITIVE_INFINITY : from + ms,
+      isStop: STOPS.has(fault),
+    }
   }
 
   /** Repairs everything and stops further faults. */

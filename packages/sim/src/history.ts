@@ -248,6 +248,8 @@ export interface Trouble {
   readonly ways: readonly string[]
   readonly from: number
   readonly until: number
+  /** True if processes only end, and their connections with them. */
+  readonly isStop?: boolean
 }
 
 /** A region has opened its store. */

@@ -60,6 +60,22 @@ export const MUTATIONS: readonly Mutation[] = [
     400,
   ),
   mutation(
+    'serve-before-catching-up',
+    'a region that has just started answers from its own store',
+    'replica/dist/calls/commits.js',
+    'this.catchUp.lookUp(key, options?.timeout)',
+    'undefined',
+    30,
+  ),
+  mutation(
+    'ask-only-who-is-linked',
+    'a region that has just started does not wait for its first link',
+    'replica/dist/calls/catch-up.js',
+    'links.isIsolated ||',
+    'true ||',
+    30,
+  ),
+  mutation(
     'claim-without-needs',
     'a feed counts as held although records that the sender left out have not arrived',
     'replica/dist/peering/inbound.js',

@@ -90,6 +90,8 @@ const replica = struct({
   /** The feed of this incarnation, which is also the actor of its changes. */
   replica: text(),
   isolated: flag,
+  /** False from the opening until it holds the sessions of every peer that it can reach. Undefined for earlier versions. */
+  isCaughtUp: maybe(flag),
   /** Peers that refuse this replica because another process runs as the same region. */
   takenAt: list(text()),
   /** Live sessions. */

@@ -68,6 +68,7 @@ export class AppProcess {
     const reasons = [
       ...(this.#role === 'command' ? ['no app or server is running'] : []),
       ...(isMember ? [] : ['the storage of the region does not answer']),
+      ...(replica.isCaughtUp === false ? ['catching up with its peers'] : []),
       ...(replica.clock.isTrusted ? [] : ['its clock has jumped, or most regions disagree with it']),
     ]
     return {

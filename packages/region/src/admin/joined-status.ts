@@ -158,6 +158,7 @@ export const joinStatuses = (region: string, all: readonly ReplicaStatus[]): Rep
     ...addUp(all),
     replica: all.map(({ replica }) => replica).join(' '),
     isolated: all.some(({ isolated }) => isolated),
+    isCaughtUp: all.every(({ isCaughtUp }) => isCaughtUp !== false),
     takenAt: unique(all.flatMap(({ takenAt }) => takenAt)),
     cutoffs,
     tombstones: all.reduce((sum, status) => sum + endedSessionsOf(status), cutoffs),

@@ -20,10 +20,13 @@ export class Grants {
   /** One of them, after the marks have failed. All answers wait for it. */
   #unmarked: Promise<void> | undefined
 
-  /** @param maxGrants sessions of which one process may keep granted copies */
-  constructor(member: string, clock: Clock, maxGrants: number) {
+  /**
+   * @param maxGrants sessions of which one process may keep granted copies
+   * @param runs see `Served`
+   */
+  constructor(member: string, clock: Clock, maxGrants: number, runs?: (key: SessionKey) => boolean) {
     this.#clock = clock
-    this.watches = new Watches(maxGrants)
+    this.watches = new Watches(maxGrants, runs)
     this.marks = new Marks(member, () => {
       this.#unmarked = this.#outlast(() => {
         this.#unmarked = undefined

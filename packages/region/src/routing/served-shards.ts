@@ -71,6 +71,12 @@ export class ServedShards extends SessionCalls implements Served {
     return this.#settings.levels
   }
 
+  runs(key: SessionKey): boolean {
+    const shards = this.#shards()
+    const own = shards?.own(shardOf(key, shards.count))
+    return own?.isOpen === true && own.replica.states.catchUp.isOver
+  }
+
   get states(): Shards | undefined {
     return this.#shards()
   }

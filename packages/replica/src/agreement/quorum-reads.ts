@@ -58,10 +58,10 @@ export class QuorumReads {
    * Asks every linked region. Resolves when enough regions, including this one, have answered and their records are on
    * the disk here, when that has become impossible, or after `timeoutMs`. The tally has the verdict.
    * A record in doubt counts only when all regions have answered, because then none has more.
-   * @param level the number of regions; `linked` for all that can be asked
+   * @param level the number of regions; `linked` for all that can be asked; or the only peer to ask
    * @throws OVERLOADED
    */
-  async consult(key: SessionKey, level: number | 'linked', timeoutMs: number, caller?: object): Promise<Tally> {
+  async consult(key: SessionKey, level: number | 'linked' | Peer, timeoutMs: number, caller?: object): Promise<Tally> {
     const held = this.#options.repair.held(key)
     return this.#consult(key, held instanceof Promise ? await held : held, level, timeoutMs, caller)
   }
@@ -69,7 +69,7 @@ export class QuorumReads {
   #consult(
     key: SessionKey,
     held: Journaled,
-    level: number | 'linked',
+    level: number | 'linked' | Peer,
     timeoutMs: number,
     caller: object | undefined,
   ): Promise<Tally> {
@@ -82,14 +82,14 @@ export class QuorumReads {
     const away: string[] = []
     for (const peer of peers.keys()) {
       const linked = linkTo(peer)
-      if (linked) silent.add(linked)
+      if (linked && (typeof level !== 'object' || level.region === peer)) silent.add(linked)
       else away.push(peer)
     }
     const isCorrupt = held.state === 'corrupt'
-    const need = level === 'linked' ? silent.size + (isCorrupt ? 0 : 1) : level
+    const need = typeof level === 'number' ? level : silent.size + (isCorrupt ? 0 : 1)
     const finding = doubts.findingOf(key)
     const own = startTally(need, peers.size + 1, region, isCorrupt)
-    const isUnsure = finding !== undefined && level !== 'linked'
+    const isUnsure = finding !== undefined && typeof level === 'number'
     const tally = away.reduce(fail, isUnsure ? { ...own, answered: [], failed: away.length > 0 ? [region] : [] } : own)
     if (verdict(tally) !== 'open') return Promise.resolve(tally)
     const request = ++this.#lastRequest

@@ -13,10 +13,13 @@ import type {
   Session,
   SessionKey,
   TouchOptions,
+  Update,
   UpdateOptions,
 } from '@sojourn/core/internal'
 import {
   changeSession,
+  checkTop,
+  diff,
   FORMATS,
   GONE,
   isPlainObject,
@@ -24,6 +27,7 @@ import {
   optionalDuration,
   pointerSet,
   readAtOf,
+  runDraft,
   SojournError,
   touchSession,
 } from '@sojourn/core/internal'
@@ -83,6 +87,7 @@ export class Changes {
     const readAt = readAtOf(options)
     const { format } = this
     const writer = { format, stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.for(key, seen) }
+    this.#commits.lookUp(key, options)
     return this.#commits.order.next(key, () =>
       this.#commits.write(
         resolved,
@@ -108,6 +113,15 @@ export class Changes {
     )
   }
 
+  /** Applies a merge patch, or a function that edits a draft. */
+  update<T extends object>(id: string, update: Update<T>, options: UpdateOptions): MaybePromise<Session<T>> {
+    return this.change<T>(id, options, (data) => {
+      if (typeof update !== 'function') return diff(data, mergePatch(data, checkTop(update)), this.dataOptions(options))
+      const { next, isAssigned } = runDraft(data, update)
+      return diff(data, next, this.dataOptions(options, isAssigned))
+    })
+  }
+
   /** Refuses an update that was made for another state. The error has the current one. */
   #changedSince(readAt: string, id: string, key: SessionKey, entry: Entry): Refusal | undefined {
     const session = this.#commits.session(id, key, entry)
@@ -122,6 +136,7 @@ export class Changes {
     const { key } = resolved
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const request = { key, renewal, stamps: store.actor }
+    this.#commits.lookUp(key, options)
     return this.#commits.order.next(key, () =>
       this.#commits.write(
         resolved,
@@ -144,7 +159,7 @@ export class Changes {
 const MAX_DEPTH = 256
 
 /** Applies a JSON merge patch (RFC 7396). */
-export const mergePatch = (target: unknown, patch: unknown, depth = 0): unknown => {
+const mergePatch = (target: unknown, patch: unknown, depth = 0): unknown => {
   if (!isPlainObject(patch) || depth > MAX_DEPTH) return patch
   const out: Record<string, unknown> = isPlainObject(target) ? { ...target } : {}
   for (const [key, value] of Object.entries(patch)) {

@@ -37,6 +37,7 @@ import { callTimeout } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Logins } from '../subjects/logins.js'
 import { CallOrder, hookOf } from './call-order.js'
+import { CatchUp } from './catch-up.js'
 import { type OpenedId, OpenedIds } from './opened-ids.js'
 import { checkSize } from './size-limit.js'
 
@@ -50,6 +51,7 @@ export const UNREADABLE: Refusal = {
 export class Commits {
   readonly order = new CallOrder()
   readonly ids: OpenedIds
+  readonly catchUp: CatchUp
   readonly #runtime: Runtime
   readonly #checkSize: NonNullable<TransactOptions['checkSize']>
 
@@ -57,7 +59,14 @@ export class Commits {
     this.#runtime = runtime
     const { limits } = runtime.settings
     this.ids = new OpenedIds(limits.maxCacheEntries)
+    this.catchUp = new CatchUp(runtime)
     this.#checkSize = (bytes, next, before) => checkSize(limits, bytes, next, before)
+  }
+
+  /** While the replica is behind, makes the next calls about a session wait for what the peers have of it. @throws OVERLOADED */
+  lookUp(key: SessionKey, options?: Pick<WriteOptions, 'timeout'>): void {
+    const found = this.catchUp.lookUp(key, options?.timeout)
+    if (found) this.order.enter(key, found)
   }
 
   /**

@@ -25,6 +25,7 @@ export class Ends {
 
   /** Ends a session by its id, which must open the session if it is held here. */
   byId(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
+    this.#commits.lookUp(id.key, options)
     return this.#commits.order.late([id.key], options, async (late) => {
       const reading = await this.#runtime.store.readCommitted(id.key)
       const now = this.#runtime.settings.ports.clock.now()

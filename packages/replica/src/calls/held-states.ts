@@ -3,12 +3,16 @@ import type { Data, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { expiresAt, sameIdentity, writtenToken } from '@sojourn/core/internal'
 import type { Entry, Reading } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
+import type { CatchUp } from './catch-up.js'
 
 export class HeldStates {
   readonly #runtime: Runtime
+  /** Until it is over, there are no copies: they would hide changes that a call finds at the peers. */
+  readonly catchUp: Pick<CatchUp, 'isOver' | 'isCutOff'>
 
-  constructor(runtime: Runtime) {
+  constructor(runtime: Runtime, catchUp: CatchUp) {
     this.#runtime = runtime
+    this.catchUp = catchUp
   }
 
   /** Resolves when the latest state of a session is in the journal, or refused; undefined if it is there. */
@@ -19,7 +23,7 @@ export class HeldStates {
   /** The latest state of a session. Undefined unless it is live, in the journal, and in memory. */
   latest(key: SessionKey): HeldState | undefined {
     const { store, subjects, settings, fenced } = this.#runtime
-    if (fenced || store.written(key)) return undefined
+    if (fenced || !this.catchUp.isOver || store.written(key)) return undefined
     const reading = store.read(key, 'memory') as Reading
     const now = settings.ports.clock.now()
     const isLive = reading.state === 'held' && subjects.shows(key, reading.record, now)

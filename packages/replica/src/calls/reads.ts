@@ -1,17 +1,10 @@
 /** Reads single sessions: locally, with a quorum, or after a write that the caller has seen elsewhere. */
-import type { MaybePromise, ReadOptions, Session, SessionKey, SubjectHash } from '@sojourn/core/internal'
-import {
-  callerOf,
-  cutoffKey,
-  parseWritten,
-  providerSessionOf,
-  quorumUnmet,
-  regionsNeeded,
-  verdict,
-} from '@sojourn/core/internal'
+import type { MaybePromise, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
+import { callerOf, parseWritten, quorumUnmet, regionsNeeded, verdict } from '@sojourn/core/internal'
 import { callTimeout } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
+import { withCutoffs } from './cutoff-records.js'
 import { type OpenedId, openId } from './opened-ids.js'
 
 export class Reads {
@@ -27,10 +20,17 @@ export class Reads {
     const { ids, order } = this.#commits
     const known = ids.get(id)
     const resolved = known ?? openId(id)
+    // A quorum asks by itself.
+    if ((options?.read ?? this.#runtime.settings.read) === 'local') this.#commits.lookUp(resolved.key, options)
     const session = order.next(resolved.key, () => this.#read<T>(id, resolved, options))
     // If the read was asynchronous, the record is in memory at the next one.
     if (known === undefined && session !== undefined && !(session instanceof Promise)) ids.add(id, resolved)
     return session
+  }
+
+  isLive(key: SessionKey): MaybePromise<boolean> {
+    this.#commits.lookUp(key)
+    return this.#commits.order.next(key, () => this.#commits.isLive(key))
   }
 
   #read<T extends object>(
@@ -47,15 +47,7 @@ export class Reads {
 
   /** Waits until this region holds the data of a quorum, and the write after which to read. */
   async #consult(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
-    if (need > 1) {
-      // The regions that answered may know of a cutoff without having the session.
-      const cutoffs = (names: readonly SubjectHash[]) =>
-        names.map((name) => this.#gather(cutoffKey(name), need, options))
-      const known = await this.#namesOf(key)
-      await Promise.all([this.#gather(key, need, options), ...cutoffs(known)])
-      const names = await this.#namesOf(key)
-      await Promise.all(cutoffs(names.filter((name) => !known.includes(name))))
-    }
+    if (need > 1) await withCutoffs(this.#runtime.store, key, (each) => this.#gather(each, need, options))
     if (options?.after !== undefined) await this.#follow(key, options.after, options)
   }
 
@@ -73,14 +65,6 @@ export class Reads {
       const mayRepeat = links.first.areExpected(need - 1) && clock.monotonic() < until && !this.#runtime.fenced
       if (!mayRepeat) throw this.#runtime.fenced ?? quorumUnmet(tally, false)
     }
-  }
-
-  /** The names by which a cutoff can end the session: its subject, and the provider's session of its login. */
-  async #namesOf(key: SessionKey): Promise<readonly SubjectHash[]> {
-    const reading = await this.#runtime.store.read(key)
-    if (reading.state !== 'held' || reading.record.kind !== 'live') return []
-    const { record } = reading
-    return [record.identity?.authentication?.subject, providerSessionOf(record)].filter((name) => name !== undefined)
   }
 
   /**

@@ -42,6 +42,8 @@ export class Link {
   readonly pulse: Pulse
   /** The last reported end of the peer's feed. */
   #peerHead: number | undefined
+  /** The first one. With continuous writes, the last one is always ahead. */
+  #goal = Number.POSITIVE_INFINITY
   #closed = false
   #closedFor: SojournError | undefined
 
@@ -136,6 +138,11 @@ export class Link {
 
   get isLive(): boolean {
     return this.#outbound.state === 'live'
+  }
+
+  /** True if this replica holds all that the peer had when they were linked. */
+  get hasCaughtUp(): boolean {
+    return this.#host.progress.through(this.peer.feed) >= this.#goal
   }
 
   /** Everything up to this sequence was sent. */
@@ -336,6 +343,7 @@ export class Link {
     const { region, feed: holder } = this.peer
     this.#acked(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))
     this.#peerHead = message.head
+    this.#goal = Math.min(this.#goal, message.head)
     this.inbound.heard(message.head, message.vector)
     if (progress.through(this.peer.feed) >= message.head) this.#host.delivered(this)
     if (this.isLive && this.can('digest')) this.#answer(this.#host.digests.heard(this.peer, message.sum))

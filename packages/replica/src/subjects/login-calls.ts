@@ -97,6 +97,7 @@ export class LoginCalls {
         },
       )
     }
+    if (options.id !== undefined) this.#commits.lookUp(key, options)
     const [subject] = names
     if (subject === undefined) return this.#commits.order.next(key, () => make(options))
     return this.#login(names, key, options, async (late) => this.#withRoom(subject, key, late, () => make(late)))
@@ -106,6 +107,7 @@ export class LoginCalls {
     const resolved = openId(id)
     const names = this.#runtime.logins.namesOf(options)
     const created = this.#commits.order.creating()
+    this.#commits.lookUp(resolved.key, options)
     return this.#login(names, resolved.key, options, (late) => this.#elevate<T>(id, resolved, names[0]!, late, created))
   }
 
@@ -176,6 +178,7 @@ export class LoginCalls {
     const resolved = openId(id)
     const { key, secret } = resolved
     const { order } = this.#commits
+    this.#commits.lookUp(key, options)
     if (secret === undefined) {
       const created = order.creating()
       return order.late([key], options, (late) => this.#succeed<T>(id, late, created))

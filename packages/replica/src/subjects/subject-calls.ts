@@ -58,6 +58,7 @@ export class SubjectCalls {
   async endHandle(handle: SessionKey, options: EndHandleOptions): Promise<EndReceipt> {
     checkHandle(handle)
     const reason = options.reason ?? DEFAULT_END_REASON
+    this.#commits.lookUp(handle, options)
     return this.#commits.order.late([handle], options, (late) =>
       this.#acknowledged(late, (write, made) =>
         this.#ends.one(handle, reason, write, (commit) => made(commit.sequence, commit.decision.wasVisible ? 1 : 0)),
@@ -67,6 +68,7 @@ export class SubjectCalls {
 
   async endOthers(id: string, options: EndHandleOptions): Promise<EndReceipt> {
     const { key } = resolveId(id)
+    this.#commits.lookUp(key, options)
     const login = [...this.#commits.order.logins].findLast((each) => each.key === key)
     const subject = login?.names[0] ?? subjectOf(glance(this.#runtime.store, key))
     const end = (late: EndHandleOptions) => this.#endOthers(id, late)

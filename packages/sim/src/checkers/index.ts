@@ -23,6 +23,7 @@ import { regionOptions } from './region-options.js'
 import { resurrection } from './resurrection.js'
 import { retries } from './retries.js'
 import { sessionGuarantees } from './session-guarantees.js'
+import { starts } from './starts.js'
 import { uniqueness } from './uniqueness.js'
 
 /** None shares code with the product. */
@@ -33,6 +34,7 @@ export const CHECKERS: readonly Checker[] = [
   expiry,
   majorityReads,
   availability,
+  starts,
   merges,
   objects,
   arrays,

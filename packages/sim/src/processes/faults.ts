@@ -34,7 +34,8 @@ export class ProcessFaults {
     trace.report(process.name, `*** ${step.fault} for ${(step.ms / 1_000).toFixed(1)} s`)
     if (!this.#apply(step, site, process)) return
     this.injected.set(step.fault, (this.injected.get(step.fault) ?? 0) + 1)
-    this.troubles.push({ region: step.region, ways: [], from: time.now, until: time.now + step.ms })
+    const isStop = ['process-kill', 'process-close', 'region-kill'].includes(step.fault)
+    this.troubles.push({ region: step.region, ways: [], from: time.now, until: time.now + step.ms, isStop })
   }
 
   /** Returns false if the fault has nothing to affect. */

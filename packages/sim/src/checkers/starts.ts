@@ -1,0 +1,62 @@
+/** Checks that a region that has just started shows what the others had by then. */
+import { deedsOf, isKept, lackedBy, mustRemain, violation } from '../expectations.js'
+import type { Checker, History, Operation } from '../history.js'
+import { keyOf } from '../users.js'
+
+/** Time after a repair for links and catch-ups. */
+const RECOVERY_MS = 15_000
+/** With slower wires or disks, a link or an answer may take longer than a call waits. */
+const MAX_DELAY_MS = 100
+/** Later calls are the matter of other checkers. */
+const YOUNG_MS = 10_000
+
+/** Applies to a start or takeover around which nothing else was wrong. */
+export const starts: Checker = function* (history) {
+  if (history.moves || history.usualDelayMs > MAX_DELAY_MS) return
+  for (const op of history.operations) {
+    if (op.kind === 'create' || op.isCached || (op.seen === undefined && op.outcome !== 'absent')) continue
+    const start = startBefore(history, op)
+    if (op.invokedAt > start + YOUNG_MS || !isCalm(history, op, start)) continue
+    const what = missedBy(history, op, start)
+    if (what) {
+      const since = `${(op.invokedAt - start).toFixed(0)} ms after its start`
+      yield violation('CATCH-4', `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms, ${since}: ${what}`)
+    }
+  }
+}
+
+/** When the region last opened the store or shard of the session. */
+const startBefore = ({ incarnations, openings }: History, { region, invokedAt, session }: Operation): number => {
+  const shards = 1 + Math.max(0, ...(openings ?? []).map(({ shard }) => shard))
+  const shard = Math.floor((Number.parseInt(keyOf(session.id ?? '').slice(0, 2), 16) * shards) / 256)
+  const all = openings?.filter((each) => each.shard === shard) ?? incarnations
+  return all.findLast((each) => each.region === region && each.at <= invokedAt)?.at ?? Number.NEGATIVE_INFINITY
+}
+
+/** True if the only recent fault was the stop before this start. */
+const isCalm = ({ troubles }: History, op: Operation, start: number): boolean =>
+  troubles.every(
+    ({ region, from, until, isStop }) =>
+      from > op.returnedAt! || until + RECOVERY_MS < start || (region === op.region && isStop && from <= start),
+  )
+
+const missedBy = (history: History, op: Operation, start: number): string | undefined => {
+  const isEarlier = (other: Operation) =>
+    other.region !== op.region && isKept(other) && other.returnedAt! < start && mustRemain(history, other)
+  const deeds = deedsOf(history, op.session)
+  if (op.seen === undefined) {
+    const made = deeds.all.find((other) => other.madeId === op.usedId && isEarlier(other))
+    const mayBeOver =
+      op.kind === 'end' ||
+      op.session.ownId ||
+      deeds.endsBegun(op.returnedAt!, op.usedId).length > 0 ||
+      deeds.all.some(({ hadWrongClock }) => hadWrongClock) ||
+      op.wallHigh >= (made?.seen?.expiresAt ?? 0) - 2 * history.maxClockErrorMs
+    return mayBeOver ? undefined : `${op.session.name} is missing, which ${made!.region} had made`
+  }
+  const end = deeds.endsKept(start, op.usedId).find(isEarlier)
+  if (end && isKept(op)) return `${op.session.name} shows, which ${end.kind} had ended in ${end.region}`
+  if (op.kind === 'rotate') return undefined
+  const [lack] = lackedBy(history, { op, seen: op.seen }, (_history, _observer, write) => isEarlier(write))
+  return lack
+}
