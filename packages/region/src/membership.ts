@@ -160,7 +160,7 @@ export class Membership implements NewPlace {
   }
 
   #openReplica(shard: number, opening: Storage, isOwner: () => boolean, index: Reserved['index']) {
-    const { settings, where, host, hooks, links, guests } = this.#joining
+    const { settings, where, host, hooks, links, grants, guests } = this.#joining
     const { around = (engine) => engine } = host
     const { count, fairShare, storage } = this.shards
     const checkStayed = async (attempt: string) => {
@@ -188,6 +188,7 @@ export class Membership implements NewPlace {
       {
         ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: guests },
         isCutOff: others.length > 0 && others.every(({ replica }) => replica.states.catchUp.isCutOff),
+        copiesEnded: () => grants.ended(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, hooks.failed),
         move: { moves: where.arrival?.moves ?? 0, index, checkStayed, isSplitting, heard },

@@ -144,6 +144,8 @@ export interface ShardRole extends LinkShard {
   readonly isOwner: () => boolean
   /** True if the other shards of the process reach no peer, so that calls need not wait for a first link. */
   readonly isCutOff?: boolean
+  /** Resolves when no other process shows a state from before the commits so far; undefined if that is now. */
+  readonly copiesEnded?: () => Promise<unknown> | undefined
   /** The sink of the option `archive`, which the shards of a process share. */
   readonly archive?: EventSink | undefined
   readonly formatHost?: FormatHost | undefined
@@ -159,7 +161,7 @@ const MAX_OFFSETS = 1_000
 
 /** @throws INVALID_OPTION, which names the option */
 export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
-  const { shard, shards, newId, isOwner, isCutOff, formatHost, host, move } = role
+  const { shard, shards, newId, isOwner, isCutOff, copiesEnded, formatHost, host, move } = role
   const settings = read(given)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
   warnOfShort(shortTimeout(given.session ?? {}) ?? shortPeriod(given))
@@ -209,7 +211,7 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
     purgeGraceMs: others.purgeGrace,
     ...linkSettings(links),
     maxFormat: others.maxFormat,
-    ...{ isOwner, isCutOff, formatHost, host, move },
+    ...{ isOwner, isCutOff, copiesEnded, formatHost, host, move },
     limits,
     ports: {
       clock: new TrustedClock({

@@ -146,11 +146,17 @@ export class Grants {
     return over
   }
 
+  /** Resolves when nobody shows a state from before the commits so far; undefined if that is now. */
+  ended(): Promise<unknown> | undefined {
+    const revoked = this.watches.revocations.all()
+    return this.#taken.size === 0 ? revoked : Promise.all([revoked, ...this.#taken])
+  }
+
   /** Another process will take a shard of this one over. Resolves when nobody uses a copy any more. */
   async leaving(number: number): Promise<void> {
     this.marks.changedAll()
     this.watches.changedAll()
-    await Promise.all([this.watches.revocations.all(), ...this.#taken])
+    await this.ended()
     this.marks.settle(number, false)
   }
 }

@@ -35,6 +35,8 @@ export interface LinkHost<Link> {
   settle(): void
   /** Called when everything that the peer has sent is held here, and the peer is active. */
   delivered(link: Link): void
+  /** See `ShardRole`. */
+  readonly copiesEnded: (() => Promise<unknown> | undefined) | undefined
   readonly intake: Intake
   readonly repair: RecordRepair
   readonly reads: QuorumReads

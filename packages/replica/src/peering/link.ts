@@ -1,6 +1,6 @@
 /** The link to a peer: feeds in both directions, acks, heartbeats and questions. */
 import type { Connection, FeedId, Timer } from '@sojourn/core/internal'
-import { isSojournError, resumeFrom, SojournError } from '@sojourn/core/internal'
+import { andThen, isSojournError, resumeFrom, SojournError } from '@sojourn/core/internal'
 import {
   type Acks,
   type Agreement,
@@ -14,6 +14,7 @@ import {
 } from '@sojourn/wire'
 import type { Met, Peer } from './handshake.js'
 import { Inbound } from './inbound.js'
+import type { Applied } from './intake.js'
 import type { LinkHost } from './link-host.js'
 import { Outbound } from './outbound.js'
 import { Pulse } from './pulse.js'
@@ -78,7 +79,7 @@ export class Link {
       from,
       maxPending: limits.maxPendingFrames,
       maxPendingBytes: limits.maxPendingBytes,
-      apply: (arrived) => host.intake.apply(arrived),
+      apply: (arrived) => andThen(host.intake.apply(arrived), (applied) => this.#afterCopies(applied)),
       want: (keys) => this.send({ type: 'want', keys }),
       resume: (position, epoch) => this.send({ type: 'resume', epoch, from: position, linked: host.linked() }),
       received: (through, epoch) => this.send({ type: 'received', through, epoch }),
@@ -258,7 +259,15 @@ export class Link {
 
   #supplied(message: Records): void {
     const keys = new Set([...message.records.map(({ key }) => key), ...message.absent])
-    this.#follow(this.#host.intake.join(message.records, this.peer.region).then(() => this.inbound.supplied(keys)))
+    const joined = this.#host.intake.join(message.records, this.peer.region)
+    this.#follow(joined.then(() => andThen(this.#host.copiesEnded?.(), () => this.inbound.supplied(keys))))
+  }
+
+  /** A write may be a logout, so it is acknowledged only when no process of this region shows an older copy. */
+  #afterCopies(applied: Applied): Applied {
+    const { copiesEnded } = this.#host
+    if (copiesEnded === undefined) return applied
+    return { wants: applied.wants, writes: [Promise.all(applied.writes).then(copiesEnded) as Promise<void>] }
   }
 
   #answer(message: Message | undefined): void {

@@ -19,7 +19,8 @@ import type { Succession } from './succession.js'
 
 export interface LinksOptions
   extends Pick<FormatGateOptions, 'maxFormat' | 'formatHost'>,
-    Pick<SplitGateOptions, 'move'> {
+    Pick<SplitGateOptions, 'move'>,
+    Pick<LinkHost<Link>, 'copiesEnded'> {
   readonly region: string
   readonly peers: ReadonlyMap<string, string | null>
   readonly secret: string
@@ -35,7 +36,7 @@ export interface LinksOptions
   /** The part of the link host that this class does not provide. */
   readonly host: Omit<
     LinkHost<Link>,
-    'options' | 'format' | 'split' | 'linked' | 'moved' | 'learned' | 'settle' | 'delivered'
+    'options' | 'format' | 'split' | 'linked' | 'moved' | 'learned' | 'settle' | 'delivered' | 'copiesEnded'
   >
   /** Called when a newer connection to the same region replaces a link. */
   readonly replaced: (old: Link, link: Link) => void
@@ -80,6 +81,7 @@ export class Links {
     this.split = new SplitGate({ ...options, ...options.host, links: this.#links })
     this.#host = {
       ...options.host,
+      copiesEnded: options.copiesEnded,
       format: this.format,
       split: this.split,
       options: new SharedOptions(options.sharedOptions, options.host.failed),
