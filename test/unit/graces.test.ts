@@ -12,14 +12,19 @@ describe('until when a secret opens a session', () => {
     expect(opensUntil(made, never)).toBeUndefined()
     expect(opensUntil(undefined, never)).toBeUndefined()
     const once = supersede(made, first, second, 2_000, 500)
-    const twice = supersede(once, second, third, 2_100, 0)
-    expect(secrets.map((secret) => opensUntil(twice, () => secret))).toEqual([2_500, 2_100, undefined])
+    const twice = supersede(once, second, third, 2_100, 100)
+    expect(secrets.map((secret) => opensUntil(twice, () => secret))).toEqual([2_500, 2_200, undefined])
     for (const secret of secrets) {
       const until = opensUntil(twice, () => secret)
       expect(opening(twice, secret, (until ?? 9_000) - 1)).toBe('open')
       if (until !== undefined) expect(opening(twice, secret, until)).toBe('reused')
     }
     expect(opensUntil(twice, () => undefined)).toBeUndefined()
+  })
+
+  it('[CRED-2] is over at once without a grace, also in a region whose clock is behind', () => {
+    const rotated = supersede(newCredentials(first, 1_000), first, second, 5_000, 0)
+    expect([first, second].map((secret) => opening(rotated, secret, 4_000))).toEqual(['reused', 'open'])
   })
 })
 

@@ -204,8 +204,8 @@ export const supersede = (
   now: number,
   graceMs: number,
 ): Credentials => {
-  // 0 would mean that it is not superseded.
-  const until = Math.max(1, now + graceMs)
+  // Without a grace, it is over by every clock, also one that is behind. 0 would mean that it is not superseded.
+  const until = graceMs === 0 ? 1 : now + graceMs
   const before = decode(credentials)
   const latest = before.reduce((time, { added }) => Math.max(time, added), 0)
   const all = [
