@@ -1,10 +1,11 @@
 /** Leases, limits and ends of sessions, and the rules for merging them. */
 import type { ActorId } from './document/op.js'
 import type { Stamp } from './stamp.js'
-import { compareStamps, nextStamp } from './stamp.js'
+import { compareStamps, MAX_STAMP_COUNT, nextStamp } from './stamp.js'
 
 /** The idle timeout and its deadline. Each use renews it; in a merge, the later stamp wins. */
 export interface Lease {
+  /** The time of the last use. Its count tells when the idle timeout was chosen: see {@link chosenAt}. */
   readonly stamp: Stamp
   /** The time from a use to the deadline, in milliseconds. */
   readonly idleTimeoutMs: number
@@ -100,6 +101,23 @@ export interface Renewal {
 export const timeOfUse = (lease: Lease, now: number, { isClockVerified = true }: Renewal): number =>
   isClockVerified ? now : Math.max(now, lease.stamp.time)
 
+/** Older choices count as this old: 12 days, in milliseconds. */
+const MAX_CHOICE_AGE_MS = MAX_STAMP_COUNT / 2
+
+/**
+ * When the idle timeout was chosen. A stamp with a new time is free to have any count, so a renewal that keeps the timeout
+ * has the highest one less the age of the choice. Low counts belong to choices, and to all renewals of earlier versions.
+ */
+const chosenAt = ({ stamp: { time, count } }: Lease): number =>
+  count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_STAMP_COUNT - count)
+
+/** The stamp of a later use that keeps the idle timeout of `lease`. */
+const keeping = (lease: Lease, time: number, actor: ActorId): Stamp => ({
+  time,
+  count: MAX_STAMP_COUNT - Math.min(time - chosenAt(lease), MAX_CHOICE_AGE_MS),
+  actor,
+})
+
 /**
  * Renews a lease at `now`. Returns the same lease if the renewal is too small. A new lease is longer by the
  * granularity, so that a session lives for its whole idle timeout even if later renewals are skipped.
@@ -113,8 +131,9 @@ export const renewLease = (lease: Lease, now: number, actor: ActorId, renewal: R
   if (isFarAhead(lease, usedAt)) return openLease(idleTimeoutMs, now, actor)
   if (idleTimeoutMs === lease.idleTimeoutMs && lease.deadline >= usedAt + idleTimeoutMs) return lease
   const deadline = usedAt + idleTimeoutMs + Math.min(granularityMs, idleTimeoutMs)
+  const isKept = idleTimeoutMs === lease.idleTimeoutMs && now > lease.stamp.time
   return {
-    stamp: nextStamp(lease.stamp, now, actor),
+    stamp: isKept ? keeping(lease, now, actor) : nextStamp(lease.stamp, now, actor),
     idleTimeoutMs,
     deadline,
     horizon: Math.max(lease.horizon, deadline),
@@ -128,6 +147,19 @@ export const joinLeases = (a: Lease, b: Lease): Lease => {
   if (later.horizon === horizon) return later
   const { stamp, idleTimeoutMs, deadline } = later
   return { stamp, idleTimeoutMs, deadline, horizon }
+}
+
+/**
+ * The lease that restores a chosen idle timeout, after a merge has replaced it by a renewal that did not know of the choice.
+ * Undefined otherwise. It is a write of its own, so that the merge stays the same for every version (ADR 5).
+ */
+export const restoreChoice = (before: Lease, merged: Lease, actor: ActorId): Lease | undefined => {
+  const { idleTimeoutMs } = before
+  if (idleTimeoutMs === merged.idleTimeoutMs || chosenAt(before) <= chosenAt(merged)) return undefined
+  const { time } = merged.stamp
+  // Not beyond both deadlines, which would revive a session.
+  const deadline = Math.max(before.deadline, Math.min(merged.deadline, time + idleTimeoutMs))
+  return { stamp: keeping(before, time + 1, actor), idleTimeoutMs, deadline, horizon: merged.horizon }
 }
 
 export const joinLimits = (a: Limit, b: Limit): Limit => ({
