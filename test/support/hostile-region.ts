@@ -42,18 +42,19 @@ export const openBoth = async (more: Partial<ReplicaOptions> = {}) => {
   const limits = { maxFrameBytes: MAX_FRAME_BYTES, maxRecordBytes: 128 * 1024 }
   a = await open('a', {
     listen: { port: 0 },
-    peers: { c: null },
+    peers: { b: null, c: null },
     limits,
     ...more,
   })
+  // A replica without peers has caught up for good, so no call waits for the answers of the hostile peer.
+  for (const peer of ['b', 'c']) a.removePeer(peer)
+  expect(a.status().isCaughtUp).toBe(true)
+  for (const peer of ['b', 'c']) a.addPeer(peer, null)
   c = await open('c', { peers: { a: `ws://127.0.0.1:${a.address!.port}`, b: null }, limits })
   changes = []
   a.on('link', (change) => changes.push(change))
   await a.create({ user: 'u1', cart: { x: 1 }, n: 1 }, { id: ID })
   await until(() => a.status().links.c?.state === 'live' && c.get(ID), 'the honest link')
-  // Added later, so that no call waits for its answers.
-  await until(() => a.isCaughtUp(), 'the catch-up')
-  a.addPeer('b', null)
 }
 
 export const closeBoth = async (): Promise<void> => {
