@@ -2,6 +2,7 @@
 import { systemClock } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions } from '../support/api-regions.js'
+import { isEmbedded } from '../support/door.js'
 import { closeOpened, listen, open, refuses } from '../support/replica.js'
 import { until } from '../support/until.js'
 
@@ -158,7 +159,8 @@ describe('in another region, a logout by sid alone', () => {
     const phone = await eu.create({}, { subject: 'ada', auth })
     const laptop = await eu.create({}, { subject: 'ada', auth: { sid: 'another' } })
     const us = await regions.reopen('us')
-    expect(us.status().links.eu!.state).toBe('down')
+    // A client has waited for the link with its first call.
+    if (isEmbedded) expect(us.status().links.eu!.state).toBe('down')
     await us.endSubject('ada', { sid: auth.sid })
     await regions.settled()
     expect([await eu.isLive(phone.handle), await eu.isLive(laptop.handle)]).toEqual([false, true])
