@@ -36,6 +36,25 @@ describe('[LIST-5] a list of ten', () => {
   })
 })
 
+test.each<[string, Change]>([
+  ['added', ({ cart }) => cart.push({ id: -1 })],
+  ['removed', ({ cart }) => cart.pop()],
+  ['changed', ({ cart }) => cart[99].quantity++],
+])('[LIST-5] the other lines stay the same objects when one is %s', (_, change) => {
+  const [region, peer] = listRegions({ cart: lines(99) })
+  region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
+  peer.take(region)
+  const before = [region.data.cart, peer.data.cart]
+  const meant = region.write(change)
+  peer.take(region)
+  for (const [at, { data }] of [region, peer].entries()) {
+    expect(data).toEqual(meant)
+    expect(data.cart.filter((line: object) => before[at].includes(line))).toHaveLength(
+      99 + Number(data.cart.length > 100),
+    )
+  }
+})
+
 test('[LIST-5] an array that is never edited has the bytes of format 1', () => {
   const [now, before] = listRegions({ roles: ['admin'], cart: lines(100) })
   before.format = 1

@@ -1,21 +1,16 @@
 /** Encodes a document in a record (SPEC.md). Actors are stored once, in a table, and referred to by index. */
 import { afterUint, ByteReader, type ByteWriter, uintAt } from './bytes.js'
 import { type Fold, type Head, MAX_MAP_DEPTH, type Seen } from './document/fold.js'
+import { VALUE } from './document/list.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './document/live.js'
-import { isMap, isOfMaking, LOST_DIGITS, liveOp, MapNode, nameOf } from './document/live.js'
+import { isMap, isOfMaking, liveOp, MapNode, NOTHING_LOST, nameOf } from './document/live.js'
 import type { ActorId, Scalar } from './document/op.js'
 import { compareOpIds, isInteger } from './document/op.js'
 import { MAX_COUNTER } from './document/operation-columns.js'
 import { internSegment, segmentFault } from './document/pointer.js'
 import { scalarFault } from './document/value.js'
-
-/** The types of values. An integer is followed by the additions of each actor. */
-export const SCALAR = { null: 0, false: 1, true: 2, text: 3, integer: 4, float: 5, date: 6, bytes: 7, map: 8 } as const
-/** Precedes the time of an operation, and then its value. Operations that made a map with it have the map's time. */
-export const TIMED = 9
-export const ACTOR_BYTES = 16
-export const HASH_BYTES = 32
-export const LOST_BYTES = LOST_DIGITS / 2
+import { DocumentCursor } from './document-cursor.js'
+import { ACTOR_BYTES, HASH_BYTES, LOST_BYTES, SCALAR, TIMED } from './document-layout.js'
 
 /**
  * The limit for sequences and operation numbers. Writers have lower limits, so that every document can be read back.
@@ -26,9 +21,13 @@ export interface DocumentLimits {
   readonly maxKeyBytes: number
 }
 
-/** Decodes a document that was checked before. */
+/** Decodes a document that was checked before. The objects in its lists stay bytes until they are read. */
 export const decodeDocument = (bytes: Uint8Array): Fold =>
-  readDocument(new ByteReader(bytes, 'RECORD_INVALID'), { maxKeyBytes: Number.MAX_SAFE_INTEGER }, true)
+  readDocument(
+    new ByteReader(bytes, 'RECORD_INVALID'),
+    { maxKeyBytes: Number.MAX_SAFE_INTEGER },
+    new DocumentCursor(bytes),
+  )
 
 /**
  * Visits the first eight bytes of each head's hash as two 32-bit words, in order. It decodes nothing else, because it
@@ -72,11 +71,60 @@ const writeRegisters = (out: ByteWriter, registers: Registers, places: Places, m
 /** The index of each actor in the table. */
 type Places = ReadonlyMap<ActorId, number>
 
-/** @param isSound true if the values were checked before */
-export const readDocument = (from: ByteReader, limits: DocumentLimits, isSound = false): Fold => {
+/** @param sound a cursor on the same bytes, if they were checked before */
+export const readDocument = (from: ByteReader, { maxKeyBytes }: DocumentLimits, sound?: DocumentCursor): Fold => {
   const { actors, seen, heads } = readFrontier(from)
-  const reading: DocumentReading = { actors, seen, maps: new Set(), maxKeyBytes: limits.maxKeyBytes, isSound }
+  const reading: DocumentReading = { actors, seen, maps: sound ? undefined : new Set(), maxKeyBytes, sound }
   return { seen, heads, registers: readRegisters(from, reading, ROOT) }
+}
+
+/** The value of an element, with its fields as bytes. An edit of a list decodes and encodes only those that it changes. */
+class EncodedNode extends MapNode {
+  readonly #reading: DocumentReading
+  readonly #within: Within
+  readonly #from: number
+  readonly #to: number
+  readonly #latestTime: number
+  #registers: Registers | undefined
+
+  constructor(from: ByteReader, reading: DocumentReading, within: Within, isFresh: boolean, lost: LostMap) {
+    super(undefined, isFresh, within.end, lost)
+    // An own property, as in other maps, so that equal documents compare as equal.
+    Object.defineProperty(this, 'registers', EncodedNode.#FIELDS)
+    const cursor = reading.sound!
+    this.#reading = reading
+    this.#within = within
+    this.#from = from.offset
+    cursor.at = from.offset
+    cursor.latestTime = 0
+    cursor.skipFields()
+    this.#to = cursor.at
+    this.#latestTime = cursor.latestTime
+    from.skip(this.#to - this.#from)
+  }
+
+  static readonly #FIELDS = {
+    enumerable: true,
+    get(this: EncodedNode): Registers {
+      if (this.#registers) return this.#registers
+      const from = new ByteReader(this.#reading.sound!.bytes, 'RECORD_INVALID')
+      from.skip(this.#from)
+      this.#registers = readRegisters(from, this.#reading, this.#within)
+      return this.#registers
+    },
+  }
+
+  override get latestTime(): number {
+    return this.#latestTime
+  }
+
+  /** False if the actors have other places now. */
+  copyTo(out: ByteWriter, places: Places): boolean {
+    const { actors, sound } = this.#reading
+    for (let at = 0; at < actors.length; at++) if (places.get(actors[at]!) !== at) return false
+    out.copy(sound!.bytes, this.#from, this.#to)
+    return true
+  }
 }
 
 /** The changes that an encoded document has seen. It must have been checked before. */
@@ -110,9 +158,9 @@ interface DocumentReading {
   readonly actors: readonly ActorId[]
   readonly seen: ReadonlyMap<ActorId, Seen>
   /** The maps found so far. Edits refer to a map by its operation, so each must occur once. */
-  readonly maps: Set<string>
+  readonly maps: Set<string> | undefined
   readonly maxKeyBytes: number
-  readonly isSound: boolean
+  readonly sound: DocumentCursor | undefined
 }
 
 /** The map that is being read. */
@@ -131,23 +179,23 @@ const readRegisters = (from: ByteReader, reading: DocumentReading, within: Withi
   for (let count = from.uint(from.left); count > 0; count--) {
     const key = readKey(from, reading)
     if (registers.has(key)) from.fail('a field appears twice')
-    registers.set(key, readRegister(from, reading, within))
+    registers.set(key, readRegister(from, reading, within, key))
   }
   return registers
 }
 
-const readKey = (from: ByteReader, { maxKeyBytes }: DocumentReading): string => {
+const readKey = (from: ByteReader, { maxKeyBytes, sound }: DocumentReading): string => {
   const text = from.text(maxKeyBytes)
-  return internSegment(text) ?? from.fail(segmentFault(text)!)
+  return sound ? text : (internSegment(text) ?? from.fail(segmentFault(text)!))
 }
 
-const readRegister = (from: ByteReader, reading: DocumentReading, within: Within): Register => {
-  const register: LiveOp[] = []
+const readRegister = (from: ByteReader, reading: DocumentReading, within: Within, key: string): Register => {
   const count = from.uint(from.left)
   if (count === 0) from.fail('a field has no value')
-  for (let index = 0; index < count; index++) {
-    const op = readOp(from, reading, within)
-    if (index > 0 && compareOpIds(register[index - 1]!, op) >= 0) from.fail('the operations are not in order')
+  const register = [readOp(from, reading, within, key)]
+  for (let index = 1; index < count; index++) {
+    const op = readOp(from, reading, within, key)
+    if (compareOpIds(register[index - 1]!, op) >= 0) from.fail('the operations are not in order')
     register.push(op)
   }
   return register
@@ -157,13 +205,14 @@ const writeOp = (out: ByteWriter, op: LiveOp, places: Places, map: LiveMap | und
   out.uint(places.get(op.actor)!).uint(op.counter)
   if (op.time !== (map && isOfMaking(map, op) ? map.time : 0)) out.u8(TIMED).uint(op.time)
   if (isMap(op)) {
-    const { isFresh, end, lost, registers } = op.value
+    const node = op.value
+    const { isFresh, end, lost } = node
     out
       .u8(SCALAR.map)
       .u8(isFresh ? 1 : 0)
       .uint(end - op.counter)
     writeLost(out, lost)
-    writeRegisters(out, registers, places, op)
+    if (!(node instanceof EncodedNode && node.copyTo(out, places))) writeRegisters(out, node.registers, places, op)
     return
   }
   writeScalar(out, op.value as Scalar)
@@ -172,7 +221,7 @@ const writeOp = (out: ByteWriter, op: LiveOp, places: Places, map: LiveMap | und
   for (const [actor, by] of op.increments ?? []) out.uint(places.get(actor)!).int(by)
 }
 
-const readOp = (from: ByteReader, reading: DocumentReading, within: Within): LiveOp => {
+const readOp = (from: ByteReader, reading: DocumentReading, within: Within, key: string): LiveOp => {
   const { actors, seen } = reading
   const actor = actors[from.uint()] ?? from.fail('an unknown actor')
   const { maxOp } = seen.get(actor)!
@@ -189,11 +238,12 @@ const readOp = (from: ByteReader, reading: DocumentReading, within: Within): Liv
     type = from.u8()
   }
   if (type === SCALAR.map) {
-    if (reading.maps.size === reading.maps.add(nameOf({ counter, actor })).size) from.fail('a map appears twice')
-    const node = readMap(from, reading, { counter, actor, time, depth: within.depth + 1 }, maxOp)
+    if (reading.maps && reading.maps.size === reading.maps.add(nameOf({ counter, actor })).size)
+      from.fail('a map appears twice')
+    const node = readMap(from, reading, { counter, actor, time, depth: within.depth + 1 }, maxOp, key)
     return liveOp(counter, actor, node, undefined, time)
   }
-  const value = readScalar(from, type, reading.isSound)
+  const value = readScalar(from, type, reading.sound !== undefined)
   if (!isInteger(value)) return liveOp(counter, actor, value, undefined, time)
   const count = from.uint(from.left)
   if (count === 0) return liveOp(counter, actor, value, undefined, time)
@@ -205,14 +255,22 @@ const readOp = (from: ByteReader, reading: DocumentReading, within: Within): Liv
 }
 
 /** @param maxOp the last operation of the actor that made the map */
-const readMap = (from: ByteReader, reading: DocumentReading, map: Omit<Within, 'end'>, maxOp: number): MapNode => {
+const readMap = (
+  from: ByteReader,
+  reading: DocumentReading,
+  map: Omit<Within, 'end'>,
+  maxOp: number,
+  key: string,
+): MapNode => {
   const { counter, actor, time, depth } = map
   if (depth > MAX_MAP_DEPTH) from.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
   const isFresh = from.flag()
   const end = counter + from.uint(MAX_COUNT)
   if (end > maxOp) from.fail('the making of a map ends ahead of its actor')
   const lost = readLost(from, reading, depth)
-  return new MapNode(readRegisters(from, reading, { counter, actor, end, time, depth }), isFresh, end, lost)
+  const within = { counter, actor, end, time, depth }
+  if (reading.sound && key === VALUE) return new EncodedNode(from, reading, within, isFresh, lost)
+  return new MapNode(readRegisters(from, reading, within), isFresh, end, lost)
 }
 
 /** A key is followed by 1 if its value is a map, otherwise by 0 and a hash. */
@@ -226,9 +284,11 @@ const writeLost = (out: ByteWriter, lost: LostMap): void => {
 }
 
 const readLost = (from: ByteReader, reading: DocumentReading, depth: number): LostMap => {
-  const lost = new Map<string, Lost>()
   if (depth > MAX_MAP_DEPTH) from.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
-  for (let count = from.uint(from.left); count > 0; count--) {
+  let count = from.uint(from.left)
+  if (count === 0) return NOTHING_LOST
+  const lost = new Map<string, Lost>()
+  for (; count > 0; count--) {
     const key = readKey(from, reading)
     if (lost.has(key)) from.fail('an overwritten field appears twice')
     const kind = from.u8()

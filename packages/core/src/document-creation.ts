@@ -8,7 +8,8 @@ import { mutate } from './document/mutate.js'
 import { type ActorId, isInteger, type Op, type OpId } from './document/op.js'
 import type { PointerSet } from './document/pointer.js'
 import { type ContentMap, checkTop, contentOf, isContentMap } from './document/value.js'
-import { SCALAR, TIMED, writeDocument, writeScalar } from './document-codec.js'
+import { writeDocument, writeScalar } from './document-codec.js'
+import { SCALAR, TIMED } from './document-layout.js'
 
 export type CreationOptions = Pick<DiffOptions, 'maxDepth' | 'maxBytes' | 'maxKeyBytes' | 'atomic' | 'merge'>
 

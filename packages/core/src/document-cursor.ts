@@ -1,7 +1,7 @@
 /** Finds actors, heads and fields in an encoded document without decoding it. */
 
 import { TAG_LIST, TAG_WHOLE } from './document/value.js'
-import { LOST_BYTES, SCALAR, TIMED } from './document-codec.js'
+import { LOST_BYTES, SCALAR, TIMED } from './document-layout.js'
 import { hexAt } from './hex.js'
 
 /** A map on the path to a field. */
@@ -108,7 +108,7 @@ export class DocumentCursor {
     return hexAt(this.bytes, this.at - count, count)
   }
 
-  /** Visits the fields of a map and of the maps in it, starting at their count. */
+  /** Visits the fields of a map and of the maps in it, starting at their count. It skips the elements of lists. */
   visit(visitor: FieldVisitor, map?: MapPlace): void {
     const countAt = this.at
     const count = this.uint()
@@ -140,11 +140,33 @@ export class DocumentCursor {
         this.#skipLost()
         const isAlone = count === 1 && map?.isAlone !== false
         const depth = (map?.depth ?? 0) + 1
-        this.visit(visitor, { counter, actor, end, parent: map, keyAt, keyLength, isAlone, depth, isList: false })
+        if (map?.isList) this.skipFields()
+        else this.visit(visitor, { counter, actor, end, parent: map, keyAt, keyLength, isAlone, depth, isList: false })
       }
     }
     if (visitor.wants(keyAt, keyLength, map))
       visitor.field({ keyAt, keyLength, count, opsAt, endAt: this.at, actor, counter, type }, map)
+  }
+
+  /** Skips the fields of a map, starting at their count. */
+  skipFields(): void {
+    for (let fields = this.uint(); fields > 0; fields--) {
+      this.#skipBytes()
+      for (let ops = this.uint(); ops > 0; ops--) {
+        // Actor and counter.
+        this.#skipInt()
+        this.#skipInt()
+        const type = this.type()
+        if (type === SCALAR.bytes) this.#skipBytes()
+        else if (type !== SCALAR.map) this.#skipScalar(type)
+        else {
+          this.at++
+          this.#skipInt()
+          this.#skipLost()
+          this.skipFields()
+        }
+      }
+    }
   }
 
   #skipTagged(map: MapPlace | undefined): void {

@@ -11,8 +11,9 @@ import { MAX_COUNTER } from './document/operation-columns.js'
 import { keysOf } from './document/pointer.js'
 import { isArrayScalar, isContentMap, isStructural } from './document/value.js'
 import type { FieldSet } from './document/view.js'
-import { ACTOR_BYTES, HASH_BYTES, TIMED, writeScalar } from './document-codec.js'
+import { writeScalar } from './document-codec.js'
 import { DocumentCursor } from './document-cursor.js'
+import { ACTOR_BYTES, HASH_BYTES, TIMED } from './document-layout.js'
 import {
   type Counter,
   countAfter,

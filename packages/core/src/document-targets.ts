@@ -1,7 +1,7 @@
 /** Finds the fields that a change sets or increments in an encoded document. */
 import type { Op } from './document/op.js'
-import { SCALAR } from './document-codec.js'
 import type { DocumentCursor, FieldPlace, FieldsPlace, FieldVisitor, MapPlace } from './document-cursor.js'
+import { SCALAR } from './document-layout.js'
 
 /** The operations that can be applied to an encoded document. */
 export type UsualOp = Op & { action: 'set' | 'inc' }

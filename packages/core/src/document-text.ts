@@ -24,8 +24,8 @@ import {
   VALUE_RAW,
 } from './document/operation-columns.js'
 import { keysOf } from './document/pointer.js'
-import { ACTOR_BYTES, HASH_BYTES, SCALAR, TIMED } from './document-codec.js'
 import { DocumentCursor, type FieldPlace, type MapPlace } from './document-cursor.js'
+import { ACTOR_BYTES, HASH_BYTES, SCALAR, TIMED } from './document-layout.js'
 import type { SplicedEdits } from './document-splice.js'
 import { findTargets, isAscii, targetOf } from './document-targets.js'
 import { nibble } from './hex.js'

@@ -290,6 +290,7 @@ export const edited = (data: Data, [segment, ...rest]: readonly string[], edit: 
   if (rest.length > 0) {
     if (typeof old === 'object' && old !== null && !Array.isArray(old)) copy[segment!] = edited(old as Data, rest, edit)
   } else if (edit.kind === 'delete') delete copy[segment!]
+  else if (edit.kind === 'list') copy[segment!] = edit.next
   else if (edit.kind !== 'increment') copy[segment!] = contentToValue(edit.value)
   else if (old === undefined || (isInteger(old) && isInteger(old + edit.by))) copy[segment!] = (old ?? 0) + edit.by
   else

@@ -2,8 +2,7 @@
 import { hash as digest } from 'node:crypto'
 import { BLOCK_BYTES, ByteReader, ByteWriter } from '../bytes.js'
 import { wordOf } from '../hex.js'
-import type { ActorId, Change, ChangeHash, ChangeLimits } from './op.js'
-import { NO_TIME } from './op.js'
+import { type ActorId, type Change, type ChangeHash, type ChangeLimits, NO_TIME } from './op.js'
 import { otherActors, writeOps } from './operations.js'
 import { readOps } from './read-operations.js'
 

@@ -3,7 +3,7 @@ import { isConversion, isConvertedList } from './conversion.js'
 import { type Edit, isBookkeeping } from './edit.js'
 import { type Fold, hasSeen, maxOpOf } from './fold.js'
 import { FoldDraft } from './fold-draft.js'
-import { POSITION, registersOf, VALUE } from './list.js'
+import { keysIn, POSITION, registersOf, VALUE } from './list.js'
 import { isList, isMap, type LiveOp, latestTimeIn, type Register, type Registers } from './live.js'
 import { type Change, compareOpIds, NO_TIME, type OpId } from './op.js'
 import { patternOf, placeOf, ROOT, type Scope } from './place.js'
@@ -97,7 +97,7 @@ export class Conflicts {
   /** @param before the registers of the maps that were shown as one */
   #compare(before: Objects, after: Objects, path: Pointer, kind: MapKind, other: OtherSide): void {
     if (before.length === after.length && before.every((registers, at) => registers === after[at])) return
-    for (const key of new Set([...before, ...after].flatMap((registers) => [...registers.keys()]))) {
+    for (const key of keysIn([...before, ...after])) {
       if (kind === 'element' && key === POSITION) continue
       const [was, now] = [shownAt(before, key), shownAt(after, key)]
       const isWhole = was?.live.some(({ value }) => isWholeData(value))

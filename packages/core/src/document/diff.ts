@@ -22,6 +22,7 @@ import {
   sameValue,
   thaw,
   toScalar,
+  type Value,
   weightOf,
 } from './value.js'
 
@@ -167,6 +168,8 @@ const holdsArray = (value: unknown, depth: number): boolean =>
   Array.isArray(value) ||
   (depth > 0 && isPlainObject(value) && Object.values(value).some((inner) => holdsArray(inner, depth - 1)))
 
+const NO_EDITS: readonly Edit[] = []
+
 /** Undefined if the array replaces the one that was read. */
 const listEdit = (field: Field, next: readonly unknown[], options: Bounded): ListEdit | undefined => {
   const { was, path, maxDepth, within } = field
@@ -175,7 +178,8 @@ const listEdit = (field: Field, next: readonly unknown[], options: Bounded): Lis
   const base = Array.isArray(was) ? was : undefined
   const known = base && options.isAssigned?.originsOf?.(next, base, path)
   if (!(known || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
-  const value = toScalar(next, path, maxDepth, options.allowance)
+  // Writing such an array whole refuses it.
+  if (maxDepth === 0 || Object.keys(next).length !== next.length) return undefined
   const origins = isDeclared
     ? declaredOrigins(base ?? [], next, known)
     : simpleOrigins(base!, next, known!, path, options)
@@ -183,21 +187,22 @@ const listEdit = (field: Field, next: readonly unknown[], options: Bounded): Lis
   const list = base && (options.original ?? identityOf(base))
   const inner = {
     ...options,
-    allowance: undefined,
     original: list && !elementIdsOf(base) ? isConversion : undefined,
     isInItem: true,
   }
   const elements = origins.map((from, index): ElementEdit => {
-    const item = { was: base?.[from], value: next[index], path: `${path}/${index}`, maxDepth: maxDepth - 1 }
-    if (from === NEW)
-      return { from: undefined, value: contentOf(item.value, item.path, { maxDepth, atomic: inner.atomic }) }
-    const isCopy = known !== undefined && known[index] !== from
-    return {
-      from,
-      edits: sameValue(item.was, item.value) ? [] : itemEdits({ ...item, within: undefined }, isCopy, inner),
+    if (from !== NEW && sameValue(base![from], next[index])) return { from, edits: NO_EDITS }
+    const item = {
+      was: base?.[from],
+      value: next[index],
+      path: `${path}/${index}`,
+      maxDepth: maxDepth - 1,
+      within: undefined,
     }
+    if (from !== NEW) return { from, edits: itemEdits(item, known !== undefined && known[index] !== from, inner) }
+    return { from: undefined, value: contentOf(item.value, item.path, { ...options, maxDepth: item.maxDepth }) }
   })
-  return { kind: 'list', path, within, was, value, list, elements, isDeclared }
+  return { kind: 'list', path, within, was, next: next as Value[], list, elements, isDeclared }
 }
 
 /** A new value in the place of a missing one is an assignment. Two insertions would shift the other elements. */

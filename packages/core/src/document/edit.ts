@@ -2,7 +2,7 @@
 import type { ObjectIdentity } from './identity.js'
 import type { Scalar } from './op.js'
 import type { Pointer } from './pointer.js'
-import type { Content } from './value.js'
+import { asScalar, type Content, type Value } from './value.js'
 
 export type Edit = SetEdit | DeleteEdit | Increment | ListEdit | WholeEdit
 
@@ -41,8 +41,8 @@ export interface Increment extends Placed {
 /** Changes an array by element. */
 export interface ListEdit extends Placed {
   readonly kind: 'list'
-  /** The new array as one value, for when it cannot be a list. */
-  readonly value: Scalar
+  /** The new array, for when it cannot be a list. */
+  readonly next: readonly Value[]
   /** The array that was read, if the caller knows its identity. In another one, elements are found by value. */
   readonly list: ObjectIdentity | undefined
   /** The new array in order. Elements that were read and are not named here are removed. */
@@ -64,10 +64,10 @@ export interface WholeEdit extends Placed {
 }
 
 /** The edit that writes the array as one value. */
-export const asOneValue = ({ path, within, was, value }: ListEdit): SetEdit => ({
+export const asOneValue = ({ path, within, was, next }: ListEdit): SetEdit => ({
   kind: 'set',
   path,
-  value,
+  value: asScalar(next),
   within,
   was,
   isNew: was === undefined,

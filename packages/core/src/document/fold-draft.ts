@@ -4,8 +4,7 @@
 import { isConversion, settled, withConverted } from './conversion.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './live.js'
 import { indexIn, isCounter, isMap, isOfMaking, liveOp, lostOf, MapNode, nameOf } from './live.js'
-import type { ActorId, Change, Op, OpId } from './op.js'
-import { compareOpIds, NO_TIME } from './op.js'
+import { type ActorId, type Change, compareOpIds, NO_TIME, type Op, type OpId } from './op.js'
 
 /** A map that is being changed. */
 interface OpenMap {
@@ -38,8 +37,9 @@ export class FoldDraft {
   #root: Map<string, Register> | undefined
   /** Each map comes after the one that contains it. */
   readonly #open = new Map<string, OpenMap>()
-  /** Created when an operation names a map that this change did not make. */
-  #places: Map<string, MapPosition> | undefined
+  /** The original maps, level by level, as far as operations have needed them. */
+  readonly #places = new Map<string, MapPosition>()
+  #unsearched: Iterator<MapPosition> | undefined
 
   constructor(registers: Registers, { actor, startOp, time = NO_TIME }: Pick<Change, 'actor' | 'startOp' | 'time'>) {
     this.#before = registers
@@ -71,7 +71,7 @@ export class FoldDraft {
     return this.#open.get(nameOf(map))?.isNew ?? false
   }
 
-  /** The depth of a map; 0 for the root. */
+  /** The depth of an original map; 0 for the root. */
   depthOf(map: OpId | undefined): number {
     return map === undefined ? 0 : (this.#placeOf(nameOf(map))?.depth ?? 0)
   }
@@ -113,8 +113,6 @@ export class FoldDraft {
       rest.push(live)
       const registers = new Map<string, Register>()
       this.#open.set(nameOf(id), { live, registers, lost: undefined, parent: map, key: op.key, isNew: true })
-      const depth = this.depthOf(op.obj) + 1
-      this.#places?.set(nameOf(id), { live, parent: op.obj, key: op.key, depth })
     }
     return settled(rest.length < 2 ? rest : rest.sort(compareOpIds))
   }
@@ -137,23 +135,19 @@ export class FoldDraft {
   }
 
   #placeOf(name: string): MapPosition | undefined {
-    if (this.#places === undefined) {
-      this.#places = new Map()
-      this.#note(this.#before, undefined, 1)
-      for (const { live, parent, key, isNew } of this.#open.values())
-        if (isNew)
-          this.#places.set(nameOf(live), { live, parent: parent?.live, key, depth: this.depthOf(parent?.live) + 1 })
+    if (this.#unsearched === undefined) this.#note(this.#before, undefined, 1)
+    this.#unsearched ??= this.#places.values()
+    while (!this.#places.has(name)) {
+      const next: MapPosition | undefined = this.#unsearched.next().value
+      if (next === undefined) return undefined
+      this.#note(next.live.value.registers, next.live, next.depth + 1)
     }
     return this.#places.get(name)
   }
 
   #note(registers: Registers, parent: OpId | undefined, depth: number): void {
     for (const [key, register] of registers)
-      for (const live of register)
-        if (isMap(live)) {
-          this.#places!.set(nameOf(live), { live, parent, key, depth })
-          this.#note(live.value.registers, live, depth + 1)
-        }
+      for (const live of register) if (isMap(live)) this.#places.set(nameOf(live), { live, parent, key, depth })
   }
 
   /** Returns the registers after all operations. */

@@ -3,8 +3,7 @@ import { isConversion, settled } from './conversion.js'
 import { FoldDraft } from './fold-draft.js'
 import type { LiveOp, Lost, LostMap, Register, Registers } from './live.js'
 import { indexIn, isMap, liveOp, MARK, MapNode, nameOf } from './live.js'
-import type { ActorId, Change, ChangeHash, OpId } from './op.js'
-import { compareOpIds, isInteger } from './op.js'
+import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './op.js'
 import { isListMark } from './value.js'
 
 /** The changes of an actor that a document includes: all up to `seq`, with operations up to `maxOp`. */

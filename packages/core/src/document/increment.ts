@@ -6,8 +6,7 @@ import { MAX_COUNT } from './count.js'
 import type { Edit } from './edit.js'
 import type { Registers } from './live.js'
 import { isInteger } from './op.js'
-import type { Pointer } from './pointer.js'
-import { keysOf, segmentsOf } from './pointer.js'
+import { childOf, keysOf, type Pointer } from './pointer.js'
 import { type Shown, scalarAt } from './shown.js'
 import {
   type ContentMap,
@@ -38,11 +37,11 @@ export const incrementEdits = (data: Data, path: Pointer, by: number, bounds: Bo
   let around: Value | undefined = data
   let at: Pointer = ''
   const edits: Edit[] = [{ kind: 'increment', path, by }]
-  for (const { segment, pointer } of segmentsOf(path)) {
+  const keys = keysOf(path)
+  for (const [depth, segment] of keys.entries()) {
     if (around === undefined) {
       // Nested objects down to the one that contains the field.
-      const made = segmentsOf(path).slice(segmentsOf(at).length, -1)
-      const value = made.reduceRight<ContentMap>((inner, { segment: key }) => new Map([[key, inner]]), new Map())
+      const value = keys.slice(depth, -1).reduceRight<ContentMap>((inner, key) => new Map([[key, inner]]), new Map())
       edits.unshift({ kind: 'set', path: at, value })
       break
     }
@@ -53,7 +52,7 @@ export const incrementEdits = (data: Data, path: Pointer, by: number, bounds: Bo
         { path },
       )
     around = Object.hasOwn(around, segment) ? (around as Data)[segment] : undefined
-    at = pointer
+    at = childOf(at, segment)
   }
   return edits
 }

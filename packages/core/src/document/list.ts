@@ -25,7 +25,7 @@ export interface Element {
 export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
   const objects = registersOf(lists)
   const elements: Element[] = []
-  for (const id of new Set(objects.flatMap((registers) => [...registers.keys()]))) {
+  for (const id of keysIn(objects)) {
     const maps = id === MARK ? undefined : shownAt(objects, id)?.maps
     if (maps === undefined) continue
     const fields = registersOf(maps)
@@ -34,6 +34,9 @@ export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
   }
   return elements.sort((a, b) => ((a.position === b.position ? a.id < b.id : a.position < b.position) ? -1 : 1))
 }
+
+export const keysIn = (objects: readonly Registers[]): Iterable<string> =>
+  objects.length === 1 ? objects[0]!.keys() : new Set(objects.flatMap((registers) => [...registers.keys()]))
 
 export const registersOf = (maps: readonly LiveMap[]): Registers[] => maps.map((map) => map.value.registers)
 
@@ -57,7 +60,8 @@ export const fitsList = (array: readonly unknown[], path: Pointer, maxKeyBytes =
     if (--left < 0 || depth > MAX_DEPTH) return false
     if (Array.isArray(value)) return value.every((item) => fits(item, depth + 1))
     if (!isPlainObject(value)) return true
-    return Object.keys(value).every((key) => !lengthFault(key, maxKeyBytes) && fits(value[key], depth + 1))
+    for (const key in value) if (lengthFault(key, maxKeyBytes) || !fits(value[key], depth + 1)) return false
+    return true
   }
   return array.length <= MAX_ELEMENTS && fits(array, keysOf(path).length)
 }

@@ -1,8 +1,7 @@
 /** The content of a document without history: the live operations of each key, and the original content of each map. */
 import { sha256Of } from '../platform.js'
 import { shownCount } from './count.js'
-import type { ActorId, OpId, Scalar } from './op.js'
-import { compareOpIds, isInteger, NO_TIME } from './op.js'
+import { type ActorId, compareOpIds, isInteger, NO_TIME, type OpId, type Scalar } from './op.js'
 import { isConverted, isListMark, isWholeData } from './value.js'
 
 /** An operation that has not been overwritten. The latest one of a key is visible. */
@@ -44,11 +43,11 @@ export type Registers = ReadonlyMap<string, Register>
 export type Lost = string | LostMap
 export type LostMap = ReadonlyMap<string, Lost>
 
-const NOTHING_LOST: LostMap = new Map()
+export const NOTHING_LOST: LostMap = new Map()
 
 /** A map, with the information about its making that the rule in shown.ts needs, regardless of later edits. */
 export class MapNode {
-  readonly registers: Registers
+  declare readonly registers: Registers
   /** True if its author saw nothing under the key. */
   readonly isFresh: boolean
   /** The last operation of the change that made it. Operations up to here belong to its making. */
@@ -56,11 +55,16 @@ export class MapNode {
   /** Values of its making that are overwritten now. */
   readonly lost: LostMap
 
-  constructor(registers: Registers, isFresh: boolean, end: number, lost: LostMap = NOTHING_LOST) {
-    this.registers = registers
+  /** @param registers undefined for a subclass that decodes them on demand */
+  constructor(registers: Registers | undefined, isFresh: boolean, end: number, lost: LostMap = NOTHING_LOST) {
+    if (registers) this.registers = registers
     this.isFresh = isFresh
     this.end = end
     this.lost = lost
+  }
+
+  get latestTime(): number {
+    return latestTimeIn(this.registers)
   }
 }
 
@@ -86,8 +90,7 @@ export const wholeIn = (root: Registers): Uint8Array | undefined => {
 export const latestTimeIn = (registers: Registers): number => {
   let latest = 0
   for (const register of registers.values())
-    for (const live of register)
-      latest = Math.max(latest, live.time, isMap(live) ? latestTimeIn(live.value.registers) : 0)
+    for (const live of register) latest = Math.max(latest, live.time, isMap(live) ? live.value.latestTime : 0)
   return latest
 }
 

@@ -2,8 +2,7 @@
 import { ByteWriter } from '../bytes.js'
 import { SojournError } from '../errors.js'
 import { writeDeltas, writeNullableUints, writeTexts, writeUints } from './columns.js'
-import type { ActorId, Change, Op, OpId, Scalar } from './op.js'
-import { compareOpIds, isInteger } from './op.js'
+import { type ActorId, type Change, compareOpIds, isInteger, type Op, type OpId, type Scalar } from './op.js'
 import {
   ACTION,
   BYTES,

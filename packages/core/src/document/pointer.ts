@@ -28,18 +28,6 @@ export const childOf = (parent: Pointer, segment: string): Pointer => `${parent}
 const unescapeSegment = (raw: string): string =>
   raw.includes('~') ? raw.replaceAll('~1', '/').replaceAll('~0', '~') : raw
 
-/** The segments of a pointer from the top down, each with the pointer that ends there. */
-export const segmentsOf = (pointer: Pointer): { readonly segment: string; readonly pointer: Pointer }[] => {
-  let at = ''
-  return pointer
-    .split('/')
-    .slice(1)
-    .map((raw) => {
-      at += `/${raw}`
-      return { segment: unescapeSegment(raw), pointer: at }
-    })
-}
-
 /** The segments of a pointer, from the top down. */
 export const keysOf = (pointer: Pointer): string[] => {
   // Fast path for top-level fields.

@@ -1,8 +1,7 @@
 /** Decodes the operations of a change chunk, column by column, from untrusted bytes. */
 import type { ByteReader } from '../bytes.js'
 import { readDeltas, readNullableUints, readTexts, readUints } from './columns.js'
-import type { ActorId, ChangeLimits, Op, OpId, Scalar } from './op.js'
-import { compareOpIds, isInteger } from './op.js'
+import { type ActorId, type ChangeLimits, compareOpIds, isInteger, type Op, type OpId, type Scalar } from './op.js'
 import {
   BYTES,
   COLUMN_DEFLATED,

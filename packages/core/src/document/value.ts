@@ -4,8 +4,7 @@ import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../platfo
 import { shownValue } from '../wording.js'
 import { type Allowance, FIELD_BYTES } from './allowance.js'
 import type { Scalar } from './op.js'
-import type { Pointer, PointerSet } from './pointer.js'
-import { childOf, segmentFault } from './pointer.js'
+import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 
 export type Value = null | boolean | string | number | Date | Uint8Array | readonly Value[] | Data
 export interface Data {
@@ -334,6 +333,9 @@ export const isShareable = (value: Value): boolean => {
   return Object.values(value).every(isShareable)
 }
 
+/** Unlike `Object.hasOwn`, it costs nothing in a loop over the object's keys. */
+const { hasOwnProperty: hasKey } = Object.prototype
+
 /** Compares data by content; -0 and 0 differ. Values that are nested too deeply are never equal. */
 export const sameValue = (a: unknown, b: unknown, depth = 0): boolean => {
   if (Object.is(a, b)) return true
@@ -345,14 +347,17 @@ export const sameValue = (a: unknown, b: unknown, depth = 0): boolean => {
     for (let at = 0; at < a.length; at++) if (!sameValue(a[at], b[at], depth + 1)) return false
     return true
   }
-  if (isDate(a)) return isDate(b) && a.getTime() === b.getTime()
-  if (isBytes(a)) return isBytes(b) && a.length === b.length && a.every((byte, at) => byte === b[at])
-  if (!isPlainObject(a) || !isPlainObject(b)) return false
-  const keys = Object.keys(a)
-  return (
-    keys.length === Object.keys(b).length &&
-    keys.every((key) => Object.hasOwn(b, key) && sameValue(a[key], b[key], depth + 1))
-  )
+  if (!isPlainObject(a) || !isPlainObject(b)) {
+    if (isDate(a)) return isDate(b) && a.getTime() === b.getTime()
+    return isBytes(a) && isBytes(b) && a.length === b.length && a.every((byte, at) => byte === b[at])
+  }
+  let count = 0
+  for (const key in a) {
+    if (!hasKey.call(a, key)) continue
+    if (!hasKey.call(b, key) || !sameValue(a[key], b[key], depth + 1)) return false
+    count++
+  }
+  return count === Object.keys(b).length
 }
 
 /** The approximate minimum size of data in a record. Values that are nested too deeply count as 0. */
@@ -378,7 +383,7 @@ export const thaw = <T>(value: T, copied?: Copied): T => {
   if (!isPlainObject(value))
     return (isDate(value) ? new Date(value) : isBytes(value) ? new Uint8Array(value) : value) as T
   const out: Record<string, unknown> = { ...value }
-  for (const key in out) if (typeof out[key] === 'object' && Object.hasOwn(out, key)) out[key] = thaw(out[key], copied)
+  for (const key in out) if (typeof out[key] === 'object' && hasKey.call(out, key)) out[key] = thaw(out[key], copied)
   copied?.(out, value)
   return out as T
 }

@@ -1,13 +1,11 @@
 /** Builds the visible data of a document. */
 import type { Fold } from './fold.js'
-import { identify, identifyAs, identifyElements } from './identity.js'
-import { elementsOf, registersOf, VALUE } from './list.js'
-import type { LiveMap, Registers } from './live.js'
-import { isList, isMap, wholeIn } from './live.js'
-import type { OpId, Scalar } from './op.js'
+import { elementIdsOf, identify, identifyAs, identifyElements } from './identity.js'
+import { elementsOf, keysIn, registersOf, VALUE } from './list.js'
+import { isList, isMap, type LiveMap, type Registers, wholeIn } from './live.js'
+import { compareOpIds, type OpId, type Scalar } from './op.js'
 import { type Shown, scalarAt, shownAt } from './shown.js'
-import type { Data, Value } from './value.js'
-import { fromScalar, isShareable } from './value.js'
+import { type Data, fromScalar, isShareable, type Value } from './value.js'
 
 /** The visible data: frozen, with sorted keys, and the same in every region. */
 export interface View {
@@ -37,23 +35,21 @@ interface Building {
 /** @param objects the registers of the maps that are shown as one, the latest first */
 const build = (objects: readonly Registers[], building: Building): Data => {
   const out: Record<string, Value> = {}
-  for (const key of keysOf(objects)) {
+  for (const key of [...keysIn(objects)].sort()) {
     const value = valueAt(objects, key, building)
     if (value !== undefined) out[key] = value
   }
   return Object.freeze(out)
 }
 
-const keysOf = (objects: readonly Registers[]): string[] => {
-  const keys =
-    objects.length === 1 ? [...objects[0]!.keys()] : [...new Set(objects.flatMap((registers) => [...registers.keys()]))]
-  return keys.sort()
-}
+/** The visible value of an element, if it is known. */
+type Known = (id: string, lists: readonly LiveMap[]) => Value | undefined
 
-const valueAt = (objects: readonly Registers[], key: string, building: Building): Value | undefined => {
+const valueAt = (objects: readonly Registers[], key: string, building: Building, known?: Known): Value | undefined => {
   const shown = shownAt(objects, key)
   if (shown === undefined) return undefined
-  if (shown.maps) return isList(shown.maps[0]!) ? arrayOf(shown, shown.maps, building) : objectOf(shown.maps, building)
+  if (shown.maps)
+    return isList(shown.maps[0]!) ? arrayOf(shown, shown.maps, building, known) : objectOf(shown.maps, building)
   const value = fromScalar(scalarAt(objects, key, shown.top))
   if (Array.isArray(value)) identify(value, [shown.top])
   building.shareable &&= isShareable(value)
@@ -64,9 +60,11 @@ const valueAt = (objects: readonly Registers[], key: string, building: Building)
 export const valueIn = (objects: readonly Registers[], key: string): Value | undefined =>
   valueAt(objects, key, { shareable: true })
 
-const arrayOf = ({ top }: Shown, lists: readonly LiveMap[], building: Building): readonly Value[] => {
+const arrayOf = ({ top }: Shown, lists: readonly LiveMap[], building: Building, known?: Known): readonly Value[] => {
   const elements = elementsOf(lists)
-  const array = Object.freeze(elements.map(({ maps }) => valueAt(registersOf(maps), VALUE, building)!))
+  const array = Object.freeze(
+    elements.map(({ id, maps }) => known?.(id, lists) ?? valueAt(registersOf(maps), VALUE, building)!),
+  )
   // A converted array keeps its identity.
   identify(array, isMap(top) ? lists : [top])
   identifyElements(
@@ -103,26 +101,28 @@ const derive = (data: Data, before: Registers, after: Registers, building: Build
     if (old === register) continue
     isSame &&= old !== undefined
     const [was, is] = [old?.length === 1 ? old[0]! : undefined, register.length === 1 ? register[0]! : undefined]
-    if (
-      was &&
-      is &&
-      isMap(was) &&
-      isMap(is) &&
-      !isList(was) &&
-      !isList(is) &&
-      was.counter === is.counter &&
-      was.actor === is.actor
-    ) {
+    if (was && is && isMap(was) && isMap(is) && !isList(was) && !isList(is) && compareOpIds(was, is) === 0) {
       const inner = derive(data[key] as Data, was.value.registers, is.value.registers, building)
       if (inner !== data[key]) identify(inner, [is])
       changed.set(key, inner)
-    } else changed.set(key, valueAt([after], key, building)!)
+    } else changed.set(key, valueAt([after], key, building, unchangedIn(data[key], shownAt([before], key)?.maps))!)
   }
   if (isSame && changed.size === 0) return data
   const out: Record<string, Value> = {}
   for (const key of isSame ? Object.keys(data) : [...after.keys()].sort())
     out[key] = changed.has(key) ? changed.get(key)! : data[key]!
   return Object.freeze(out)
+}
+
+/** The elements of an array that have the same operations in the new lists. */
+const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | undefined): Known | undefined => {
+  if (!Array.isArray(array) || before === undefined) return undefined
+  const values = new Map(elementIdsOf(array)?.map((id, index) => [id, array[index] as Value]))
+  return (id, lists) =>
+    lists.length === before.length &&
+    lists.every((list, at) => list.value.registers.get(id) === before[at]!.value.registers.get(id))
+      ? values.get(id)
+      : undefined
 }
 
 /** A scalar that was set in place of another or in an empty field, in objects that each consist of one map. */
