@@ -157,6 +157,7 @@ export {
   openLease,
   type Renewal,
   renewLease,
+  restoreChoice,
   TOUCH_GRANULARITY,
 } from './lifetime.js'
 export { LIMITS, limitsFault } from './limits.js'
