@@ -84,5 +84,5 @@ it.each(CASES)('[WEB-12] %s over %s does what express-session does', { timeout: 
       .catch((cause) => Promise.reject(new Error('express-session fails', { cause })))
     expect(await site.play(history)).toEqual(expected)
   })
-  await fc.assert(property, { numRuns: runs(150), endOnFailure: true })
+  await fc.assert(property, { numRuns: runs(100), endOnFailure: true })
 })

@@ -122,7 +122,8 @@ const fetchHost = (adapter: (options: MiddlewareOptions) => (request: Request, a
         const answer: Answer = (holder) => fetchAnswer(parts, node, holder)
         return withSession ? withSession(request, answer) : answer(node.incoming)
       },
-      { overrideGlobalObjects: false },
+      // Over HTTP/2, its cleanup of an unread upload cuts the response off.
+      { overrideGlobalObjects: false, autoCleanupIncoming: false },
     )
     server.on('request', (request, response) =>
       parts.before(request, response, () => parts.after(request, response, () => listener(request, response))),

@@ -29,7 +29,7 @@ const LAST: Plan = { kind: 'page', wait: 0.6, steps: ['send'] }
 const UNCOMPARED = /^(?:date|content-length|content-encoding|transfer-encoding|:status)$/
 
 const LAYERS: Record<Layer, Middleware> = {
-  compression: require('compression')({ threshold: 0, level: 1, filter: () => true }),
+  compression: require('compression')({ threshold: 1, level: 1, filter: () => true }),
   helmet: require('helmet')(),
   nocache: require('nocache')(),
   'no CDN'(_request, response, next) {
@@ -206,7 +206,7 @@ class Site {
     const path = kind === 'file' ? '/sessions.js' : `/${kind}`
     const { status, headers, body } = await send(METHODS[kind] ?? 'GET', path, asked, upload)
     for (const line of headers['set-cookie'] ?? []) this.#keep(line)
-    for await (const chunk of headers['content-encoding'] && status !== 204 ? body.pipe(createGunzip()) : body) {
+    for await (const chunk of headers['content-encoding'] ? body.pipe(createGunzip()) : body) {
       text += chunk
       arrived()
     }
