@@ -109,14 +109,14 @@ export class CatchUp {
       })
     const late = timeout === undefined ? undefined : pause(this.#clock, callTimeout(settings, timeout))
     this.#size++
-    const found = this.#lookups.track(withCutoffs(store, key, (each) => this.#fetch(each))).finally(() => {
+    const found = this.#lookups.track(withCutoffs(store, key, (each) => this.#bring(each))).finally(() => {
       this.#size--
       late?.end()
     })
     return late ? Promise.race([found, late.over]) : found
   }
 
-  async #fetch(key: SessionKey): Promise<void> {
+  async #bring(key: SessionKey): Promise<void> {
     const asked = new Set<Link>()
     // A first link may be lost at once, because both sides dial.
     do {

@@ -12,14 +12,14 @@ const cutoffsOf = async (store: RecordStore, key: SessionKey): Promise<readonly 
   return names.filter((name) => name !== undefined).map(cutoffKey)
 }
 
-/** @param fetch brings one record from other regions into the store */
+/** @param bring fetches one record from other regions into the store */
 export const withCutoffs = async (
   store: RecordStore,
   key: SessionKey,
-  fetch: (key: SessionKey) => Promise<void>,
+  bring: (key: SessionKey) => Promise<void>,
 ): Promise<void> => {
   const known = await cutoffsOf(store, key)
-  await Promise.all([key, ...known].map(fetch))
+  await Promise.all([key, ...known].map(bring))
   const cutoffs = await cutoffsOf(store, key)
-  await Promise.all(cutoffs.filter((cutoff) => !known.includes(cutoff)).map(fetch))
+  await Promise.all(cutoffs.filter((cutoff) => !known.includes(cutoff)).map(bring))
 }
