@@ -1,6 +1,14 @@
 /** Applies the items and records that peers send. */
-import type { Decision, Item, Limits, MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
-import { decodeItem, decodeRecord, frontierOf, SojournError, takeItem, takeRecord } from '@sojourn/core/internal'
+import type { Decision, Item, Lease, Limits, MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
+import {
+  decodeItem,
+  decodeRecord,
+  frontierOf,
+  restoreChoice,
+  SojournError,
+  takeItem,
+  takeRecord,
+} from '@sojourn/core/internal'
 import type { Origin, Reading, RecordStore, TransactOptions } from '@sojourn/store'
 import type { Records } from '@sojourn/wire'
 import type { Actors } from '../actors.js'
@@ -46,6 +54,8 @@ export const recordOf = (reading: Reading): SessionRecord | undefined =>
 
 export class Intake {
   readonly #options: IntakeOptions
+  /** Leases whose idle timeout the current merges have replaced. */
+  readonly #replaced = new Map<SessionKey, Lease>()
 
   constructor(options: IntakeOptions) {
     this.#options = options
@@ -99,6 +109,7 @@ export class Intake {
       const written = this.#enter(key, current, decision, { source: region, origin, bytes, passing: isCatchUp })
       if (written) writes.add(written)
     }
+    for (const written of this.#restoreChoices()) writes.add(written)
     // Delays the acknowledgement, which makes the peer pause.
     const room = store.room()
     if (room) writes.add(room)
@@ -116,9 +127,27 @@ export class Intake {
     const { store, actors, conflicts } = this.#options
     const { next } = decision
     if (reading.state !== 'held' && next?.kind === 'live') actors.arrived(key, frontierOf(next).seen.keys())
+    const before = recordOf(reading)
+    if (before?.kind === 'live' && next?.kind === 'live' && restoreChoice(before.lease, next.lease, store.actor))
+      this.#replaced.set(key, before.lease)
     const made = store.enter(key, reading, decision, options)
     conflicts.note(key, made, options.source!)
     return made.done
+  }
+
+  /** Writes the idle timeouts again that renewals of a peer have undone without knowing them. Returns the writes. */
+  #restoreChoices(): Promise<void>[] {
+    const { store } = this.#options
+    const replaced = [...this.#replaced]
+    this.#replaced.clear()
+    return replaced.flatMap(([key, before]) => {
+      const reading = store.read(key) as Reading
+      const record = recordOf(reading)
+      const lease = record?.kind === 'live' && restoreChoice(before, record.lease, store.actor)
+      if (!lease) return []
+      const decision = takeItem(record, { type: 'lease', key, lease }, this.#context)
+      return store.enter(key, reading, decision, { isAdmitted: true }).done ?? []
+    })
   }
 
   /**
@@ -141,6 +170,7 @@ export class Intake {
         this.#enter(key, reading, decision, { source: region })
         joined.add(key)
       }
+      this.#restoreChoices()
     })
     if (refused > 0) this.#refused(region, refused)
     await Promise.all(keys.map((key) => store.written(key)))
