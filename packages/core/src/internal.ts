@@ -71,6 +71,7 @@ export {
   type Seen,
 } from './document/fold.js'
 export {
+  elementIdsOf,
   identifyArrays,
   identifyAs,
   identifyAt,

@@ -76,7 +76,7 @@ export interface TransactOptions {
   /** Stored with the commit: see `write-ids.ts`. */
   readonly writeId?: WriteId | undefined
   /** @throws an error that refuses a record of this encoded size */
-  readonly checkSize?: (bytes: number, next: SessionRecord, before: Reading) => void
+  readonly checkSize?: (bytes: number, next: SessionRecord, before: Reading, view: View | undefined) => void
 }
 
 /** Called with each commit before it is appended: see `journal-notes.ts`. */

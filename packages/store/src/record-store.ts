@@ -253,7 +253,7 @@ export class RecordStore {
       return { decision, entry, sequence, bytes, done: this.written(key) }
     }
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1)
-    options.checkSize?.(encoded.length, next, reading)
+    options.checkSize?.(encoded.length, next, reading, entry.view)
     const origin = decision.isRevived ? undefined : this.#inherit(key, reading, options.origin)
     if (options.writeId) this.#parts.writer.made(options.writeId)
     this.#head++
