@@ -207,4 +207,14 @@ export const CALL_OPTIONS = {
     place: optional(wholeRule(1), 'The answer to the previous `take`', 'the end of the queue'),
     pollMs: optional(wholeRule(0, MAX_TURN_WAIT_MS), 'Milliseconds that `take` may wait', 'none'),
   },
+  RecentEndsOptions: {
+    since: optional(
+      listRule(
+        textRule('a position', () => true),
+        { allowed: 'an array of positions' },
+      ),
+      'The `positions` of the previous answer',
+      'none',
+    ),
+  },
 }

@@ -193,7 +193,7 @@ export {
   type SettingsOf,
   shared,
 } from './option-table.js'
-export type { TurnOptions } from './options.generated.js'
+export type { RecentEndsOptions, TurnOptions } from './options.generated.js'
 export {
   checkOptions,
   type OptionFault,
@@ -214,6 +214,7 @@ export {
   providerSessionOf,
 } from './provider-session.js'
 export { answer, fail, quorumUnmet, regionsNeeded, startTally, type Tally, type Verdict, verdict } from './quorum.js'
+export { joinRecentEnds, MAX_RECENT_ENDS, type RecentEnds, type RecentEndsCall } from './recent-ends.js'
 export {
   type DocumentFormat,
   documentFormatOf,

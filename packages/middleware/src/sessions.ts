@@ -11,6 +11,7 @@ import {
   type MaybePromise,
   ORIGINS,
   pointerSet,
+  type RecentEndsCall,
   type ReplaceOptions,
   type Session,
   type SessionApi,
@@ -20,7 +21,7 @@ import {
   traceLineage,
 } from '@sojourn/core/internal'
 
-export type Sessions = SessionApi & Partial<AtOnce & TurnCalls>
+export type Sessions = SessionApi & Partial<AtOnce & TurnCalls & RecentEndsCall>
 
 export const getSession = (sessions: Sessions, id: string): MaybePromise<Session | undefined> =>
   sessions.getNow ? sessions.getNow<Data>(id) : sessions.get<Data>(id)
