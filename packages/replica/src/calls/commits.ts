@@ -60,7 +60,7 @@ export class Commits {
     const { limits } = runtime.settings
     this.ids = new OpenedIds(limits.maxCacheEntries)
     this.catchUp = new CatchUp(runtime)
-    this.#checkSize = (bytes, next, before) => checkSize(limits, bytes, next, before)
+    this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }
 
   /** While the replica is behind, makes the next calls about a session wait for what the peers have of it. @throws OVERLOADED */

@@ -1,9 +1,9 @@
 /** Refuses sessions that exceed `limits.maxSessionBytes`. */
-import type { Limits, LiveRecord, Pointer, Registers, Scalar, SessionRecord } from '@sojourn/core/internal'
+import type { Limits, LiveRecord, Pointer, Registers, Scalar, SessionRecord, View } from '@sojourn/core/internal'
 import {
   childOf,
   createDocument,
-  isList,
+  elementIdsOf,
   isMap,
   isPlainObject,
   MAX_MAP_DEPTH,
@@ -24,6 +24,7 @@ const NAMED_FIELDS = 3
  * Refuses growth beyond the limit. Changes that do not grow the data are always allowed; otherwise, a login could not
  * even be ended.
  * @param bytes the encoded size of the next record
+ * @param view that of the next record, if it is known
  * @throws SESSION_TOO_LARGE
  */
 export const checkSize = (
@@ -31,28 +32,27 @@ export const checkSize = (
   bytes: number,
   next: SessionRecord,
   before: Reading,
+  view: View | undefined,
 ): void => {
   if (bytes <= maxSessionBytes || next.kind === 'ended') return
-  if (before.state === 'held' && before.record.kind === 'live') {
-    if (sharesDocument(before.record, next)) return
-    // Other regions refuse a larger record, so one that merges have taken beyond the limit may only approach it.
-    const fits = bytes <= Math.max(maxRecordBytes, before.size)
-    const { record } = before
-    if (fits && [dataBytes, plainBytes].some((size) => size(next) <= size(record))) return
-  }
+  const record = before.state === 'held' && before.record.kind === 'live' ? before.record : undefined
+  if (record && sharesDocument(record, next)) return
+  const shown = view ?? materialize(next.document)
+  const plain = plainBytes(next, shown)
   // Merged edits need room below the limit of peers.
-  if (bytes <= maxRecordBytes / 2 && hasList(next.document.registers) && plainBytes(next) <= maxSessionBytes) return
+  if (plain <= maxSessionBytes && bytes <= maxRecordBytes / 2 && hasList(shown.data)) return
+  // Other regions refuse a larger record, so one that merges have taken beyond the limit may only approach it.
+  const fits = before.state === 'held' && bytes <= Math.max(maxRecordBytes, before.size)
+  if (record && fits && (plain <= plainBytes(record, before.view) || dataBytes(next) <= dataBytes(record))) return
   throw tooLarge(next, bytes, maxSessionBytes)
 }
 
-const hasList = (registers: Registers): boolean =>
-  [...registers.values()].some((register) =>
-    register.some((op) => isList(op) || (isMap(op) && hasList(op.value.registers))),
-  )
+const hasList = (value: unknown): boolean =>
+  Array.isArray(value) ? elementIdsOf(value) !== undefined : isPlainObject(value) && Object.values(value).some(hasList)
 
 /** The size of a document with each array as one value. An array must not become too large by being edited. */
-const plainBytes = ({ document, lease }: LiveRecord): number =>
-  createDocument(materialize(document).data, lease.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
+const plainBytes = (record: LiveRecord, view = materialize(record.document)): number =>
+  createDocument(view.data, record.lease.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
 
 /** The size of all names and values, including values that lost against concurrent ones. */
 const dataBytes = ({ document }: LiveRecord): number => bytesIn(document.registers)
