@@ -111,6 +111,7 @@ const fromClient = fc.oneof(
   }),
   message('rotate', { number, id: text, choices: choices({ graceMs: maybe(number) }) }),
   message('elevate', { number, id: text, subject, choices: choices({ ...login, maxLifetimeMs: maybe(number) }) }),
+  message('recentEnds', { number, choices: choices({ since: maybe(fc.array(position, { maxLength: 3 })) }) }),
   message('isLive', { number, handle: hex }),
   message('endHandle', { number, handle: hex, choices: ends }),
   message('endOthers', { number, id: text, choices: ends }),
@@ -195,6 +196,7 @@ const fromServer = fc.oneof(
   }),
   message('drain', {}),
   message('revised', { number, watched: fc.boolean(), opensUntil: maybe(number), revision }),
+  message('ends', { number, positions: fc.array(position, { maxLength: 3 }), handles: maybe(fc.array(hex)) }),
   message('pushed', { key: hex, from: position, revision }),
 )
 

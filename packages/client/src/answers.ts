@@ -33,6 +33,9 @@ export const resultIn = ({ gives }: CallDeclaration, answer: SuccessAnswer, now:
       break
     case 'receipt':
       if (gives === 'receipt') return receiptIn(answer)
+      break
+    case 'ends':
+      if (gives === 'ends') return { positions: answer.positions, handles: answer.handles }
   }
   throw unexpected(answer)
 }

@@ -33,14 +33,23 @@ export const tooLarge = ({ request }: Asked, bytes: number, limit: number): Sojo
     },
   )
 
+const FEATURES = {
+  turn: { capability: 'turns', words: 'turns for `lock`' },
+  recentEnds: { capability: 'recentEnds', words: 'list of recent ends' },
+  other: { capability: 'identity', words: 'subjects, handles or graces' },
+} as const
+
+/** The capability for which a request has no substitute. */
+export const featureOf = ({ type }: ClientRequest) =>
+  FEATURES[type === 'turn' || type === 'recentEnds' ? type : 'other']
+
 /** An older server would do something else than the caller wants, so it is not asked. */
 export const unknownTo = (call: Asked, welcome: Welcome): SojournError => {
   const { type } = call.request
   const why = `the server in ${quoted(welcome.region)} speaks version ${welcome.version} of the client protocol`
-  const lacks = type === 'turn' ? 'turns for `lock`' : 'subjects, handles or graces'
   return new SojournError(
     'LINK_VERSION',
-    `${type}: ${why}, which has no ${lacks}. Upgrade the server to a version that has them`,
+    `${type}: ${why}, which has no ${featureOf(call.request).words}. Upgrade the server to a version that has them`,
     call.wasElsewhere ? indeterminate(call) : {},
   )
 }

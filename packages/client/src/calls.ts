@@ -3,7 +3,7 @@ import type { Clock, SojournError as Failure, Timer } from '@sojourn/core/intern
 import { SojournError } from '@sojourn/core/internal'
 import { type Answer, type ClientRequest, callOf, dataBytes, type FailedAnswer, needs, ROUTING } from '@sojourn/wire'
 import { ByNumber } from './by-number.js'
-import { errorOf, indeterminate, isRead, lostOf, nameOf, tooLarge, unknownTo } from './call-errors.js'
+import { errorOf, featureOf, indeterminate, isRead, lostOf, nameOf, tooLarge, unknownTo } from './call-errors.js'
 import type { Channel } from './channel.js'
 import type { Route } from './route.js'
 import { type LinedCall, SessionLines } from './session-lines.js'
@@ -152,7 +152,7 @@ export class Calls {
       this.#fail(call, tooLarge(call, bytes, channel.maxDataBytes))
       return
     }
-    const capability = call.request.type === 'turn' ? 'turns' : 'identity'
+    const { capability } = featureOf(call.request)
     if (!channel.can(capability) && needs(call.request, capability)) {
       this.#fail(call, unknownTo(call, channel.welcome))
       return

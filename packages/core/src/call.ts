@@ -4,6 +4,7 @@ import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.
 import type { IsAssigned } from './document/lineage.js'
 import { hasHandleForm, type SessionKey, sessionKey } from './key.js'
 import type { CreateOptions, EndSubjectOptions, ReadOptions, ReplaceOptions } from './options.generated.js'
+import type { RecentEndsCall } from './recent-ends.js'
 import type { SessionApi } from './session.js'
 import type { TurnCalls } from './turn.js'
 
@@ -134,4 +135,4 @@ class Calls {
 }
 
 /** Passes every call of the session API to one function. Subclasses add `lifetimes`. */
-export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi & TurnCalls
+export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi & TurnCalls & RecentEndsCall

@@ -3,10 +3,11 @@ import { CALL_OPTIONS } from './call-options.js'
 import { shortTimeout, warnOfShort } from './duration.js'
 import type { Options } from './option-table.js'
 import { checkOptions, type OptionTable, optionTable } from './options.js'
+import type { RecentEndsCall } from './recent-ends.js'
 import type { SessionApi } from './session.js'
 import type { TurnCalls } from './turn.js'
 
-export type CallName = Exclude<keyof SessionApi | keyof TurnCalls, 'answersWithinMs' | 'now' | 'lifetimes'>
+export type CallName = Exclude<keyof (SessionApi & TurnCalls & RecentEndsCall), 'answersWithinMs' | 'now' | 'lifetimes'>
 
 /** The parameters before the options. A `patch` is a merge patch; within one process it can be a function. */
 export type Parameter = 'id' | 'handle' | 'subject' | 'data' | 'patch' | 'next' | 'path' | 'by'
@@ -17,7 +18,7 @@ interface Declared {
   /** The type of its options, if it has any. */
   readonly options?: keyof typeof CALL_OPTIONS
   /** `session?` may be undefined. A `new session` comes with a new id. */
-  readonly gives: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'receipt' | 'list'
+  readonly gives: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'receipt' | 'ends' | 'list'
   /** `one`: one session. `many`: all sessions, or those of a subject. */
   readonly about: 'one' | 'many'
   readonly changes: boolean
@@ -69,6 +70,7 @@ const DECLARED: { readonly [name in CallName]: Declared } = {
   count: { ...READ, takes: [], gives: 'number', about: 'many' },
   endAll: { ...WRITE, takes: [], options: 'EndOptions', gives: 'number', about: 'many', scope: 'admin', lasts: true },
   turn: { ...READ, takes: ['handle'], options: 'TurnOptions', gives: 'number', scope: 'write' },
+  recentEnds: { ...READ, takes: [], options: 'RecentEndsOptions', gives: 'ends', about: 'many' },
 }
 
 export const CALL_NAMES = Object.keys(DECLARED) as readonly CallName[]

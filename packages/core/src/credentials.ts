@@ -196,6 +196,20 @@ export const isCrowded = (credentials: Credentials, now: number): boolean =>
   credentials.length >= MAX_FRESH_SECRETS * ENTRY_BYTES &&
   decode(credentials).filter((each) => isJustIssued(each, now)).length >= MAX_FRESH_SECRETS
 
+/** Rotations that are closer together may be parallel requests of one client, whatever their grace. */
+const PARALLEL_MS = 1_000
+
+/**
+ * True if the session has two holders, because another secret was issued more than a grace after `shown`. A single
+ * client goes on with one of the latest secrets, even after parallel requests and lost answers.
+ */
+export const isForked = (credentials: Credentials, shown: SecretHash, graceMs: number): boolean => {
+  const all = decode(credentials)
+  const own = all.find(({ secret }) => secret === shown)
+  // The secrets after a superseded one may be its own successors.
+  return own?.until === 0 && all.some(({ added }) => added > own.added + Math.max(graceMs, PARALLEL_MS))
+}
+
 /** Supersedes the secret `shown` by `next`. The old one stays valid for `graceMs`, but not longer than before. */
 export const supersede = (
   credentials: Credentials,

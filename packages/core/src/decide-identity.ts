@@ -1,5 +1,5 @@
 /** Decisions about logins, rotations and cutoffs, as pure functions like those in `decide.ts`. */
-import { isCrowded, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
+import { isCrowded, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
 import { type Decided, type Decision, notFound } from './decide.js'
 import type { ActorId } from './document/op.js'
@@ -47,7 +47,7 @@ export const rotateSecret = (
     readonly renewal: Renewal
     readonly stamps: ActorId
   },
-): Decided => {
+): Decided & { readonly isForked?: boolean } => {
   if (current === undefined || !isVisible(current, now) || !current.identity?.credentials) return notFound()
   const { shown, next, graceMs, renewal, stamps } = request
   const { authentication, credentials } = current.identity
@@ -60,6 +60,7 @@ export const rotateSecret = (
     next: withParts(current, { ...partsOf(current), lease: renewLease(current.lease, now, stamps, renewal), identity }),
     item: undefined,
     event: { name: 'rotated' },
+    isForked: isForked(credentials, shown, graceMs),
   }
 }
 

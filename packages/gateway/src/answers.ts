@@ -1,5 +1,5 @@
 /** Turns the results and errors of calls into answers. */
-import type { Authenticated, Data, EndReceipt, ErrorCode, Session } from '@sojourn/core/internal'
+import type { Authenticated, Data, EndReceipt, ErrorCode, RecentEnds, Session } from '@sojourn/core/internal'
 import { isSojournError, LazySession, messageOf, SojournError, tokensOf } from '@sojourn/core/internal'
 import {
   type Answer,
@@ -35,6 +35,8 @@ export const answerOf = (request: ClientRequest, result: unknown, options: Answe
       return { type: 'counted', number, count: result as number }
     case 'receipt':
       return receipt(number, result as EndReceipt)
+    case 'ends':
+      return { type: 'ends', number, handles: undefined, ...(result as RecentEnds) }
     default:
       if (result === undefined) return { type: 'none', number }
       return shown(number, result as Session<object>, false, options)

@@ -16,6 +16,8 @@ import type {
   Limits,
   MaybePromise,
   ReadOptions,
+  RecentEnds,
+  RecentEndsOptions,
   ReplaceOptions,
   RotateOptions,
   Row,
@@ -50,6 +52,7 @@ import type { Encryption } from '@sojourn/store'
 import type { Inspection, ReplicaStatus } from '@sojourn/wire'
 import { Changes } from './calls/changes.js'
 import { Commits } from './calls/commits.js'
+import { EndLog } from './calls/end-log.js'
 import { Ends } from './calls/ends.js'
 import { HeldStates } from './calls/held-states.js'
 import { Reads } from './calls/reads.js'
@@ -82,6 +85,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   readonly #reads: Reads
   readonly #logins: LoginCalls
   readonly #subjects: SubjectCalls
+  #endLog: EndLog | undefined
   #closing: Promise<void> | undefined
 
   /** @internal Use `openReplica`. */
@@ -265,6 +269,13 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   async turn(handle: SessionKey, options: TurnOptions): Promise<number> {
     this.#open('turn', options)
     return this.turns.ask(checkHandle(handle), options)
+  }
+
+  /** @internal See `RecentEndsCall`. */
+  async recentEnds(options?: RecentEndsOptions): Promise<RecentEnds> {
+    const runtime = this.#open('recentEnds', options)
+    this.#endLog ??= new EndLog(runtime)
+    return this.#endLog.since(options?.since?.[0])
   }
 
   /** The replica's state, figures and links. After `close`, the last state. */

@@ -24,6 +24,7 @@ import type { ClientRequest, EditRequest } from './client-message.js'
 import { takeRead } from './client-reads.js'
 import {
   type CreateChoices,
+  type EndReadChoices,
   MAX_ASSIGNED,
   MAX_ATOMIC,
   MAX_COUNTERS,
@@ -59,7 +60,13 @@ export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaratio
 export const UNNUMBERED = 0
 
 /** The choices of all requests. */
-export type Choices = ReadChoices & CreateChoices & ReplaceChoices & RotateChoices & SubjectEndChoices & TurnChoices
+export type Choices = ReadChoices &
+  CreateChoices &
+  ReplaceChoices &
+  RotateChoices &
+  SubjectEndChoices &
+  TurnChoices &
+  EndReadChoices
 
 /** The choices of a request, if its type has any. */
 export const choicesIn = (request: ClientRequest): Choices => ('choices' in request ? request.choices : NOTHING)

@@ -1,5 +1,5 @@
 /** The messages between clients and servers. Their types follow from their shapes. */
-import type { ByteWriter } from '@sojourn/core/internal'
+import { type ByteWriter, MAX_RECENT_ENDS } from '@sojourn/core/internal'
 import {
   answered,
   code,
@@ -7,6 +7,7 @@ import {
   data,
   details,
   elevations,
+  endReads,
   ends,
   holders,
   id,
@@ -18,6 +19,7 @@ import {
   number,
   patches,
   path,
+  positions,
   reads,
   replacements,
   revision,
@@ -50,7 +52,7 @@ import { MAX_SHARDS } from './shard-of.js'
 /** The client protocol. Version 1 has no capabilities. */
 export const CLIENT_DIALECT = {
   oldest: 1,
-  newest: 8,
+  newest: 9,
   capabilities: {
     /** Writes can name subtrees that are one register, and new objects (`atomic`, `assigned`). */
     objects: 2,
@@ -74,6 +76,8 @@ export const CLIENT_DIALECT = {
     lists: 7,
     /** A write of a few scalars and its answer contain only those (`edit`, `revised`). */
     edits: 8,
+    /** The server lists the sessions that have ended since the client's last question. */
+    recentEnds: 9,
   },
 } as const satisfies Dialect<string>
 
@@ -202,6 +206,9 @@ const fromClient = union({
     26,
     { number, id, at: optional(written), edits: fieldEdits, counters: list(path, MAX_COUNTERS), choices: replacements },
   ],
+
+  /** See `RecentEndsCall` of @sojourn/core. */
+  recentEnds: [27, { number, choices: endReads }],
 })
 
 const fromServer = union({
@@ -283,6 +290,9 @@ const fromServer = union({
 
   /** With {@link MARKS}: another process has changed a session, whose copy may be at the position `from`. */
   pushed: [17, { key, from: written, revision }],
+
+  /** Answers `recentEnds`. */
+  ends: [18, { number, positions, handles: optional(list(key, MAX_RECENT_ENDS)) }],
 })
 
 export type FromClient = MessageOf<typeof fromClient>

@@ -41,6 +41,7 @@ const CHOICES: { readonly [choice in keyof Choices]: ClientCapability } = {
 export const needs = (said: FromClient, capability: ClientCapability): boolean => {
   if (capability === 'identity' && IDENTITY_REQUESTS.has(said.type)) return true
   if (said.type === 'turn') return capability === 'turns'
+  if (said.type === 'recentEnds') return capability === 'recentEnds'
   if (said.type === 'edit' && capability === 'edits') return true
   if (!('choices' in said) || said.choices === NOTHING) return false
   const choices: Choices = said.choices

@@ -36,6 +36,7 @@ import {
   uint,
   word,
 } from './shape.js'
+import { MAX_SHARDS } from './shard-of.js'
 
 /** One UTF-16 code unit takes at most 3 bytes of UTF-8. */
 const MAX_ID_BYTES = 4 * MAX_ID_CHARS
@@ -156,6 +157,9 @@ export const subjectEnds = sparse({
   shard: uint,
 })
 export const turns = sparse({ step: word(TURN_STEPS), ticket: instance, pollMs: uint, place: uint })
+export const positions = list(written, MAX_SHARDS)
+export const endReads = sparse({ since: positions })
+export type EndReadChoices = Of<typeof endReads>
 export type TurnChoices = Of<typeof turns>
 export type ReadChoices = Of<typeof reads>
 export type WriteChoices = Of<typeof writes>

@@ -7,7 +7,10 @@ import {
   IF_KNOWN,
   isIfKnown,
   isSojournError,
+  joinRecentEnds,
   notFound,
+  type RecentEnds,
+  type RecentEndsOptions,
   refuseOption,
   type Session,
   type SubjectSession,
@@ -54,6 +57,8 @@ export class AllShards {
         return this.#router.track(this.#endOthers(call))
       case 'endSubject':
         return this.#router.track(this.#endSubject(call))
+      case 'recentEnds':
+        return this.#recentEnds(call)
       default:
         return this.#each<number>(
           (shard) => this.#router.perform(shard, call),
@@ -101,6 +106,14 @@ export class AllShards {
     if (errors.length === 0) return results
     const error = errors.find((each) => isSojournError(each) && each.mayHaveApplied) ?? errors[0]
     throw isSojournError(error) && isPartly(results) ? asUncertain(error) : error
+  }
+
+  async #recentEnds(call: Call): Promise<RecentEnds> {
+    checkCall('recentEnds', call.options)
+    const { since = [] } = (call.options ?? {}) as RecentEndsOptions
+    const ask = (shard: number) =>
+      this.#router.performUnordered(shard, call.with({ since: since.slice(shard, shard + 1) }))
+    return joinRecentEnds(await this.#each<RecentEnds>(ask))
   }
 
   async *#sessions(call: Call): AsyncGenerator<unknown> {

@@ -27,7 +27,7 @@ export class AutomaticEnds {
     return this.#reused
   }
 
-  /** Called when a superseded secret was used after its grace. */
+  /** Called when a superseded secret was used after its grace, or when two holders keep rotating. */
   reuse(key: SessionKey): void {
     const { settings, events, outbox, failed } = this.#options
     this.#reused++

@@ -185,14 +185,18 @@ export class LoginCalls {
     }
     const newId = withNewSecret(id, this.#runtime.settings.ports.random, writeIdOf(options)?.newId)
     const graceMs = options.grace === undefined || options.grace === 0 ? 0 : parseDuration(options.grace, 'grace')
-    const { store } = this.#runtime
+    const { store, automaticEnds } = this.#runtime
     const renewal = this.#changes.renewal(undefined)
     const request = { shown: secret, next: resolveId(newId).secret!, graceMs, renewal, stamps: store.actor }
     return order.next(key, () =>
       this.#commits.write(
         resolved,
         options,
-        (record, now) => rotateSecret(record, now, request),
+        (record, now) => {
+          const decided = rotateSecret(record, now, request)
+          if (decided.isForked) automaticEnds.reuse(key)
+          return decided
+        },
         (made) => this.#commits.session<T>(newId, key, made.entry!),
         notFound,
       ),
