@@ -33,15 +33,9 @@ import type {
 } from '@sojourn/core/internal'
 import {
   andThen,
-  assignedFor,
   checkCall,
   checkHandle,
-  checkIncrement,
-  checkPointer,
-  checkTop,
   DEFAULT_END_REASON,
-  diff,
-  incrementEdits,
   isHandle,
   promised,
   quoted,
@@ -176,11 +170,8 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     options: ReplaceOptions = {},
     isAssigned?: IsAssigned,
   ): MaybePromise<Session<T>> {
-    checkCall('replace', options)
-    checkTop(next)
-    const dataOptions = this.#changes.dataOptions(options, isAssigned ?? assignedFor(options), options.counters)
-    this.#open()
-    return this.#changes.change<T>(id, options, (data) => diff(options.base ?? data, next, dataOptions))
+    this.#open('replace', options)
+    return this.#changes.replace(id, next, options, isAssigned)
   }
 
   async increment<T extends object = AnyData>(
@@ -189,10 +180,8 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     by = 1,
     options: UpdateOptions = {},
   ): Promise<Session<T>> {
-    checkPointer(path)
-    checkIncrement(by)
     this.#open('increment', options)
-    return this.#changes.change<T>(id, options, (data) => incrementEdits(data, path, by, this.#changes.dataOptions({})))
+    return this.#changes.increment(id, path, by, options)
   }
 
   touch<T extends object = AnyData>(id: string, options: TouchOptions = {}): Promise<Session<T> | undefined> {

@@ -245,7 +245,7 @@ export const MUTATIONS: readonly Mutation[] = [
   mutation(
     'replace-the-whole-session',
     'an update writes all the data instead of its changes',
-    'replica/dist/replica.js',
+    'replica/dist/calls/changes.js',
     'diff(options.base ?? data, next,',
     'diff(data, next,',
     200,

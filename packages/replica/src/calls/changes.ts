@@ -10,6 +10,7 @@ import type {
   MaybePromise,
   Refusal,
   Renewal,
+  ReplaceOptions,
   Session,
   SessionKey,
   TouchOptions,
@@ -17,11 +18,15 @@ import type {
   UpdateOptions,
 } from '@sojourn/core/internal'
 import {
+  assignedFor,
   changeSession,
+  checkIncrement,
+  checkPointer,
   checkTop,
   diff,
   FORMATS,
   GONE,
+  incrementEdits,
   isPlainObject,
   notFound,
   optionalDuration,
@@ -120,6 +125,23 @@ export class Changes {
       const { next, isAssigned } = runDraft(data, update)
       return diff(data, next, this.dataOptions(options, isAssigned))
     })
+  }
+
+  replace<T extends object>(
+    id: string,
+    next: T,
+    options: ReplaceOptions,
+    isAssigned?: IsAssigned,
+  ): MaybePromise<Session<T>> {
+    checkTop(next)
+    const dataOptions = this.dataOptions(options, isAssigned ?? assignedFor(options), options.counters)
+    return this.change<T>(id, options, (data) => diff(options.base ?? data, next, dataOptions))
+  }
+
+  increment<T extends object>(id: string, path: string, by: number, options: UpdateOptions): MaybePromise<Session<T>> {
+    checkPointer(path)
+    checkIncrement(by)
+    return this.change<T>(id, options, (data) => incrementEdits(data, path, by, this.dataOptions({})))
   }
 
   /** Refuses an update that was made for another state. The error has the current one. */
