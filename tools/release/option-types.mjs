@@ -148,7 +148,7 @@ const PACKAGES = [
     imports: [
       "import type { AnyData, Clock, Duration } from '@sojourn/core/internal'",
       "import type { SaveFailure } from './save-failure.js'",
-      "import type { LegacyStore, SessionsOption, SubjectOf } from '@sojourn/middleware'",
+      "import type { AuthOf, LegacyStore, SessionsOption, SubjectOf } from '@sojourn/middleware'",
     ],
     tables: { SojournStoreOptions: STORE_OPTIONS, LockOptions: LOCK_OPTIONS },
   },
@@ -161,7 +161,7 @@ const PACKAGES = [
       "import type { SessionCookie, SessionCookieOptions } from '@sojourn/identity'",
       "import type { FormerSessions, LegacyStore } from './adoption.js'",
       "import type { SessionsOption } from './opening.js'",
-      "import type { SubjectOf } from './subject.js'",
+      "import type { AuthOf, SubjectOf } from './subject.js'",
     ],
     tables: {
       MiddlewareOptions: MIDDLEWARE_OPTIONS,

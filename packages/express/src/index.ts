@@ -2,6 +2,7 @@
 
 export {
   type AppSession,
+  type AuthOf,
   type FormerSessions,
   type FormerSessionsOptions,
   formerSessions,
@@ -12,3 +13,4 @@ export { LOCK_OPTIONS, type LockOptions, type SojournStoreOptions, STORE_OPTIONS
 export type { SaveFailure } from './save-failure.js'
 export { session } from './session.js'
 export { SojournStore } from './store.js'
+export { withLock } from './with-lock.js'

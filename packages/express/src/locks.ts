@@ -5,6 +5,7 @@
  * that read. The store's `get` is not told the request. But the middleware calls it at once, so a wrapper can tell.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { promisify } from 'node:util'
 import {
   andThen,
   type Clock,
@@ -15,10 +16,20 @@ import {
   sameValue,
   systemRandom,
 } from '@sojourn/core/internal'
-import { getSession, type Sessions, Turn, withStatus } from '@sojourn/middleware'
+import {
+  getSession,
+  type Lockable,
+  refreshed,
+  type Sessions,
+  saveInOrder,
+  sessionEnded,
+  Turn,
+  withStatus,
+} from '@sojourn/middleware'
 import { isSocket } from './handshake.js'
 import { type LockOptions, readLockOptions } from './options.js'
-import type { Read } from './reads.js'
+import type { Read, Reads } from './reads.js'
+import { requestOf } from './subject.js'
 
 type Next = (error?: unknown) => void
 
@@ -42,13 +53,25 @@ const withholdCookie = (response: ServerResponse, id: string): void => {
     setHeader.call(response, name, /^set-cookie$/i.test(name) ? ([value].flat().filter(isOther) as string[]) : value)
 }
 
+/** A session of express-session or @fastify/session. */
+type Held = Record<string, unknown> & { save(callback: (error: unknown) => void): void }
+
+const locksByStore = new WeakMap<object, Locks>()
+
 export class Locks {
   readonly #open: () => MaybePromise<Sessions>
   readonly #clock: Clock
   readonly #turns = new WeakMap<object, Turn>()
+  /** The turns of `withLock`, while it runs. */
+  readonly #lent = new WeakMap<object, Turn | undefined>()
+  readonly #reads: Reads
   #arrival: Arrival | undefined
+  /** For `withLock`. */
+  #lockTimeout = readLockOptions({}).timeout
 
-  constructor(open: () => MaybePromise<Sessions>, clock: Clock) {
+  constructor(store: object, reads: Reads, open: () => MaybePromise<Sessions>, clock: Clock) {
+    locksByStore.set(store, this)
+    this.#reads = reads
     this.#open = open
     this.#clock = clock
   }
@@ -58,6 +81,7 @@ export class Locks {
     if (typeof middleware !== 'function')
       refuseOption('lock', 'takes the middleware of express-session: app.use(store.lock(session({ store, … })))')
     const { when, timeout: lockTimeout } = readLockOptions(options)
+    this.#lockTimeout = lockTimeout
     const inTurn = (request: IncomingMessage, response: ServerResponse, next: Next): void => {
       if (!isSocket(request, response) && (when === undefined || when(request))) {
         this.#leaveAtEnd(request, response)
@@ -105,19 +129,60 @@ export class Locks {
     return found ?? first
   }
 
-  #turnOf(session: object): Turn | undefined {
-    const { req } = session as { readonly req?: object }
-    return req && this.#turns.get(req)
+  /** Undefined unless the session belongs to a request, and its store is ours. */
+  static lockable(session: object): Lockable | undefined {
+    const request = requestOf(session)
+    const locks = locksByStore.get(request?.sessionStore as object)
+    if (!request || !locks) return undefined
+    // A login or logout gives the request another object.
+    const isCurrent = request.session === session
+    return locks.#lockable(request, () => (isCurrent ? request.session : session) as Held | undefined)
+  }
+
+  #lockable(request: object, current: () => Held | undefined): Lockable {
+    const readOf = (held: Held | undefined) =>
+      held
+        ? this.#reads.find(String('encryptedSessionId' in held ? held.sessionId : held.id), held, undefined)
+        : undefined
+    const settings = { clock: this.#clock, random: systemRandom, lockTimeout: this.#lockTimeout }
+    return {
+      request,
+      turn: this.#turns.get(request),
+      newTurn: async () => {
+        const found = readOf(current())?.found
+        return found && new Turn(await this.#open(), found.handle, settings, {})
+      },
+      saveIn: (turn) => void this.#lent.set(request, turn),
+      // By the middleware's method, because it decides on later saves by the last one.
+      save: async () => {
+        const held = current()
+        if (held && (readOf(held)?.found || Object.keys(held).length > 1)) await promisify(held.save).call(held)
+      },
+      refresh: () => {
+        const held = current()
+        const read = readOf(held)
+        if (!held || !read) throw sessionEnded()
+        return saveInOrder(read, async () => {
+          const found = await getSession(await this.#open(), read.sid)
+          if (found === undefined) throw sessionEnded()
+          // The request keeps its own cookie, which the middleware has made.
+          const { cookie } = read.base.data
+          read.stored(found)
+          read.base = refreshed(held, read.base, { ...withoutCookie(found.data), ...(cookie ? { cookie } : {}) })
+        })
+      },
+    }
   }
 
   /** Ends the turn of the session's request, if it has one. */
   saved(session: object): void {
-    this.#turnOf(session)?.pass()
+    this.#turns.get(requestOf(session)!)?.pass()
   }
 
   /** Makes a save in the turn of the session's request, if it has one. */
   save(session: object, read: Read, save: () => MaybePromise<void>): MaybePromise<void> {
-    const turn = this.#turnOf(session)
+    const request = requestOf(session)!
+    const turn = this.#lent.get(request) ?? this.#turns.get(request)
     if (!turn || turn.handle !== read.found?.handle) return save()
     const isUnchanged = async () =>
       andThen(

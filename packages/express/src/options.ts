@@ -16,7 +16,14 @@ import {
   systemClock,
   typedOption,
 } from '@sojourn/core/internal'
-import { DATA_OPTIONS, LEGACY_STORE_RULE, LOCK_TIMEOUT, openOnce, SESSIONS_RULE } from '@sojourn/middleware'
+import {
+  checkLogins,
+  DATA_OPTIONS,
+  LEGACY_STORE_RULE,
+  LOCK_TIMEOUT,
+  openOnce,
+  SESSIONS_RULE,
+} from '@sojourn/middleware'
 import type { SaveFailure } from './save-failure.js'
 
 export type { LockOptions, SojournStoreOptions } from './options.generated.js'
@@ -100,6 +107,7 @@ export const checkOptions = (given: GivenOf<typeof STORE_OPTIONS>) => {
   if (SESSIONS_RULE.takes(given, 'options', 'SojournStore'))
     return refuse(`SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
   const { sessions, timeout, clock = systemClock, ...others } = read(given)
+  checkLogins(others)
   return {
     ...others,
     open: openOnce(sessions),

@@ -23,7 +23,7 @@ interface SessionRequest extends IncomingMessage {
  */
 export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options, ExpressSession)
-  const { counters, atomic, merge, subject, clock, adoptFrom } = options
+  const { counters, atomic, merge, subject, auth, clock, adoptFrom } = options
   const former = { adoptFrom: adoptFrom?.from, adoptTimeout: adoptFrom?.timeoutMs }
   // For apps that read or end other sessions by their ids.
   const sessionStore = new SojournStore({
@@ -32,6 +32,7 @@ export const session = (options: MiddlewareOptions) => {
     atomic,
     merge,
     subject,
+    auth,
     clock,
     ...former,
   })

@@ -10,6 +10,8 @@ import {
   type DropReason,
   endTracked,
   getSession,
+  isReauthenticated,
+  loginIn,
   NO_DATA,
   reportDrop,
   type Sessions,
@@ -34,7 +36,7 @@ import { watchNumber } from './progress.js'
 import { isRenewed, newGiven, Read, Reads } from './reads.js'
 import { reporterOf, type SaveFailure } from './save-failure.js'
 import { revive, snapshotOf } from './snapshot.js'
-import { checkSubject, deviceOf } from './subject.js'
+import { checkSubject, deviceOf, needsNewId } from './subject.js'
 import { Warnings, watchCookie } from './warnings.js'
 
 type Second<T> = Callback<T> | KoaCall | number | string | undefined
@@ -92,11 +94,11 @@ export class SojournStore extends session.Store {
     this.#timeoutMs = () => timeoutMs(this.#sessions)
     this.#clock = clock
     this.#lifetimes = new CookieLifetimes(() => this.#sessions?.lifetimes?.(), clock, this.#warnings)
-    this.#locks = new Locks(open, clock)
+    this.#locks = new Locks(this, this.#reads, open, clock)
     this.#answers = new Answers(clock, this.#timeoutMs)
     this.adoption = new Adoption(others.adoptFrom, others.adoptTimeout)
     const dataOf = (legacy: object) => snapshotOf(legacy as SessionData).data
-    this.#adopter = { clock, subject, dataOf }
+    this.#adopter = { clock, subject, auth: others.auth, dataOf }
     // express-session sets and calls it for a new session. It is the only place where the store sees a session before
     // its cookie is sent.
     Object.defineProperty(this, 'generate', {
@@ -189,7 +191,8 @@ export class SojournStore extends session.Store {
     if (!read?.data) return
     try {
       // Most requests keep their user, and need no copy.
-      if (this.#subjectOf!(session) === this.#subjectOf!(read.data)) return
+      const isSameUser = this.#subjectOf!(session) === this.#subjectOf!(read.data)
+      if (isSameUser && !isReauthenticated(session as never, read.data, this.#adopter)) return
       const { data } = snapshotOf(session as unknown as SessionData)
       const id = this.#moved(read, session!, data)?.session.id
       if (id === undefined || subjectIn(data, this.#subjectOf) !== undefined) return
@@ -207,7 +210,7 @@ export class SojournStore extends session.Store {
    */
   #moved(read: Read, session: object, next: Data): Moved | undefined {
     const previous = (read.saving && read.latest) ?? read.data
-    if (!previous || subjectIn(next, this.#subjectOf) === subjectIn(previous, this.#subjectOf)) return undefined
+    if (!previous || !needsNewId(next, previous, this.#adopter)) return undefined
     const moved = withNewId(session)
     if (moved) this.#reads.of(moved.session.id, moved.session, undefined).replaced = read
     return moved
@@ -263,8 +266,8 @@ export class SojournStore extends session.Store {
       checkSubject(next.data, read.data, this.#subjectOf)
       return this.#change(read, next, lifetime)
     }
-    const subject = subjectIn(next.data, this.#subjectOf)
-    return this.#create(read, next, lifetime, subject === undefined ? {} : { subject, device })
+    const login = loginIn(next.data, this.#adopter)
+    return this.#create(read, next, lifetime, login ? { ...login, device } : {})
   }
 
   /**
@@ -279,6 +282,7 @@ export class SojournStore extends session.Store {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
       const { state = 'ended' } = error
       const why = `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time`
+      if (state !== 'live') this.#warnings.once('SOJOURN_ENDED_ID')
       if (state !== 'live') throw new SojournError('SESSION_EXISTS', why, { state, cause: error })
     }
     if (login.subject !== undefined)

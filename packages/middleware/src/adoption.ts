@@ -11,7 +11,7 @@ import {
   SojournError,
   warnOnce,
 } from '@sojourn/core/internal'
-import { type SubjectOf, subjectIn } from './subject.js'
+import { type Logins, loginIn } from './subject.js'
 import { endTracked } from './tracking.js'
 
 /** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */
@@ -37,10 +37,9 @@ export interface FormerSessions {
 }
 
 /** Where the sessions go. */
-export interface Adopter {
+export interface Adopter extends Logins {
   readonly sessions: SessionApi
   readonly clock: Clock
-  readonly subject?: SubjectOf | undefined
   /** Gives the data of a legacy session the form that the adapter stores. */
   readonly dataOf: (legacy: object) => Data
 }
@@ -179,7 +178,7 @@ const elsewhere = (id: string, sessions: SessionApi): Promise<Session | undefine
 const create = async (
   id: string,
   legacy: object,
-  { sessions, clock, subject, dataOf }: Adopter,
+  { sessions, clock, dataOf, ...logins }: Adopter,
 ): Promise<Session | undefined> => {
   const idleTimeout = idleTimeoutOf(legacy, clock.now())
   if (idleTimeout !== undefined && idleTimeout <= 0) return undefined
@@ -187,7 +186,7 @@ const create = async (
   return sessions.create(data, {
     id,
     idleTimeout,
-    subject: subjectIn(data, subject),
+    ...loginIn(data, logins),
     // Before every logout of the user that Sojourn knows.
     loggedInAt: 0,
     // No other region has to confirm what the previous store still has.

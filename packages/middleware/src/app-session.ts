@@ -2,6 +2,7 @@
 import type { Duration, SessionKey } from '@sojourn/core'
 import { type AnyData, type Data, SojournError, warnOnce } from '@sojourn/core/internal'
 import { addFlash, flashKinds, isMessages, type Messages, methodWithFields, takeFlash } from './flash.js'
+import type { Lockable } from './lockable.js'
 import type { Settings } from './options.js'
 
 /** As Node.js calls it; without one, the method returns a promise. */
@@ -57,6 +58,7 @@ export interface SessionOwner {
   lastingId(): string
   save(): Promise<void>
   reload(): Promise<void>
+  lockable(): Lockable
   /** @param keep given by `regenerate`: the names of fields that the new session has, too */
   destroy(keep?: readonly string[]): Promise<void>
   remember(duration: Duration | 'default'): void

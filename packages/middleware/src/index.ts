@@ -13,6 +13,7 @@ export type { DeviceTexts } from './devices/page.js'
 export { formerSessions } from './former-sessions.js'
 export { addCookies, answerFailure, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'
+export { type Lockable, runLocked, sessionEnded } from './lockable.js'
 export { SessionMiddleware, withStatus } from './middleware.js'
 export { openOnce, SESSIONS_RULE, type SessionsOption } from './opening.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
@@ -31,13 +32,23 @@ export { checkPeer } from './peers.js'
 export { plainFields, toPlain } from './plain.js'
 export { refusal, respond, savingAtEnd } from './response.js'
 export { getSession, replaceSession, type Sessions, touchSession } from './sessions.js'
-export { deviceNamed, type SubjectOf, subjectIn } from './subject.js'
+export {
+  type AuthOf,
+  checkLogins,
+  deviceNamed,
+  isReauthenticated,
+  type Logins,
+  loginIn,
+  type SubjectOf,
+  subjectIn,
+} from './subject.js'
 export {
   changeTracked,
   createTracked,
   type DropReason,
   endTracked,
   NO_DATA,
+  refreshed,
   reportDrop,
   type SaveOrder,
   type Snapshot,

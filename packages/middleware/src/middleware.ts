@@ -124,10 +124,10 @@ export class SessionMiddleware {
 
   /** Returns the session of a previous cookie, which moves here at its first request. */
   #adopt(id: string): MaybePromise<Session | undefined> {
-    const { adoptFrom, clock, subject } = this.#settings
+    const { adoptFrom, clock, subject, auth } = this.#settings
     // The previous cookie is of no more use.
     const dataOf = (legacy: object) => plainFields(legacy, undefined, [], 'cookie') as Data
-    return andThen(this.sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, dataOf }))
+    return andThen(this.sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, auth, dataOf }))
   }
 
   #get({ id, after }: CookieValue): MaybePromise<Session | undefined> {

@@ -30,7 +30,7 @@ import { ORIGIN_OPTIONS, type SessionCookie, type SessionCookieOptions, sessionC
 import type { FormerSessions, LegacyStore } from './adoption.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
 import { SESSIONS_RULE } from './opening.js'
-import type { SubjectOf } from './subject.js'
+import { type AuthOf, checkLogins, type SubjectOf } from './subject.js'
 import type { DropReason } from './tracking.js'
 
 export type { KeyValueOptions, MiddlewareOptions } from './options.generated.js'
@@ -51,6 +51,11 @@ export const DATA_OPTIONS = {
   subject: optional(
     typedOption<SubjectOf>('SubjectOf', FUNCTION_RULE),
     "Returns the user's id from the session's data, such as `(session) => session.passport?.user`. `sessionsOf`, `endSubject` and `endOthers` need it",
+    'none',
+  ),
+  auth: optional(
+    typedOption<AuthOf>('AuthOf', FUNCTION_RULE),
+    "Returns `{ sid, acr, amr }` of a login at an identity provider from the session's data, such as `(session) => session.claims`. Back-channel logouts of one device need it",
     'none',
   ),
   onDropped: optional(
@@ -178,6 +183,7 @@ const read = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
 /** @throws INVALID_OPTION */
 export const checkOptions = (given: GivenOf<typeof MIDDLEWARE_OPTIONS>) => {
   const { cookie, clock = systemClock, random = systemRandom, ...settings } = read(given)
+  checkLogins(settings)
   const isMade = !isPlainObject(cookie) || METHODS.every((name) => typeof cookie[name] === 'function')
   return {
     ...settings,

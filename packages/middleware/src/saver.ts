@@ -10,7 +10,7 @@ import {
 } from '@sojourn/core/internal'
 import type { Settings } from './options.js'
 import { repeatLost, type Sessions, touchSession } from './sessions.js'
-import { subjectIn } from './subject.js'
+import { isReauthenticated, loginIn, subjectIn } from './subject.js'
 import {
   changeTracked,
   createTracked,
@@ -92,7 +92,8 @@ export class Saver implements Tracked {
     const [{ state }, promised] = [this, this.#promised]
     const user = this.userIn(data)
     if (!promised?.isTaken && (data === this.base.data || user === this.userIn(this.base.data))) {
-      if (state.name === 'live') return state.stored.id
+      if (state.name === 'live' && !isReauthenticated(data, this.base.data, this.#context.settings))
+        return state.stored.id
       if (state.name === 'displaced') return state.id
     }
     if (promised && !promised.isTaken) promised.user = user
@@ -137,8 +138,10 @@ export class Saver implements Tracked {
     const { state } = this
     const [user, previousUser] = [this.userIn(next.data), this.userIn(this.base.data)]
     const isEmpty = id === undefined && Object.keys(next.data).length === 0
-    const needsNewSession = user !== previousUser && (id !== undefined || roomLeft(next.data, SMALL_BYTES) < 0)
-    const write = writeFor(state, { user, previousUser, isEmpty, needsNewSession, isLate })
+    const isAgain = isReauthenticated(next.data, this.base.data, this.#context.settings)
+    const needsNewSession =
+      (user !== previousUser || isAgain) && (id !== undefined || roomLeft(next.data, SMALL_BYTES) < 0)
+    const write = writeFor(state, { user, previousUser, isReauthenticated: isAgain, isEmpty, needsNewSession, isLate })
     if (write === 'nothing') return
     this.hasWritten = true
     if (write === 'drop') return this.#drop(next)
@@ -151,7 +154,7 @@ export class Saver implements Tracked {
     if (write === 'create' || state.name !== 'live') return this.#create(next, id)
     const { stored } = state
     if (write === 'change') return this.#change(stored.id, next)
-    if (write === 'elevate') return this.#elevate(stored, user!, next)
+    if (write === 'elevate') return this.#elevate(stored, next)
     this.state = ENDED
     this.base = NO_DATA
     return this.#context.end({ state, reason: 'logout' }).then(() => this.write(next, id, isLate))
@@ -168,12 +171,16 @@ export class Saver implements Tracked {
     if (Object.keys(next.data).length > 0) reportDrop(reason, this.#context.settings.onDropped)
   }
 
+  #loginIn({ data }: Snapshot) {
+    const login = loginIn(data, this.#context.settings)
+    return login && { ...login, device: this.#context.device() ?? null }
+  }
+
   async #create(next: Snapshot, promisedId: string | undefined): Promise<void> {
     const { atomic, random } = this.#context.settings
-    const subject = this.userIn(next.data)
-    const login = subject === undefined ? {} : { subject, device: this.#context.device() ?? null }
+    const login = this.#loginIn(next)
     // With a known id, a login whose answer is lost leaves no second device.
-    const id = promisedId ?? (subject === undefined ? undefined : newSessionId(random))
+    const id = promisedId ?? (login && newSessionId(random))
     const sessions = await this.#context.sessions()
     const options = { ...this.#lifetime(sessions), atomic }
     await createTracked(sessions, this, next, { ...options, ...login, id }).catch((error: unknown) => {
@@ -196,9 +203,9 @@ export class Saver implements Tracked {
   }
 
   /** The data follows the new id: whoever knew the previous one must never see it. */
-  async #elevate({ id, handle }: Session, subject: string, next: Snapshot): Promise<void> {
+  async #elevate({ id, handle }: Session, next: Snapshot): Promise<void> {
     const sessions = await this.#context.sessions()
-    const options = { subject, device: this.#context.device() ?? null, ...this.#lifetime(sessions) }
+    const options = { ...this.#loginIn(next)!, ...this.#lifetime(sessions) }
     try {
       await writeTracked(this, this.base, () => repeatLost(() => sessions.elevate(id, options)))
     } catch (error) {
@@ -221,7 +228,7 @@ export class Saver implements Tracked {
   async #succeed(next: Snapshot, id: string | undefined): Promise<void> {
     const { state } = this
     const previous = state.name === 'live' ? state.stored : undefined
-    if (previous instanceof LazySession && this.userIn(this.base.data) === undefined)
+    if (previous instanceof LazySession && [undefined, this.userIn(next.data)].includes(this.userIn(this.base.data)))
       this.idleTimeout ??= previous.idleTimeoutMs
     try {
       await this.#create(next, id)

@@ -1,7 +1,14 @@
 /** Reads the user of a session from the application's data, and the device from the request. */
 import { isUtf8 } from 'node:buffer'
 import type { AnyData } from '@sojourn/core'
-import { type Data, SojournError, shownValue } from '@sojourn/core/internal'
+import {
+  type CreateOptions,
+  type Data,
+  isThenable,
+  refuseOption,
+  SojournError,
+  shownValue,
+} from '@sojourn/core/internal'
 
 /** Returns undefined, null or an empty text if nobody is logged in. */
 export type SubjectOf = (session: AnyData) => string | number | null | undefined
@@ -13,6 +20,58 @@ export const subjectIn = (data: Data, subjectOf: SubjectOf | undefined): string 
   if (typeof subject === 'string' || typeof subject === 'number') return String(subject)
   const why = `subject: the function returned ${shownValue(subject)}; return the id of the user, as a string or a number`
   throw new SojournError('INVALID_OPTION', why, { option: 'subject' })
+}
+
+/** Returns the claims of the login at an identity provider. Other claims than these are ignored. */
+export type AuthOf = (session: AnyData) => Claims | null | undefined
+
+interface Claims {
+  readonly sid?: string | null | undefined
+  readonly acr?: string | null | undefined
+  readonly amr?: readonly string[] | null | undefined
+}
+
+/** The options that read a login from the data. */
+export interface Logins {
+  readonly subject?: SubjectOf | undefined
+  readonly auth?: AuthOf | undefined
+}
+
+/** @throws INVALID_OPTION */
+export const checkLogins = ({ subject, auth }: Logins): void => {
+  if (auth && !subject) refuseOption('auth', 'describes the login of a user. Give `subject`, too')
+}
+
+/** @throws INVALID_OPTION */
+const claimsIn = (data: Data, authOf: AuthOf) => {
+  const claims = authOf(data) ?? {}
+  if (typeof claims !== 'object' || isThenable(claims))
+    refuseOption(
+      'auth',
+      `the function returned a ${isThenable(claims) ? 'promise' : typeof claims}; return { sid, acr, amr }`,
+    )
+  return { sid: claims.sid ?? undefined, acr: claims.acr ?? undefined, amr: claims.amr ?? undefined }
+}
+
+/** The options of `create` and `elevate` for the user of the data. Undefined for a guest. */
+export const loginIn = (
+  data: Data,
+  logins: Logins,
+): (Pick<CreateOptions, 'auth'> & { subject: string }) | undefined => {
+  const subject = subjectIn(data, logins.subject)
+  return subject === undefined ? undefined : { subject, ...(logins.auth && { auth: claimsIn(data, logins.auth) }) }
+}
+
+/**
+ * True if the same user has logged in again, or with a further method. A claim that is only missing does not count:
+ * the ID token of a refresh may lack it.
+ */
+export const isReauthenticated = (next: Data, base: Data, { subject, auth }: Logins): boolean => {
+  const user = auth && subjectIn(next, subject)
+  if (!auth || user === undefined || user !== subjectIn(base, subject)) return false
+  const [is, was] = [claimsIn(next, auth), claimsIn(base, auth)]
+  const isNew = (name: keyof Claims) => [is[name] ?? []].flat().some((each) => ![was[name]].flat().includes(each))
+  return isNew('sid') || isNew('acr') || isNew('amr')
 }
 
 /** Decodes a User-Agent header, which Node.js reads as Latin-1. */

@@ -21,6 +21,7 @@ import {
   matchElements,
   type ReplaceOptions,
   type Session,
+  sameValue,
   thaw,
   tokenFor,
   warnOnce,
@@ -47,11 +48,39 @@ export const snapshotOf = (session: object, leftOut?: string): Snapshot => {
   return { data: plainFields(session, (copy, own) => sources.set(copy, own), [], leftOut) as Data, sources }
 }
 
+/** True if the fields of a session object are those of the data. */
+export const isSame = (held: object, base: Data): boolean => {
+  const keys = Object.keys(held)
+  return (
+    keys.length === Object.keys(base).length &&
+    keys.every((key) => Object.hasOwn(base, key) && sameValue((held as Data)[key], base[key]))
+  )
+}
+
 /** A base for data that has moved to another session, in which its objects and arrays have other identities. */
 export const withoutIdentities = (snapshot: Snapshot): Snapshot => {
   const sources = new Map<object, object>()
   const data = thaw(snapshot.data, (copy, original) => sources.set(copy, snapshot.sources.get(original)!))
   return { ...snapshot, data, sources, written: undefined }
+}
+
+/**
+ * Gives a session object the fields that other requests have changed. The rest stays, because the app may hold it.
+ * @returns the new base
+ */
+export const refreshed = (held: Record<string, unknown>, base: Snapshot, data: Data): Snapshot => {
+  const sources = new Map<object, object>()
+  const keep = (is: unknown, was: unknown): void => {
+    const own = base.sources.get(was as object)
+    if (own === undefined) return
+    sources.set(is as object, own)
+    for (const [key, item] of Object.entries(is as object)) keep(item, (was as Data)[key])
+  }
+  for (const key of Object.keys(base.data)) if (!Object.hasOwn(data, key)) delete held[key]
+  for (const [key, value] of Object.entries(data))
+    if (sameValue(value, base.data[key])) keep(value, base.data[key])
+    else held[key] = thaw(value, (copy, original) => sources.set(original, copy))
+  return { data, sources }
 }
 
 export interface SaveOrder {

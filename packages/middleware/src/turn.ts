@@ -6,7 +6,6 @@
  */
 import type { IncomingMessage } from 'node:http'
 import {
-  andThen,
   CLAIMED,
   type Clock,
   GRANTED,
@@ -64,6 +63,7 @@ export class Turn {
   readonly #request: TurnRequest
   readonly #hasAnswered: () => boolean
   readonly #writes = new OpenWork()
+  readonly #sections = new OpenWork()
   #held: Held | undefined
   #leaving: Promise<void> | undefined
   /** True if another request may have had the turn since this one took it. */
@@ -153,7 +153,7 @@ export class Turn {
   #renew(held: Held): void {
     const { renewals, renewsUntil } = held
     renewals.every(RENEW_MS, () => {
-      const isAwaited = !isAborted(this.#request) && !this.#hasAnswered()
+      const isAwaited = this.#sections.isBusy || (!isAborted(this.#request) && !this.#hasAnswered())
       if (!this.#writes.isBusy && !(isAwaited && this.#settings.clock.monotonic() < renewsUntil)) renewals.cancel()
       // The next renewal, or the write, finds out if a failure has cost the turn.
       else if (!renewals.isBusy) renewals.track(this.#keep(held)).catch(() => {})
@@ -187,10 +187,7 @@ export class Turn {
   }
 
   async #write(isUnchanged: () => MaybePromise<boolean>, write: () => MaybePromise<void>): Promise<void> {
-    const held = this.#held
-    if (held && !held.renewals.timer) this.#renew(held)
-    if (held && this.#settings.clock.monotonic() - held.confirmedAt >= CERTAIN_MS) await this.#keep(held)
-    const isOver = this.#held === undefined
+    const isOver = !(await this.isHeld())
     if (isOver) await this.#wait()
     try {
       if (this.#hasGap && !(await isUnchanged())) throw lost()
@@ -200,13 +197,29 @@ export class Turn {
     }
   }
 
-  /** Passes the turn on, after a running write. Never fails. */
+  /** Makes sure of the turn, and resumes its renewals. */
+  async isHeld(): Promise<boolean> {
+    const held = this.#held
+    if (held && !held.renewals.timer) this.#renew(held)
+    if (held && this.#settings.clock.monotonic() - held.confirmedAt >= CERTAIN_MS) await this.#keep(held)
+    return this.#held !== undefined
+  }
+
+  /** Runs a call of `withLock`, during which no abort, save or response ends the turn. */
+  during<T>(section: () => Promise<T>): Promise<T> {
+    this.#sections.enter()
+    return section().finally(() => this.#sections.leave())
+  }
+
+  /** Passes the turn on, after a running write or section. Never fails. */
   async leave(): Promise<void> {
-    await andThen(this.#writes.idle(), () => this.#release())
+    while (this.#writes.isBusy || this.#sections.isBusy) await (this.#writes.idle() ?? this.#sections.idle())
+    await this.#release()
   }
 
   /** Leaves the turn because the app has saved. Later writes merge, like those of an exempt request. */
   pass(): void {
+    if (this.#sections.isBusy) return
     this.#isPassed ||= this.#held !== undefined
     void this.leave()
   }

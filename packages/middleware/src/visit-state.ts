@@ -20,6 +20,8 @@ export const ENDED: VisitState = { name: 'ended' }
 export interface Change {
   readonly user: string | undefined
   readonly previousUser: string | undefined
+  /** True if the user is the same, but has logged in again. */
+  readonly isReauthenticated: boolean
   /** True if there is neither data nor an id that the app relies on. */
   readonly isEmpty: boolean
   /** True if the app has been told the next id, or if the store might refuse the data after it has changed the id. */
@@ -50,7 +52,8 @@ export const writeFor = (state: VisitState, change: Change): Write => {
   return state.name === 'live' && change.previousUser !== undefined ? 'log out' : 'too late'
 }
 
-const timelyWrite = (state: VisitState, { user, previousUser, isEmpty, needsNewSession }: Change): Write => {
+const timelyWrite = (state: VisitState, change: Change): Write => {
+  const { user, previousUser, isEmpty, needsNewSession } = change
   const isLogin = user !== undefined && user !== previousUser
   switch (state.name) {
     case 'guest':
@@ -61,8 +64,8 @@ const timelyWrite = (state: VisitState, { user, previousUser, isEmpty, needsNewS
     case 'away':
       return isLogin ? 'succeed' : 'drop'
     case 'live':
-      if (user === previousUser) return 'change'
-      if (!isLogin) return 'log out'
+      if (user === previousUser && (!change.isReauthenticated || change.isLate)) return 'change'
+      if (user === undefined) return 'log out'
       // Another user inherits the data, but neither the handle nor the lifetime.
       return needsNewSession || (previousUser ?? state.stored.subject ?? user) !== user ? 'succeed' : 'elevate'
   }

@@ -17,14 +17,15 @@ import {
 } from '@sojourn/core/internal'
 import { type AppSession, appSession, type SessionClass, type SessionOwner } from './app-session.js'
 import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type Use } from './browser-cookies.js'
+import { type Lockable, sessionEnded } from './lockable.js'
 import type { Settings } from './options.js'
 import type { VisitedRequest } from './other-sites.js'
 import { ReplacedSession } from './replaced-session.js'
 import { type End, Saver, type SaverContext } from './saver.js'
 import { getSession, type Sessions } from './sessions.js'
 import { deviceNamed } from './subject.js'
-import { endTracked, reportDrop, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
-import type { Turn } from './turn.js'
+import { endTracked, isSame, refreshed, reportDrop, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
+import { Turn } from './turn.js'
 import { ENDED, type VisitState } from './visit-state.js'
 
 /** The longest life of a cookie in browsers: 400 days. */
@@ -77,6 +78,8 @@ export class Visit implements SessionOwner, SaverContext {
   #isAhead = false
   /** True once the response has its cookies. */
   #isClosed = false
+  /** The turn of `withLock`, while it runs. */
+  #lent: Turn | undefined
 
   constructor(options: VisitOptions) {
     const { sessions, settings, request, state, give } = options
@@ -204,6 +207,38 @@ export class Visit implements SessionOwner, SaverContext {
     this.#options.give?.(this.#session)
   }
 
+  lockable(): Lockable {
+    const { turn, send, Session } = this.#options
+    return {
+      request: this,
+      turn,
+      newTurn: async () => {
+        const { state } = this.#saver
+        if (state.name === 'displaced') throw sessionEnded()
+        return state.name === 'live'
+          ? new Turn(await this.sessions(), state.stored.handle, this.settings, {})
+          : undefined
+      },
+      saveIn: (lent) => {
+        this.#lent = lent
+      },
+      save: async () => {
+        const { id } = this
+        await this.#save(this.#session, this.#isClosed)
+        // A server component of Next.js may refresh a token, but cannot set a cookie.
+        if (id !== this.id) send?.(this.#cookies())
+      },
+      refresh: () =>
+        saveInOrder(this.#order, async () => {
+          const [saver, { id }] = [this.#saver, this]
+          const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
+          if (found === undefined || saver !== this.#saver) throw sessionEnded()
+          saver.stored(found)
+          saver.base = refreshed(this.#session, saver.base, Session.visible(found.data))
+        }),
+    }
+  }
+
   /** Takes effect at once, because apps answer without waiting for it. */
   async destroy(keep?: readonly string[]): Promise<void> {
     const ended = this.#saver
@@ -259,7 +294,7 @@ export class Visit implements SessionOwner, SaverContext {
   }
 
   #inTurn(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
-    const [{ turn, Session }, { state }] = [this.#options, saver]
+    const [{ Session }, { state }, turn] = [this.#options, saver, this.#lent ?? this.#options.turn]
     if (!turn || state.name !== 'live' || state.stored.handle !== turn.handle) return write()
     const isUnchanged = async () => {
       const found = await getSession(await this.sessions(), state.stored.id)
@@ -362,13 +397,4 @@ export class Visit implements SessionOwner, SaverContext {
     this.#browser.forget()
     return this.#browser.tell({ id, expiresAt, livesForMs, lastUsedAt: 0 }, this.#use(data))
   }
-}
-
-/** True if the fields of a session object are those of the data. */
-const isSame = (held: object, base: Data): boolean => {
-  const keys = Object.keys(held)
-  return (
-    keys.length === Object.keys(base).length &&
-    keys.every((key) => Object.hasOwn(base, key) && sameValue((held as Data)[key], base[key]))
-  )
 }

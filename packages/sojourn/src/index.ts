@@ -2,6 +2,7 @@
 export { Client, type ClientLimits, type ClientOptions, type ClientStatus, connect } from '@sojourn/client'
 export * from '@sojourn/core'
 export {
+  type AuthOf,
   type FormerSessions,
   type FormerSessionsOptions,
   formerSessions,
@@ -10,6 +11,7 @@ export {
   SojournStore,
   type SojournStoreOptions,
   type SubjectOf,
+  withLock,
 } from '@sojourn/express'
 export {
   type MoveStatus,

@@ -1,0 +1,23 @@
+/** `withLock`, for the sessions of Sojourn's middleware and those of `SojournStore`. */
+import { SojournError } from '@sojourn/core/internal'
+import { BaseSession, runLocked, withStatus } from '@sojourn/middleware'
+import { Locks } from './locks.js'
+
+const USAGE =
+  "withLock takes the session of a request, and a function. The session must be one of Sojourn's middleware, or of express-session or @fastify/session with a SojournStore"
+
+/**
+ * Takes the session's lock, reloads the session, runs a function, saves, and releases the lock. Other calls for the
+ * session wait, in all processes and clients of the region. Requests that do not ask for the lock go on.
+ *
+ * @example
+ * await withLock(session, async () => {
+ *   if (isExpired(session.tokens)) session.tokens = await refresh(session.tokens)
+ * })
+ * @throws LOCK_TIMEOUT, LOCK_LOST; SESSION_NOT_FOUND if the session has ended, so that the function has not run
+ */
+export const withLock = async <T>(session: object, work: () => T | PromiseLike<T>): Promise<T> => {
+  const lockable = BaseSession.ownerOf(session)?.lockable() ?? Locks.lockable(Object(session))
+  if (lockable === undefined || typeof work !== 'function') throw new SojournError('INVALID_OPTION', USAGE)
+  return runLocked(lockable, work).catch((error: unknown) => Promise.reject(withStatus(error)))
+}

@@ -1,0 +1,94 @@
+/** The option `auth` of the middleware and of `SojournStore`. */
+import { createServer } from 'node:http'
+import type { AnyData } from '@sojourn/core'
+import express from 'express'
+import expressSession from 'express-session'
+import { SojournStore } from 'sojourn'
+import { session } from 'sojourn/express'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { Browser } from '../support/browser.js'
+import { serving } from '../support/framework-answers.js'
+import { regionOfTest } from '../support/session-app.js'
+
+const LOGINS = { subject: (data: AnyData) => data.claims?.sub, auth: (data: AnyData) => data.claims }
+
+const MOUNTS = {
+  session: (options: AnyData) => session(options),
+  'express-session': (options: AnyData) =>
+    expressSession({ store: new SojournStore(options), secret: 'a secret', resave: false, saveUninitialized: false }),
+}
+
+describe.each(Object.entries(MOUNTS))('[WEB-15] %s', (_, mount) => {
+  const start = async (options: object = {}) => {
+    const { sessions } = await regionOfTest()
+    const app = express().use(express.json(), mount({ sessions, ...LOGINS, ...options }))
+    app.post('/', (req: AnyData, res) => {
+      Object.assign(req.session, req.body)
+      req.session.save((error?: Error) => res.json(error?.message ?? req.session.claims?.sub ?? null))
+    })
+    app.post('/unsaved', (req: AnyData, res) => res.json(Object.assign(req.session, req.body).claims.sub))
+    const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
+    onTestFinished(async () => void (await stop()))
+    /** Writes fields, and returns the user. */
+    const post = (browser: Browser, fields: object = {}, path = '') => browser.json('POST', url + path, fields)
+    const devices = async () => {
+      const found = []
+      for await (const { auth } of sessions.sessionsOf('ada')) found.push(auth)
+      return found
+    }
+    return { sessions, post, devices }
+  }
+
+  it.each(['a guest', 'a new visitor'])('a back-channel logout ends only the device of %s', async (kind) => {
+    const { sessions, post, devices } = await start()
+    const [phone, laptop] = [new Browser(), new Browser()]
+    if (kind === 'a guest') await post(phone, { cart: ['tea'] })
+    await post(phone, { claims: { sub: 'ada', sid: 'phone', acr: 'gold', amr: ['pwd', 'otp'], iat: 1, time: 'noon' } })
+    await post(laptop, { claims: { sub: 'ada', sid: 'laptop', acr: null, amr: null } })
+    expect(await devices()).toMatchObject([{ acr: 'gold', amr: ['pwd', 'otp'] }, {}])
+    await sessions.endSubject('ada', { sid: 'phone' })
+    expect([await post(phone), await post(laptop)]).toEqual([null, 'ada'])
+  })
+
+  describe.each(['', '/unsaved'])('at %j', (path) => {
+    it.each([{ sid: 'second' }, { acr: 'gold' }, { amr: ['pwd', 'otp'] }])('%j is a new login', async (changed) => {
+      const { sessions, post, devices } = await start()
+      const [phone, laptop] = [new Browser(), new Browser()]
+      const first = { sub: 'ada', sid: 'first', acr: 'silver', amr: ['pwd'] }
+      await post(phone, { claims: first })
+      const before = phone.copy()
+      const { sub, sid, ...auth } = { ...first, ...changed }
+      await post(phone, { claims: { sub, sid, ...auth } }, path)
+      expect([await post(before), await post(phone)]).toEqual([null, 'ada'])
+      expect(await devices()).toMatchObject([auth])
+      await post(laptop, { claims: { sub, sid: 'laptop' } })
+      await sessions.endSubject(sub, { sid })
+      expect([await post(phone), await post(laptop)]).toEqual([null, 'ada'])
+    })
+  })
+
+  it('claims that a refresh leaves out or reorders are no login', async () => {
+    const { post, devices } = await start()
+    const phone = new Browser()
+    await post(phone, { claims: { sub: 'ada', sid: 'phone', acr: 'gold', amr: ['pwd', 'otp'] } })
+    const before = phone.copy()
+    await post(phone, { claims: { sub: 'ada', amr: ['otp', 'pwd'] } })
+    expect(await post(before)).toBe('ada')
+    expect(await devices()).toMatchObject([{ acr: 'gold' }])
+  })
+
+  it.each([
+    [(data: AnyData) => data.claims.sid, /auth.*returned a string/],
+    [async (data: AnyData) => data.claims, /auth.*returned a promise/],
+    [() => ({ amr: 'pwd' }), /auth\.amr/],
+  ])('a login fails with the cause if the function returns no claims: %s', async (auth, message) => {
+    const { post, devices } = await start({ auth })
+    const answer = await post(new Browser(), { claims: { sub: 'ada', sid: 'phone' } }).catch(String)
+    expect(answer).toMatch(message)
+    expect(await devices()).toEqual([])
+  })
+
+  it('needs `subject`', async () => {
+    await expect(start({ subject: undefined })).rejects.toThrow(/auth.*Give `subject`/)
+  })
+})
