@@ -1,10 +1,11 @@
 /** Regions and the client over `fetch` in Bun and Deno, as their makers publish them on npm. */
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
 import { install } from '../support/framework-project.js'
 import { hasPostgres, PostgresServer } from '../support/postgres.js'
 import { output } from '../support/program.js'
-import { expectReadmeApp } from '../support/readme-app.js'
+import { expectReadmeApp, linkedProject, QUIET } from '../support/readme-app.js'
 import { closeOpened } from '../support/replica.js'
 import { Opened } from '../support/serve.js'
 import { ROOT } from '../support/sources.js'
@@ -28,11 +29,10 @@ await sessions.close()`
 inEach('[EDGE-4] runs in %s', async (runtime, ...args) => {
   const { listener } = await opened.serve()
   const input = programFor(`http://127.0.0.1:${listener.address.port}`)
-  const env = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
   const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, '-'], {
     cwd: ROOT,
     input,
-    env,
+    env: QUIET,
   })
   expect(JSON.parse(printed)).toEqual({ cart: { tea: 2 } })
 })
@@ -40,4 +40,32 @@ inEach('[EDGE-4] runs in %s', async (runtime, ...args) => {
 inEach("[RUN-1] the README's app runs in %s, with a second region and on a database", async (runtime, ...args) => {
   await using database = (await hasPostgres()) ? await PostgresServer.start() : undefined
   await expectReadmeApp([join(installed!, 'node_modules/.bin', runtime), 'run', ...args], database?.url)
+})
+
+const THREADS = `
+import { once } from 'node:events'
+import { isMainThread, parentPort, Worker } from 'node:worker_threads'
+import { openRegion } from 'sojourn'
+const open = () => openRegion({ region: 'eu', location: 'x'.repeat(150), expectEmpty: true })
+if (isMainThread) {
+  const worker = new Worker(new URL(import.meta.url))
+  const [id] = await once(worker, 'message')
+  const sessions = await open()
+  await sessions.increment(id, '/n')
+  await worker.terminate()
+  console.log(JSON.stringify((await sessions.increment(id, '/n')).data))
+  process.exit()
+}
+parentPort.postMessage((await (await open()).create({ n: 1 })).id)
+setInterval(() => {}, 1000)
+`
+
+inEach('[LOCK-2] in %s, a terminated thread is replaced, also in a long path', async (runtime, ...args) => {
+  const cwd = await linkedProject()
+  await writeFile(join(cwd, 'threads.mjs'), THREADS)
+  const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, 'threads.mjs'], {
+    cwd,
+    env: QUIET,
+  })
+  expect(printed).toBe('{"n":3}')
 })

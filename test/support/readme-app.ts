@@ -1,4 +1,4 @@
-import { symlink } from 'node:fs/promises'
+import { symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
 import { expect } from 'vitest'
@@ -6,12 +6,19 @@ import { run } from './program.js'
 import { temporary } from './replica.js'
 import { ROOT } from './sources.js'
 
-const QUIET = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
+export const QUIET = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
+
+/** A folder from which the built packages can be imported. */
+export const linkedProject = async (): Promise<string> => {
+  const folder = await temporary()
+  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
+  await writeFile(join(folder, 'package.json'), '{}')
+  return folder
+}
 
 /** Runs test/suite/src/readme-app.ts with the built packages. @param runtime the program, and its first arguments */
 export const expectReadmeApp = async ([program, ...args]: readonly string[], database?: string): Promise<void> => {
-  const cwd = await temporary()
-  await symlink(join(ROOT, 'node_modules'), join(cwd, 'node_modules'), 'junction')
+  const cwd = await linkedProject()
   const script = [join(ROOT, 'test/suite/dist/readme-app.js'), '.', ...(database ? [database] : [])]
   const { code, stdout, stderr } = await run(program!, [...args, ...script], { cwd, env: QUIET })
   const printed = stripVTControlCharacters(stdout + stderr)

@@ -19,47 +19,54 @@ export interface Passwords {
   readonly other: string
 }
 
-/** Receives the address for the system, which is valid during the call only. */
-type Use<T> = (address: string, passwords?: Passwords) => T
+interface LocalAddress {
+  /** The one that the system gets. */
+  readonly path: string
+  readonly passwords?: Passwords
+  /** Call it when the system has used the path, which Deno does only after the call. */
+  readonly used?: () => void
+}
 
 const pipeNamed = (name: string): string => `\\\\.\\pipe\\sojourn-${name}`
 const randomWord = (): string => Buffer.from(systemRandom.bytes(16)).toString('hex')
 
 /** @throws the error of the file, STORE_FAILED */
-export const listenAt = (path: string, listen: Use<void>): void => {
-  if (process.platform === 'win32') {
-    const [name, own, other] = [randomWord(), randomWord(), randomWord()]
-    listen(pipeNamed(name), { own, other })
-    writeFileSync(path, `${name} ${own} ${other}`)
-  } else withShortPath(path, listen)
+export const addressToListen = (path: string): LocalAddress => {
+  if (process.platform !== 'win32') return shortened(path)
+  const [name, own, other] = [randomWord(), randomWord(), randomWord()]
+  writeFileSync(path, `${name} ${own} ${other}`)
+  return { path: pipeNamed(name), passwords: { own, other } }
 }
 
 /** @throws the error of the file, STORE_FAILED */
-export const dialAt = <T>(path: string, dial: Use<T>): T => {
-  if (process.platform !== 'win32') return withShortPath(path, dial)
+export const addressToDial = (path: string): LocalAddress => {
+  if (process.platform !== 'win32') return shortened(path)
   const [, name, other, own] = PIPE.exec(readFileSync(path, 'utf8')) ?? []
-  if (name && own && other) return dial(pipeNamed(name), { own, other })
+  if (name && own && other) return { path: pipeNamed(name), passwords: { own, other } }
   throw Object.assign(new Error(`${path} names no pipe`), { code: 'ENOTSOCK' })
 }
 
 /** A long path is replaced by one through a short link to its directory. */
-const withShortPath = <T>(path: string, use: Use<T>): T => {
+const shortened = (path: string): LocalAddress => {
   const bytes = Buffer.byteLength(path)
-  if (bytes <= MAX_PATH_BYTES) return use(path)
+  if (bytes <= MAX_PATH_BYTES) return { path }
   let place: string | undefined
+  const used = () => {
+    if (place) rmSync(place, { recursive: true, force: true })
+    place = undefined
+  }
   try {
     place = mkdtempSync(join(tmpdir(), 'sj-'))
     const short = join(place, 'd', basename(path))
     if (Buffer.byteLength(short) > MAX_PATH_BYTES) throw new SojournError('STORE_FAILED', 'its path is too long, too')
     symlinkSync(dirname(path), dirname(short))
-    return use(short)
+    return { path: short, used }
   } catch (cause) {
+    used()
     throw new SojournError(
       'STORE_FAILED',
       `${path} is too long for a socket (${bytes} bytes, at most ${MAX_PATH_BYTES}), and no link to it can be made in ${tmpdir()} (${(cause as Error).message}). Shorten \`location\`, or set TMPDIR to a short path that this process may write`,
       { cause },
     )
-  } finally {
-    if (place) rmSync(place, { recursive: true, force: true })
   }
 }

@@ -3,7 +3,7 @@ import { timingSafeEqual } from 'node:crypto'
 import { existsSync, rmSync } from 'node:fs'
 import { connect, createServer, type Server, Socket } from 'node:net'
 import { type ConnectionHandler, SojournError } from '@sojourn/core/internal'
-import { dialAt, listenAt, type Passwords } from './local-address.js'
+import { addressToDial, addressToListen, type Passwords } from './local-address.js'
 import type { SocketConnection, SocketHandler } from './websocket.js'
 import { faultOf, textOf } from './websocket-faults.js'
 
@@ -200,14 +200,12 @@ class Listener implements LocalListener {
     const server = createServer((socket) => this.#admit(socket)).unref()
     this.#server = server
     try {
+      const { path, passwords, used } = addressToListen(this.#path)
+      this.#passwords = passwords
       await new Promise<void>((resolve, reject) => {
-        server.on('error', reject)
-        listenAt(this.#path, (path, passwords) => {
-          this.#passwords = passwords
-          // Otherwise, workers of node:cluster would ask their primary to listen.
-          server.listen({ path, exclusive: true }, resolve)
-        })
-      })
+        // Otherwise, workers of node:cluster would ask their primary to listen.
+        server.on('error', reject).listen({ path, exclusive: true }, resolve)
+      }).finally(used)
     } catch (cause) {
       server.close()
       if (cause instanceof SojournError) throw cause
@@ -261,7 +259,9 @@ export const listenLocally = async (
 /** Every failure becomes an error of the socket. */
 const connectTo = (path: string): { readonly socket: Socket; readonly passwords?: Passwords | undefined } => {
   try {
-    return dialAt(path, (address, passwords) => ({ socket: connect(address), passwords }))
+    const { path: address, passwords, used } = addressToDial(path)
+    const socket = connect(address)
+    return { socket: used ? socket.once('connect', used).once('close', used) : socket, passwords }
   } catch (error) {
     return { socket: new Socket().destroy(error as Error) }
   }

@@ -6,7 +6,8 @@
  * because they are closed and opened again while the store runs.
  *
  * That lock does not protect against the same process: a second attempt closes the file, and POSIX then releases the
- * lock of the first. So an owner first opens a file that the other threads of its process look for.
+ * lock of the first. So a thread opens a file of its own during its attempt, and gives up if its process has another
+ * descriptor of that file, or one of LevelDB's.
  *
  * The owner's name is in a claim, the file `owner.<n>` with the highest number. An empty claim is released.
  */
@@ -96,7 +97,7 @@ export const lockDirectory = (path: string): DirectoryLock => {
 
 class Lock implements DirectoryLock {
   readonly directory: string
-  /** Node.js closes the files of a thread when it ends. Undefined after the release. */
+  /** Open until LevelDB's file is, because Bun closes only that one when a thread is terminated. */
   #descriptor: number | undefined
   #level: { close(): Promise<void> } | undefined
   #claim: { readonly path: string; readonly text: string; readonly inode: bigint | undefined } | undefined
@@ -104,10 +105,17 @@ class Lock implements DirectoryLock {
   constructor(directory: string) {
     this.directory = directory
     refuseLive(directory, latestClaim(directory))
-    this.#descriptor = openSync(join(directory, 'owner', 'thread'), 'a', 0o600)
-    if (!isOpenTwice(this.#descriptor)) return
-    closeSync(this.#descriptor)
+    const [ofAttempt, ofLevel] = [join(directory, 'owner', 'attempt'), join(directory, 'owner', 'LOCK')]
+    this.#descriptor = openSync(ofAttempt, 'a', 0o600)
+    // In this order, because another thread opens the second before it closes the first.
+    if (!isOpenHere(ofAttempt, this.#descriptor) && !isOpenHere(ofLevel)) return
+    this.#endAttempt()
     throw lockedError(directory)
+  }
+
+  #endAttempt(): void {
+    if (this.#descriptor !== undefined) closeSync(this.#descriptor)
+    this.#descriptor = undefined
   }
 
   async secure(): Promise<void> {
@@ -124,6 +132,7 @@ class Lock implements DirectoryLock {
         rmSync(join(folder, 'CURRENT'), { force: true })
         return open()
       })
+      this.#endAttempt()
       makeFilesPrivate(folder)
     } catch (cause) {
       throw isLocked(cause)
@@ -165,24 +174,23 @@ class Lock implements DirectoryLock {
   }
 
   async release(): Promise<void> {
-    const descriptor = this.#descriptor
-    if (descriptor === undefined) return
-    this.#descriptor = undefined
     // Truncated instead of replaced, which works on a full disk, too.
     if (this.#hasClaim) tried(() => truncateSync(this.#claim!.path))
-    if (this.#level) await this.#level.close().catch(() => {})
-    closeSync(descriptor)
+    this.#claim = undefined
+    this.#endAttempt()
+    await this.#level?.close().catch(() => {})
   }
 }
 
 const inodeOf = (path: string) => statSync(path, { bigint: true, throwIfNoEntry: false })?.ino
 
-/** True if this process has another descriptor of the file. Windows lists none, but its locks work within a process. */
-const isOpenTwice = (own: number): boolean => {
-  const { dev, ino } = fstatSync(own, { bigint: true })
-  return (tried(() => readdirSync('/dev/fd')) ?? []).some((name) => {
-    const other = Number(name) === own ? undefined : tried(() => fstatSync(Number(name), { bigint: true }))
-    return other?.ino === ino && other.dev === dev
+/** True if this process has a descriptor of the file. Windows lists none, but its locks work within a process. */
+const isOpenHere = (path: string, except?: number): boolean => {
+  const file = statSync(path, { bigint: true, throwIfNoEntry: false })
+  if (file === undefined) return false
+  return (tried(() => readdirSync('/dev/fd')) ?? []).map(Number).some((descriptor) => {
+    const open = descriptor === except ? undefined : tried(() => fstatSync(descriptor, { bigint: true }))
+    return open?.ino === file.ino && open.dev === file.dev
   })
 }
 
