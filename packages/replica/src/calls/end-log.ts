@@ -11,15 +11,13 @@ export class EndLog {
   readonly #handles: SessionKey[] = []
   #count = 0
 
-  constructor({ events, settings, store }: Runtime) {
+  constructor({ events, settings }: Runtime) {
     this.#name = `${Buffer.from(settings.ports.random.bytes(NAME_BYTES)).toString('hex')}.`
-    const note = (key: SessionKey) => {
-      const entry = store.index.get(key)
-      if (entry?.isEnded || entry?.isExpired) this.#handles[this.#count++ % MAX_RECENT_ENDS] = key
+    const add = ({ key }: { readonly key: SessionKey }) => {
+      this.#handles[this.#count++ % MAX_RECENT_ENDS] = key
     }
-    // A shorter timeout from another region may have passed on its way, which causes no event `expired`.
-    events.on('committed', (keys) => keys.forEach(note))
-    events.on('expired', ({ key }) => note(key))
+    events.on('ended', add)
+    events.on('expired', add)
   }
 
   since(position = ''): RecentEnds {
