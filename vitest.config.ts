@@ -11,7 +11,9 @@ const DOORS = readdirSync(new URL('./packages/sojourn/src', import.meta.url))
   .map((file) => file.slice(0, -'.cts'.length))
 
 /** Tests of the session API in which the order of calls, their time or their subject counts. */
-const OF_A_REGION = ['identity-api', 'provider-sessions', 'session-lifetime'].map((name) => `test/api/${name}.test.ts`)
+const OF_A_REGION = ['end-signal', 'identity-api', 'provider-sessions', 'session-lifetime'].map(
+  (name) => `test/api/${name}.test.ts`,
+)
 
 const { TEST_REPORTS } = process.env
 

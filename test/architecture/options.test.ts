@@ -64,6 +64,7 @@ const OTHERS = [
   'options',
   'event',
   'listener',
+  'socket',
   'registry',
   'clock',
   'config',

@@ -9,6 +9,7 @@ export {
   type LegacyStore,
   type SubjectOf,
 } from '@sojourn/middleware'
+export { endSignal } from './end-signal.js'
 export { LOCK_OPTIONS, type LockOptions, type SojournStoreOptions, STORE_OPTIONS } from './options.js'
 export type { SaveFailure } from './save-failure.js'
 export { session } from './session.js'

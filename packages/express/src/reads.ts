@@ -1,7 +1,7 @@
 /** Remembers the session state that each request has read, even if a framework copies the object. */
 
 import { type Data, LazySession, type Session } from '@sojourn/core/internal'
-import { NO_DATA, type SaveOrder, type Snapshot, type Tracked } from '@sojourn/middleware'
+import { NO_DATA, type SaveOrder, type Snapshot, type Tracked, type Watchable } from '@sojourn/middleware'
 
 /** One request's knowledge of one session. */
 export class Read implements SaveOrder, Tracked {
@@ -68,6 +68,9 @@ class Holder extends ReturnedObject {
   }
 }
 
+/** The read on which the next save of a session object builds, in whichever store. */
+export const readIn = (session: object): Read | undefined => Holder.readOf(session)
+
 /**
  * The prototype of the objects that the store returns. @fastify/session and koa-session copy a session with its
  * inherited enumerable keys, and call the copy's `toJSON` at once to detect later changes. So the copy receives this
@@ -112,9 +115,14 @@ export const newGiven = (): Record<string, unknown> => Object.create(GIVEN)
  * previous one.
  */
 export class Reads {
+  readonly source: Pick<Watchable, 'sessions' | 'clock'>
   /** For objects that hold another store's read, or are not extensible. */
   readonly #byHolder = new WeakMap<object, Read>()
   readonly #byContext = new WeakMap<object, Map<string, Read>>()
+
+  constructor(source: Reads['source']) {
+    this.source = source
+  }
 
   /** @param data filled from {@link newGiven}, and not yet returned to anybody */
   given(data: object, read: Read, context: object | undefined): void {

@@ -65,7 +65,7 @@ export class SojournStore extends session.Store {
   readonly #dataOptions: DataOptions & { readonly counters: readonly string[] }
   readonly #timeoutMs: () => number
   readonly #clock: Clock
-  readonly #reads = new Reads()
+  readonly #reads: Reads
   readonly #locks: Locks
   readonly #lifetimes: CookieLifetimes
   readonly #subjectOf: SubjectOf | undefined
@@ -85,6 +85,7 @@ export class SojournStore extends session.Store {
     const { open, opened, counters, atomic, merge, subject, onSaveError, timeoutMs, clock, ...others } =
       checkOptions(options)
     this.#open = open
+    this.#reads = new Reads({ sessions: open, clock })
     if (opened) this.#sessions = opened
     this.#atomic = atomic.length > 0 ? { atomic } : {}
     this.#dataOptions = { ...this.#atomic, counters, ...(merge.length > 0 && { merge }) }

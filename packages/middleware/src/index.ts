@@ -10,6 +10,7 @@ export {
 } from './app-session.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'
 export type { DeviceTexts } from './devices/page.js'
+export { signalOf, type Watchable } from './end-signal.js'
 export { formerSessions } from './former-sessions.js'
 export { addCookies, answerFailure, holdResponse } from './held-response.js'
 export { KeyValues } from './key-values.js'

@@ -3,6 +3,7 @@ export { Client, type ClientLimits, type ClientOptions, type ClientStatus, conne
 export * from '@sojourn/core'
 export {
   type AuthOf,
+  endSignal,
   type FormerSessions,
   type FormerSessionsOptions,
   formerSessions,

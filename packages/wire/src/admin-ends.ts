@@ -6,7 +6,8 @@ const EXPLANATIONS: { readonly [cause: string]: string } = {
   revoked: 'An operator, the app or the identity provider revoked the session.',
   rotated: 'A login or a rotation moved the data to a new session with another handle.',
   displaced: 'The subject had more sessions than session.maxPerSubject allows.',
-  reused: 'Somebody presented a superseded id after its grace period. The id may have been stolen.',
+  reused:
+    'Somebody presented a superseded id after its grace period, or two parties kept rotating ids. An id may have been stolen.',
   idle: 'Nobody used the session within its idle timeout.',
   absolute: 'The session reached its maximum lifetime. Only a login extends it.',
   unknown: 'This region has no record of the handle. It was purged, has not arrived yet, or never existed.',

@@ -1,5 +1,5 @@
 /** The messages between clients and servers. Their types follow from their shapes. */
-import { type ByteWriter, MAX_RECENT_ENDS } from '@sojourn/core/internal'
+import type { ByteWriter } from '@sojourn/core/internal'
 import {
   answered,
   code,
@@ -7,6 +7,7 @@ import {
   data,
   details,
   elevations,
+  endedHandles,
   endReads,
   ends,
   holders,
@@ -292,7 +293,7 @@ const fromServer = union({
   pushed: [17, { key, from: written, revision }],
 
   /** Answers `recentEnds`. */
-  ends: [18, { number, positions, handles: optional(list(key, MAX_RECENT_ENDS)) }],
+  ends: [18, { number, positions, handles: optional(endedHandles) }],
 })
 
 export type FromClient = MessageOf<typeof fromClient>

@@ -13,6 +13,7 @@ import {
   MAX_EXCEPT,
   MAX_ID_CHARS,
   MAX_POINTER_BYTES,
+  MAX_RECENT_ENDS,
   MAX_SID_CHARS,
   MAX_SUBJECT_CHARS,
   TOKEN_BYTES,
@@ -158,6 +159,7 @@ export const subjectEnds = sparse({
 })
 export const turns = sparse({ step: word(TURN_STEPS), ticket: instance, pollMs: uint, place: uint })
 export const positions = list(written, MAX_SHARDS)
+export const endedHandles = list(key, MAX_RECENT_ENDS)
 export const endReads = sparse({ since: positions })
 export type EndReadChoices = Of<typeof endReads>
 export type TurnChoices = Of<typeof turns>

@@ -1,0 +1,32 @@
+/** `endSignal`, for the sessions of Sojourn's middleware and those of `SojournStore`. */
+import { refuseOption } from '@sojourn/core/internal'
+import { BaseSession, signalOf, type Visit, type Watchable } from '@sojourn/middleware'
+import { readIn } from './reads.js'
+import { SojournStore } from './store.js'
+import { requestOf } from './subject.js'
+
+/**
+ * Returns a signal that aborts within a second after the session has ended or expired, in any process or region. It is
+ * aborted already if the session is not stored.
+ * @param socket the signal is released with it. Default: the connection of the request, if the framework shows it
+ * @example endSignal(request.session).addEventListener('abort', () => socket.close())
+ * @throws INVALID_OPTION
+ */
+export const endSignal = (session: object, socket?: object): AbortSignal =>
+  signalOf(watchableOf(Object(session)), socket)
+
+const watchableOf = (session: object): Watchable | undefined => {
+  const visit = BaseSession.ownerOf(session) as Visit | undefined
+  if (visit)
+    return { sessions: visit.sessions, clock: visit.settings.clock, handle: visit.handle, request: visit.request }
+  const read = readIn(session)
+  // Fastify's request wraps that of Node.js.
+  const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)
+  if (read) return { ...read.owner.source, handle: read.found?.handle, request: request?.raw ?? request }
+  // koa-session shows neither its request nor its store.
+  if (request ? request.sessionStore instanceof SojournStore : 'isNew' in session && session.isNew) return undefined
+  return refuseOption(
+    'session',
+    "is not a request's session. Give endSignal that of Sojourn's middleware, or of middleware with a SojournStore",
+  )
+}

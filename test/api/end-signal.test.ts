@@ -1,0 +1,100 @@
+import { MAX_RECENT_ENDS } from '@sojourn/core/internal'
+import { endSignal } from 'sojourn'
+import { afterEach, describe, expect, it } from 'vitest'
+import { closeOpened, open, openStepped } from '../support/replica.js'
+import { aborted, settled, socketsOf } from '../support/signals.js'
+
+afterEach(closeOpened)
+
+const subjectKey = 'a key for subjects, of the tests'
+
+describe('endSignal', () => {
+  it('[SIGNAL-1] aborts at each kind of end, and not at a login, a rotation or the end of another session', async () => {
+    const eu = await open({ subjectKey })
+    const socket = socketsOf(eu)
+    const user = (subject: string, sid?: string) => eu.create({}, { subject, ...(sid && { auth: { sid } }) })
+    const all = {
+      loggedOut: await user('ada'),
+      revoked: await user('bob'),
+      atProvider: await user('eve', 'phone'),
+      expired: await eu.create({}),
+      otherDevice: await user('eve', 'laptop'),
+      guest: await eu.create({}),
+      rotated: await user('kim'),
+    }
+    const sockets = await Promise.all(Object.values(all).map(({ id }) => socket(id)))
+    const ended = () => Object.keys(all).filter((_, at) => sockets[at]!.signal.aborted)
+    await settled(eu, socket)
+    expect(ended()).toEqual([])
+
+    const { id } = await eu.elevate(all.guest.id, { subject: 'lou' })
+    await eu.rotate(all.rotated.id)
+    await eu.end(all.loggedOut.id)
+    await eu.endSubject('bob')
+    await eu.endSubject('eve', { sid: 'phone' })
+    await eu.touch(all.expired.id, { idleTimeout: '20ms' })
+    await Promise.all(sockets.slice(0, 4).map(({ signal }) => aborted(signal)))
+    await settled(eu, socket)
+    expect(ended()).toEqual(['loggedOut', 'revoked', 'atProvider', 'expired'])
+    expect(sockets[0]!.signal.reason).toMatchObject({ code: 'SESSION_NOT_FOUND' })
+
+    await eu.end(id)
+    await aborted(sockets[5]!.signal)
+  })
+
+  it('[SIGNAL-1] aborts if the session has ended since the request read it, and is aborted without a session', async () => {
+    const eu = await open()
+    const socket = socketsOf(eu)
+    const [other, { id }] = [await socket((await eu.create({})).id), await eu.create({})]
+    const first = await socket(id)
+    await eu.end(id)
+    await aborted(first.signal)
+    const later = {}
+    await aborted(endSignal(first.session, later))
+    expect((await socket(id)).signal.reason).toMatchObject({ code: 'SESSION_NOT_FOUND' })
+    expect([later, other.signal.aborted]).toEqual([{}, false])
+  })
+
+  it('[SIGNAL-1] refuses other arguments', async () => {
+    const eu = await open()
+    const made = await eu.create({})
+    for (const wrong of [undefined, null, made.id, made, {}])
+      expect(() => endSignal(wrong as never)).toThrow(/session: is not a request's session/)
+    const { session } = await socketsOf(eu)(made.id)
+    expect(() => endSignal(session, 'socket' as never)).toThrow(/socket: is not an object/)
+  })
+})
+
+describe('recent ends', () => {
+  it('[SIGNAL-2] are those since the given positions, and unknown for any other position', async () => {
+    const eu = await open()
+    const first = await eu.recentEnds()
+    expect(first.handles).toBeUndefined()
+    const made = await Promise.all(Array.from({ length: 9 }, () => eu.create({})))
+    for (const { id } of made.slice(1)) await eu.end(id)
+    const second = await eu.recentEnds({ since: first.positions })
+    expect(new Set(second.handles)).toEqual(new Set(made.slice(1).map(({ handle }) => handle)))
+    expect(await eu.recentEnds({ since: second.positions })).toEqual({ positions: second.positions, handles: [] })
+    for (const count of ['-1', '0.5', 'x', String(MAX_RECENT_ENDS)]) {
+      const since = first.positions.map((position) => position.replace(/\d+$/, count))
+      expect((await eu.recentEnds({ since })).handles).toBeUndefined()
+    }
+    expect((await (await open()).recentEnds({ since: first.positions })).handles).toBeUndefined()
+  })
+})
+
+describe('a stolen refresh token', () => {
+  it.each([0, 10_000])('[CRED-4] is reported when both holders have rotated after a grace of %i ms', async (grace) => {
+    const [eu, clock] = await openStepped()
+    const reported: string[] = []
+    eu.on('reused', ({ key }) => reported.push(key))
+    const { id, handle } = await eu.create({})
+    const [owner, thief] = [await eu.rotate(id, { grace: '10s' }), await eu.rotate(id, { grace: '10s' })]
+    clock.advance(10_001)
+    const next = await eu.rotate(thief.id, { grace })
+    expect(reported).toEqual([])
+    await eu.rotate(owner.id, { grace })
+    expect(reported).toEqual([handle])
+    expect(await eu.get(next.id)).toBeDefined()
+  })
+})
