@@ -206,10 +206,24 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     expect(await get('/')).toEqual({ step: 'one', user: 'ada' })
   })
 
-  it('[TURN-6] `reload()` tells a request that its session has ended during the wait', async () => {
-    const logout: Handler = (req, res) => new Promise((resolve) => req.session.destroy(() => resolve(res.end())))
+  it('[TURN-6] a double click on an action that destroys the session runs it once', async () => {
+    const paid: unknown[] = []
+    const pay: Handler = (req, res) => {
+      if (req.session.step) paid.push(req.session.step)
+      return new Promise((resolve) => req.session.destroy(() => resolve(res.json({}))))
+    }
+    const { sessions, get, go, answer } = await held(pay, { '/pay': pay })
+    const clicks = [get('/pay'), get('/pay')]
+    await waiting(sessions, 2)
+    go()
+    await Promise.all([answer, ...clicks])
+    expect(paid).toEqual(['one'])
+  })
+
+  it('[TURN-6] `reload()` tells a request that a login has ended its session during the wait', async () => {
+    const login: Handler = (req) => called(req.session, 'regenerate')
     const check: Handler = async (req, res) => res.json((await called(req.session, 'reload')) instanceof Error)
-    const { sessions, get, go } = await held(logout, { '/check': check })
+    const { sessions, get, go } = await held(login, { '/check': check })
     const hasEnded = get('/check')
     await waiting(sessions, 1)
     go()
@@ -251,6 +265,26 @@ it('[TURN-3] [TURN-5] a streamed response ends its turn, and cannot save over a 
   stream.go()
   expect(await streamed.text()).toBe('begun LOCK_LOST')
   expect(await browser.json('GET', `${url}/count`)).toEqual({ n: 13 })
+})
+
+it('[TURN-3] [WEB-12] the changes of a stream are merged at its end, as without the lock', async () => {
+  const { sessions } = await regionOfTest()
+  const stream = pause()
+  const app = express().use(session({ sessions, ...CONTRACT_OPTIONS, lock: true }))
+  app.get('/count', (req: AnyData, res) => res.json(Object.assign(req.session, { n: (req.session.n ?? 0) + 1 })))
+  app.get('/stream', async (req: AnyData, res) => {
+    res.write('begun')
+    await stream.wait()
+    req.session.note = 'late'
+    res.end()
+  })
+  const [url, browser] = [await listening(app), new Browser()]
+  await browser.json('GET', `${url}/count`)
+  const streamed = await browser.request('GET', `${url}/stream`)
+  await browser.json('GET', `${url}/count`)
+  stream.go()
+  expect(await streamed.text()).toBe('begun')
+  expect(await browser.json('GET', `${url}/count`)).toEqual({ n: 3, note: 'late' })
 })
 
 it('[TURN-7] calls within a request of SvelteKit or Nitro do not wait for it', async () => {

@@ -249,7 +249,7 @@ export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule 
 export { compareStamps, nextStamp, type Stamp, stampText } from './stamp.js'
 export { systemPause } from './system.js'
 export { type Deferred, deferred, nextTurn, OpenWork, type Pause, pause, sleep, Task } from './task.js'
-export { CLAIMED, GRANTED, TURN_CLAIM_MS, TURN_LEASE_MS, TURN_MAX_MS, type TurnCalls } from './turn.js'
+export { CLAIMED, DESTROYED, GRANTED, TURN_CLAIM_MS, TURN_LEASE_MS, TURN_MAX_MS, type TurnCalls } from './turn.js'
 export { type Ancestor, type FeedId, type Held, heldThrough, raise, resumeFrom, type Vector } from './vector.js'
 export { versionHash } from './version-hash.js'
 export { warnDeprecated, warnOnce } from './warning.js'

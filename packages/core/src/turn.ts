@@ -11,6 +11,12 @@ export const GRANTED = 0
  */
 export const CLAIMED = 2
 
+/**
+ * The `place` with which a holder leaves after it has destroyed the session. The later holders of that queue get it as
+ * the answer to `keep`, where they would get {@link CLAIMED}.
+ */
+export const DESTROYED = 3
+
 /** A ticket that has not been heard of for so long loses its place in the queue, or its turn if another one waits. */
 export const TURN_LEASE_MS = 3_000
 

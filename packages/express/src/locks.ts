@@ -40,6 +40,15 @@ interface Arrival {
   readonly lockTimeout: number
 }
 
+/**
+ * A session that has ended while its request waited keeps its id, even if it has no `data` but its cookie. Otherwise,
+ * express-session would begin a guest's session, whose cookie could replace that of a login.
+ */
+export interface ReadInTurn {
+  readonly found?: Session
+  readonly data?: Data
+}
+
 const withoutCookie = ({ cookie: _, ...data }: Data): Data => data
 
 /**
@@ -104,29 +113,32 @@ export class Locks {
   #leaveAtEnd(request: IncomingMessage, response: ServerResponse): void {
     const { end } = response
     response.end = (...args: unknown[]) => {
-      void this.#turns.get(request)?.leave()
+      const turn = this.#turns.get(request)
+      // `destroy` removes the session from the request, and `regenerate` replaces it.
+      if (!('session' in request && request.session)) turn?.destroyed()
+      void turn?.leave()
       return Reflect.apply(end, response, args)
     }
   }
 
   /** Reads a session in the turn of its request. Undefined unless a wrapped middleware is reading. */
-  read(find: () => MaybePromise<Session | undefined>): Promise<Session | undefined> | undefined {
+  read(find: () => MaybePromise<Session | undefined>): Promise<ReadInTurn> | undefined {
     const arrival = this.#arrival
     if (arrival === undefined) return undefined
     this.#arrival = undefined
     return this.#read(arrival, find)
   }
 
-  /** If a login or logout ends the id during the wait, the request goes on with its first read, as without the lock. */
   async #read({ request, response, lockTimeout }: Arrival, find: () => MaybePromise<Session | undefined>) {
     const first = await find()
-    if (first === undefined) return undefined
+    if (first === undefined) return {}
     const settings = { clock: this.#clock, random: systemRandom, lockTimeout }
     const turn = new Turn(await this.#open(), first.handle, settings, request, () => response.headersSent)
     this.#turns.set(request, turn)
     const found = await turn.take(find)
-    if (found === undefined) withholdCookie(response, first.id)
-    return found ?? first
+    if (found) return { found }
+    withholdCookie(response, first.id)
+    return { found: first, data: (await turn.mayUseFirstRead()) ? first.data : ({ cookie: first.data.cookie } as Data) }
   }
 
   /** Undefined unless the session belongs to a request, and its store is ours. */

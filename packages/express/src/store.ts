@@ -122,10 +122,14 @@ export class SojournStore extends session.Store {
   override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null>
   override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null> {
     const second = callback as Second<SessionData | null>
-    const give = (found: Found | undefined) => this.#given(sid, found, contextOf(callback, call))
+    const give = (found?: Found, data?: Data) => this.#given(sid, found, contextOf(callback, call), data)
     const inTurn = this.#locks.read(() => this.#answer(undefined, () => this.#find(sid)))
     if (inTurn)
-      return this.#answers.answer(second as Callback<SessionData | null>, () => inTurn.then(give), { isTimed: false })
+      return this.#answers.answer(
+        second as Callback<SessionData | null>,
+        () => inTurn.then(({ found, data }) => give(found, data)),
+        { isTimed: false },
+      )
     return this.#answer(second, () => andThen(this.#find(sid), give), { isNextTurn: true })
   }
 
@@ -152,10 +156,9 @@ export class SojournStore extends session.Store {
     return this.#locks.around(middleware, options)
   }
 
-  #given(sid: string, found: Found | undefined, context: object | undefined): SessionData | null {
-    if (!found || isCookieOver(found.data, this.#clock.now())) return null
+  #given(sid: string, found: Found | undefined, context: object | undefined, data = found?.data): SessionData | null {
+    if (!found || !data || isCookieOver(data, this.#clock.now())) return null
     if (context) this.#renewAhead(found)
-    const { data } = found
     const sources = new Map<object, object>()
     const revived = revive(data, found.expiresAt, newGiven(), (copy, original) => sources.set(original, copy))
     this.#reads.given(revived, new Read(this.#reads, sid, { data, sources }, found), context)

@@ -105,15 +105,13 @@ export class SessionMiddleware {
     return found.then(visitWith, (error: unknown) => failed(error, !isSojournError(error, 'CSRF_REFUSED')))
   }
 
-  /**
-   * Only a request that has opened the session may queue for it. It reads the session again in its turn. If a login or
-   * logout has ended the id by then, it goes on with its first read, as it would have without the lock.
-   */
+  /** Only a request that has opened the session may queue for it. It reads the session again in its turn. */
   async #inTurn(request: object, first: Session): Promise<{ state: VisitState; turn: Turn }> {
     const sessions = await this.sessions()
     const turn = new Turn(sessions, first.handle, this.#settings, request)
     const stored = await turn.take(() => getSession(sessions, first.id))
-    return { state: stored ? { name: 'live', stored } : { name: 'displaced', id: first.id, last: first }, turn }
+    if (stored) return { state: { name: 'live', stored }, turn }
+    return { state: { name: 'displaced', id: first.id, ...((await turn.mayUseFirstRead()) && { last: first }) }, turn }
   }
 
   /** Returns the first live session. A browser may send several cookies: see `readAll`. */

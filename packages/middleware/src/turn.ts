@@ -8,6 +8,7 @@ import type { IncomingMessage } from 'node:http'
 import {
   CLAIMED,
   type Clock,
+  DESTROYED,
   GRANTED,
   type MaybePromise,
   OpenWork,
@@ -69,6 +70,9 @@ export class Turn {
   /** True if another request may have had the turn since this one took it. */
   #hasGap = false
   #isPassed = false
+  #hasRefused = false
+  #hasWaited = false
+  #isDestroyed = false
 
   /**
    * @param hasAnswered returns true once the headers have left, if that can happen before the save
@@ -103,6 +107,21 @@ export class Turn {
     }
   }
 
+  /**
+   * For a request whose session is gone in its turn. True if it may go on with the data from its arrival, as the second
+   * click on a login must. False behind `destroy`: the second click on "pay, then log out" must not pay again.
+   */
+  async mayUseFirstRead(): Promise<boolean> {
+    if (!this.#hasWaited || !this.#held) return false
+    await this.#keep(this.#held).catch(() => this.destroyed())
+    return !this.#isDestroyed
+  }
+
+  /** Tells the requests that wait that this one has destroyed the session. */
+  destroyed(): void {
+    this.#isDestroyed = true
+  }
+
   async #wait(isPointless = () => false): Promise<void> {
     const { clock, random, lockTimeout } = this.#settings
     const ticket = Buffer.from(random.bytes(TICKET_BYTES)).toString('hex')
@@ -120,6 +139,7 @@ export class Turn {
         if (isPointless()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
         if (place === GRANTED) return this.#hold(ticket, sentAt)
         waiter.place = place
+        this.#hasWaited = true
         if (line.first !== waiter) await line.rest(waiter, clock, RENEW_MS)
       }
     } catch (error) {
@@ -136,7 +156,7 @@ export class Turn {
 
   /** If the call fails, the lease ends the turn. */
   async #giveBack(ticket: string): Promise<void> {
-    await this.#ask({ step: 'leave', ticket }).catch(() => {})
+    await this.#ask({ step: 'leave', ticket, place: this.#isDestroyed ? DESTROYED : undefined }).catch(() => {})
   }
 
   #hold(ticket: string, confirmedAt: number): void {
@@ -165,7 +185,8 @@ export class Turn {
     const sentAt = clock.monotonic()
     const answer = await this.#ask({ step: 'keep', ticket: held.ticket, place: CLAIMED })
     if (held !== this.#held) return
-    if (answer !== GRANTED && answer !== CLAIMED) return this.#forget(held)
+    if (answer === DESTROYED) this.#isDestroyed = true
+    else if (answer !== GRANTED && answer !== CLAIMED) return this.#forget(held)
     // The shard may have had another owner in between, which gave the turn away.
     if (answer === CLAIMED && clock.monotonic() - held.confirmedAt >= TURN_CLAIM_MS) this.#hasGap = true
     held.confirmedAt = Math.max(held.confirmedAt, sentAt)
@@ -190,7 +211,8 @@ export class Turn {
     const isOver = !(await this.isHeld())
     if (isOver) await this.#wait()
     try {
-      if (this.#hasGap && !(await isUnchanged())) throw lost()
+      this.#hasRefused = this.#hasGap && !(await isUnchanged())
+      if (this.#hasRefused) throw lost()
       await write()
     } finally {
       if (isOver) await this.#release()
@@ -222,6 +244,11 @@ export class Turn {
     if (this.#sections.isBusy) return
     this.#isPassed ||= this.#held !== undefined
     void this.leave()
+  }
+
+  /** Lets the save at the end of a stream merge, because no handler could repeat it. A refused write stays refused. */
+  outlast(): void {
+    this.#isPassed ||= !this.#hasRefused && !this.#sections.isBusy
   }
 
   #release(): MaybePromise<void> {

@@ -242,6 +242,7 @@ export class Visit implements SessionOwner, SaverContext {
   /** Takes effect at once, because apps answer without waiting for it. */
   async destroy(keep?: readonly string[]): Promise<void> {
     const ended = this.#saver
+    if (!keep) this.#options.turn?.destroyed()
     this.#endedId = keep ? undefined : (this.id ?? this.#endedId ?? ended.idFor(ended.base.data))
     this.#settle()
     this.#isRegenerated = keep !== undefined
@@ -310,6 +311,7 @@ export class Visit implements SessionOwner, SaverContext {
 
   /** Makes the save before the response, which ends the turn. */
   #finish(held: object | null, isLate = false): MaybePromise<void> {
+    if (isLate) this.#options.turn?.outlast()
     const saved = attempt(() => (held === null ? this.destroy() : this.#save(held, isLate)))
     const finished = (isClosed: boolean) => {
       this.#isClosed = isClosed

@@ -7,6 +7,7 @@
 import {
   CLAIMED,
   type Clock,
+  DESTROYED,
   GRANTED,
   type Limits,
   pause,
@@ -38,6 +39,7 @@ interface Queue {
   holder: Ticket | undefined
   /** By place. */
   waiting: Ticket[]
+  isDestroyed?: boolean
 }
 
 export interface TurnsOptions {
@@ -78,12 +80,13 @@ export class Turns {
   /** See `TurnCalls`. */
   async ask(key: SessionKey, { step, ticket: name, place, pollMs }: TurnOptions): Promise<number> {
     const { clock } = this.#options
-    const queue = this.#queues.get(key) ?? { holder: undefined, waiting: [] }
+    const queue: Queue = this.#queues.get(key) ?? { holder: undefined, waiting: [] }
     const known = queue.holder?.name === name ? queue.holder : queue.waiting.find((each) => each.name === name)
     const now = clock.monotonic()
     if (known) known.heardAt = now
     this.#sweep()
     if (step === 'leave') {
+      if (place === DESTROYED) queue.isDestroyed = true
       this.#drop(queue, (each) => each === known)
       this.#advance(key, queue)
       return GRANTED
@@ -91,6 +94,7 @@ export class Turns {
     if (step === 'keep') {
       if (!queue.holder && !known && now < this.#claimsUntil) queue.holder = this.#admit(key, queue, name, place)
       if (queue.holder?.name !== name) return LOST
+      if (queue.isDestroyed && place === CLAIMED) return DESTROYED
       return queue.holder.place === CLAIMED ? CLAIMED : GRANTED
     }
     const ticket = known ?? this.#enqueue(queue, this.#admit(key, queue, name, place))
