@@ -8,13 +8,14 @@ import { listenForClients } from '@sojourn/server'
 import express from 'express'
 import expressSession from 'express-session'
 import { endSignal, SojournStore, session } from 'sojourn/express'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { ANYBODY } from '../support/door.js'
 import { serving } from '../support/framework-answers.js'
 import { FRAMEWORKS } from '../support/frameworks.js'
 import { heldBytes } from '../support/heap.js'
 import { openProxy } from '../support/proxy.js'
+import { sessionApp } from '../support/session-app.js'
 import { aborted, hasty, settled, socketsOf } from '../support/signals.js'
 import { until } from '../support/until.js'
 
@@ -64,6 +65,27 @@ it.each(Object.entries(MIDDLEWARE))('[SIGNAL-1] [SIGNAL-3] a logout closes a Web
   const closed = once(client, 'close')
   await fetch(`${url}/logout`, { headers })
   expect((await closed)[0]).toBe(4_401)
+})
+
+it('[SIGNAL-1] a login of a guest keeps the signal, and one that replaces the session aborts it', async () => {
+  const [socket, signals] = [{}, [] as AbortSignal[]]
+  const { url, sessions } = await sessionApp(
+    {
+      '/cart': (req) => Object.assign(req.session, { cart: 1 }),
+      '/watch': (req) => signals.push(endSignal(req.session, socket)),
+      '/other': (req) => Object.assign(req.session, { user: 'eve' }),
+    },
+    { clock: hasty },
+  )
+  const get = async (path: string, cookie = '') => cookieOf(await fetch(url + path, { headers: { cookie } }))
+  const guest = await get('/cart')
+  await get('/watch', guest)
+  const ada = await get('/login', guest)
+  const asked = vi.spyOn(sessions, 'recentEnds')
+  await until(() => asked.mock.calls.length > 1, 'a whole round of checks')
+  expect([ada === guest, signals[0]!.aborted]).toEqual([false, false])
+  await get('/other', ada)
+  await aborted(signals[0]!)
 })
 
 const closeAtEnd = (signal: AbortSignal) => (socket: WebSocket) =>
