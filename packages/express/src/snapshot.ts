@@ -14,6 +14,8 @@ export const snapshotOf = (session: SessionData, base?: Data): Snapshot => {
   return snapshot
 }
 
+export const isEmpty = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')
+
 /** Fills a session with a writable copy of stored data. */
 export const revive = (
   data: Data,

@@ -35,7 +35,7 @@ import { checkOptions, type LockOptions, type SojournStoreOptions } from './opti
 import { watchNumber } from './progress.js'
 import { isRenewed, newGiven, Read, Reads } from './reads.js'
 import { reporterOf, type SaveFailure } from './save-failure.js'
-import { revive, snapshotOf } from './snapshot.js'
+import { isEmpty, revive, snapshotOf } from './snapshot.js'
 import { checkSubject, deviceOf, needsNewId } from './subject.js'
 import { Warnings, watchCookie } from './warnings.js'
 
@@ -398,5 +398,3 @@ export class SojournStore extends session.Store {
 }
 
 const nothing = () => {}
-
-const isEmpty = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')

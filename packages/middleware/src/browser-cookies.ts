@@ -12,6 +12,9 @@ import { mayWithhold, type VisitedRequest } from './other-sites.js'
 import { reportDrop } from './tracking.js'
 import type { VisitState } from './visit-state.js'
 
+/** The longest life of a cookie in browsers: 400 days. */
+const MAX_COOKIE_MS = 34_560_000_000
+
 export const NO_COOKIES: readonly string[] = []
 
 /** The value is true if the session has been in use for half of its idle timeout without a new cookie. */
@@ -69,6 +72,13 @@ export class BrowserCookies {
   /** True if the usual cookie hides the session of a spare one. */
   get #hidesSpare(): boolean {
     return this.#hasSpare && !this.#isUnsure
+  }
+
+  /** The cookie of a session that is not saved yet. It knows of no renewal, so the next response corrects its life. */
+  tellAhead(id: string, lifeMs: number | undefined, use: Use): readonly string[] {
+    const livesForMs = lifeMs || MAX_COOKIE_MS
+    this.forget()
+    return this.tell({ id, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt: 0 }, use)
   }
 
   get #isOverdue(): boolean {

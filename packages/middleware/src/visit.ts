@@ -28,9 +28,6 @@ import { endTracked, isSame, refreshed, reportDrop, type SaveOrder, saveInOrder,
 import { Turn } from './turn.js'
 import { ENDED, type VisitState } from './visit-state.js'
 
-/** The longest life of a cookie in browsers: 400 days. */
-const MAX_COOKIE_MS = 34_560_000_000
-
 const NO_ENDS: readonly End[] = []
 
 /** Bounds the objects that a socket leaves behind. Earlier ones still pass assignments on. */
@@ -392,11 +389,7 @@ export class Visit implements SessionOwner, SaverContext {
     return { cookies: this.#cookies(), saved }
   }
 
-  /** The cookie knows of no renewal, so the next response corrects its life. */
   #tellAhead(id: string, lifeMs: number | undefined, data: Data): readonly string[] {
-    const livesForMs = lifeMs || MAX_COOKIE_MS
-    const expiresAt = this.settings.clock.now() + livesForMs
-    this.#browser.forget()
-    return this.#browser.tell({ id, expiresAt, livesForMs, lastUsedAt: 0 }, this.#use(data))
+    return this.#browser.tellAhead(id, lifeMs, this.#use(data))
   }
 }
