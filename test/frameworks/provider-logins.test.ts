@@ -92,3 +92,12 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] %s', (_, mount) => {
     await expect(start({ subject: undefined })).rejects.toThrow(/auth.*Give `subject`/)
   })
 })
+
+it('[WEB-15] a session that is taken over from a previous store has its `sid`', async () => {
+  const { sessions } = await regionOfTest()
+  const adoptFrom = { get: async (sid: string) => ({ claims: { sub: 'ada', sid } }) }
+  const store = new SojournStore({ sessions, ...LOGINS, adoptFrom })
+  for (const id of ['phone', 'laptop']) await store.get(id)
+  await sessions.endSubject('ada', { sid: 'phone' })
+  expect([await store.get('phone'), await store.get('laptop')]).toMatchObject([null, { claims: { sid: 'laptop' } }])
+})

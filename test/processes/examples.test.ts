@@ -14,7 +14,7 @@ import { until } from '../support/until.js'
 
 const EXAMPLES = join(ROOT, 'examples')
 /** Tests of their frameworks run these, which need packages that this repository does not have. */
-const ELSEWHERE = ['astro', 'better-auth', 'next', 'react-router', 'sveltekit']
+const ELSEWHERE = ['astro', 'better-auth', 'next', 'oidc', 'react-router', 'sveltekit']
 const names = readdirSync(EXAMPLES, { withFileTypes: true })
   .filter((entry) => entry.isDirectory() && !ELSEWHERE.includes(entry.name))
   .map(({ name }) => name)

@@ -20,6 +20,8 @@ export const hasChromium = await has(SCRIPT, ['check'], 'the tests in a browser'
 interface PageOptions extends BrowserContextOptions {
   /** Console errors that the test provokes. Chromium logs one for every failed request. */
   readonly expectedErrors?: RegExp
+  /** Further origins that the page may visit. */
+  readonly origins?: readonly string[]
   /** Runs before the page loads. */
   readonly prepare?: (page: Page) => Promise<unknown>
 }
@@ -31,7 +33,7 @@ interface PageOptions extends BrowserContextOptions {
 export const useChromium = (): ((url: string, options?: PageOptions) => Promise<Page>) => {
   let browser: Promise<Browser> | undefined
   afterAll(async () => (await browser)?.close())
-  return async (url, { expectedErrors, prepare, ...options } = {}) => {
+  return async (url, { expectedErrors, origins = [], prepare, ...options } = {}) => {
     // The browser's own background services reach nothing either.
     const args = ['--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost', '--no-proxy-server']
     browser ??= output(SCRIPT, ['path']).then((executablePath) => chromium.launch({ executablePath, args }))
@@ -43,7 +45,8 @@ export const useChromium = (): ((url: string, options?: PageOptions) => Promise<
       if (message.type() === 'error' && !expectedErrors?.test(message.text())) problems.push(message.text())
     })
     page.on('request', (request) => {
-      if (new URL(request.url()).origin !== new URL(url).origin) problems.push(`a request to ${request.url()}`)
+      if (![new URL(url).origin, ...origins].includes(new URL(request.url()).origin))
+        problems.push(`a request to ${request.url()}`)
     })
     onTestFinished(async () => {
       await page.close()

@@ -1,0 +1,137 @@
+/** An app whose users log in at an OpenID provider. A logout there ends the session of that device, and its socket. */
+import cluster from 'node:cluster'
+import { fileURLToPath } from 'node:url'
+import express from 'express'
+import * as oidc from 'openid-client'
+import { endSignal, isSojournError, openRegion, withLock } from 'sojourn'
+import { session } from 'sojourn/express'
+import { logoutTokens } from 'sojourn/identity'
+import { WebSocketServer } from 'ws'
+
+// The defaults match provider.js.
+const { APP_URL = 'http://localhost:3000', PORT = 3000, ISSUER = 'http://127.0.0.1:3001' } = process.env
+const { CLIENT_ID = 'shop', CLIENT_SECRET = 'the secret of the shop' } = process.env
+// For several regions: REGION=eu LINK_PORT=7101 PEERS='{"us":"ws://127.0.0.1:7102"}', and the reverse.
+const { REGION = 'eu', LINK_PORT, PEERS = '{}', SOJOURN_SECRET } = process.env
+if (!SOJOURN_SECRET) throw new Error('Set SOJOURN_SECRET to 32 random characters, the same in all regions')
+
+const isLocal = new URL(ISSUER).hostname === '127.0.0.1'
+const provider = await oidc.discovery(new URL(ISSUER), CLIENT_ID, {}, oidc.ClientSecretBasic(CLIENT_SECRET), {
+  execute: isLocal ? [oidc.allowInsecureRequests] : [],
+  timeout: 8, // seconds; other requests wait ten for the lock
+})
+const { issuer, jwks_uri } = provider.serverMetadata()
+const logouts = logoutTokens({ issuer, audience: CLIENT_ID, keys: async () => (await fetch(jwks_uri)).json() })
+
+const sessions = await openRegion({
+  region: REGION,
+  location: `./data/${REGION}`,
+  secret: SOJOURN_SECRET,
+  ...(LINK_PORT && { listen: { port: Number(LINK_PORT) }, peers: JSON.parse(PEERS) }),
+})
+const middleware = session({
+  sessions,
+  cookie: { url: APP_URL },
+  subject: (session) => session.claims?.sub,
+  auth: (session) => session.claims, // sid, acr and amr
+})
+
+/** Tokens are refreshed half a minute early, so that none expires on its way. */
+const tokensOf = (response, previous) => ({
+  access: response.access_token,
+  refresh: response.refresh_token ?? previous?.refresh,
+  refreshAt: Date.now() + ((response.expires_in ?? 300) - 30) * 1000,
+})
+
+/** A refresh token works once, so only one request may spend it. */
+const accessToken = async (session) => {
+  const isDue = () => Date.now() >= session.tokens.refreshAt
+  if (isDue())
+    await withLock(session, async () => {
+      if (!isDue()) return // another request was first
+      session.tokens = tokensOf(await oidc.refreshTokenGrant(provider, session.tokens.refresh), session.tokens)
+    })
+  return session.tokens.access
+}
+
+const app = express()
+app.get('/', (_req, res) => res.sendFile(fileURLToPath(new URL('index.html', import.meta.url))))
+
+// The provider calls one region, and the logout reaches all.
+app.post('/backchannel-logout', express.urlencoded(), async (req, res) => {
+  const { sub, sid } = await logouts.verify(req.body?.logout_token)
+  await sessions.endSubject(sub, { sid })
+  res.set('cache-control', 'no-store').end()
+})
+
+app.use(middleware)
+
+app.get('/login', async ({ session }, res) => {
+  session.verifier = oidc.randomPKCECodeVerifier()
+  const url = oidc.buildAuthorizationUrl(provider, {
+    redirect_uri: `${APP_URL}/callback`,
+    scope: 'openid',
+    code_challenge: await oidc.calculatePKCECodeChallenge(session.verifier),
+    code_challenge_method: 'S256',
+  })
+  res.redirect(url.href)
+})
+
+app.get('/callback', async ({ session, originalUrl }, res) => {
+  const pkceCodeVerifier = session.verifier
+  if (!pkceCodeVerifier) return res.redirect('/')
+  delete session.verifier
+  const response = await oidc.authorizationCodeGrant(provider, new URL(originalUrl, APP_URL), { pkceCodeVerifier })
+  session.claims = response.claims() // the login: the session gets a new id
+  session.tokens = tokensOf(response)
+  res.redirect('/')
+})
+
+app.use(({ session }, res, next) => (session.claims ? next() : res.status(401).json({ error: 'log in' })))
+
+app.get('/api/profile', async ({ session }, res) => {
+  const profile = await oidc.fetchUserInfo(provider, await accessToken(session), session.claims.sub)
+  res.json({ user: profile.sub, region: REGION, worker: process.pid })
+})
+
+app.get('/logout', (_req, res) => res.redirect(oidc.buildEndSessionUrl(provider).href)) // it asks the user first
+
+app.use(async (error, { session }, res, next) => {
+  if (isSojournError(error, 'TOKEN_INVALID')) return res.status(400).json({ error: 'invalid_request' })
+  // The provider no longer accepts the login, or the user has just logged out.
+  if (error.error !== 'invalid_grant' && !isSojournError(error, 'SESSION_NOT_FOUND')) return next(error)
+  await session.destroy()
+  res.status(401).json({ error: 'log in' })
+})
+
+const server = app.listen(PORT, (error) => {
+  if (error) throw error
+  console.log(`${REGION} http://localhost:${server.address().port}`)
+  process.send?.('listening')
+})
+
+const sockets = new WebSocketServer({ server })
+sockets.on('connection', (socket, req) => {
+  socket.on('error', console.error)
+  const refuse = () => socket.close(4401, 'log in')
+  // Pages of any site can open a socket.
+  if (req.headers.origin !== new URL(APP_URL).origin) return refuse()
+  middleware(req, {}, (error) => {
+    if (error) return socket.close(1013, 'try again')
+    const ended = endSignal(req.session)
+    if (ended.aborted || !req.session.claims) return refuse()
+    ended.addEventListener('abort', refuse)
+    socket.send(`Logged in as ${req.session.claims.sub}`)
+  })
+})
+
+let isStopping = false
+const stop = () => {
+  if (isStopping) return
+  isStopping = true
+  for (const socket of sockets.clients) socket.close(1001)
+  // Proxies keep using their connections until a response closes them.
+  server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
+  server.close(() => sessions.close().then(() => cluster.worker?.disconnect()))
+}
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, stop)

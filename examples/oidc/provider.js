@@ -1,0 +1,75 @@
+/** An OpenID provider for development. It asks for no password, and ends a login whose refresh token is used twice. */
+import { generateKeyPairSync, randomUUID } from 'node:crypto'
+import express from 'express'
+import Provider from 'oidc-provider'
+
+const { APP_URL = 'http://localhost:3000', ISSUER = 'http://127.0.0.1:3001' } = process.env
+const HOUR = 3600
+
+const page = (body) => `<!doctype html><title>Provider</title><link rel="icon" href="data:,">${body}`
+const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
+
+const provider = new Provider(ISSUER, {
+  clients: [
+    {
+      client_id: 'shop',
+      client_secret: 'the secret of the shop',
+      grant_types: ['authorization_code', 'refresh_token'],
+      redirect_uris: [`${APP_URL}/callback`],
+      backchannel_logout_uri: `${APP_URL}/backchannel-logout`,
+      backchannel_logout_session_required: true, // for the claim `sid`
+    },
+  ],
+  jwks: { keys: [{ ...privateKey.export({ format: 'jwk' }), kid: randomUUID() }] },
+  cookies: { keys: [randomUUID()] },
+  findAccount: (_ctx, sub) => ({ accountId: sub, claims: () => ({ sub }) }),
+  issueRefreshToken: () => true,
+  rotateRefreshToken: true,
+  ttl: {
+    // The first token of a login is due at once, so that you see a refresh.
+    AccessToken: (ctx) => (ctx.oidc.params.grant_type === 'refresh_token' ? HOUR : 1),
+    ...Object.fromEntries(
+      ['Grant', 'IdToken', 'Interaction', 'RefreshToken', 'Session'].map((name) => [name, 8 * HOUR]),
+    ),
+  },
+  // By default, the provider posts logouts only to public addresses. This app is on localhost.
+  fetch: (url, options) => fetch(url, { ...options, dispatcher: undefined }),
+  features: {
+    devInteractions: { enabled: false },
+    backchannelLogout: { enabled: true },
+    rpInitiatedLogout: {
+      logoutSource(ctx, form) {
+        ctx.body = page(`${form}<button form="op.logoutForm" name="logout" value="yes">Log out</button>`)
+      },
+      postLogoutSuccessSource(ctx) {
+        ctx.body = page('You are logged out')
+      },
+    },
+  },
+  renderError(ctx, out) {
+    ctx.type = 'json'
+    ctx.body = out
+  },
+})
+provider.on('grant.success', (ctx) => console.log(`granted ${ctx.oidc.params.grant_type}`))
+provider.on('grant.error', (_ctx, error) => console.log(`refused ${error.error_detail}`))
+provider.on('backchannel.error', (_ctx, error) => console.log(`the logout failed: ${error.message}`))
+
+const app = express()
+app.get('/interaction/:uid', (_req, res) => {
+  res.send(page('<form method="post"><label>Name <input name="name" required></label><button>Log in</button></form>'))
+})
+app.post('/interaction/:uid', express.urlencoded(), async (req, res) => {
+  const accountId = req.body.name
+  const grant = new provider.Grant({ accountId, clientId: 'shop' })
+  grant.addOIDCScope('openid')
+  const result = { login: { accountId, amr: ['pwd'] }, consent: { grantId: await grant.save() } }
+  await provider.interactionFinished(req, res, result)
+})
+app.use(provider.callback())
+
+const { port, hostname } = new URL(ISSUER)
+app.listen(Number(port), hostname, (error) => {
+  if (error) throw error
+  console.log(`provider ${ISSUER}`)
+})
