@@ -9,7 +9,10 @@ const LATENCY_MS = 50
 /** Enough sessions to keep a catch-up busy for seconds on a thin wire. */
 const CROWD = 300
 
-const options = { subjectKey: SECRET, limits: { maxPendingQuorums: 100, maxUnackedBytes: 2_048, targetFrameBytes: 1_024 } }
+const options = {
+  subjectKey: SECRET,
+  limits: { maxPendingQuorums: 100, maxUnackedBytes: 2_048, targetFrameBytes: 1_024 },
+}
 
 /** Regions 50 ms apart. `us` has been stopped, after it received the session of Ada. */
 const afterStop = async (names = ['eu', 'us'], wire = {}) => {
