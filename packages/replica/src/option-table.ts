@@ -204,7 +204,7 @@ export const REPLICA_OPTIONS = {
   reuse: option(
     choiceRule(['refuse', 'end'] as const),
     'refuse',
-    'When an old id is presented after its grace: refuse it, or also end the session. Both emit `reused`',
+    'When an old id is presented after its grace: refuse it, or also end the session. `end` also ends one whose ids two parties keep rotating. Both emit `reused`',
   ),
   tls: optionalGroup(
     {
