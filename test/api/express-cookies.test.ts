@@ -122,6 +122,20 @@ describe('a cookie that changes', () => {
     await Promise.all([store.touch('sid', one), store.set('sid', { ...two, views: 2 })])
     expect(await store.get('sid')).toMatchObject({ views: 2, cookie: { originalMaxAge: 120_000 } })
   })
+
+  it.each([
+    [59_700, 60_000],
+    [58_000, 58_000],
+    [60_300, 60_300],
+  ])('[EXP-6] only a lifetime that a pause has shortened is no new choice: %i ms', async (asked, stored) => {
+    const { eu } = await regionsOf(['eu'])
+    const store = new SojournStore({ sessions: eu })
+    await store.set('sid', { cookie: { originalMaxAge: 60_000 } } as SessionData)
+    const read = (await store.get('sid'))!
+    read.cookie.originalMaxAge = asked
+    await store.touch('sid', read)
+    expect((await store.get('sid'))?.cookie.originalMaxAge).toBe(stored)
+  })
 })
 
 describe('cookies as express-session’s own store takes them', () => {

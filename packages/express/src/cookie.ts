@@ -6,10 +6,10 @@ import { toPlain } from '@sojourn/middleware'
 type Fields = { readonly [name: string]: unknown }
 
 /**
- * express-session computes `originalMaxAge` anew at each request from two clock readings, so it may differ by this many
- * milliseconds.
+ * express-session computes `originalMaxAge` anew at each request from two clock readings, so it shrinks by any pause of
+ * the process between them. Up to these milliseconds, and a twentieth of the lifetime, that is no choice of the app.
  */
-const JITTER_MS = 10
+const JITTER_MS = { least: 10, most: 1_000 }
 
 /**
  * The cookie for the session's data, or undefined if there is none. The session's own deadline decides when it expires,
@@ -63,7 +63,9 @@ export const askedMs = (cookie: unknown, now: number): number | undefined => {
 /** Returns the stored lifetime if the new one differs only by clock jitter. Otherwise, such a use would be written. */
 export const withoutJitter = (asked: number | undefined, before: unknown): number | undefined => {
   const known = isPlainObject(before) ? before.originalMaxAge : undefined
-  return asked !== undefined && isNumber(known) && Math.abs(known - asked) <= JITTER_MS ? known : asked
+  if (asked === undefined || !isNumber(known)) return asked
+  const pauseMs = Math.max(JITTER_MS.least, Math.min(JITTER_MS.most, known / 20))
+  return asked >= known - pauseMs && asked <= known + JITTER_MS.least ? known : asked
 }
 
 const isNumber = (value: unknown): value is number => typeof value === 'number' && Number.isFinite(value)
