@@ -267,10 +267,10 @@ it('[TURN-3] [TURN-5] a streamed response ends its turn, and cannot save over a 
   expect(await browser.json('GET', `${url}/count`)).toEqual({ n: 13 })
 })
 
-it('[TURN-3] [WEB-12] the changes of a stream are merged at its end, as without the lock', async () => {
-  const { sessions } = await regionOfTest()
+it.each(Object.entries(MOUNTS))('[TURN-3] %s merges the changes of a stream at its end', async (_, mount) => {
+  const { sessions, clock } = await regionOfTest()
   const stream = pause()
-  const app = express().use(session({ sessions, ...CONTRACT_OPTIONS, lock: true }))
+  const app = express().use(mount(sessions, {}))
   app.get('/count', (req: AnyData, res) => res.json(Object.assign(req.session, { n: (req.session.n ?? 0) + 1 })))
   app.get('/stream', async (req: AnyData, res) => {
     res.write('begun')
@@ -281,10 +281,16 @@ it('[TURN-3] [WEB-12] the changes of a stream are merged at its end, as without 
   const [url, browser] = [await listening(app), new Browser()]
   await browser.json('GET', `${url}/count`)
   const streamed = await browser.request('GET', `${url}/stream`)
-  await browser.json('GET', `${url}/count`)
+  const second = browser.json('GET', `${url}/count`)
+  // With express-session, a stream keeps its turn for the rest of the lease.
+  await until(() => {
+    if (sessions.status().turns?.waiting) clock.advance(100)
+    return sessions.status().turns?.held === 0
+  }, 'the end of the turn')
+  await second
   stream.go()
   expect(await streamed.text()).toBe('begun')
-  expect(await browser.json('GET', `${url}/count`)).toEqual({ n: 3, note: 'late' })
+  expect(await browser.json('GET', `${url}/count`)).toMatchObject({ n: 3, note: 'late' })
 })
 
 it('[TURN-7] calls within a request of SvelteKit or Nitro do not wait for it', async () => {

@@ -100,6 +100,7 @@ export class Locks {
         ;(middleware as typeof inTurn)(request, response, (error) => {
           // Without a cookie, nothing was read, and the handler runs at once.
           this.#arrival = undefined
+          this.#mergeAfterStream(request, response)
           next(withStatus(error))
         })
       } finally {
@@ -117,6 +118,16 @@ export class Locks {
       // `destroy` removes the session from the request, and `regenerate` replaces it.
       if (!('session' in request && request.session)) turn?.destroyed()
       void turn?.leave()
+      return Reflect.apply(end, response, args)
+    }
+  }
+
+  /** This wrapper comes before express-session's, and so before its save. */
+  #mergeAfterStream(request: IncomingMessage, response: ServerResponse): void {
+    const [turn, { end }] = [this.#turns.get(request), response]
+    if (turn === undefined) return
+    response.end = (...args: unknown[]) => {
+      if (response.headersSent) turn.outlast()
       return Reflect.apply(end, response, args)
     }
   }

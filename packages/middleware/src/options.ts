@@ -107,7 +107,7 @@ export const MIDDLEWARE_OPTIONS = {
   origins: {
     ...ORIGIN_OPTIONS.origins,
     about:
-      'Origins whose pages may write with the cookie, such as `https://*.shop.example` or `capacitor://localhost`. Others are refused (CSRF)',
+      'Origins whose pages may write with the cookie, such as `https://*.shop.example` or `capacitor://localhost`. Without `cookie.url`, list the app, too. Others are refused (CSRF)',
     otherwise: 'the app itself',
   },
   adoptFrom: optional(

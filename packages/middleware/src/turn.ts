@@ -246,7 +246,10 @@ export class Turn {
     void this.leave()
   }
 
-  /** Lets the save at the end of a stream merge, because no handler could repeat it. A refused write stays refused. */
+  /**
+   * Lets the save at the end of a stream merge if the turn is lost, because no handler could repeat that save. A write
+   * that was refused stays refused.
+   */
   outlast(): void {
     this.#isPassed ||= !this.#hasRefused && !this.#sections.isBusy
   }
