@@ -71,7 +71,6 @@ export class Turn {
   #hasGap = false
   #isPassed = false
   #hasRefused = false
-  #hasWaited = false
   #isDestroyed = false
 
   /**
@@ -112,7 +111,7 @@ export class Turn {
    * click on a login must. False behind `destroy`: the second click on "pay, then log out" must not pay again.
    */
   async mayUseFirstRead(): Promise<boolean> {
-    if (!this.#hasWaited || !this.#held) return false
+    if (!this.#held) return false
     await this.#keep(this.#held).catch(() => this.destroyed())
     return !this.#isDestroyed
   }
@@ -139,7 +138,6 @@ export class Turn {
         if (isPointless()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
         if (place === GRANTED) return this.#hold(ticket, sentAt)
         waiter.place = place
-        this.#hasWaited = true
         if (line.first !== waiter) await line.rest(waiter, clock, RENEW_MS)
       }
     } catch (error) {

@@ -142,8 +142,9 @@ class Browsing {
     const readsAtOnce = !this.#limits.readsLate && page.sentIds.length === 1
     const ends = (other: Exchange): boolean => {
       if (other === page || isBefore(other, write) || isBefore(page, other)) return false
-      // The page came in time, however long it has waited since.
-      if (readsAtOnce && !overlap(other, write) && page.sentAt < other.switchedAt!) return false
+      // The page came in time, however long it has waited since, unless it has waited for a logout (TURN-6).
+      const isDestroyed = this.#limits.lock && other.steps.some(isLogout)
+      if (readsAtOnce && !isDestroyed && !overlap(other, write) && page.sentAt < other.switchedAt!) return false
       const step = identityStep(other)
       const isAlone = !this.#all.some((each) => overlap(each, other))
       // Requests that overlap may each begin a session. The browser keeps one.

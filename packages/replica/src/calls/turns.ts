@@ -39,7 +39,8 @@ interface Queue {
   holder: Ticket | undefined
   /** By place. */
   waiting: Ticket[]
-  isDestroyed?: boolean
+  /** When a holder said that it has destroyed the session, monotonic. */
+  destroyedAt?: number
 }
 
 export interface TurnsOptions {
@@ -86,7 +87,7 @@ export class Turns {
     if (known) known.heardAt = now
     this.#sweep()
     if (step === 'leave') {
-      if (place === DESTROYED) queue.isDestroyed = true
+      if (place === DESTROYED) queue.destroyedAt = now
       this.#drop(queue, (each) => each === known)
       this.#advance(key, queue)
       return GRANTED
@@ -94,7 +95,7 @@ export class Turns {
     if (step === 'keep') {
       if (!queue.holder && !known && now < this.#claimsUntil) queue.holder = this.#admit(key, queue, name, place)
       if (queue.holder?.name !== name) return LOST
-      if (queue.isDestroyed && place === CLAIMED) return DESTROYED
+      if (queue.destroyedAt !== undefined && place === CLAIMED) return DESTROYED
       return queue.holder.place === CLAIMED ? CLAIMED : GRANTED
     }
     const ticket = known ?? this.#enqueue(queue, this.#admit(key, queue, name, place))
@@ -169,7 +170,9 @@ export class Turns {
       queue.holder = queue.waiting.shift()
       queue.holder?.wake?.()
     }
-    if (queue.holder === undefined && queue.waiting.length === 0) this.#queues.delete(key)
+    // A request that has read the session before its end may still be on its way to the queue.
+    const isRemembered = now < (queue.destroyedAt ?? -Infinity) + TURN_LEASE_MS && this.#queues.size <= limits.maxTurns
+    if (queue.holder === undefined && queue.waiting.length === 0 && !isRemembered) this.#queues.delete(key)
   }
 
   /** Forgets the queues that nobody asks about. */
