@@ -98,9 +98,10 @@ app.get('/logout', (_req, res) => res.redirect(oidc.buildEndSessionUrl(provider)
 
 app.use(async (error, { session }, res, next) => {
   if (isSojournError(error, 'TOKEN_INVALID')) return res.status(400).json({ error: 'invalid_request' })
-  // The provider no longer accepts the login, or the user has just logged out.
-  if (error.error !== 'invalid_grant' && !isSojournError(error, 'SESSION_NOT_FOUND')) return next(error)
-  await session.destroy()
+  // The provider no longer accepts the login.
+  if (error.error === 'invalid_grant') await session.destroy()
+  // Otherwise, another request has logged out, or has logged in again, and its cookie must stay.
+  else if (!isSojournError(error, 'SESSION_NOT_FOUND')) return next(error)
   res.status(401).json({ error: 'log in' })
 })
 

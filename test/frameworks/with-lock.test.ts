@@ -207,6 +207,17 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
     expect([await answer, runs]).toEqual([[404, 'SESSION_NOT_FOUND'], 0])
   })
 
+  it('fails if a logout during the function drops its changes', async () => {
+    const { get, stopped, go } = await browsing((req, stop) =>
+      withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'two' }))),
+    )
+    const answer = get('/slow')
+    await stopped
+    await get('/logout')
+    go()
+    expect(await answer).toEqual([404, 'SESSION_NOT_FOUND'])
+  })
+
   it('waits no longer than the timeout of the lock', async () => {
     const { get, stopped, go } = await browsing((req, stop) => withLock(req.session, stop), { timeout: 300 })
     const answer = get('/slow')

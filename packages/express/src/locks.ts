@@ -181,6 +181,10 @@ export class Locks {
         const held = current()
         if (held && (readOf(held)?.found || Object.keys(held).length > 1)) await promisify(held.save).call(held)
       },
+      hasEnded: async () => {
+        const read = readOf(current())
+        return read?.found !== undefined && !(await getSession(await this.#open(), read.sid))
+      },
       refresh: () => {
         const held = current()
         const read = readOf(held)

@@ -14,7 +14,7 @@ const USAGE =
  * await withLock(session, async () => {
  *   if (isExpired(session.tokens)) session.tokens = await refresh(session.tokens)
  * })
- * @throws LOCK_TIMEOUT, LOCK_LOST; SESSION_NOT_FOUND if the session has ended, so that the function has not run
+ * @throws LOCK_TIMEOUT, LOCK_LOST; SESSION_NOT_FOUND if another request has ended the session or changed its id
  */
 export const withLock = async <T>(session: object, work: () => T | PromiseLike<T>): Promise<T> => {
   const lockable = BaseSession.ownerOf(session)?.lockable() ?? Locks.lockable(Object(session))

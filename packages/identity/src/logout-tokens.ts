@@ -45,7 +45,7 @@ export class LogoutTokens {
    * await sessions.endSubject(sub, { sid })
    * @throws TOKEN_INVALID, with a `reason`; the errors of a `keys` function
    */
-  async verify(jwt: string): Promise<LogoutClaims> {
+  async verify(jwt: string | null | undefined): Promise<LogoutClaims> {
     const { issuer, audience, maxAge, clockTolerance, clock = systemClock, limits } = this.#settings
     if (typeof jwt !== 'string') throw logoutRefusal('malformed')
     if (jwt.length > limits.maxTokenBytes) throw logoutRefusal('too-long')

@@ -14,6 +14,8 @@ export interface Lockable {
   /** Makes the request's saves in this turn, or as before if it is undefined. */
   saveIn(turn: Turn | undefined): void
   save(): Promise<void>
+  /** True if another request has ended the id, so that the last save may have been dropped. */
+  hasEnded(): MaybePromise<boolean>
   /** Takes over the changes of other requests. @throws SESSION_NOT_FOUND */
   refresh(): MaybePromise<void>
 }
@@ -70,7 +72,9 @@ const inTurn = async <T>(session: Lockable, work: () => Promise<T>): Promise<T> 
   let isLost = false
   try {
     await session.refresh()
-    return await saving(session, work)
+    const result = await saving(session, work)
+    if (await session.hasEnded()) throw sessionEnded()
+    return result
   } catch (error) {
     isLost = isSojournError(error, 'LOCK_LOST')
     throw error

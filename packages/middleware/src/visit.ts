@@ -225,6 +225,7 @@ export class Visit implements SessionOwner, SaverContext {
         // A server component of Next.js may refresh a token, but cannot set a cookie.
         if (id !== this.id) send?.(this.#cookies())
       },
+      hasEnded: () => this.#saver.state.name === 'displaced',
       refresh: () =>
         saveInOrder(this.#order, async () => {
           const [saver, { id }] = [this.#saver, this]
