@@ -15,7 +15,6 @@ import {
   closeSync,
   existsSync,
   fstatSync,
-  mkdirSync,
   openSync,
   readdirSync,
   readFileSync,
@@ -30,7 +29,7 @@ import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { SojournError } from '@sojourn/core/internal'
 import { isLocked, loadLevel, reasonOf } from './level-module.js'
-import { makeFilesPrivate } from './private-directory.js'
+import { makeFilesPrivate, makePrivateDirectory } from './private-directory.js'
 import { fileError, tried } from './small-files.js'
 
 const CLAIM = /^owner\.(\d{1,15})$/
@@ -88,7 +87,7 @@ interface Claim {
  */
 export const lockDirectory = (path: string): DirectoryLock => {
   try {
-    mkdirSync(join(path, 'owner'), { recursive: true, mode: 0o700 })
+    makePrivateDirectory(join(path, 'owner'))
     return new Lock(realpathSync(path))
   } catch (cause) {
     throw fileError(`${path} cannot be locked`, cause)
