@@ -58,6 +58,6 @@ export {
   type Tracked,
   writeTracked,
 } from './tracking.js'
-export { Turn } from './turn.js'
+export { isAborted, Turn } from './turn.js'
 export { isUpgrade } from './upgrade.js'
 export type { Visit } from './visit.js'

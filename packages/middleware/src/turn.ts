@@ -41,7 +41,9 @@ export interface TurnSettings {
 /** A request of Node.js or of the Fetch standard. */
 type TurnRequest = Partial<IncomingMessage> & { readonly signal?: AbortSignal }
 
-const isAborted = ({ socket, signal }: TurnRequest): boolean => (socket ? socket.destroyed : signal?.aborted) === true
+/** @example isAborted(request) // true if the browser has gone */
+export const isAborted = ({ socket, signal }: TurnRequest): boolean =>
+  (socket ? socket.destroyed : signal?.aborted) === true
 
 /** At an abort, Node.js discards a body that nobody has read. The handler would hang, or run without it. */
 const hasLostBody = ({ readableAborted, headers }: TurnRequest): boolean =>
