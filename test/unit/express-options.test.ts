@@ -25,7 +25,7 @@ it('[EXPR-10] options that a store cannot use are refused: which, and what to do
     [
       [{ sessions, ttl: 60 }],
       'ttl',
-      /ttl is not an option of SojournStore. It is 60\. .*cookie\.maxAge.*There are sessions, counters, atomic, merge, subject, onDropped, onSaveError, adoptFrom, adoptTimeout, timeout, clock/,
+      /ttl is not an option of SojournStore. It is 60\. .*cookie\.maxAge.*There are sessions, counters, atomic, merge, subject, auth, onDropped, onSaveError, adoptFrom, adoptTimeout, timeout, clock/,
     ],
     [
       [{ sessions, conters: ['/a'] }],
