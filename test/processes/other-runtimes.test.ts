@@ -7,6 +7,7 @@ import { hasPostgres, PostgresServer } from '../support/postgres.js'
 import { output } from '../support/program.js'
 import { expectReadmeApp, linkedProject, QUIET } from '../support/readme-app.js'
 import { closeOpened } from '../support/replica.js'
+import { EVERYTHING } from '../support/runs.js'
 import { Opened } from '../support/serve.js'
 import { ROOT } from '../support/sources.js'
 
@@ -37,8 +38,9 @@ inEach('[EDGE-4] runs in %s', async (runtime, ...args) => {
   expect(JSON.parse(printed)).toEqual({ cart: { tea: 2 } })
 })
 
-inEach("[RUN-1] the README's app runs in %s, with a second region and on a database", async (runtime, ...args) => {
-  await using database = (await hasPostgres()) ? await PostgresServer.start() : undefined
+inEach("[RUN-1] the README's app runs in %s, with other processes and regions", async (runtime, ...args) => {
+  await using database =
+    (EVERYTHING || runtime === 'bun') && (await hasPostgres()) ? await PostgresServer.start() : undefined
   await expectReadmeApp([join(installed!, 'node_modules/.bin', runtime), 'run', ...args], database?.url)
 })
 

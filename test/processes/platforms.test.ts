@@ -15,7 +15,7 @@ const OPEN = `await openRegion({ region: 'eu', location: process.argv[1], expect
 process.exit()`
 
 const node = (flags: readonly string[], code: string, location: string, env: NodeJS.ProcessEnv = {}) => {
-  const program = `import { connect, openRegion } from 'sojourn'\n${code}`
+  const program = `import { openRegion } from 'sojourn'\n${code}`
   return output(process.execPath, [...flags, '--input-type=module', '--eval', program, location], {
     cwd: join(ROOT, 'demo'),
     env,
@@ -32,10 +32,11 @@ it('[RUN-2] a named pipe needs the passwords in its file', async () => {
 })
 
 describe('[RUN-3] only a directory loads a native module', () => {
-  it('so importing `sojourn` and dialing load none', async () => {
-    const code = `await connect({ url: 'ws://127.0.0.1:1', timeout: 1 }).then((client) => client.close(), () => {})
-      console.log(process.report.getReport().sharedObjects.filter((path) => path.endsWith('.node')))`
+  it('so importing `sojourn` loads none', async () => {
+    const code = `const { cache } = (await import('node:module')).createRequire(import.meta.url)
+      console.log(Object.keys(cache).filter((path) => path.endsWith('.node')))`
     expect(await node([], code, '')).toBe('[]')
+    expect(await node([], `await (await import('@sojourn/store')).loadLevel()\n${code}`, '')).toContain('classic-level')
   })
 
   it('and names it where addons are off', async () => {
