@@ -1,4 +1,5 @@
 /** The lifecycle of background work: timers, pauses and running steps, which all end with one `close`. */
+import { SojournError } from './errors.js'
 import type { Clock, Timer } from './ports.js'
 
 export interface Deferred<T = void> {
@@ -42,6 +43,10 @@ export const pause = (clock: Pick<Clock, 'after'>, ms: number): Pause => {
   return { over: promise, end, timer }
 }
 
+/** The pause after some failures in a row: `minMs` after the first, and twice as long after each further one. */
+export const backoffMs = (failures: number, minMs: number, maxMs: number): number =>
+  Math.min(maxMs, minMs * 2 ** (failures - 1))
+
 /** Lets other tasks run, even if nothing else in a loop waits. */
 export const nextTurn = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
 
@@ -79,7 +84,7 @@ export class OpenWork {
 }
 
 /**
- * Background work with one next step. After {@link close}, no timer fires.
+ * Background work with one next step. After {@link close}, no timer fires, every sleep ends, and the signal is aborted.
  * @example
  * const task = new Task(clock)
  * task.every(1_000, () => sweep())
@@ -88,6 +93,9 @@ export class OpenWork {
 export class Task extends OpenWork {
   readonly #clock: Pick<Clock, 'after'>
   #timer: Timer | undefined
+  readonly #sleeps = new Set<Pause>()
+  /** Created on first use, because most tasks need none. */
+  #abort: AbortController | undefined
   #isClosed = false
 
   constructor(clock: Pick<Clock, 'after'>) {
@@ -97,6 +105,28 @@ export class Task extends OpenWork {
 
   get isClosed(): boolean {
     return this.#isClosed
+  }
+
+  /** For long steps: after {@link close}, its `throwIfAborted` throws `REPLICA_CLOSED`. */
+  get signal(): AbortSignal {
+    this.#abort ??= new AbortController()
+    if (this.#isClosed) this.#abort.abort(closed())
+    return this.#abort.signal
+  }
+
+  /** Resolves after the time, or at {@link wake} or {@link close}. @param isHeld true to keep the process alive meanwhile */
+  async sleep(ms: number, isHeld = false): Promise<void> {
+    if (this.#isClosed) return
+    const asleep = pause(this.#clock, ms)
+    if (isHeld) asleep.timer.hold()
+    this.#sleeps.add(asleep)
+    await asleep.over
+    this.#sleeps.delete(asleep)
+  }
+
+  /** Ends every sleep. */
+  wake(): void {
+    for (const { end } of this.#sleeps) end()
   }
 
   /** The timer of the next step; undefined if none is planned. */
@@ -132,6 +162,10 @@ export class Task extends OpenWork {
   close(): Promise<void> | undefined {
     this.#isClosed = true
     this.cancel()
+    this.wake()
+    this.#abort?.abort(closed())
     return this.idle()
   }
 }
+
+const closed = () => new SojournError('REPLICA_CLOSED', 'the replica was closed')
