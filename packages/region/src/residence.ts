@@ -209,7 +209,7 @@ export class Residence {
     this.#former = old
     this.current = next
     this.#switchedAt = this.#settings.clock.monotonic()
-    next.shards.adopt(reserved)
+    next.shards.start(reserved)
     if (this.#erasing.isClosed) return
     this.#move = this.#moveFrom(next)
     this.#move.start()

@@ -1,4 +1,4 @@
-/** A shard that this process runs. */
+/** The calls of a shard that this process runs. Its state is in `Shards`. */
 import { type Call, OpenWork, type SessionKey, SojournError } from '@sojourn/core/internal'
 import type { HeldState, Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
@@ -7,24 +7,26 @@ import type { Grants } from '../routing/grants.js'
 export const moved = (shard: number): SojournError =>
   new SojournError('SHARD_MOVED', `another process runs shard ${shard}`)
 
+/** The owner of a shard's state. */
+export interface Tenure {
+  /** The name of the state, while it is about this replica. */
+  state(own: OwnShard): string | undefined
+  /** True while nobody else can have taken the shard over. */
+  isOwner(shard: number): boolean
+  send(own: OwnShard, name: 'pause' | 'resume'): void
+}
+
 export class OwnShard {
   readonly number: number
   readonly replica: Replica
-  /** Returns true while nobody else can have taken the shard over. */
-  readonly #isHeld: () => boolean
+  readonly #tenure: Tenure
   readonly #grants: Grants
   readonly #calls = new OpenWork()
-  /** `paused`: the region decides whether it moves. */
-  #state: 'open' | 'paused' | 'leaving' | 'lost' = 'open'
 
-  /** Monotonic. An earlier roster does not show this process as the owner. */
-  readonly openedAt: number
-
-  constructor(number: number, replica: Replica, openedAt: number, isHeld: () => boolean, grants: Grants) {
+  constructor(number: number, replica: Replica, tenure: Tenure, grants: Grants) {
     this.number = number
-    this.openedAt = openedAt
     this.replica = replica
-    this.#isHeld = isHeld
+    this.#tenure = tenure
     this.#grants = grants
   }
 
@@ -34,18 +36,14 @@ export class OwnShard {
     return sessions + expired + tombstones
   }
 
-  /** True if another process runs the shard already. */
-  get isLost(): boolean {
-    return this.#state === 'lost'
-  }
-
   /** True once it will never take calls here again. */
   get isLeaving(): boolean {
-    return this.#state === 'leaving' || this.isLost
+    return (this.#tenure.state(this) ?? 'leaving') === 'leaving'
   }
 
+  /** True if it takes calls now. */
   get isOpen(): boolean {
-    return this.#state === 'open' && this.#isHeld()
+    return this.#tenure.state(this) === 'open' && this.#tenure.isOwner(this.number)
   }
 
   /** See `HeldStates.latest`. Undefined while the shard leaves, so that no further copy is given out. */
@@ -64,37 +62,25 @@ export class OwnShard {
     this.#calls.enter()
     try {
       const answer = await result
-      if (!changes && (this.isLost || !this.#isHeld())) throw moved(this.number)
+      if (!changes && !this.#tenure.isOwner(this.number)) throw moved(this.number)
       return answer
     } finally {
       this.#calls.leave()
     }
   }
 
-  /** Another process has taken the shard over. The answers to waiting reads may be outdated. */
-  lose(): void {
-    this.#state = 'lost'
-    this.#grants.leaving(this.number)
-  }
-
-  /** Takes no calls until {@link resume}. Resolves when the open ones are answered, and no process has a copy. */
+  /** Takes no calls until {@link resume}. See {@link drain}. */
   pause(): Promise<void> {
-    if (this.#state === 'open') this.#state = 'paused'
-    return this.#drain()
+    this.#tenure.send(this, 'pause')
+    return this.drain()
   }
 
   resume(): void {
-    if (this.#state === 'paused') this.#state = 'open'
+    this.#tenure.send(this, 'resume')
   }
 
-  /** Answers the calls that were made, then closes the replica, so that another process can open the shard. */
-  async close(): Promise<void> {
-    if (!this.isLost) this.#state = 'leaving'
-    await this.#drain()
-    await this.replica.close()
-  }
-
-  async #drain(): Promise<void> {
+  /** Resolves when the open calls are answered, and no process has a copy. */
+  async drain(): Promise<void> {
     this.#grants.leaving(this.number)
     this.replica.turns.wake()
     await this.#calls.idle()

@@ -1,14 +1,16 @@
-/** The states of a shard as one process sees it, and the pauses between them. */
-import type { OpenedStorage, Roster, Storage } from '@sojourn/core/internal'
-import type { MoveHost, Replica } from '@sojourn/replica'
-import type { OwnShard } from './own-shard.js'
-
-/** How often the roster is read if leases do not expire. */
-export const ROSTER_MS = 1_000
-/** The pause before the next attempt to take a free shard. */
-export const RETRY_MS = 25
-/** After this time, a process takes free shards beyond its fair share. */
-export const ORPHANED_MS = 250
+/**
+ * The life of a shard as one process sees it: all states, and all transitions.
+ *
+ *     elsewhere ◀─listed─▶ free ──take──▶ opening ──opened──▶ open ◀─pause, resume─▶ paused
+ *         ▲                 ▲                │ │               │                       │
+ *         │                 └─missed, failed─┘ └─opened, lost─┐│ give, lose            │ give, lose
+ *         │                                                   ▼▼                       │
+ *         └──────────────────────closed────────────────── leaving ◀────────────────────┘
+ *
+ * From `opening` to `leaving`, this process has the shard's lease, or is asking for it. Times are monotonic.
+ */
+import type { OpenedStorage } from '@sojourn/core/internal'
+import type { MoveHost } from '@sojourn/replica'
 
 /** A successor that this process has filled, and whose lease it has. */
 export interface Reserved {
@@ -16,44 +18,81 @@ export interface Reserved {
   readonly index: MoveHost['index']
 }
 
-/** This process's lease on a shard, from the attempt to take it until it is closed. */
-export interface Lease {
-  /** Another process may have had the shard since this one began to open it. */
-  isExpired: boolean
-}
-
-/** The last attempts of this process to open a shard, which failed. */
+/** Attempts that have failed in a row, and the error of the last. */
 export interface Failure {
   readonly error: unknown
   readonly count: number
 }
 
-export type ShardState =
-  /** Another process runs it, or the roster was not read since this one closed it. */
+export const oneMore = (failure: Failure | undefined, error: unknown): Failure => ({
+  error,
+  count: (failure?.count ?? 0) + 1,
+})
+
+interface Unopened {
+  /** When the roster first showed the shard without an owner, or its last opening failed. */
+  readonly since: number
+  readonly failure: Failure | undefined
+}
+
+/** `isLost`: another process may have had the shard since this one took it, so its answers may be outdated. */
+export type ShardState<Own> =
+  /** Another process runs it, this one must not, or the roster was not read since this one closed it. */
   | { readonly name: 'elsewhere' }
-  /** @param since when the roster first showed it without an owner, or its last opening failed. Monotonic */
-  | { readonly name: 'free'; readonly since: number; readonly failure?: Failure | undefined }
-  | { readonly name: 'opening'; readonly lease: Lease; readonly failure?: Failure | undefined }
-  | { readonly name: 'open' | 'leaving'; readonly lease: Lease; readonly own: OwnShard }
+  | ({ readonly name: 'free' } & Unopened)
+  | ({ readonly name: 'opening'; readonly isLost: boolean } & Unopened)
+  /** A paused shard takes no calls, while the region decides whether it moves. No roster from before `openedAt` lists it. */
+  | { readonly name: 'open' | 'paused'; readonly own: Own; readonly openedAt: number }
+  /** It answers its open calls, and never takes one again. */
+  | { readonly name: 'leaving'; readonly own: Own; readonly isLost: boolean }
 
-export const ELSEWHERE: ShardState = { name: 'elsewhere' }
+/** A shard in a roster that was asked for at `askedAt`. */
+interface Listed {
+  readonly name: 'listed'
+  /** `none`: it has no owner, and this process may take it. */
+  readonly owner: 'self' | 'other' | 'none'
+  readonly askedAt: number
+  /** True if the leases of this process had run out before this roster renewed them. */
+  readonly hasLapsed: boolean
+}
 
-/** The time until the next attempt to open a shard. Other processes get time to take it, because they may succeed. */
-export const pauseAfter = ({ count }: Failure, { members }: Roster): number =>
-  Math.min(ROSTER_MS, (members.length > 1 ? ORPHANED_MS : RETRY_MS / 2) * 2 ** count)
+export type ShardEvent<Own> =
+  | Listed
+  | { readonly name: 'opened'; readonly own: Own }
+  | { readonly name: 'failed'; readonly error: unknown }
+  /** `missed`: another process was faster. `lose`: the storage has refused a write. */
+  | { readonly name: 'take' | 'missed' | 'pause' | 'resume' | 'give' | 'lose' | 'closed' }
 
-/** Releases the lease of a shard whose replica does not open. It may have failed before or after it took the storage. */
-export const releasing = async (storage: Storage, open: () => Promise<Replica>): Promise<Replica> => {
-  const close = storage.close.bind(storage)
-  let closing: Promise<void> | undefined
-  storage.close = () => {
-    closing ??= close()
-    return closing
-  }
-  try {
-    return await open()
-  } catch (error) {
-    await storage.close().catch(() => {})
-    throw error
+export const ELSEWHERE = { name: 'elsewhere' } as const
+
+/** An event that does not apply to the state changes nothing. */
+export const nextState = <Own>(state: ShardState<Own>, event: ShardEvent<Own>, now: number): ShardState<Own> => {
+  const unlisted = event.name === 'listed' && event.owner !== 'self' ? event : undefined
+  switch (state.name) {
+    case 'elsewhere':
+    case 'free': {
+      const { since, failure } = state.name === 'free' ? state : { since: now, failure: undefined }
+      if (event.name === 'take') return { name: 'opening', since, failure, isLost: false }
+      if (event.name !== 'listed') return state
+      return event.owner === 'other' ? ELSEWHERE : { name: 'free', since, failure }
+    }
+    case 'opening':
+      if (event.name === 'missed') return { name: 'free', since: state.since, failure: state.failure }
+      if (event.name === 'failed') return { name: 'free', since: now, failure: oneMore(state.failure, event.error) }
+      if (event.name === 'opened' && state.isLost) return { name: 'leaving', own: event.own, isLost: true }
+      if (event.name === 'opened') return { name: 'open', own: event.own, openedAt: now }
+      // The roster may be older than the lease. But after a lapse, only a lease that it lists is certain.
+      return unlisted?.hasLapsed ? { ...state, isLost: true } : state
+    case 'open':
+    case 'paused': {
+      const isTaken = unlisted !== undefined && (unlisted.hasLapsed || state.openedAt < unlisted.askedAt)
+      if (isTaken || event.name === 'lose') return { name: 'leaving', own: state.own, isLost: true }
+      if (event.name === 'give') return { name: 'leaving', own: state.own, isLost: false }
+      if (event.name === 'pause') return { ...state, name: 'paused' }
+      return event.name === 'resume' ? { ...state, name: 'open' } : state
+    }
+    case 'leaving':
+      if (event.name === 'closed') return ELSEWHERE
+      return unlisted || event.name === 'lose' ? { ...state, isLost: true } : state
   }
 }

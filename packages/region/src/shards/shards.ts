@@ -1,5 +1,9 @@
-/** Keeps the shards of a region running: takes free ones, and gives away what exceeds the fair share of this process. */
+/**
+ * The loop that keeps the shards of a region running. It renews the leases, which also reads the roster; tells each
+ * shard what the roster says (`shard-state.ts`); and opens or closes the shards that `step` names.
+ */
 import {
+  backoffMs,
   type Clock,
   type Deferred,
   deferred,
@@ -16,27 +20,22 @@ import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { Grants } from '../routing/grants.js'
 import type { Roles } from './guests.js'
-import { OwnShard } from './own-shard.js'
+import { OwnShard, type Tenure } from './own-shard.js'
 import {
   ELSEWHERE,
   type Failure,
-  type Lease,
-  ORPHANED_MS,
-  pauseAfter,
-  RETRY_MS,
+  nextState,
+  oneMore,
   type Reserved,
-  ROSTER_MS,
-  releasing,
+  type ShardEvent,
   type ShardState,
 } from './shard-state.js'
-import { Handovers, hasSurplus, isShort, sharesOf } from './shares.js'
+import { Handovers, isShort, RETRY_MS, ROSTER_MS, step } from './shares.js'
 
 /** A lease is renewed several times before it expires. */
 export const RENEWALS = 3
 /** The share of a lease that is not used, because clocks may run at slightly different speeds. */
 const MARGIN = 0.1
-/** Shards that open or close at the same time. More would delay each other, and the renewal of the leases. */
-const MAX_MOVING = 4
 
 export interface ShardsOptions {
   readonly storage: SharedStorage
@@ -50,6 +49,7 @@ export interface ShardsOptions {
     isOwner: () => boolean,
     index: Reserved['index'],
   ) => Promise<Replica>
+  /** Called before the shard takes its first call. If it throws, the shard is released. */
   readonly opened: (shard: OwnShard) => void
   /** A shard takes no more calls, and another process will open it. */
   readonly leaving: () => void
@@ -58,52 +58,44 @@ export interface ShardsOptions {
   readonly failed: (error: unknown) => void
 }
 
-export class Shards {
+export class Shards implements Tenure {
+  /** This process. */
+  readonly member: Member
+  readonly storage: SharedStorage
   readonly #options: ShardsOptions
-  readonly #states: ShardState[]
-  /** The process that was last seen to run each shard. */
+  readonly #states: ShardState<OwnShard>[]
+  /** See `Outlook`. */
   readonly #former = new Map<number, string>()
+  readonly #handovers = new Handovers()
   /** Reads the roster. Closed when all shards are. */
   readonly #task: Task
-  #roster: Roster = { members: [], owners: [] }
-  #runners: Roster = this.#roster
-  #isGuest = false
-  #heldUntil = 0
-  #isReading = false
-  #isPoked = false
-  /** The attempts to read the roster that have failed since the last success. */
-  #failure: Failure | undefined
-  /** When the roster was last read, monotonic. */
+  /** `joined`: the region may still be in another place, so the loop does not run yet. */
+  #phase: 'joined' | 'running' | 'closing' = 'joined'
+  /** By the last roster. A shard that this process is still opening has no owner in it. */
+  #roles: Roles = { roster: { members: [], owners: [] }, runners: { members: [], owners: [] }, isGuest: false }
+  /** Monotonic. */
   #readAt = Number.NEGATIVE_INFINITY
-  readonly #handovers = new Handovers()
+  #heldUntil = 0
+  /** The attempts to read the roster since the last success. */
+  #failure: Failure | undefined
+  #isPoked = false
   /** They are opened when a roster has confirmed their leases. */
-  #reserved: ReadonlyMap<number, Reserved> = new Map()
-  /** False until `ready` or `adopt`: before, the region may still be in another place. */
-  #isStarted = false
-  /** No shards are taken any more. */
-  #isClosing = false
+  readonly #reserved = new Map<number, Reserved>()
   #changes = 0
   /** Set while somebody waits for the next change. */
   #change: Deferred | undefined
 
   constructor(options: ShardsOptions) {
     this.#options = options
+    this.member = options.member
+    this.storage = options.storage
     this.#states = Array.from({ length: options.storage.shards }, () => ELSEWHERE)
     this.#task = new Task(options.clock)
   }
 
   /** The shards of each process if they are evenly divided. */
   get fairShare(): number {
-    return Math.ceil(this.count / Math.max(1, this.#runners.members.length))
-  }
-
-  /** This process. */
-  get member(): Member {
-    return this.#options.member
-  }
-
-  get storage(): SharedStorage {
-    return this.#options.storage
+    return Math.ceil(this.count / Math.max(1, this.#roles.runners.members.length))
   }
 
   get count(): number {
@@ -112,26 +104,31 @@ export class Shards {
 
   /** True if another process can take a shard over while this one runs. */
   get mayLose(): boolean {
-    return this.#options.storage.leaseMs !== undefined
+    return this.storage.leaseMs !== undefined
   }
 
   get roster(): Roster {
-    return this.#roster
+    return this.#roles.roster
   }
 
   /** Undefined if this process does not run the shard. */
   own(shard: number): OwnShard | undefined {
-    const state = this.#states[shard]
-    return state && 'own' in state ? state.own : undefined
+    return (this.#states[shard] as { own?: OwnShard } | undefined)?.own
+  }
+
+  get all(): readonly OwnShard[] {
+    return this.#states.flatMap((state) => ('own' in state ? state.own : []))
+  }
+
+  /** The other process that runs the shard. Undefined while it is free, or opens here. */
+  otherOwner(shard: number): Member | undefined {
+    const owner = this.roster.owners[shard]
+    return owner?.id === this.member.id ? undefined : owner
   }
 
   /** See `OwnShard.latest`. */
   latest(key: SessionKey): HeldState | undefined {
     return this.own(shardOf(key, this.count))?.latest(key)
-  }
-
-  get all(): readonly OwnShard[] {
-    return this.#states.flatMap((state) => ('own' in state ? state.own : []))
   }
 
   /** The reason why this process could not open a shard that nobody runs. */
@@ -140,9 +137,30 @@ export class Shards {
     return state && 'failure' in state ? state.failure?.error : undefined
   }
 
-  /** The number of shards that open or close. */
-  get #moving(): number {
-    return this.#states.filter(({ name }) => name === 'opening' || name === 'leaving').length
+  /** True while no other process can have taken a shard of this one over. @param forMs true for so long, at least */
+  isHeld(forMs = 0): boolean {
+    return this.#options.clock.monotonic() + forMs < this.#heldUntil
+  }
+
+  isOwner(shard: number): boolean {
+    const state = this.#states[shard]!
+    return ('isLost' in state ? !state.isLost : 'own' in state) && this.isHeld()
+  }
+
+  state(own: OwnShard): string | undefined {
+    return this.own(own.number) === own ? this.#states[own.number]!.name : undefined
+  }
+
+  send(own: OwnShard, name: 'pause' | 'resume' | 'lose'): void {
+    if (this.state(own)) this.#apply(own.number, { name })
+  }
+
+  /** The only place in which the state of a shard changes. */
+  #apply(shard: number, event: ShardEvent<OwnShard>): void {
+    const before = this.#states[shard]!
+    const state = nextState(before, event, this.#options.clock.monotonic())
+    this.#states[shard] = state
+    if (state.name === 'leaving' && before.name !== 'leaving') void this.#leave(state.own)
   }
 
   /** The number of changes of the roster and of shards. */
@@ -158,234 +176,188 @@ export class Shards {
     return this.#change.promise
   }
 
-  /** Reads the roster soon. Never more often than every {@link RETRY_MS}, however many calls wait for it. */
-  poke(): void {
-    if (this.#isPoked || !this.#isStarted) return
-    this.#isPoked = true
-    if (!this.#isReading) this.#later(Math.max(0, this.#readAt + this.#retryMs - this.#options.clock.monotonic()))
-  }
-
-  async #read(): Promise<void> {
-    this.#isPoked = false
-    this.#isReading = true
-    try {
-      await this.#turn()
-      this.#failure = undefined
-    } catch (error) {
-      // Repeated while the storage does not answer.
-      this.#failure = { error, count: (this.#failure?.count ?? 0) + 1 }
-      if (this.#failure.count === 1) this.#options.failed(error)
-    }
-    this.#isReading = false
-    this.#readAt = this.#options.clock.monotonic()
-    this.notify()
-    const isAwaited =
-      this.#isPoked ||
-      this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
-      (this.#isGuest ? this.all.length > 0 : isShort(this.member.id, this.#runners))
-    this.#later(isAwaited ? this.#retryMs : this.#intervalMs)
-  }
-
-  /** Doubles while the storage does not answer. */
-  get #retryMs(): number {
-    return Math.min(ROSTER_MS, RETRY_MS * 2 ** (this.#failure?.count ?? 0))
-  }
-
-  get #intervalMs(): number {
-    const { leaseMs } = this.#options.storage
-    return leaseMs === undefined ? ROSTER_MS : leaseMs / RENEWALS
-  }
-
-  #later(delayMs: number): void {
-    this.#task.after(delayMs, () => this.#task.track(this.#read()))
-    if (this.#change) this.#task.timer?.hold()
-  }
-
   /** Wakes those who wait for a change. */
   notify(): void {
     this.#changes++
-    this.#options.changed(this.#roster)
     this.#change?.resolve()
     this.#change = undefined
+    this.#tell(() => this.#options.changed(this.roster))
   }
 
-  async #turn(): Promise<void> {
-    const { storage, clock, member } = this.#options
-    const askedAt = clock.monotonic()
-    const { roster, runners, isGuest } = this.#options.rolesIn(await storage.renew())
-    const { members, owners } = roster
-    // A shard that this process is still opening has no owner yet.
-    const isOpen = (owner: Member | undefined, shard: number) => owner?.id !== member.id || this.own(shard)
-    this.#roster = { members, owners: owners.map((owner, shard) => (isOpen(owner, shard) ? owner : undefined)) }
-    this.#runners = { ...runners, owners: runners.owners.map((owner, shard) => owner && this.#roster.owners[shard]) }
-    this.#isGuest = isGuest
-    // This roster may be older than the lease of a shard. But after a lapse, only a lease that it lists is certain.
-    const hasLapsed = !this.isHeld()
-    this.#heldUntil = askedAt + (storage.leaseMs ?? Number.POSITIVE_INFINITY) * (1 - MARGIN)
-    for (const [shard, state] of this.#states.entries()) {
-      if (!('lease' in state) || owners[shard]?.id === member.id) continue
-      if (hasLapsed) state.lease.isExpired = true
-      if ('own' in state && (hasLapsed || state.own.openedAt < askedAt)) this.#lose(state.own)
+  /** The error of a hook must not stop the loop, or leave a shard between two states. */
+  #tell(hook: () => void): void {
+    try {
+      hook()
+    } catch (error) {
+      this.#options.failed(error)
     }
-    for (const [shard, owner] of owners.entries()) if (owner) this.#former.set(shard, owner.id)
-    if (this.#isClosing) return
-    for (const [shard, reserved] of this.#takeReserved())
-      if (owners[shard]?.id === member.id) void this.#take(shard, askedAt, undefined, reserved)
-      else reserved.opening.close().catch(() => {})
-    if (isGuest) this.#giveAway()
-    else this.#balance()
   }
 
-  /** Begins to run shards, and these first of all. */
-  adopt(reserved: ReadonlyMap<number, Reserved>): void {
-    this.#reserved = reserved
-    this.#isStarted = true
+  /** Begins to run shards, and the reserved ones first of all. */
+  start(reserved: ReadonlyMap<number, Reserved> = new Map()): void {
+    for (const [shard, each] of reserved) this.#reserved.set(shard, each)
+    if (this.#phase === 'joined') this.#phase = 'running'
     this.poke()
   }
 
-  #takeReserved(): ReadonlyMap<number, Reserved> {
-    const reserved = this.#reserved
-    if (reserved.size > 0) this.#reserved = new Map()
-    return reserved
+  /** Reads the roster soon. Never more often than every {@link RETRY_MS}, however many calls wait for it. */
+  poke(): void {
+    if (this.#isPoked || this.#phase === 'joined') return
+    this.#isPoked = true
+    if (!this.#task.isBusy) this.#later()
   }
 
-  /** A guest runs no shard. */
-  #giveAway(): void {
-    for (const [shard, state] of this.#states.entries())
-      if (state.name === 'free') this.#states[shard] = ELSEWHERE
-      else if (state.name === 'open' && this.#moving < MAX_MOVING) void this.#leave(state.own)
+  #later(): void {
+    const { clock } = this.#options
+    const { leaseMs = RENEWALS * ROSTER_MS } = this.storage
+    const isAwaited =
+      this.#isPoked ||
+      this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
+      (this.#roles.isGuest ? this.all.length > 0 : isShort(this.member.id, this.#roles.runners))
+    const pauseMs = isAwaited ? backoffMs((this.#failure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS) : leaseMs / RENEWALS
+    this.#task.after(Math.max(0, pauseMs - (clock.monotonic() - this.#readAt)), () => this.#round())
+    if (this.#change) this.#task.timer?.hold()
   }
 
-  /** True while no other process can have taken a shard of this one over. @param forMs true for so long, at least */
-  readonly isHeld = (forMs = 0): boolean => this.#options.clock.monotonic() + forMs < this.#heldUntil
+  async #round(): Promise<void> {
+    const { clock, rolesIn, failed } = this.#options
+    const askedAt = clock.monotonic()
+    this.#isPoked = false
+    this.#task.enter()
+    try {
+      this.#reconcile(rolesIn(await this.storage.renew()), askedAt)
+      this.#failure = undefined
+    } catch (error) {
+      this.#failure = oneMore(this.#failure, error)
+      if (this.#failure.count === 1) failed(error)
+    }
+    this.#readAt = clock.monotonic()
+    this.notify()
+    this.#task.leave()
+    this.#later()
+  }
 
-  #balance(): void {
-    const { clock, member } = this.#options
-    const now = clock.monotonic()
-    const free: number[] = []
-    for (const [shard, state] of this.#states.entries()) {
-      if ('lease' in state) continue
-      if (this.#roster.owners[shard]) this.#states[shard] = ELSEWHERE
-      else if (state.name === 'elsewhere') this.#states[shard] = { name: 'free', since: now }
-      if (this.#states[shard]!.name === 'free') free.push(shard)
+  #reconcile({ roster, runners, isGuest }: Roles, askedAt: number): void {
+    const isMine = (shard: number) => roster.owners[shard]?.id === this.member.id
+    const owners = roster.owners.map((owner, shard) => (isMine(shard) && !this.own(shard) ? undefined : owner))
+    this.#roles = {
+      roster: { ...roster, owners },
+      runners: { ...runners, owners: runners.owners.map((owner, shard) => owner && owners[shard]) },
+      isGuest,
     }
-    const mine = sharesOf(member.id, free, this.#runners, this.#former)
-    for (const shard of free) {
-      const { since, failure } = this.#states[shard] as Extract<ShardState, { name: 'free' }>
-      const pauseMs = failure ? pauseAfter(failure, this.#runners) : mine.includes(shard) ? 0 : ORPHANED_MS
-      if (now - since >= pauseMs && this.#moving < MAX_MOVING) void this.#take(shard, since, failure)
+    const hasLapsed = !this.isHeld()
+    this.#heldUntil = askedAt + (this.storage.leaseMs ?? Number.POSITIVE_INFINITY) * (1 - MARGIN)
+    for (let shard = 0; shard < this.count; shard++) {
+      const listed = roster.owners[shard]
+      const owner = isMine(shard) ? 'self' : listed || isGuest ? 'other' : 'none'
+      if (listed) this.#former.set(shard, listed.id)
+      this.#apply(shard, { name: 'listed', owner, askedAt, hasLapsed })
     }
-    if (free.length > 0 || this.#moving > 0 || this.#handovers.isPaused(now)) return
-    const last = this.all.at(-1)
-    // Giving a paused shard away would end the switch to another place.
-    if (!last?.isOpen || !hasSurplus(member.id, this.#runners)) return
-    this.#handovers.gave(last.number, now)
-    void this.#leave(last)
+    for (const [shard, reserved] of this.#reserved)
+      if (isMine(shard)) void this.#take(shard, reserved)
+      else reserved.opening.close().catch(() => {})
+    this.#reserved.clear()
+    this.#act()
+  }
+
+  #act(): void {
+    const now = this.#options.clock.monotonic()
+    const { runners, isGuest } = this.#roles
+    const mayGive = this.isHeld() && !this.#handovers.isPaused(now)
+    const wants = isGuest || this.#phase === 'closing' ? 'none' : mayGive ? 'share' : 'keep'
+    const { take, give } = step(this.#states, { id: this.member.id, runners, former: this.#former, wants, now })
+    for (const shard of take) void this.#take(shard)
+    for (const shard of give) {
+      if (wants === 'share') this.#handovers.gave(shard, now)
+      this.#apply(shard, { name: 'give' })
+    }
   }
 
   /** Opens a free shard, unless another process is faster. */
-  async #take(shard: number, since: number, failure: Failure | undefined, reserved?: Reserved): Promise<void> {
-    const { clock, failed } = this.#options
-    const lease = { isExpired: false }
-    this.#states[shard] = { name: 'opening', lease, failure }
-    try {
-      if (!(await this.#open(shard, lease, reserved))) this.#states[shard] = { name: 'free', since, failure }
-    } catch (error) {
-      const count = (failure?.count ?? 0) + 1
-      this.#states[shard] = { name: 'free', since: clock.monotonic(), failure: { error, count } }
-      failed(error)
-    }
-    this.notify()
-  }
-
-  /** Returns false if another process has the lease. */
-  async #open(shard: number, lease: Lease, reserved: Reserved | undefined): Promise<boolean> {
-    const { storage, openReplica, opened, clock, grants } = this.#options
+  async #take(shard: number, reserved?: Reserved): Promise<void> {
     // The shard was free in this roster, so nobody who is missing in it has copies of its sessions.
-    const isAlone = this.#roster.members.length <= 1
-    const opening = reserved?.opening ?? (await storage.open(shard))
-    if (opening === undefined) return false
-    const isClear = reserved || opening.isReleased || grants.marks.endFormer(opening.formerOwner, shard)
-    let own: OwnShard | undefined
-    const isOwner = () => this.isHeld() && !lease.isExpired && !own?.isLost
-    const replica = await releasing(opening, () => openReplica(shard, opening, isOwner, reserved?.index))
-    own = new OwnShard(shard, replica, clock.monotonic(), this.isHeld, grants)
-    grants.opened(shard, replica, !this.mayLose && !isAlone && !isClear)
-    if (this.#isClosing || lease.isExpired) {
-      await this.#close(own)
-      return true
+    const isAlone = this.roster.members.length <= 1
+    this.#apply(shard, { name: 'take' })
+    try {
+      const opening = reserved?.opening ?? (await this.storage.open(shard))
+      if (opening) await this.#open(shard, opening, isAlone, reserved)
+      else this.#apply(shard, { name: 'missed' })
+    } catch (error) {
+      this.#apply(shard, { name: 'failed', error })
+      this.#options.failed(error)
     }
-    this.#states[shard] = { name: 'open', lease, own }
-    this.#handovers.took(shard, clock.monotonic())
-    replica.on('fenced', () => this.#lose(own))
-    opened(own)
-    return true
-  }
-
-  #lose(own: OwnShard): void {
-    own.lose()
-    void this.#leave(own)
-  }
-
-  /** Gives a shard away. Calls wait until another process has opened it. */
-  async #leave(own: OwnShard): Promise<void> {
-    const state = this.#states[own.number]!
-    if (state.name !== 'open' || state.own !== own) return
-    this.#states[own.number] = { ...state, name: 'leaving' }
-    const closing = this.#close(own)
-    this.#options.leaving()
-    await closing
     this.notify()
   }
 
-  async #close(own: OwnShard): Promise<void> {
+  /** Releases the lease if it fails. */
+  async #open(shard: number, opening: Reserved['opening'], isAlone: boolean, reserved?: Reserved): Promise<void> {
+    const { openReplica, opened, clock, grants } = this.#options
+    const isClear = reserved || opening.isReleased || grants.marks.endFormer(opening.formerOwner, shard)
+    // A replica that fails to open may or may not have closed its storage.
+    const close = opening.close.bind(opening)
+    let closing: Promise<void> | undefined
+    opening.close = () => (closing ??= close())
+    let replica: Replica | undefined
     try {
-      await own.close()
+      replica = await openReplica(shard, opening, () => this.isOwner(shard), reserved?.index)
+      const own = new OwnShard(shard, replica, this, grants)
+      grants.opened(shard, replica, !this.mayLose && !isAlone && !isClear)
+      replica.on('fenced', () => this.send(own, 'lose'))
+      opened(own)
+      this.#handovers.took(shard, clock.monotonic())
+      this.#apply(shard, { name: 'opened', own })
+      if (this.#phase === 'closing') this.#apply(shard, { name: 'give' })
     } catch (error) {
-      if (!isSojournError(error, 'STORE_FENCED')) this.#options.failed(error)
+      await (replica ?? opening).close().catch(() => {})
+      throw error
     }
-    this.#states[own.number] = ELSEWHERE
+  }
+
+  /** Calls wait until another process has opened the shard. */
+  async #leave(own: OwnShard): Promise<void> {
+    const { leaving, failed } = this.#options
+    const draining = own.drain()
+    this.#tell(leaving)
+    try {
+      await draining
+      await own.replica.close()
+    } catch (error) {
+      if (!isSojournError(error, 'STORE_FENCED')) failed(error)
+    }
+    this.#apply(own.number, { name: 'closed' })
+    this.notify()
   }
 
   /** @throws UNAVAILABLE, or the error with which the roster could not be read or a shard not be opened */
   async ready(untilMs: number): Promise<void> {
-    const { clock } = this.#options
-    this.#isStarted = true
-    this.poke()
-    while (!this.#isClosing) {
-      const missing = this.#states.findIndex((state, shard) => !('own' in state) && !this.otherOwner(shard))
-      if (missing < 0 && this.#roster.members.length > 0) return
+    this.start()
+    while (this.#phase !== 'closing') {
+      const missing = this.#states.findIndex((_, shard) => !this.own(shard) && !this.otherOwner(shard))
+      if (missing < 0 && this.roster.members.length > 0) return
       const error = this.errorOf(missing)
       // A shard that another process took while it opened here has an owner soon.
       if (error !== undefined && !isSojournError(error, 'STORE_FENCED')) throw error
-      const isLate = clock.monotonic() > untilMs
+      const isLate = this.#options.clock.monotonic() > untilMs
       // A database that has answered before may be in a failover.
-      const mayReturn = this.mayLose && this.#roster.members.length > 0 && !isLate
+      const mayReturn = this.mayLose && this.roster.members.length > 0 && !isLate
       if (this.#failure && !mayReturn) throw this.#failure.error
       if (isLate) throw new SojournError('UNAVAILABLE', `no process opened shard ${Math.max(0, missing)} in time`)
       await this.changed()
     }
   }
 
-  /** The other process that runs the shard. Undefined while it is free, or opens here. */
-  otherOwner(shard: number): Member | undefined {
-    const owner = this.#roster.owners[shard]
-    return owner?.id === this.#options.member.id ? undefined : owner
-  }
-
   /** Serves the other shards while some are handed over. */
   async close(): Promise<void> {
-    this.#isClosing = true
-    for (const { opening } of this.#takeReserved().values()) await opening.close().catch(() => {})
-    while (this.#moving > 0) await this.changed()
-    const leaving = this.all.values()
-    const leave = async () => {
-      for (const own of leaving) await this.#leave(own)
+    const reserved = [...this.#reserved.values()]
+    this.#phase = 'closing'
+    this.#reserved.clear()
+    for (const { opening } of reserved) await opening.close().catch(() => {})
+    while (this.#states.some(({ name }) => name !== 'elsewhere' && name !== 'free')) {
+      this.#act()
+      await this.changed()
     }
-    await Promise.all(Array.from({ length: MAX_MOVING }, leave))
-    while (this.#moving > 0) await this.changed()
     await this.#task.close()
-    await this.#options.storage.close()
+    await this.storage.close()
     this.notify()
   }
 }

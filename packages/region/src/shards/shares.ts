@@ -1,5 +1,49 @@
 /** Divides the shards of a region evenly between its processes. Each process decides alone, from the same roster. */
-import type { Roster } from '@sojourn/core/internal'
+import { backoffMs, type Roster } from '@sojourn/core/internal'
+import type { ShardState } from './shard-state.js'
+
+/** How often the roster is read if leases do not expire. Milliseconds. */
+export const ROSTER_MS = 1_000
+/** The pause before the next attempt to take a free shard. Milliseconds. */
+export const RETRY_MS = 25
+/** After this time, a process takes free shards beyond its fair share. Milliseconds. */
+const ORPHANED_MS = 250
+/** Shards that open or close at the same time. More would delay each other, and the renewal of the leases. */
+const MAX_MOVING = 4
+
+/** The region as one process sees it. */
+export interface Outlook {
+  readonly id: string
+  /** The roster without the processes that must not run shards. */
+  readonly runners: Roster
+  /** The process that was last seen to run each shard. */
+  readonly former: ReadonlyMap<number, string>
+  /** `none` for a guest and a process that closes. `keep` while it must not hand a shard over. */
+  readonly wants: 'none' | 'keep' | 'share'
+  /** Monotonic. */
+  readonly now: number
+}
+
+/** The shards that a process takes now, and those that it gives away. */
+export const step = (states: readonly ShardState<unknown>[], { id, runners, former, wants, now }: Outlook) => {
+  const among = (...names: string[]) => states.flatMap(({ name }, shard) => (names.includes(name) ? shard : []))
+  const [free, held] = [among('free'), among('open', 'paused')]
+  const room = Math.max(0, MAX_MOVING - among('opening', 'leaving').length)
+  if (wants === 'none') return { take: [], give: held.slice(0, room) }
+  const mine = sharesOf(id, free, runners, former)
+  // After a failure, other processes get time to take the shard, because they may succeed.
+  const retryMs = runners.members.length > 1 ? 2 * ORPHANED_MS : RETRY_MS
+  const isDue = (shard: number) => {
+    const { since, failure } = states[shard] as Extract<ShardState<unknown>, { name: 'free' }>
+    return (
+      now - since >= (failure ? backoffMs(failure.count, retryMs, ROSTER_MS) : mine.includes(shard) ? 0 : ORPHANED_MS)
+    )
+  }
+  // Giving a paused shard away would end the switch to another place.
+  const isSettled = among('elsewhere', 'open').length === states.length
+  const isGiving = isSettled && wants === 'share' && hasSurplus(id, runners)
+  return { take: free.filter(isDue).slice(0, room), give: isGiving ? held.slice(-1) : [] }
+}
 
 /** The number of shards that each process runs, by its id. */
 const countsIn = ({ members, owners }: Roster): Map<string, number> => {
@@ -47,7 +91,7 @@ const MAX_PAUSE_MS = 60_000
 /** Pauses the handing over of shards while they come back, because their calls wait at each attempt. Times are monotonic. */
 export class Handovers {
   readonly #givenAt = new Map<number, number>()
-  #pauseMs = 0
+  #returns = 0
   #until = Number.NEGATIVE_INFINITY
 
   isPaused(now: number): boolean {
@@ -60,8 +104,7 @@ export class Handovers {
 
   took(shard: number, now: number): void {
     if (this.isPaused(now) || now > (this.#givenAt.get(shard) ?? Number.NEGATIVE_INFINITY) + RETURN_MS) return
-    const isRepeated = now < this.#until + RETURN_MS
-    this.#pauseMs = isRepeated ? Math.min(MAX_PAUSE_MS, 2 * this.#pauseMs) : MIN_PAUSE_MS
-    this.#until = now + this.#pauseMs
+    this.#returns = now < this.#until + RETURN_MS ? this.#returns + 1 : 1
+    this.#until = now + backoffMs(this.#returns, MIN_PAUSE_MS, MAX_PAUSE_MS)
   }
 }

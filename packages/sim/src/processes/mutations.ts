@@ -87,9 +87,9 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'keep-a-lost-shard',
     'a process goes on with a shard that the database has given to another one',
-    'region/dist/shards/shards.js',
-    'this.#lose(state.own);',
-    ';',
+    'region/dist/shards/shard-state.js',
+    "if (isTaken || event.name === 'lose')",
+    "if (event.name === 'lose')",
     20,
   ),
   mutation(
