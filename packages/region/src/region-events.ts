@@ -1,6 +1,14 @@
 /** The events of a region: those of the shards that this process runs, its own faults, and the progress of a move. */
-import { checkOption, FUNCTION_RULE, isSojournError, quoted, warnOnce } from '@sojourn/core/internal'
-import type { Fault, Replica, ReplicaEvents } from '@sojourn/replica'
+import {
+  type Clock,
+  checkOption,
+  choiceRule,
+  FUNCTION_RULE,
+  isSojournError,
+  quoted,
+  warnOnce,
+} from '@sojourn/core/internal'
+import { EVENT_NAMES, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { type MoveStatus, moveText } from '@sojourn/wire'
 
 export interface RegionEventMap extends ReplicaEvents {
@@ -11,21 +19,25 @@ export interface RegionEventMap extends ReplicaEvents {
 type Listener = readonly [name: keyof RegionEventMap, listener: (...event: never) => void]
 
 const TENTHS = 10
+const NAME_RULE = choiceRule([...EVENT_NAMES, 'move'])
 
 export class RegionEvents {
   readonly #listeners: Listener[] = []
+  readonly #clock: Clock
   readonly #replicas: () => Iterable<Replica>
   /** Stands for the last event `move`. */
   #moveNews = ''
 
   /** @param replicas those that run now. Call {@link watch} for later ones */
-  constructor(replicas: () => Iterable<Replica>) {
+  constructor(clock: Clock, replicas: () => Iterable<Replica>) {
+    this.#clock = clock
     this.#replicas = replicas
   }
 
   on<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
-    if (name === 'move') checkOption(listener, 'listener', FUNCTION_RULE)
-    else for (const replica of this.#replicas()) replica.on(name as never, listener as never)
+    checkOption(name, 'event', NAME_RULE)
+    checkOption(listener, 'listener', FUNCTION_RULE)
+    if (name !== 'move') for (const replica of this.#replicas()) replica.on(name as never, listener as never)
     this.#listeners.push([name, listener as Listener[1]])
   }
 
@@ -39,10 +51,23 @@ export class RegionEvents {
     for (const [name, listener] of this.#listeners) if (name !== 'move') replica.on(name, listener as never)
   }
 
-  failed(error: unknown): void {
+  readonly failed = (error: unknown): void => {
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
-    const fault = { code, message: error instanceof Error ? error.message : String(error) }
-    for (const [name, listener] of this.#listeners) if (name === 'fault') (listener as (fault: Fault) => void)(fault)
+    this.#emit('fault', { code, message: error instanceof Error ? error.message : String(error) })
+  }
+
+  /** Listeners run after the step that has caused the event, and their errors are thrown later, as a replica's are. */
+  #emit<K extends keyof RegionEventMap>(name: K, event: RegionEventMap[K][0]): boolean {
+    const listeners = this.#listeners.flatMap(([known, listener]) => (known === name ? listener : []))
+    const rethrow = (error: unknown) =>
+      this.#clock.soon(() => {
+        throw error
+      })
+    for (const listener of listeners)
+      Promise.resolve(event)
+        .then((each) => void (listener as (event: unknown) => void)(each))
+        .catch(rethrow)
+    return listeners.length > 0
   }
 
   /** @param isPrinted true to print the first line of each state, unless somebody listens */
@@ -52,11 +77,9 @@ export class RegionEvents {
     const news = `${state} ${shards} ${reasons} ${state === 'copying' && Math.floor((TENTHS * copied) / (total || 1))}`
     if (news === this.#moveNews) return
     this.#moveNews = news
-    const listeners = this.#listeners.flatMap(([name, listener]) => (name === 'move' ? listener : []))
-    // A listener that throws must not stop the move.
-    for (const listener of listeners) void Promise.resolve(status).then(listener as (status: MoveStatus) => void)
+    const isHeard = this.#emit('move', status)
     const isWorthALine = reasons.length > 0 || state === 'copying' || state === 'done'
-    if (isPrinted && isWorthALine && listeners.length === 0)
+    if (isPrinted && isWorthALine && !isHeard)
       warnOnce(`SOJOURN_MOVE: ${state} ${shards}`, `region ${quoted(region)}: ${moveText(status)}`, 'SojournNotice')
   }
 }

@@ -4,6 +4,7 @@ import {
   type AtOnce,
   Call,
   type IsAssigned,
+  isSojournError,
   type Lifetimes,
   type Limits,
   type MaybePromise,
@@ -18,8 +19,8 @@ import {
   SojournError,
   type TouchOptions,
 } from '@sojourn/core/internal'
-import { checkPeer, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
-import { hasCaughtUp } from './caught-up.js'
+import type { Encryption, Replica, ReplicaEvents } from '@sojourn/replica'
+import { Desired } from './desired.js'
 import type { RegionHost } from './host.js'
 import type { RegionSettings } from './options.js'
 import type { Place } from './place.js'
@@ -27,9 +28,8 @@ import type { Probes } from './probes.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
 import { OPEN_TIMEOUT_MS, Residence } from './residence.js'
 import type { AskOwner } from './routing/router.js'
-import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
-import { type RegionStatus, statusOf } from './status.js'
+import { type RegionStatus, statusesIn, statusOf } from './status.js'
 
 export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal */
@@ -37,21 +37,23 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   readonly #settings: RegionSettings
   readonly #residence: Residence
   readonly #events: RegionEvents
-  /** The options of shards that this process opens from now on. */
-  #replica: RegionSettings['replica']
+  readonly #desired: Desired
   #isCaughtUp = false
   #closing: Promise<void> | undefined
 
   private constructor(settings: RegionSettings, host: RegionHost) {
     super((call) => this.#perform(call))
     this.#settings = settings
-    this.#replica = settings.replica
-    this.#events = new RegionEvents(() => this.replicas.values())
+    this.#desired = new Desired(settings)
+    this.#events = new RegionEvents(settings.clock, () => this.replicas.values())
     this.#residence = new Residence(settings, host, {
-      replicaOptions: () => this.#replica,
-      opened: (own) => this.#watch(own),
+      replicaOptions: () => this.#desired.replica,
+      opened: (own) => {
+        this.#events.watch(own.replica)
+        this.#desired.apply(own, this.#events.failed)
+      },
       moving: (status) => this.#events.moving(settings.region, status, !host.reportsMoves && !host.isCommand),
-      failed: (error) => this.#events.failed(error),
+      failed: this.#events.failed,
     })
   }
 
@@ -78,8 +80,12 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   }
 
   readonly #route = (call: Call): unknown => {
-    if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the region ${JSON.stringify(this.region)} was closed`)
+    this.#checkOpen()
     return this.#residence.perform(call)
+  }
+
+  #checkOpen(): void {
+    if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the region ${JSON.stringify(this.region)} was closed`)
   }
 
   /** @internal See `AtOnce`. */
@@ -131,7 +137,13 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
    * that it can reach. Then it stays true, also during a takeover.
    */
   async isCaughtUp(): Promise<boolean> {
-    if (!this.#isCaughtUp && (await hasCaughtUp(this.#residence.current))) this.#isCaughtUp = true
+    try {
+      const statuses = this.#isCaughtUp ? [] : (await statusesIn(this.#residence.current, 0)).values()
+      // Processes of earlier versions do not say.
+      this.#isCaughtUp ||= [...statuses].every(({ isCaughtUp }) => isCaughtUp !== false)
+    } catch (error) {
+      if (!isSojournError(error)) throw error
+    }
     return this.#isCaughtUp
   }
 
@@ -154,11 +166,6 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
     this.#events.off(name, listener)
     return this
-  }
-
-  #watch({ replica }: OwnShard): void {
-    this.#bringUpToDate(replica)
-    this.#events.watch(replica)
   }
 
   /** Answers the open calls, hands the shards of this process over to others, and closes its connections. */
@@ -247,7 +254,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** @internal The other regions, with their addresses. */
   get peers(): NonNullable<RegionSettings['replica']['peers']> {
-    return this.#replica.peers ?? {}
+    return this.#desired.replica.peers ?? {}
   }
 
   /** This process. */
@@ -260,39 +267,36 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     for (const { replica } of this.#shards.all) replica.abandon(caller)
   }
 
-  /** Those that this process is not handing over. */
-  get #staying(): readonly Replica[] {
-    return this.#shards.all.flatMap(({ isOpen, replica }) => (isOpen ? replica : []))
-  }
-
   /** Adds a region to this process, as `Replica.addPeer` does. Call it in every process. @throws INVALID_OPTION */
   addPeer(region: string, url: string | null): void {
-    const { secret = '', certificates } = this.#settings.links
-    checkPeer({ region: this.region, secret, certificates }, region, url)
-    for (const replica of this.#staying) replica.addPeer(region, url)
-    this.#replica = { ...this.#replica, peers: { ...this.#replica.peers, [region]: url } }
+    this.#desired.addPeer(region, url)
+    this.#configure()
   }
 
   /** Removes a region from this process, as `Replica.removePeer` does. Call it in every process. @throws INVALID_OPTION */
   removePeer(region: string): boolean {
-    const { [region]: known, ...peers } = this.#replica.peers ?? {}
-    for (const replica of this.#staying) replica.removePeer(region)
-    this.#replica = { ...this.#replica, peers }
-    return known !== undefined
+    const wasKnown = this.#desired.removePeer(region)
+    this.#configure()
+    return wasKnown
   }
 
-  /** Applies what has changed while a replica was opened. */
-  #bringUpToDate(replica: Replica): void {
-    const { peers = {} } = this.#replica
-    for (const known of Object.keys(replica.status().links)) if (!Object.hasOwn(peers, known)) replica.removePeer(known)
-    for (const [region, url] of Object.entries(peers)) replica.addPeer(region, url)
+  #configure(): void {
+    for (const own of this.#shards.all) if (!own.isLeaving) this.#desired.apply(own, this.#events.failed)
   }
 
-  /** Seals the shards of this process anew, as `Replica.rekey` does. Call it in every process. */
+  /**
+   * Encrypts the shards of this process anew, as `Replica.rekey` does, and those that it takes over later. Call it in
+   * every process: when all calls have resolved, the old keys are no longer needed.
+   * @throws the errors of `Replica.rekey`; UNAVAILABLE if a shard has no owner that answers
+   */
   async rekey(encryption?: Encryption): Promise<void> {
-    if (encryption !== undefined) this.#replica = { ...this.#replica, encryption }
-    await Promise.all(this.#staying.map((replica) => replica.rekey(encryption)))
+    this.#desired.setKeys(encryption)
     await this.#residence.restartCopies()
+    await this.#desired.rekeyed(() => {
+      this.#checkOpen()
+      if (this.#residence.gone) throw this.#residence.gone
+      return this.#residence.current
+    })
   }
 
   /** @internal Sends a request to another process, which answers it with `RegionHost.answer`. */

@@ -1,5 +1,8 @@
-/** Builds the status of a region. */
+/** Builds the status of a region, and asks the owners of its shards for theirs. */
+import { jsonIn } from '@sojourn/net'
 import type { MoveStatus, ReplicaStatus } from '@sojourn/wire'
+import type { Membership } from './membership.js'
+import type { AskOwner } from './routing/router.js'
 import type { Shards } from './shards/shards.js'
 
 export interface ShardStatus {
@@ -21,6 +24,18 @@ export interface RegionStatus {
   readonly certificateExpiresAt: number | undefined
   /** The progress of a move or split of the whole region. Missing if this process knows of none. */
   readonly move?: MoveStatus
+}
+
+/** By shard. @throws the errors of `Router.askOwners` */
+export const statusesIn = ({ shards, router, processes, count }: Membership, timeoutMs: number) => {
+  const ask: AskOwner<ReplicaStatus> = async (owner, numbers) => {
+    if (owner === undefined)
+      return Object.fromEntries(shards.all.map(({ number, replica }) => [number, replica.status()]))
+    for await (const part of processes.ask(owner, { call: 'status', shards: numbers, of: count, args: [] }))
+      return jsonIn(Buffer.from(part).toString()) as Record<number, ReplicaStatus>
+    return {}
+  }
+  return router.askOwners([...Array(count).keys()], ask, timeoutMs)
 }
 
 export const statusOf = (region: string, shards: Shards): Pick<RegionStatus, 'region' | 'processes' | 'shards'> => {

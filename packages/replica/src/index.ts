@@ -68,12 +68,14 @@ export type { EventsStatus, LinkFailure, LinkReason, LinkStatus, ReplicaStatus, 
 export type { HeldState } from './calls/held-states.js'
 export type { Fault, ReplicaEvents, SessionEvent } from './events.js'
 /** @internal */
+export { EVENT_NAMES } from './events.js'
+/** @internal */
 export { proveOwnership, ShardCopy } from './moving/shard-copy.js'
 /** @internal */
 export type { MoveHost } from './moving/split-gate.js'
 export type { EventOptions, Ports, ReplicaOptions } from './options.js'
 /** @internal Used by `openRegion`, whose shards share one listener. */
-export { type Certificates, certificatesOf, checkPeer } from './options.js'
+export { type Certificates, certificatesOf, checkPeer, checkRekey, checkRemoval } from './options.js'
 /** @internal */
 export { stateOf } from './outbox/facts.js'
 /** @internal */

@@ -61,15 +61,15 @@ export const checkPeer = (
 }
 
 /** @throws INVALID_OPTION if the default levels need more regions than would remain */
-export const checkRemoval = ({ members, read, write }: Settings): void => {
+export const checkRemoval = ({ members, read, write }: Pick<Settings, 'members' | 'read' | 'write'>): void => {
   regionsNeeded(read, members - 1, 'consistency.read')
   regionsNeeded(write, members - 1, 'consistency.write')
 }
 
 /** @throws INVALID_OPTION if the store is not encrypted, or the key ring is invalid */
-export const checkRekey = ({ ports }: Settings, encryption: unknown): void => {
+export const checkRekey = (isEncrypted: boolean, encryption: unknown): void => {
   if (encryption !== undefined) checkOption(encryption, 'encryption', ENCRYPTION_RULE, 'rekey')
-  if (ports.storage.seal === undefined)
+  if (!isEncrypted)
     refuseOption(
       'encryption',
       'the store is not encrypted, so it has no key to replace. Take a backup, and restore it with keys',

@@ -338,8 +338,8 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
    * @throws INVALID_OPTION for a store without encryption; ENCRYPTION_KEY, STORE_FAILED, STORE_CORRUPT, REPLICA_CLOSED
    */
   async rekey(encryption?: Encryption): Promise<void> {
-    const { settings, rekey } = this.#open()
-    checkRekey(settings, encryption)
+    const { rekey } = this.#open()
+    checkRekey(rekey !== undefined, encryption)
     await rekey!.run(encryption)
   }
 
