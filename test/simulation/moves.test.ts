@@ -84,7 +84,9 @@ describe('a region that serves', () => {
     await change({ shards: 4 })
     await change({ location: 'dir2', movedFrom: 'db', shards: 8 })
     const back = { location: 'dir', movedFrom: 'dir2' }
-    await expect(world.open('eu-9', back)).rejects.toThrow('To move it back, delete what is here')
+    await expect(world.open('eu-9', back)).rejects.toThrow(
+      'To move it back, give that as movedFrom, and an empty location',
+    )
     world.kill(world.lastHost)
     for (const place of ['dir', 'dir#2', 'db', 'db#4']) {
       expect(world.recordsIn(place)).toBe(0)

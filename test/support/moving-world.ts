@@ -1,6 +1,6 @@
 /** Regions that move, in virtual time. A location that begins with `db` is a database, and any other a directory. */
 import { type SharedEngine, type SharedStorage, SojournError } from '@sojourn/core/internal'
-import { hostRegion, type Region, type RegionOptions } from '@sojourn/region'
+import { hostRegion, type Region, type RegionOptions, releaseOldPlace } from '@sojourn/region'
 import { simulatedSockets } from '../../packages/sim/src/client-sockets.js'
 import { Disk } from '../../packages/sim/src/disk.js'
 import { RunningHost } from '../../packages/sim/src/host.js'
@@ -67,10 +67,12 @@ export class MovingWorld {
         )
   }
 
-  /** Waits until the open processes have arrived with so many shards, and have erased the old place. */
+  /** Waits until the open processes have arrived with so many shards, releases the old place, and waits until it is erased. */
   moved(shards: number): Promise<void> {
-    const isDone = ({ region }: Running) =>
-      (region.move?.state ?? 'done') === 'done' && region.status().shards.length === shards
+    const isDone = ({ region }: Running) => {
+      if (region.move?.keptUntil) releaseOldPlace(region.storage).catch(() => {})
+      return (region.move?.state ?? 'done') === 'done' && region.status().shards.length === shards
+    }
     return this.until(() => [...this.running].every(isDone))
   }
 

@@ -32,6 +32,8 @@ export interface RegionSettings {
   readonly place: Place
   /** Resolved only when it is needed, because it may be gone. */
   readonly movedFrom: (() => Promise<Place>) | undefined
+  /** How long the old place keeps its sessions after a switch to a database. */
+  readonly keepMs: number
   /** Undefined if the region keeps its number, or gets the default of its storage. */
   readonly shards: number | undefined
   readonly port: number
@@ -62,6 +64,8 @@ export interface RegionSettings {
   readonly replica: Omit<ReplicaOptions, 'location' | 'region'>
 }
 
+const MAX_KEEP_MS = 3_600_000
+
 const read = settingsReader(REGION_OPTIONS, 'openRegion')
 
 /** @throws INVALID_OPTION, which names the option */
@@ -91,6 +95,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     region,
     shards,
     ...(await placesOf(settings, sharing(sockets), host)),
+    keepMs: Math.min(MAX_KEEP_MS, settings.erasureInterval),
     port: processes.port,
     leaseMs: processes.lease,
     timeoutMs: processes.timeout,

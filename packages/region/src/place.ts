@@ -1,4 +1,5 @@
 /** The places in which a region is kept: the storage at a location, and the sockets that fit it. */
+import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import {
   isSojournError,
@@ -12,12 +13,13 @@ import {
   systemRandom,
   warnOnce,
 } from '@sojourn/core/internal'
-import { IN_MEMORY, refuseServerDirectory, shardsAt } from '@sojourn/store'
+import { IN_MEMORY, refuseServerDirectory, shardsAt, shardsFileOf } from '@sojourn/store'
 import { aloneEngine, directoryEngine, processesIn, splitDirectory } from './directory.js'
 import { databaseEngine, databaseNameOf } from './engines.js'
 import type { REGION_OPTIONS } from './option-table.js'
 import { ownAddress } from './own-address.js'
 import { localSockets, type SharedSockets } from './process-sockets.js'
+import { markOf } from './shards/setting-marks.js'
 
 export interface Place {
   readonly location: string | readonly string[]
@@ -35,6 +37,8 @@ export interface Place {
   readonly secret: string
   /** True if a region was created here. It creates nothing. */
   readonly exists: () => Promise<boolean>
+  /** Differs in a copy, which has the same notes: the files of a directory, or the address of a database. */
+  readonly identity: () => string
   /** The place of the region after a split. Undefined if the engine has none. */
   readonly split?: ((shards: number) => Place) | undefined
 }
@@ -64,7 +68,7 @@ export const placeOf = async (
   const { storage } = options.ports
   if (location !== IN_MEMORY && !storage) return inDirectory(directory, directory, options.engine)
   const alone = { engine: aloneEngine(storage), sockets: undefined, host: (id: string) => id, secret: '' }
-  return { location, placeName: location, ...alone, exists: async () => false }
+  return { location, placeName: location, ...alone, exists: async () => false, identity: () => '' }
 }
 
 /** Engines know only the option `location`. @throws the error, under the right name */
@@ -88,9 +92,17 @@ const inDirectory = (root: string, location: string, engine: StorageEngine | und
       refuseServerDirectory(location)
       return shardsAt(location) !== undefined
     },
+    identity() {
+      const file = statSync(shardsFileOf(location), { bigint: true, throwIfNoEntry: false })
+      return `${file?.ino} ${file?.birthtimeNs}`
+    },
     split: (shards) => inDirectory(root, splitDirectory(root, shards), engine),
   }
 }
+
+/** The hosts of an address, or a location that is none. Logins and parameters may change during a move. */
+const hostsIn = (address: string): string[] =>
+  (/:\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(address)?.[1]?.toLowerCase() ?? address).split(',')
 
 const inDatabase = async (root: Place['location'], engine: SharedEngine, options: PlaceOptions): Promise<Place> => {
   const { processes, ports, secret, sockets, shared, currentLocation } = options
@@ -107,6 +119,7 @@ const inDatabase = async (root: Place['location'], engine: SharedEngine, options
     ...{ location, placeName, engine, sockets, host: () => host, advertise, secret: secret ?? '' },
     currentLocation: currentLocation && (() => inside(currentLocation())),
     exists: async () => (await engine.regionAt?.(location, { clock, random })) !== undefined,
+    identity: () => markOf([placeName, ...[root].flat().flatMap(hostsIn).sort()].join()),
     split: engine.splitLocation && ((shards) => at((each) => engine.splitLocation!(each, shards))),
   })
   return { ...at(String), location: root }

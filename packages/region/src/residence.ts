@@ -1,5 +1,6 @@
 /** Keeps a process a member of its region, wherever that is: joins the present place, and follows moves (ADR 52). */
 import {
+  backoffMs,
   type Call,
   deferred,
   isSojournError,
@@ -9,16 +10,16 @@ import {
   SojournError,
   Task,
 } from '@sojourn/core/internal'
+import type { MoveHost } from '@sojourn/replica'
 import type { MoveStatus } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
 import { LinkPort } from './links/link-port.js'
 import { type MemberHooks, Membership } from './membership.js'
 import type { MoveRequest } from './moving/coordinator.js'
-import { textOf } from './moving/copies.js'
-import { eraseFormers } from './moving/erase.js'
-import { checkOrigin, locate, type Whereabouts } from './moving/locate.js'
+import { locate, type Whereabouts } from './moving/locate.js'
 import { Move } from './moving/move.js'
-import { readArrival, readDeparture } from './moving/move-notes.js'
+import { type Departure, readArrival, readDeparture } from './moving/move-notes.js'
+import { OldPlace } from './moving/old-place.js'
 import type { RegionSettings } from './options.js'
 import { checkRestored } from './restored-region.js'
 import { Successors } from './routing/successors.js'
@@ -53,7 +54,7 @@ export class Residence {
   #former: Membership | undefined
   #move: Move | undefined
   /** The last move, once the region has arrived. */
-  #arrived: MoveStatus | undefined
+  #oldPlace: OldPlace | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
   readonly #retiring = new OpenWork()
   readonly #erasing: Task
@@ -81,8 +82,7 @@ export class Residence {
     const { shards, processes } = this.current
     const others = () => shards.roster.members.filter(({ id }) => id !== shards.member.id)
     await this.port.check(others, (...asked) => processes.ask(...asked))
-    if (where.arrival && (where.mustErase || (settings.movedFrom && !where.target))) this.#arrive(where.mustErase)
-    if (settings.movedFrom && !where.target) void checkOrigin(settings, this.#hooks.failed)
+    this.#arrive()
     this.#move!.start()
     if (others().length === 0 && shards.all.reduce((sum, { records }) => sum + records, 0) <= SMALL_RECORDS)
       await this.#moved()
@@ -96,6 +96,7 @@ export class Residence {
     const membership = await this.#join(where)
     const { storage, count } = membership.shards
     this.current = membership
+    this.#oldPlace = new OldPlace(this.#settings, membership, this.#host, where)
     const [departure, arrival] = await Promise.all([readDeparture(storage), readArrival(storage)])
     if (departure || (arrival && !where.arrival)) return false
     await checkRestored(storage, String(where.place.location), this.#host.awaitsRestored)
@@ -123,6 +124,7 @@ export class Residence {
     const move = () => (joined !== undefined && joined === this.current ? this.#move : undefined)
     joined = await Membership.join(this.#settings, where, host, {
       ...this.#hooks,
+      ...({ checkFilled: (mark) => this.#oldPlace!.checkFilled(mark) } satisfies Partial<MoveHost>),
       port: this.port,
       changed() {
         if (move() === undefined) return
@@ -153,14 +155,14 @@ export class Residence {
       encryption: () => this.#hooks.replicaOptions().encryption,
       leaving: () => this.#host.leaving?.(),
       changed: () => this.#report(),
-      switched: (next, reserved) => this.#switch(next, reserved),
+      switched: (...result) => this.#switch(...result),
       failed: this.#hooks.failed,
     })
   }
 
   /** Waits until a move is done, or is delayed. */
   async #moved(): Promise<void> {
-    const isUnderWay = () => (this.move?.state ?? 'done') !== 'done' && this.move!.reasons.length === 0
+    const isUnderWay = ({ move } = this) => move && move.state !== 'done' && !move.keptUntil && !move.reasons.length
     if (!isUnderWay()) return
     const late = pause(this.#settings.clock, OPEN_TIMEOUT_MS)
     const isLate = late.over.then(() => true)
@@ -184,7 +186,7 @@ export class Residence {
 
   /** Undefined if no process wants to move, and this one has seen no move. */
   get move(): MoveStatus | undefined {
-    return this.#move?.status ?? this.#arrived
+    return this.#move?.status ?? this.#oldPlace?.status
   }
 
   #report(): void {
@@ -193,7 +195,7 @@ export class Residence {
     this.#change = deferred()
   }
 
-  #switch(next: Membership | SojournError, reserved: Map<number, Reserved>): void {
+  #switch(next: Membership | SojournError, reserved: Map<number, Reserved>, arrived: Departure): void {
     const [old, move, last] = [this.current, this.#move, this.move]
     old.forward(new Successors(old.shards.count, next))
     this.#host.leaving?.()
@@ -209,57 +211,28 @@ export class Residence {
     this.#former = old
     this.current = next
     this.#switchedAt = this.#settings.clock.monotonic()
+    this.#oldPlace = new OldPlace(this.#settings, next, this.#host, { arrived, mustErase: true, total: last?.total })
     next.shards.start(reserved)
     if (this.#erasing.isClosed) return
     this.#move = this.#moveFrom(next)
     this.#move.start()
-    this.#arrive(true, last, retiring)
+    this.#arrive(retiring)
   }
 
   /** Erases the earlier places. @param retiring resolves when this process has closed its shards there */
-  #arrive(mustErase = false, last?: MoveStatus, retiring?: Promise<unknown>): void {
-    const { shards, where } = this.current
-    const hasMovedIn = this.#settings.movedFrom !== undefined && where.target === undefined
-    const to = hasMovedIn ? where.place.placeName : undefined
-    const total = last?.total ?? 0
-    const isErasing = mustErase && !this.#host.isCommand
-    this.#arrived = {
-      state: isErasing ? 'erasing' : 'done',
-      shards: shards.count,
-      to,
-      copied: total,
-      total,
-      reasons: [],
+  #arrive(retiring?: Promise<unknown>): void {
+    const [task, oldPlace] = [this.#erasing, this.#oldPlace!]
+    const step = async (round: number) => {
+      await oldPlace.step(task.signal).catch(this.#hooks.failed)
+      if (task.isClosed || oldPlace !== this.#oldPlace) return
+      this.#report()
+      if (oldPlace.isPending)
+        task.after(backoffMs(round, MIN_ERASE_RETRY_MS, MAX_ERASE_RETRY_MS), () => task.track(step(round + 1)))
     }
     this.#report()
-    if (!isErasing) return
-    const running = shards.ready(this.#settings.clock.monotonic() + OPEN_TIMEOUT_MS)
-    void Promise.allSettled([retiring, running]).then(() => this.#eraseIn(0, where))
-  }
-
-  #eraseIn(delayMs: number, where: Whereabouts): void {
-    const task = this.#erasing
-    const check = () => {
-      if (task.isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
-    }
-    const erase = async () => {
-      // After a split at `movedFrom`, the region is not in its location yet.
-      const root = where.target ? await this.#settings.movedFrom!() : this.#settings.place
-      return eraseFormers(where.target ? { ...this.#settings, movedFrom: undefined } : this.#settings, root, check)
-    }
-    const step = async () => {
-      let reasons: string[] = []
-      const isDone = await erase().catch((error: unknown) => {
-        reasons = [`the old place cannot be erased: ${textOf(error)}`]
-        if (!task.isClosed && reasons[0] !== this.#arrived!.reasons[0]) this.#hooks.failed(error)
-        return false
-      })
-      if (task.isClosed || where !== this.current.where) return
-      this.#arrived = { ...this.#arrived!, state: isDone ? 'done' : 'erasing', reasons }
-      this.#report()
-      if (!isDone) this.#eraseIn(Math.min(MAX_ERASE_RETRY_MS, Math.max(MIN_ERASE_RETRY_MS, 2 * delayMs)), where)
-    }
-    task.after(delayMs, () => task.track(step()))
+    if (!oldPlace.isPending) return
+    const running = this.current.shards.ready(this.#settings.clock.monotonic() + OPEN_TIMEOUT_MS)
+    void Promise.allSettled([retiring, running]).then(() => task.after(0, () => task.track(step(1))))
   }
 
   /** See `Move.restartCopies`. */

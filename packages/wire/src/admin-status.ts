@@ -279,6 +279,8 @@ const move = struct({
   /** Records, which include logouts. */
   copied: count,
   total: count,
+  /** While `erasing`: the time until which the old place keeps its sessions, in milliseconds since 1970. */
+  keptUntil: maybe(count),
   /** The reasons why it does not go on. */
   reasons: list(text()),
 })

@@ -1,7 +1,9 @@
 /** Describes the progress of a move for people. */
 import type { MoveStatus } from './admin-status.js'
 
-const stateText = ({ state, to, copied, total }: MoveStatus): string => {
+const stateText = ({ state, to, copied, total, keptUntil }: MoveStatus): string => {
+  if (keptUntil !== undefined)
+    return `has arrived, and keeps the old place until ${new Date(keptUntil).toISOString()}, or until \`sojourn move release\``
   if (state === 'erasing') return 'has arrived, and erases the old place'
   if (state === 'done') return to === undefined ? 'is done' : 'is done, so movedFrom can be removed'
   if (state === 'switching') return 'switches'

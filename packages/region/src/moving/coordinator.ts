@@ -85,7 +85,7 @@ export class Coordinator {
     return [...((await isRestored(shards.storage)) ? [restored] : []), ...disagreements()]
   }
 
-  async #switch({ id: to, wish }: Target, owners: readonly Member[]): Promise<void> {
+  async #switch({ id: to, wish, storage }: Target, owners: readonly Member[]): Promise<void> {
     const { settings, shards, processes } = this.#options
     const attempt = randomId(settings.random)
     let proposal: Departure | undefined
@@ -93,7 +93,9 @@ export class Coordinator {
       const votes = owners.map((owner) => this.#ask(owner, { move: 'seal', attempt }, ATTEMPT_MS) as Promise<number[]>)
       const sealed = new Set((await Promise.all(votes)).flat())
       if (sealed.size < shards.count) throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
-      proposal = { attempt, to, placeName: wish.place.placeName, shards: wish.shards, isSplit: wish.isSplit }
+      // A directory is synced before the switch, and no standby replaces it.
+      const keptUntil = storage.leaseMs === undefined ? undefined : Math.ceil(settings.clock.now() + settings.keepMs)
+      proposal = { attempt, to, placeName: wish.place.placeName, shards: wish.shards, isSplit: wish.isSplit, keptUntil }
     } catch (error) {
       this.#fail(error)
     }

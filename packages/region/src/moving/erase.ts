@@ -8,7 +8,16 @@ import type { Place } from '../place.js'
 import type { OwnShard } from '../shards/own-shard.js'
 import { closeAll, successorsOf } from './copies.js'
 import { type Stop, stopsIn, visit } from './locate.js'
-import { claim, hasLeftBy, hasNote, noteCleared, noteDeparture, readMoveNotes } from './move-notes.js'
+import {
+  claim,
+  claimFate,
+  type Departure,
+  hasLeftBy,
+  hasNote,
+  NOTE,
+  noteDeparture,
+  readMoveNotes,
+} from './move-notes.js'
 
 /** Throws if the work is no longer wanted. */
 type Check = () => void
@@ -40,8 +49,14 @@ const eraseShards = async (storage: SharedStorage, check: Check): Promise<boolea
 const formersOf = async (settings: RegionSettings, stops: readonly Stop[], at: number): Promise<readonly Stop[]> => {
   if (at > 0) return [stops[at - 1]!]
   const origin = await settings.movedFrom?.()
-  const formers = origin && (await origin.exists()) ? await stopsIn(settings, origin) : []
-  return formers.at(-1)?.id === stops[0]!.arrival?.from ? formers : []
+  return origin && (await origin.exists()) ? stopsIn(settings, origin) : []
+}
+
+/** @throws STORE_FOREIGN unless the region has left this storage for good, and not a copy of it */
+const giveUp = async (storage: SharedStorage, departure: Departure): Promise<void> => {
+  if (!(await hasLeftBy(storage, departure)) || !(await claimFate(storage, departure, 'erased')))
+    throw new SojournError('STORE_FOREIGN', 'it holds a region that has not left by this move')
+  await noteDeparture(storage, departure)
 }
 
 /**
@@ -53,10 +68,8 @@ export const eraseFormers = async (settings: RegionSettings, root: Place, check:
   const stops = await stopsIn(settings, root)
   for (const [at, { place, arrived, isCleared }] of stops.entries()) {
     const formers = arrived && !isCleared ? await formersOf(settings, stops, at) : []
-    // A copy of the old place has its id, but not the decision.
-    const isLeft = async (storage: SharedStorage) =>
-      (await hasLeftBy(storage, arrived!)) && Boolean(await noteDeparture(storage, arrived!))
-    if (formers.length === 0 || !(await visit(settings, formers.at(-1)!.place, isLeft))) continue
+    if (formers.length === 0) continue
+    await visit(settings, formers.at(-1)!.place, (storage) => giveUp(storage, arrived!))
     for (const former of formers) {
       const isErased = await visit(settings, former.place, (storage, keepLeases) => {
         keepLeases()
@@ -64,7 +77,7 @@ export const eraseFormers = async (settings: RegionSettings, root: Place, check:
       })
       if (!isErased) return false
     }
-    await visit(settings, place, noteCleared)
+    await visit(settings, place, (storage) => claim(storage, NOTE.cleared))
   }
   return true
 }

@@ -1,16 +1,29 @@
 /** Finds the place in which a region is now, by the notes of its earlier places. */
-import { isSojournError, refuseOption, type SharedStorage, SojournError, Task, warnOnce } from '@sojourn/core/internal'
+import { isSojournError, pause, refuseOption, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'
 import { aboutMovedFrom, type Place } from '../place.js'
 import { withMarks } from '../shards/setting-marks.js'
 import { RENEWALS } from '../shards/shards.js'
-import { type Arrival, type MoveNotes, movedAway, noteArrived, randomId, readMoveNotes } from './move-notes.js'
+import {
+  type Arrival,
+  type Departure,
+  hasLeftBy,
+  hasNote,
+  type MoveNotes,
+  movedAway,
+  noteArrived,
+  randomId,
+  readMoveNotes,
+  UNDO,
+} from './move-notes.js'
 
 /** Where a process joins the region. */
 export interface Whereabouts {
   readonly place: Place
   /** Set if the region has come here by a move. */
   readonly arrival?: Arrival | undefined
+  /** The decision that has brought it here, unless the old place is erased. */
+  readonly arrived?: Departure | undefined
   /** The option `location`, while the region is still at `movedFrom`. */
   readonly target?: Place | undefined
   /** True if an earlier place may still have sessions. */
@@ -24,6 +37,8 @@ export interface Stop extends MoveNotes {
 
 /** Nothing listens there. */
 const NO_ADDRESS = 'ws://127.0.0.1:0'
+/** After this time, an old place that does not answer counts as gone. Milliseconds. */
+const ORIGIN_MS = 5_000
 
 /** Renews the leases of a storage that runs no shards, until the task is closed. A lost one shows at the next write. */
 export const keepLeases = (storage: SharedStorage, task: Task): void => {
@@ -64,7 +79,7 @@ export const stopsIn = async (settings: RegionSettings, root: Place): Promise<St
     if (notes === undefined || stops.some(({ id }) => id === notes.id))
       throw new SojournError(
         'STORE_CORRUPT',
-        `the region in ${root.placeName} was split into ${departure.shards} shards, whose files or tables are missing`,
+        `the region in ${root.placeName} was split into ${departure.shards} shards, whose files or tables are missing. ${UNDO}`,
       )
     stops.push({ place: place!, ...notes })
   }
@@ -72,20 +87,21 @@ export const stopsIn = async (settings: RegionSettings, root: Place): Promise<St
 }
 
 /** Notes a decided move in the new place, if a crash has kept it from there. Undefined if that is another place. */
-const arrive = (settings: RegionSettings, place: Place, departure: NonNullable<MoveNotes['departure']>) =>
+const arrive = (settings: RegionSettings, place: Place, departure: Departure) =>
   visit(settings, place, async (storage): Promise<MoveNotes | undefined> => {
     const notes = await readMoveNotes(storage)
-    if (notes.arrival?.id !== departure.to) return undefined
+    if (notes.arrived ? notes.arrived.attempt !== departure.attempt : notes.arrival?.id !== departure.to)
+      return undefined
     if (notes.arrived === undefined) await noteArrived(storage, departure)
     return { ...notes, arrived: departure }
   })
 
 /** @throws STORE_MOVED if the region has left the location */
 const lastOf = (stops: readonly Stop[], knowsOrigin: boolean): Whereabouts => {
-  const { place, arrival, departure } = stops.at(-1)!
+  const { place, arrival, arrived, isCleared, departure } = stops.at(-1)!
   if (departure) throw movedAway(departure)
   const mustErase = stops.some((stop, at) => stop.arrived && !stop.isCleared && (at > 0 || knowsOrigin))
-  return { place, arrival, mustErase }
+  return { place, arrival, arrived: isCleared ? undefined : arrived, mustErase }
 }
 
 /** @throws STORE_MOVED, INVALID_OPTION, and the errors of the storage */
@@ -96,7 +112,7 @@ export const locate = async (settings: RegionSettings): Promise<Whereabouts> => 
   if (stops[0]!.arrival && !stops[0]!.arrived)
     throw new SojournError(
       'STORE_MOVED',
-      `a region is being moved to ${place.placeName}, and has not arrived yet. Set movedFrom to its present location. If the move was given up, delete what is here`,
+      `a region is being moved to ${place.placeName}, and has not arrived yet. Set movedFrom to its present location. If the move was given up, give that as location`,
     )
   return lastOf(stops, false)
 }
@@ -111,34 +127,56 @@ const locateMoving = async (settings: RegionSettings, movedFrom: () => Promise<P
     if (!isSojournError(error, 'STORE_FAILED')) throw error
     away = error
   }
-  // The old place is not needed, and may be gone.
-  if (there && (there[0]!.arrived || there.at(-1)!.departure)) return lastOf(there, true)
+  if (there?.at(-1)?.departure) return lastOf(there, true)
+  if (there?.[0]?.arrived) {
+    await checkOrigin(settings, there[0].arrived)
+    return lastOf(there, true)
+  }
   const origin = await movedFrom()
   if (!(await origin.exists().catch(aboutMovedFrom))) throw away ?? noRegionIn(origin, there?.[0])
   const stops = await stopsIn(settings, origin)
   const { departure, isLeaving } = stops.at(-1)!
   // A region that is moving goes on in the old place while the new one is away.
   if (away && (departure || !isLeaving)) throw away
+  if (departure === undefined && there && there[0]!.id === stops[0]!.id && (await isSame(settings, origin, target)))
+    refuseOption('movedFrom', 'is the same place as location. Remove it')
   if (departure === undefined) return { ...lastOf(stops, false), target }
   if (!(await target.exists()) || !(await arrive(settings, target, departure)))
-    refuseOption('movedFrom', `the region has left it for ${departure.placeName}, which is not this location`)
+    refuseOption(
+      'movedFrom',
+      `the region has left it for ${departure.placeName}, which is not this location, or has lost its data. ${UNDO}`,
+    )
   return lastOf(await stopsIn(settings, target), true)
 }
 
-/** Reports a `movedFrom` that has no effect, although a region is there. One that cannot be reached is fine. */
-export const checkOrigin = async (settings: RegionSettings, failed: (error: unknown) => void): Promise<void> => {
-  try {
-    const origin = await settings.movedFrom!()
-    if (!(await origin.exists())) return
-    const [stops, [root]] = [await stopsIn(settings, origin), await stopsIn(settings, settings.place)]
-    const { id, departure } = stops.at(-1)!
-    if (departure || stops.some((stop) => stop.id === root!.id) || id === root!.arrival?.from) return
-    const text = `movedFrom: is ignored, because location has a region already. That in ${origin.placeName} is another one`
-    failed(new SojournError('INVALID_OPTION', text, { option: 'movedFrom' }))
-    warnOnce('SOJOURN_MOVED_FROM', text)
-  } catch {
-    // It may have been deleted.
+/** True for two names of one place. A copy has the same notes, so a new one is written. */
+const isSame = (settings: RegionSettings, one: Place, other: Place): Promise<boolean> =>
+  visit(settings, one, async ({ notes }) => {
+    const name = `probe-${randomId(settings.random)}`
+    await notes?.write(name, name)
+    const found = visit(settings, other, (storage) => hasNote(storage, name))
+    return found.finally(() => notes?.write(name, undefined))
+  })
+
+/** The old place decides: a location is not served while `movedFrom` has a region that has not left for it. */
+const checkOrigin = async (settings: RegionSettings, arrived: Departure): Promise<void> => {
+  const findRival = async (origin: Place) => {
+    if (!(await origin.exists())) return undefined
+    const { place } = (await stopsIn(settings, origin)).at(-1)!
+    if (await visit(settings, place, (storage) => hasLeftBy(storage, arrived))) return undefined
+    return (await isSame(settings, origin, settings.place)) ? undefined : origin
   }
+  const late = pause(settings.clock, ORIGIN_MS)
+  // It may have been deleted, and its driver uninstalled.
+  const finding = settings.movedFrom!()
+    .then(findRival)
+    .catch(() => undefined)
+  const rival = await Promise.race([finding, late.over]).finally(late.end)
+  if (rival)
+    refuseOption(
+      'movedFrom',
+      `the region in ${rival.placeName} has not moved to this location, which holds another copy, as after a rehearsal. To move it, give an empty location. If location has the present sessions, remove movedFrom`,
+    )
 }
 
 const noRegionIn = ({ placeName }: Place, target: Stop | undefined): SojournError =>

@@ -13,6 +13,8 @@ export interface Departure {
   readonly shards: number
   /** True if the new place is inside the same location. */
   readonly isSplit: boolean
+  /** Set if the new place can lose its last writes: the old one keeps its sessions until then. Milliseconds since 1970. */
+  readonly keptUntil?: number | undefined
 }
 
 /** In the new place, before anything is copied to it. */
@@ -20,19 +22,25 @@ export interface Arrival {
   readonly id: string
   /** The id of the old place. */
   readonly from: string
+  /** See `Place.identity`, of the old place. Earlier versions did not record it. */
+  readonly source?: string | undefined
   /** How often the region will have moved. */
   readonly moves: number
 }
 
-const NOTE = {
+export const NOTE = {
   /** A random name, by which a place is recognised however its location is spelt. */
   id: 'id',
   /** In the old place: a new one was reached once, so it may be away for a while now. */
   leaving: 'leaving',
   departure: 'moved',
   arrival: 'arrival',
+  /** In the new place: all shards have their marks. */
+  reserved: 'reserved',
   /** In the new place: the departure. It precedes the first call there. */
   arrived: 'arrived',
+  /** In the new place: an operator has let the old one go early. */
+  released: 'released',
   /** In the new place: the old one has no sessions any more. */
   cleared: 'cleared',
 } as const
@@ -91,8 +99,6 @@ export const claimId = (storage: Noted, random: Random): Promise<string> => clai
 export const claimArrival = async (storage: Noted, arrival: Arrival): Promise<Arrival> =>
   parsed<Arrival>(await claim(storage, NOTE.arrival, JSON.stringify(arrival)), 'id')!
 
-export const noteLeaving = (storage: Noted) => claim(storage, NOTE.leaving)
-export const noteCleared = (storage: Noted) => claim(storage, NOTE.cleared)
 export const noteDeparture = (storage: Noted, moved: Departure) => claim(storage, NOTE.departure, JSON.stringify(moved))
 export const noteArrived = (storage: Noted, moved: Departure) => claim(storage, NOTE.arrived, JSON.stringify(moved))
 
@@ -110,11 +116,35 @@ export const decide = async (storage: Noted, attempt: string, proposal?: Departu
 export const hasLeftBy = async ({ notes }: Noted, { attempt }: Departure): Promise<boolean> =>
   outcomeIn(await notes?.read(outcomeNote(attempt))) !== undefined
 
+/**
+ * @internal Lets the processes erase the old place now, instead of keeping it. Give the storage of the new place.
+ * @example await releaseOldPlace(region.storage)
+ */
+export const releaseOldPlace = async (storage: Noted): Promise<void> => void (await claim(storage, NOTE.released))
+
+/** Decides between erasing an old place and returning to it. Returns false if the other was decided first. */
+export const claimFate = async (storage: Noted, { attempt }: Departure, fate: 'erased' | 'undone'): Promise<boolean> =>
+  (await claim(storage, `fate-${attempt}`, fate)) === fate
+
+/** Lets the region run in its old place again, as it was at the switch. Returns false if that is no longer kept. */
+export const undoMove = async (storage: SharedStorage, departure: Departure): Promise<boolean> => {
+  // Earlier versions erase without deciding.
+  if (departure.keptUntil === undefined || (await hasNote(storage, 'erased-0'))) return false
+  if (!(await claimFate(storage, departure, 'undone'))) return false
+  await storage.notes!.write(outcomeNote(departure.attempt), STAYED)
+  await storage.notes!.write(NOTE.departure, undefined)
+  return true
+}
+
+/** The remedy if the new place has lost what the switch gave it. */
+export const UNDO =
+  'If the region is lost there, stop its processes and run `sojourn move undo` with the old location, which returns to the sessions of the switch'
+
 /** The error for a process that cannot follow. */
 export const movedAway = ({ placeName, shards, isSplit }: Departure): SojournError =>
   new SojournError(
     'STORE_MOVED',
     isSplit
       ? `the region was split into ${shards} shards`
-      : `the region has moved to ${placeName}, and cannot be opened here. Give that as location. To move it back, delete what is here, and give that as movedFrom`,
+      : `the region has moved to ${placeName}, and cannot be opened here. Give that as location. To move it back, give that as movedFrom, and an empty location`,
   )

@@ -8,7 +8,6 @@ import { isSojournError, type Member, refuseOption, SojournError, sleep, Task } 
 import { jsonIn } from '@sojourn/net'
 import type { MoveStatus } from '@sojourn/wire'
 import type { Membership } from '../membership.js'
-import type { RegionSettings } from '../options.js'
 import type { OwnShard } from '../shards/own-shard.js'
 import type { Reserved } from '../shards/shard-state.js'
 import { Attempt } from './attempt.js'
@@ -27,13 +26,12 @@ const SWEEP_MS = 60_000
 
 export interface MoveOptions extends TargetOptions {
   readonly isCommand: boolean
-  readonly encryption: () => RegionSettings['replica']['encryption']
   /** See `RegionHost`. */
   readonly leaving: () => void
   /** The status may have changed. */
   readonly changed: () => void
   /** The region has moved. @param next an error if this process cannot follow */
-  readonly switched: (next: Membership | SojournError, reserved: Map<number, Reserved>) => void
+  readonly switched: (next: Membership | SojournError, reserved: Map<number, Reserved>, departure: Departure) => void
   readonly failed: (error: unknown) => void
 }
 
@@ -62,6 +60,8 @@ export class Move {
   #attempt: Attempt | undefined
   /** The last attempts to join the target, which failed. */
   #failure: { readonly count: number; readonly text: string; readonly until: number } | undefined
+  /** The error of the last step. */
+  #stall: string | undefined
   /** As the coordinator has last reported it. */
   #summary: Summary | undefined
   #following: Promise<void> | undefined
@@ -101,7 +101,7 @@ export class Move {
     if (shards === undefined) return undefined
     const to = this.#wish && !this.#wish.isSplit ? this.#wish.place.placeName : undefined
     const { state = 'copying', copied = 0, total = 0, reasons = [] } = this.#summary ?? {}
-    const own = [...wishes.disagreements, ...(this.#failure ? [this.#failure.text] : [])]
+    const own = [...wishes.disagreements, ...[this.#failure?.text ?? this.#stall ?? []].flat()]
     if (own.length > 0) return { state: 'waiting', shards, to, copied, total, reasons: own }
     return { state: this.#following ? 'switching' : state, shards, to, copied, total, reasons }
   }
@@ -166,8 +166,13 @@ export class Move {
 
   async #run(): Promise<void> {
     this.#isPoked = false
-    // The membership reports a storage that does not answer.
-    await this.#task.track(this.#step()).catch(() => {})
+    try {
+      await this.#task.track(this.#step())
+      this.#stall = undefined
+    } catch (error) {
+      if (textOf(error) !== this.#stall && !this.#task.isClosed) this.#options.failed(error)
+      this.#stall = textOf(error)
+    }
     this.#options.changed()
     if (this.#following === undefined && (this.#wish || this.#wishes.isAnyoneMoving))
       this.#task.after(this.#isPoked ? 0 : STEP_MS, () => this.#run())
@@ -178,6 +183,9 @@ export class Move {
     const departure = await readDeparture(from.shards.storage)
     if (departure) return this.left(departure)
     if (this.#wish === undefined || this.#task.isClosed || this.#following) return
+    const isEmptied = (await this.#target?.isReserved()) === false
+    if (this.#task.isClosed || this.#following) return
+    if (isEmptied && this.#attempt?.isOver !== false) await this.#leaveTarget()
     if (this.#target === undefined && settings.clock.monotonic() >= (this.#failure?.until ?? 0))
       await this.#join(this.#wish).catch((error: unknown) => this.#fail(error))
     if (this.#target === undefined) return
@@ -206,7 +214,7 @@ export class Move {
       return null
     }
     this.#summary = request.summary
-    const failure = this.#failure?.text ?? this.#copies?.failure
+    const failure = this.#failure?.text ?? this.#stall ?? this.#copies?.failure
     const shards = this.#copies?.progress ?? []
     return { target: this.#target?.id, shards, failure, isBehind: this.#isBehind } satisfies Report
   }
@@ -239,11 +247,11 @@ export class Move {
         await Promise.all([noteArrived(target.storage, departure), departure.isSplit && note()])
         this.#target = undefined
         void target.stop()
-        return switched(target.membership, reserved)
+        return switched(target.membership, reserved, departure)
       } catch (error) {
         if (!isSojournError(error, 'STORE_FAILED') || this.#task.isClosed) {
           await closeAll(new Map([...reserved].map(([shard, { opening }]) => [shard, opening])))
-          return switched(movedAway(departure), new Map())
+          return switched(movedAway(departure), new Map(), departure)
         }
         this.#fail(error)
         await sleep(settings.clock, RETRY_MS)
@@ -288,11 +296,13 @@ export class Move {
   async #sweepCopies(): Promise<void> {
     for (const own of this.#options.from.shards.all) {
       if (this.#swept.has(own) || this.#wishes.isAnyoneMoving) continue
-      // Tried again in a minute.
-      await this.#replaceCopies(own).then(
-        () => this.#swept.add(own),
-        () => {},
-      )
+      try {
+        await this.#replaceCopies(own)
+        this.#swept.add(own)
+      } catch (error) {
+        // Tried again in a minute.
+        if (!this.#task.isClosed && !own.isLeaving) this.#options.failed(error)
+      }
     }
   }
 

@@ -1,11 +1,22 @@
 /** The place to which a region moves: checks it, joins it, and keeps the leases there until the switch. */
 import { refuseOption, type SharedStorage, SojournError, sleep, Task } from '@sojourn/core/internal'
+import { Successor } from '@sojourn/store'
 import type { Membership } from '../membership.js'
 import type { RegionSettings } from '../options.js'
 import type { Place } from '../place.js'
 import { RESTORED } from '../restored-region.js'
 import { keepLeases, visit, type Whereabouts } from './locate.js'
-import { type Arrival, claimArrival, claimId, hasNote, noteLeaving, readArrival, readDeparture } from './move-notes.js'
+import {
+  type Arrival,
+  claim,
+  claimArrival,
+  claimId,
+  hasLeftBy,
+  hasNote,
+  NOTE,
+  readArrival,
+  readMoveNotes,
+} from './move-notes.js'
 
 /** Another process that checks the same place holds its first shard for less. Milliseconds. */
 const CHECK_MS = 2_000
@@ -22,6 +33,7 @@ export interface TargetOptions {
   readonly settings: RegionSettings
   /** The present place. */
   readonly from: Membership
+  readonly encryption: () => RegionSettings['replica']['encryption']
   readonly join: (where: Whereabouts) => Promise<Membership>
 }
 
@@ -37,29 +49,48 @@ const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promis
   return false
 }
 
+/** A shard that another process has open gets its mark from that one. */
+const markShards = async (storage: SharedStorage, { settings, encryption }: TargetOptions): Promise<void> => {
+  for (let shard = 0; shard < storage.shards; shard++) {
+    const opening = await storage.open(shard)
+    if (opening)
+      await Successor.reserve(opening, { ...settings, encryption: encryption() }).finally(() => opening.close())
+  }
+  await claim(storage, NOTE.reserved)
+}
+
 /** Reserves the place for this region. @throws INVALID_OPTION, and the errors of the storage */
-const reserve = async ({ settings, from }: TargetOptions, { place, shards, isSplit }: Wish): Promise<Arrival> => {
+const reserve = async (options: TargetOptions, { place, shards, isSplit }: Wish): Promise<Arrival> => {
+  const { settings, from } = options
   const { random } = settings
+  // The place of a split is copied with its location.
+  const source = isSplit ? undefined : from.where.place.identity()
   const fromId = await claimId(from.shards.storage, random)
   // Each doubling counts, so that the place of a split gets the same number on every way to it.
   const moves = (from.where.arrival?.moves ?? 0) + (isSplit ? Math.log2(shards / from.count) : 1)
-  const check = async (storage: SharedStorage) => {
-    const refuse = (why: string) => refuseOption('location', `${place.placeName} ${why}`)
+  const check = async (storage: SharedStorage, keepLeases: () => void) => {
+    const remedy = isSplit ? 'Give another number of shards' : 'Give an empty directory, or another ?prefix='
+    const refuse = (why: string, more = '') => refuseOption('location', `${place.placeName} ${why}. ${remedy}${more}`)
     const id = await claimId(storage, random)
-    if (id === fromId) refuseOption('movedFrom', 'is the same place as location. Remove it')
-    if ((await readDeparture(storage)) || (await isUsed(storage, settings)))
+    const { departure, arrived } = await readMoveNotes(storage)
+    if (arrived && !(await hasLeftBy(from.shards.storage, arrived))) refuse('holds the result of another move')
+    if (id === fromId || departure || (await isUsed(storage, settings)))
       refuse(
-        'holds a region already, which the move would replace. Delete it, or give another directory or ?prefix=. ' +
-          'If the app ran there without movedFrom, its logins are lost and its logouts are undone: repeat them, or run `sojourn end --all` after the move',
+        'holds a region already, which the move would replace',
+        '. If the app ran there without movedFrom, its logins are lost and its logouts are undone: repeat them, or run `sojourn end --all` after the move',
       )
-    const arrival = await claimArrival(storage, { id, from: fromId, moves })
-    if (!isSplit && arrival.from !== fromId) refuse('holds the copy of another region. Check movedFrom, or delete it')
+    const arrival = await claimArrival(storage, { id, from: fromId, source, moves })
+    if (!isSplit && arrival.from !== fromId) refuse('is reserved for another region than that in movedFrom')
+    if ((arrival.source ?? source) !== source)
+      refuse('is reserved for another copy of the region in movedFrom', ', or give all processes the same movedFrom')
     if (storage.shards !== shards)
-      refuse(`was prepared for ${storage.shards} shards, not for ${shards}. Set that number, or delete it`)
+      refuse(`was prepared for ${storage.shards} shards, not for ${shards}`, ', or set that number')
+    keepLeases()
+    if (!isSplit && !arrived && !(await hasNote(storage, NOTE.reserved))) await markShards(storage, options)
     return arrival
   }
   const arrival = await visit(settings, place, check, shards)
-  await noteLeaving(from.shards.storage)
+  await claim(from.shards.storage, NOTE.leaving)
   return arrival
 }
 
@@ -90,9 +121,15 @@ export class Target {
     return this.membership.shards.storage
   }
 
+  /** False if the place has been emptied since it was joined. @throws STORE_FAILED */
+  async isReserved(): Promise<boolean> {
+    return (await readArrival(this.storage))?.id === this.id
+  }
+
   /** @throws STORE_FENCED unless this process has the leases of these shards; STORE_FAILED */
   async check(numbers: readonly number[]): Promise<void> {
-    const { owners } = await this.storage.renew()
+    const [{ owners }, isReserved] = await Promise.all([this.storage.renew(), this.isReserved()])
+    if (!isReserved) throw new SojournError('STORE_FENCED', 'the new place has been emptied')
     const lost = numbers.find((shard) => owners[shard]?.id !== this.membership.shards.member.id)
     if (lost !== undefined) throw new SojournError('STORE_FENCED', `the lease of the new shard ${lost} has expired`)
   }

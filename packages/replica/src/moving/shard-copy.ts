@@ -99,7 +99,7 @@ export class ShardCopy {
     await this.#records.hold()
     do check()
     while (!(await this.#events.step()))
-    await this.#records.finish((successor) => this.#events.positionsIn(successor))
+    await this.#records.finish(attempt, (successor) => this.#events.positionsIn(successor))
     check()
     sealing.marking = this.#records.mark(attempt)
     await sealing.marking

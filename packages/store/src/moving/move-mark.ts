@@ -9,24 +9,34 @@ import { STATE_KEY, seal, unseal } from '../record-row.js'
 
 const MARK_FORMAT = 99
 const MAX_ATTEMPT_BYTES = 64
+/** Precedes the attempt in the mark of a successor. */
+const FILLED = 'for-'
 
 export interface MoveMark {
   /** The attempt in which the shard was sealed. Undefined for a successor. */
-  readonly attempt: string | undefined
+  readonly attempt?: string | undefined
+  /** The attempt for which a successor was completed. Earlier versions did not record it. */
+  readonly filledFor?: string | undefined
   /** The wrapped row. Undefined before a shard's first checkpoint, and while a successor is filled. */
-  readonly stateRow: Uint8Array | undefined
+  readonly stateRow?: Uint8Array | undefined
 }
 
 /** The part that a region plays when one of its shards opens. */
 export interface StoreMove {
   /** Ends an undecided attempt. @throws STORE_MOVED if the region has moved in it; STORE_FAILED */
   readonly checkStayed: (attempt: string) => Promise<void>
+  /**
+   * Called for a successor, and without a mark for a shard that has no state.
+   * @throws STORE_CORRUPT if the shard should have the state of a switch, and lacks it
+   */
+  readonly checkFilled?: ((mark: MoveMark | undefined) => Promise<void>) | undefined
   /** The index of a successor that this process has filled. */
   readonly index?: SessionIndex | undefined
 }
 
-export const markWrite = ({ attempt = '', stateRow = new Uint8Array(0) }: MoveMark): RowWrite => {
-  const body = new ByteWriter().uint(MARK_FORMAT).text(attempt).raw(stateRow).finish()
+export const markWrite = ({ attempt = '', filledFor, stateRow = new Uint8Array(0) }: MoveMark): RowWrite => {
+  const name = filledFor === undefined ? attempt : FILLED + filledFor
+  const body = new ByteWriter().uint(MARK_FORMAT).text(name).raw(stateRow).finish()
   return { type: 'put', key: STATE_KEY, value: seal(STATE_KEY, body) }
 }
 
@@ -35,13 +45,10 @@ export const markIn = (row: Uint8Array | undefined): MoveMark | undefined => {
   const body = row && unseal(STATE_KEY, row)
   if (body?.[0] !== MARK_FORMAT) return undefined
   const from = new ByteReader(body.subarray(1), 'STORE_CORRUPT')
-  const attempt = from.text(MAX_ATTEMPT_BYTES) || undefined
-  return { attempt, stateRow: from.left > 0 ? from.raw(from.left) : undefined }
+  const name = from.text(MAX_ATTEMPT_BYTES) || undefined
+  const stateRow = from.left > 0 ? from.raw(from.left) : undefined
+  return name?.startsWith(FILLED) ? { filledFor: name.slice(FILLED.length), stateRow } : { attempt: name, stateRow }
 }
-
-/** A successor without a state has lost its last writes, for example in a failover. That counts as a corrupt state. */
-const rowIn = ({ attempt, stateRow }: MoveMark): Uint8Array | undefined =>
-  stateRow ?? (attempt === undefined ? Uint8Array.of(0) : undefined)
 
 /** A store as it is without its mark. */
 interface Unmarked {
@@ -58,11 +65,16 @@ export const unmarked = async (storage: CompleteStorage, move: StoreMove | undef
   const { rows } = storage
   const row = await rows.get(STATE_KEY)
   const mark = markIn(row)
+  if (row === undefined) await move?.checkFilled?.(undefined)
   if (mark === undefined) return { isMarked: false, stateRow: row, storage }
   if (move === undefined)
-    throw new SojournError('STORE_MOVED', 'the region was moved or split. Open its present location with openRegion')
+    throw new SojournError(
+      'STORE_MOVED',
+      'the region is moving here, or was moved or split. Open its present location with openRegion',
+    )
   if (mark.attempt !== undefined) await move.checkStayed(mark.attempt)
-  const stateRow = rowIn(mark)
+  else await move.checkFilled?.(mark)
+  const { stateRow } = mark
   const get: Rows['get'] = (key) => (Buffer.compare(key, STATE_KEY) === 0 ? stateRow : rows.get(key))
   return { isMarked: true, stateRow, storage: { ...storage, rows: { ...rows, get } }, index: move.index }
 }
@@ -71,6 +83,6 @@ export const unmarked = async (storage: CompleteStorage, move: StoreMove | undef
 export const removeMark = async (rows: Rows): Promise<void> => {
   const mark = markIn(await rows.get(STATE_KEY))
   if (mark === undefined) return
-  const value = rowIn(mark)
+  const value = mark.stateRow
   await rows.write([value ? { type: 'put', key: STATE_KEY, value } : { type: 'del', key: STATE_KEY }], true)
 }

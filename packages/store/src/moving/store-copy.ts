@@ -150,7 +150,7 @@ export class StoreCopy {
    * @param positionsIn the positions of the journal's readers in a successor
    * @throws STORE_FAILED, STORE_FENCED
    */
-  async finish(positionsIn: (successor: Successor) => ReaderPositions): Promise<void> {
+  async finish(attempt: string, positionsIn: (successor: Successor) => ReaderPositions): Promise<void> {
     const { store, successors } = this.#options
     let state = store.stateAt(0)
     // The reaper goes on, so the state is taken first: it must claim no more than the successors have.
@@ -163,7 +163,7 @@ export class StoreCopy {
       successors.map((successor) => {
         const beside = [...store.parts.beside(successor.journal.head), readerWrite(positionsIn(successor))]
         const own = doubted.filter((key) => successor.index.has(key))
-        return successor.finish(state, beside, own)
+        return successor.finish(attempt, state, beside, own)
       }),
     )
   }

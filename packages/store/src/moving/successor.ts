@@ -24,6 +24,13 @@ export interface SuccessorOptions {
   readonly check: () => void
 }
 
+/** Opens the storage of a shard with the keys of the region. Closing is left to the caller. */
+const unsealed = async ({ journal, rows }: Storage, { encryption, random }: Omit<SuccessorOptions, 'check'>) => {
+  const opened = { journal, rows, close: async () => {} }
+  const engine = new SealedEngine({ open: async () => opened }, { encryption, random })
+  return { storage: await engine.open(''), keys: engine.seal?.keys }
+}
+
 /** @example const successor = await Successor.begin(await target.open(3), { encryption, random, check }) */
 export class Successor {
   /** Of the rows that are written or queued. */
@@ -36,24 +43,28 @@ export class Successor {
     this.index = new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
   }
 
+  /** Marks an empty shard, so that nothing opens it as a new store. @throws STORE_FAILED, STORE_FENCED */
+  static async reserve(opening: Storage, options: Omit<SuccessorOptions, 'check'>): Promise<void> {
+    if (opening.journal.head > 0 || (await opening.rows.get(STATE_KEY))) return
+    const { storage } = await unsealed(opening, options)
+    await storage.rows.write([markWrite({})], true)
+  }
+
   /**
    * Marks a shard as a successor, and removes what an earlier copy has left. The caller closes the storage.
    * @throws STORE_FOREIGN if the shard is or was in use; ENCRYPTION_KEY, STORE_FAILED, STORE_FENCED
    */
-  static async begin({ journal, rows }: Storage, { encryption, random, check }: SuccessorOptions): Promise<Successor> {
-    const opened = { journal, rows, close: async () => {} }
-    const engine = new SealedEngine({ open: async () => opened }, { encryption, random })
-    const storage = await engine.open('')
+  static async begin(opening: Storage, { encryption, random, check }: SuccessorOptions): Promise<Successor> {
+    const { storage, keys: dataKeys } = await unsealed(opening, { encryption, random })
     const row = await storage.rows.get(STATE_KEY)
     const keys = await keysToWipe(storage, check)
     const mark = markIn(row)
-    const isUsed = row === undefined ? journal.head > 0 || keys.length > 0 : !mark || mark.attempt !== undefined
-    if (isUsed)
-      throw new SojournError('STORE_FOREIGN', 'the new location has sessions of its own. Delete them, or give another')
+    const isUsed = row === undefined ? opening.journal.head > 0 || keys.length > 0 : !mark || mark.attempt !== undefined
+    if (isUsed) throw new SojournError('STORE_FOREIGN', 'the new location has sessions of its own. Give an empty one')
     // An earlier copy may have used a key that has been replaced since.
-    const stale = mark && engine.seal?.keys
+    const stale = mark && dataKeys
     await stale?.renew()
-    await storage.rows.write([markWrite({ attempt: undefined, stateRow: undefined })], true)
+    await storage.rows.write([markWrite({})], true)
     if (mark) await wipe(storage, check, keys)
     await stale?.forgetBefore(stale.current)
     return new Successor(storage, random)
@@ -98,7 +109,12 @@ export class Successor {
   }
 
   /** Makes the successor ready to be opened, and durable. It may be filled further, and finished again. */
-  async finish(state: StoreState, beside: readonly RowWrite[], doubted: readonly SessionKey[]): Promise<void> {
+  async finish(
+    filledFor: string,
+    state: StoreState,
+    beside: readonly RowWrite[],
+    doubted: readonly SessionKey[],
+  ): Promise<void> {
     const { journal, rows } = this.#storage
     if (doubted.length > 0) {
       const doubts = await Doubts.open(rows)
@@ -107,6 +123,6 @@ export class Successor {
     }
     await journal.sync()
     const stateRow = encodeState({ ...state, checkpoint: journal.head })
-    await rows.write([...this.#writes.splice(0), ...beside, markWrite({ attempt: undefined, stateRow })], true)
+    await rows.write([...this.#writes.splice(0), ...beside, markWrite({ filledFor, stateRow })], true)
   }
 }
