@@ -1,6 +1,7 @@
 /** Opens a region, with all that a process does beside its sessions: notes for commands, and answers to operators. */
 import { SojournError } from '@sojourn/core/internal'
 import { timedEngine } from './admin/timed-storage.js'
+import { WholeRegion } from './admin/whole-region.js'
 import { writeAppNotes } from './app-notes.js'
 import { EmptyStart, isExpected } from './empty-start.js'
 import type { RegionHost } from './host.js'
@@ -23,7 +24,8 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
     around: (engine) => (hasOwnPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.wrote)),
     async *answer(request) {
       if (region === undefined) throw new SojournError('UNAVAILABLE', 'the process is starting')
-      // Most apps are never asked.
+      if (!('server' in (request as object))) return yield* new WholeRegion(region, {}).answer(request)
+      // Most apps are never asked about themselves.
       const { AppProcess } = await import('./admin/app-process.js')
       yield* AppProcess.of(region, host.isCommand ? 'command' : 'app').answer(request)
     },
