@@ -3,6 +3,7 @@ import { Call, isSojournError, type SessionKey, type SharedStorage, type Storage
 import { type MoveHost, openShard } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
+import type { PortRequest } from './links/link-port.js'
 import { type LinkHooks, RegionLinks } from './links/region-links.js'
 import type { Whereabouts } from './moving/locate.js'
 import { type Departure, decide, movedAway, noteDeparture, randomId } from './moving/move-notes.js'
@@ -112,7 +113,10 @@ export class Membership implements NewPlace {
       ...here,
       sockets: links.sockets,
       host: place.host(id),
-      answer: hooks.port.answering(hooks.answer),
+      async *answer(request) {
+        if (Object(request).linkPort === undefined) yield* hooks.answer(request)
+        else yield Buffer.from(JSON.stringify(hooks.port.has(request as PortRequest)))
+      },
       changed: () => joined?.shards.poke(),
       failed,
     })

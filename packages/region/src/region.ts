@@ -126,7 +126,8 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** The processes of the region, and its shards. */
   status(): RegionStatus {
-    const { unauthenticated, certificateExpiresAt } = this.#residence.port
+    const { unauthenticated } = this.#residence.port
+    const certificateExpiresAt = this.#settings.links.certificates?.files.expiresAt
     const { move } = this
     const shards = statusOf(this.#settings.region, this.#shards)
     return { ...shards, unauthenticated, certificateExpiresAt, ...(move && { move }) }

@@ -81,7 +81,7 @@ export class Residence {
     }
     const { shards, processes } = this.current
     const others = () => shards.roster.members.filter(({ id }) => id !== shards.member.id)
-    await this.port.check(others, (...asked) => processes.ask(...asked))
+    await this.port.check(others, processes)
     this.#arrive()
     this.#move!.start()
     if (others().length === 0 && shards.all.reduce((sum, { records }) => sum + records, 0) <= SMALL_RECORDS)

@@ -5,6 +5,7 @@
 import type { ListenForSockets } from '@sojourn/gateway'
 import type { SocketConnection, SocketHandler } from '@sojourn/net'
 import type { ProcessSockets, SharedSockets } from './process-sockets.js'
+import { IGNORED } from './routing/process-requests.js'
 
 type Listener = Awaited<ReturnType<ListenForSockets>>
 
@@ -21,7 +22,6 @@ interface Shared {
 }
 
 const PATH = /^\/?([^/?]*)/
-const IGNORED: SocketHandler = { received() {}, drained() {}, closed() {} }
 
 const accepted = (doors: Shared['doors'], connection: SocketConnection): SocketHandler => {
   const door = doors.get(PATH.exec(connection.url ?? '')![1]!) ?? onlyDoor(doors, connection)

@@ -1,5 +1,4 @@
 /** Builds the status of a region, and asks the owners of its shards for theirs. */
-import { jsonIn } from '@sojourn/net'
 import type { MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Membership } from './membership.js'
 import type { AskOwner } from './routing/router.js'
@@ -28,13 +27,10 @@ export interface RegionStatus {
 
 /** By shard. @throws the errors of `Router.askOwners` */
 export const statusesIn = ({ shards, router, processes, count }: Membership, timeoutMs: number) => {
-  const ask: AskOwner<ReplicaStatus> = async (owner, numbers) => {
-    if (owner === undefined)
-      return Object.fromEntries(shards.all.map(({ number, replica }) => [number, replica.status()]))
-    for await (const part of processes.ask(owner, { call: 'status', shards: numbers, of: count, args: [] }))
-      return jsonIn(Buffer.from(part).toString()) as Record<number, ReplicaStatus>
-    return {}
-  }
+  const ask: AskOwner<ReplicaStatus> = async (owner, numbers) =>
+    owner === undefined
+      ? Object.fromEntries(shards.all.map(({ number, replica }) => [number, replica.status()]))
+      : Object(await processes.askOnce(owner, { call: 'status', shards: numbers, of: count, args: [] }))
   return router.askOwners([...Array(count).keys()], ask, timeoutMs)
 }
 

@@ -1,37 +1,52 @@
-/** The port on which a process accepts links. It stays open while the region moves. */
-import { type Connection, type ConnectionHandler, type Listener, type Member, sleep } from '@sojourn/core/internal'
+/**
+ * The port on which a process accepts links. It stays open while the region moves. The processes of a machine may be
+ * given the same port: one has it, and another takes it over when that one ends.
+ */
+import { hostname } from 'node:os'
+import { type Connection, type ConnectionHandler, type Listener, type Member, Task } from '@sojourn/core/internal'
 import { CertificateWatch } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
-import type { AnswerRequest } from '../routing/process-requests.js'
-import { LinkListener, RETRY_MS } from './link-listener.js'
-import { answeringPort, havePort } from './port-owner.js'
+import type { Processes } from '../routing/processes.js'
 
-/** Questions for the owner of the port, before another program must be it. */
+/** How often a process tries to get the port. Milliseconds. */
+const RETRY_MS = 200
+/** How long another process may take to say if it has the port. Milliseconds. */
+const ANSWER_MS = 1_000
+/** Attempts to find the process that has the port, before we assume that another program has it. */
 const MAX_ATTEMPTS = 5
 
 export const NOBODY = { connections: 0, evicted: 0 }
 
+export interface PortRequest {
+  readonly linkPort: number
+  readonly machine: string
+}
+
+type Accept = (connection: Connection) => ConnectionHandler
+
 export class LinkPort {
   readonly #settings: RegionSettings
-  readonly #listener: LinkListener | undefined
+  readonly #accept: Accept
+  readonly #failed: (error: unknown) => void
   readonly #certificates: CertificateWatch
+  readonly #task: Task
   #opening: Promise<void> | undefined
+  #listener: Listener | undefined
+  /** The error while somebody else has the port. */
+  #inUse: unknown
 
-  constructor(
-    settings: RegionSettings,
-    accept: (connection: Connection) => ConnectionHandler,
-    failed: (error: unknown) => void,
-  ) {
+  constructor(settings: RegionSettings, accept: Accept, failed: (error: unknown) => void) {
     const { clock, links } = settings
-    const { listen: at, transport, transportOptions, certificates } = links
     this.#settings = settings
-    this.#listener = at && new LinkListener({ at, transport, transportOptions, clock, failed, accept })
-    this.#certificates = new CertificateWatch({ certificates, clock, failed })
+    this.#accept = accept
+    this.#failed = failed
+    this.#task = new Task(clock)
+    this.#certificates = new CertificateWatch({ certificates: links.certificates, clock, failed })
   }
 
   /** Undefined if this process accepts no links. */
   get address(): Listener['address'] | undefined {
-    return this.#listener?.address
+    return this.#listener?.address ?? this.#settings.links.listen
   }
 
   /** Unauthenticated connections of other regions to this process, and those closed to make room for newer ones. */
@@ -39,36 +54,47 @@ export class LinkPort {
     return this.#listener?.unauthenticated ?? NOBODY
   }
 
-  get certificateExpiresAt(): number | undefined {
-    return this.#settings.links.certificates?.files.expiresAt
-  }
-
-  /** @throws INVALID_OPTION if it cannot listen on the address, unless another process does */
-  async listen(): Promise<void> {
+  /** @throws INVALID_OPTION if it cannot listen on the address, unless somebody else does */
+  listen(): Promise<void> {
     this.#certificates.start()
-    this.#opening ??= this.#listener?.open()
-    await this.#opening
+    this.#opening ??= this.#task.track(this.#listen())
+    return this.#opening
   }
 
-  /** Answers requests of other processes. @param others answers those that are not about links */
-  answering(others?: AnswerRequest): AnswerRequest {
-    return answeringPort((port) => this.#listener?.has(port) === true, others)
+  async #listen(): Promise<void> {
+    const { listen: at, transport, transportOptions } = this.#settings.links
+    try {
+      this.#listener = at && (await transport.listen(at, this.#accept, transportOptions))
+      this.#inUse = undefined
+    } catch (error) {
+      if (((error as Error | undefined)?.cause as NodeJS.ErrnoException | undefined)?.code !== 'EADDRINUSE') throw error
+      this.#inUse = error
+      this.#task.after(RETRY_MS, () => this.#task.track(this.#listen()).catch(this.#failed))
+    }
+  }
+
+  /** Answers the question of {@link check}. */
+  has({ linkPort, machine }: PortRequest): boolean {
+    return machine === hostname() && this.#listener?.address.port === linkPort
   }
 
   /** @param others the other processes of the region @throws INVALID_OPTION if another program uses the port */
-  async check(others: () => readonly Member[], ask: Parameters<typeof havePort>[2]): Promise<void> {
-    const { clock, links } = this.#settings
+  async check(others: () => readonly Member[], processes: Processes): Promise<void> {
     // While one process takes the port over from another one, none has it.
-    for (let attempt = 1; this.#listener?.inUse !== undefined; attempt++) {
-      const asked = others()
-      if (await havePort(asked, links.listen!.port, ask, clock)) return
-      if (asked.length === 0 || attempt === MAX_ATTEMPTS) throw this.#listener.inUse
-      await sleep(clock, RETRY_MS, true)
+    for (let attempt = 1; this.#inUse !== undefined; attempt++) {
+      const request: PortRequest = { linkPort: this.address!.port, machine: hostname() }
+      const answers = others().map((other) => processes.askOnce(other, request).catch(() => undefined))
+      const late = this.#task.sleep(ANSWER_MS).then(() => [undefined])
+      // A process that does not answer may have it.
+      if ((await Promise.race([Promise.all(answers), late])).some((answer) => answer !== false)) return
+      if (answers.length === 0 || attempt === MAX_ATTEMPTS) throw this.#inUse
+      await this.#task.sleep(RETRY_MS, true)
     }
   }
 
   async close(): Promise<void> {
     this.#certificates.close()
+    await this.#task.close()
     await this.#listener?.close()
   }
 }

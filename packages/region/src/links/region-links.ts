@@ -13,6 +13,7 @@ import {
 } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import type { ProcessSockets } from '../process-sockets.js'
+import { IGNORED } from '../routing/process-requests.js'
 import { type ProcessToken, processToken } from '../routing/process-token.js'
 import { moved } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
@@ -37,8 +38,6 @@ interface LinksSettings extends RegionSettings {
   /** True if the region may have had fewer shards, as its peers may still have. */
   readonly hasMoved: boolean
 }
-
-const IGNORED: ConnectionHandler = { opened() {}, received() {}, drained() {}, closed() {} }
 
 export class RegionLinks implements LinkHost {
   readonly #settings: LinksSettings

@@ -2,6 +2,7 @@
 import type { Connection } from '@sojourn/core/internal'
 import type { SocketConnection, SocketHandler } from '@sojourn/net'
 import type { ProcessSockets } from '../process-sockets.js'
+import { byFirstFrame } from '../routing/process-requests.js'
 import { headerIn, type RelayHeader } from './relay-header.js'
 
 /** An empty frame from the owner of a shard: it has authenticated the other side. Links send none. */
@@ -15,26 +16,12 @@ export const withRelayedLinks = (sockets: ProcessSockets, maxFrameBytes: number,
   dial: sockets.dial,
   listen: (options, accept) =>
     sockets.listen({ ...options, maxFrameBytes: Math.max(options.maxFrameBytes, maxFrameBytes) }, (connection) =>
-      byFirstFrame(connection, accept(connection), take),
+      byFirstFrame(accept(connection), (frame) => {
+        const header = headerIn(frame)
+        return header && take(header, connection)
+      }),
     ),
 })
-
-const byFirstFrame = (connection: SocketConnection, client: SocketHandler, take: Take): SocketHandler => {
-  let handler = client
-  let isFirst = true
-  return {
-    received(frame) {
-      const header = isFirst ? headerIn(frame) : undefined
-      isFirst = false
-      if (header === undefined) return handler.received(frame)
-      client.closed('the connection is for a link')
-      handler = take(header, connection)
-    },
-    receiving: (bytes) => handler.receiving?.(bytes),
-    drained: () => handler.drained(),
-    closed: (...why) => handler.closed(...why),
-  }
-}
 
 /** The owner's end of a link that another process accepted. */
 export const relayedConnection = (connection: Connection, { refusal }: RelayHeader): Connection => ({

@@ -25,6 +25,9 @@ const MAX_PIECE_BYTES = 512 * 1024
 /** A process that is silent for longer will not answer. */
 const SILENCE_MS = 30_000
 
+/** The handler of a connection that was refused. */
+export const IGNORED: ConnectionHandler = { opened() {}, received() {}, drained() {}, closed() {} }
+
 /** Answers a request in parts. The other process gets the code and message of an error. */
 export type AnswerRequest = (request: unknown) => AsyncIterable<Uint8Array>
 
@@ -96,41 +99,34 @@ class Answer implements SocketHandler {
 }
 
 /**
- * Tells a request from a client by the first frame of the connection.
- * @param client the handler of the connection if it belongs to a client
+ * The handler of a connection that belongs to a client, unless its first frame shows otherwise.
+ * @param take returns the handler of the further frames, or undefined for a client's frame
  */
-export const answering = (
-  socket: SocketConnection,
-  client: SocketHandler,
-  { isMember, answer, failed }: AnswerOptions,
-): SocketHandler => {
-  let handler = client
-  let isFirst = true
-  const open = (frame: Uint8Array): void => {
-    const { token, request } = (jsonIn(Buffer.from(frame).toString()) ?? {}) as Partial<Opening>
-    if (typeof token !== 'string' || !isMember(token)) {
-      socket.close('TOKEN_REFUSED: the process does not belong to the region')
-      return
-    }
-    client.closed('not a client')
-    socket.authenticated()
-    // An error of `answer` itself is answered, too.
-    const parts = async function* () {
-      yield* answer(request)
-    }
-    handler = new Answer(socket, parts(), failed)
-  }
+export const byFirstFrame = (client: SocketHandler, take: (frame: Uint8Array) => SocketHandler | undefined) => {
+  let handler: SocketHandler | undefined
   return {
     received(frame) {
-      const isRequest = isFirst && frame[0] === JSON_START
-      isFirst = false
-      if (isRequest) open(frame)
-      else handler.received(frame)
+      if (handler) return handler.received(frame)
+      handler = take(frame) ?? client
+      if (handler === client) client.received(frame)
+      else client.closed('not a client')
     },
-    receiving: (bytes) => handler.receiving?.(bytes),
-    drained: () => handler.drained(),
-    closed: (...why) => handler.closed(...why),
+    receiving: (bytes) => (handler ?? client).receiving?.(bytes),
+    drained: () => (handler ?? client).drained(),
+    closed: (...why) => (handler ?? client).closed(...why),
+  } satisfies SocketHandler
+}
+
+/** Answers the request with which a connection begins. Undefined if it begins otherwise. */
+export const answering = (socket: SocketConnection, frame: Uint8Array, { isMember, answer, failed }: AnswerOptions) => {
+  if (frame[0] !== JSON_START) return undefined
+  const { token, request } = (jsonIn(Buffer.from(frame).toString()) ?? {}) as Partial<Opening>
+  if (typeof token !== 'string' || !isMember(token)) {
+    socket.close('TOKEN_REFUSED: the process does not belong to the region')
+    return IGNORED
   }
+  socket.authenticated()
+  return new Answer(socket, answer(request), failed)
 }
 
 /** Receives the parts of an answer, one at a time. */

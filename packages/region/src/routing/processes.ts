@@ -1,11 +1,18 @@
 /** Connects this process with the others of its region. */
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
 import type { Clock, Member, Random } from '@sojourn/core/internal'
-import type { TokenBook } from '@sojourn/gateway'
-import { type ClientListener, type Granting, listenForClients, type Marks, WEIGHTS } from '@sojourn/gateway'
+import {
+  type ClientListener,
+  type Granting,
+  listenForClients,
+  type Marks,
+  type TokenBook,
+  WEIGHTS,
+} from '@sojourn/gateway'
+import { jsonIn } from '@sojourn/net'
 import { GRANT_MS } from '@sojourn/wire'
 import type { ProcessSockets } from '../process-sockets.js'
-import { type AnswerRequest, answering, askProcess } from './process-requests.js'
+import { type AnswerRequest, answering, askProcess, byFirstFrame } from './process-requests.js'
 import { type ProcessSecrets, type ProcessToken, processToken } from './process-token.js'
 import type { ServedShards } from './served-shards.js'
 
@@ -73,7 +80,9 @@ export class Processes {
       listen: { host, port },
       limits: { ...SCANS, maxTokenPercent: 100, maxWatchedBytesInAll: maxGrantsInAll * WEIGHTS.watch },
       listenForSockets: (options, accept) =>
-        sockets.listen(options, (socket) => answering(socket, accept(socket), { isMember, answer, failed })),
+        sockets.listen(options, (socket) =>
+          byFirstFrame(accept(socket), (frame) => answering(socket, frame, { isMember, answer, failed })),
+        ),
       clock,
       random,
       failed,
@@ -116,6 +125,12 @@ export class Processes {
       address,
       request,
     )
+  }
+
+  /** Like {@link ask}, for an answer that is one JSON value. */
+  async askOnce(process: Member, request: unknown): Promise<unknown> {
+    for await (const part of this.ask(process, request)) return jsonIn(Buffer.from(part).toString())
+    return undefined
   }
 
   /** Closes the connections to processes that have left. Calls that they do not answer soon fail. */
