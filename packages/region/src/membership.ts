@@ -25,7 +25,7 @@ import { limitsOfShard } from './shards/shard-limits.js'
 import type { Reserved } from './shards/shard-state.js'
 import { Shards } from './shards/shards.js'
 
-export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard'> {
+export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard' | 'checkFilled'> {
   /** The current options for a shard that opens. */
   readonly replicaOptions: () => RegionSettings['replica']
   readonly opened: (own: OwnShard) => void
@@ -174,7 +174,7 @@ export class Membership implements NewPlace {
       hooks.left(departure)
       throw movedAway(departure)
     }
-    const { isSplitting, heard } = hooks
+    const { isSplitting, heard, checkFilled } = hooks
     const others = this.shards.all.filter(({ isOpen }) => isOpen)
     return openShard(
       {
@@ -195,7 +195,7 @@ export class Membership implements NewPlace {
         copiesEnded: () => grants.ended(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, hooks.failed),
-        move: { moves: where.arrival?.moves ?? 0, index, checkStayed, isSplitting, heard },
+        move: { moves: where.arrival?.moves ?? 0, index, checkStayed, checkFilled, isSplitting, heard },
       },
     )
   }
