@@ -1,4 +1,4 @@
-import { type Edit, MUTATIONS } from '@sojourn/sim'
+import { ALL_MUTATIONS, type Edit, MUTATIONS } from '@sojourn/sim'
 
 /** Bugs that can be put into the servers on purpose, to prove that the nemesis can find them. */
 
@@ -65,12 +65,15 @@ export const OWN_BUGS: readonly Bug[] = [
 /** Includes the bugs of the simulator. */
 export const BUGS: readonly Bug[] = [...OWN_BUGS, ...MUTATIONS]
 
+/** Those that a region of several processes can have. */
+export const REGION_BUGS: readonly Bug[] = ALL_MUTATIONS
+
 /** The environment that gives servers the bug. @throws for an unknown name */
-export const bugEnv = (name: string | undefined): NodeJS.ProcessEnv => {
+export const bugEnv = (name: string | undefined, bugs = BUGS): NodeJS.ProcessEnv => {
   if (name === undefined) return {}
-  const bug = BUGS.find((each) => each.name === name)
+  const bug = bugs.find((each) => each.name === name)
   if (bug === undefined)
-    throw new Error(`no bug is called ${name}; there are ${BUGS.map((each) => each.name).join(', ')}`)
+    throw new Error(`no bug is called ${name}; there are ${bugs.map((each) => each.name).join(', ')}`)
   const loader = new URL('./mutation-loader.js', import.meta.resolve('@sojourn/sim'))
   return { NODE_OPTIONS: `--import ${loader.href}`, SOJOURN_SIM_EDITS: JSON.stringify(bug.edits) }
 }

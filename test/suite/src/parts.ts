@@ -47,7 +47,7 @@ export const PARTS: { readonly [name: string]: Part } = {
   },
   processes: {
     about: 'the command, servers, examples, pages and deployment files',
-    needs: ['redis', 'deploy-tools'],
+    needs: ['redis', 'deploy-tools', 'porcupine'],
     commands: ["vitest run test/processes test/deploy --exclude '**/framework-*'"],
   },
   frameworks: {
@@ -80,8 +80,8 @@ export const PARTS: { readonly [name: string]: Part } = {
     commands: ["vitest run test/services- --exclude 'test/services-{postgres,engines}/**'"],
   },
   nemesis: {
-    about: 'real servers and processes under faults',
-    needs: ['faketime', 'postgres'],
+    about: 'real servers and processes under faults; Porcupine checks the histories of processes',
+    needs: ['faketime', 'postgres', 'porcupine'],
     commands: [
       `${NEMESIS}/main.js --seed $SOJOURN_SEED --minutes 2`,
       `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --shards 4`,

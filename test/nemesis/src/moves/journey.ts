@@ -3,13 +3,14 @@ import { isSojournError } from '@sojourn/core/internal'
 import { openRegion, type RegionOptions } from '@sojourn/region'
 import { Directory } from '../directory.js'
 import { pause } from '../pause.js'
+import { Contenders } from '../processes/contenders.js'
 import type { Member } from '../processes/member.js'
 import { oneOf } from '../processes/random.js'
 import { STEPS, type Step } from '../processes/steps.js'
 import { Visitors } from '../processes/visitors.js'
 import type { Told } from '../processes/worker.js'
 import { COMMON, Fleet } from './fleet.js'
-import { addressOf, type Run, traceTold, until } from './run.js'
+import { addressOf, BURST_MS, type Run, traceTold, until } from './run.js'
 
 export type Kind = 'kills' | 'outages'
 
@@ -86,6 +87,7 @@ export class Journey {
       if (why !== undefined) process.stderr.write(`SKIPPED: a full disk, because ${why}\n`)
     }
     process.once('exit', unmount)
+    const contenders = new Contenders(fleet.running, this.#run.random, BURST_MS)
     try {
       await fleet.start(2)
       await visitors.populate(IDLE_SESSIONS)
@@ -101,9 +103,10 @@ export class Journey {
       tally.broken.push(`${this.#name}, ${visitors.fault}: ${(error as Error).message}`)
     }
     visitors.stop()
-    await fleet.stop()
+    await Promise.all([contenders.stop(), fleet.stop()])
     process.off('exit', unmount)
     unmount()
+    await this.#run.porcupine.judge(contenders.take())
     tally.calls += visitors.findings.calls
     tally.broken.push(...visitors.findings.broken.map((text) => `${this.#name}: ${text}`))
   }

@@ -4,10 +4,11 @@ import { cpSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { RegionOptions } from '@sojourn/region'
 import { pause } from '../pause.js'
+import { Contenders } from '../processes/contenders.js'
 import { Member } from '../processes/member.js'
 import { oneOf } from '../processes/random.js'
 import { COMMON, Fleet } from './fleet.js'
-import { addressOf, type Figure, none, type Run, traceTold, until } from './run.js'
+import { addressOf, BURST_MS, type Figure, none, type Run, traceTold, until } from './run.js'
 
 const CALLS_A_SECOND = 1_000
 /** Shares of the calls. The others read. */
@@ -135,6 +136,7 @@ export const large = async (run: Run, sessions: number, kept: string | undefined
   const fleet = new Fleet(before, (told) => traceTold(run, 'eu', told))
   await fleet.start(2)
   const load = new Load(run, fleet, sessions)
+  const contenders = new Contenders(fleet.running, run.random, BURST_MS)
   const mostMemory = watchMemory(run, fleet)
   await pause(CALM_MS)
   const start = performance.now()
@@ -143,12 +145,13 @@ export const large = async (run: Run, sessions: number, kept: string | undefined
   await until('the move', () => fleet.isSettled(), 2 * MAX_MOVE_S * 1000)
   const seconds = (performance.now() - start) / 1000
   await pause(CALM_MS)
-  await load.stop()
+  await Promise.all([load.stop(), contenders.stop()])
   const memory = mostMemory()
   const live = load.counts.filter((count) => count !== ENDED)
   const expected = JSON.stringify({ sessions: live.length, sum: live.reduce((sum, count) => sum + count, 0) })
   await fleet.stop()
   const found = await totalsIn(fleet.options)
+  await run.porcupine.judge(contenders.take())
   const allowed = BASE_BYTES + INDEX_BYTES * sessions
   return [
     { name: 'sessions', value: sessions },

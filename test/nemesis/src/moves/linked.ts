@@ -4,11 +4,12 @@ import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import type { RegionOptions } from '@sojourn/region'
 import { pause } from '../pause.js'
+import { Contenders } from '../processes/contenders.js'
 import type { Member } from '../processes/member.js'
 import { oneOf } from '../processes/random.js'
 import { Visitors } from '../processes/visitors.js'
 import { COMMON, Fleet } from './fleet.js'
-import { addressOf, type Figure, none, type Run, traceTold, until } from './run.js'
+import { addressOf, BURST_MS, type Figure, none, type Run, traceTold, until } from './run.js'
 
 const REGIONS = ['eu', 'us', 'ap'] as const
 const SHARDS = [4, 16]
@@ -99,6 +100,7 @@ export const linked = async (run: Run): Promise<Figure[]> => {
   const crowds = fleets.map(({ running }) => new Visitors(running, run.random, VISITORS))
   for (const crowd of crowds) await crowd.populate(IDLE_SESSIONS)
   const visiting = crowds.map((crowd) => crowd.run(THINK_MS))
+  const contenders = fleets.map(({ running }) => new Contenders(running, run.random, BURST_MS))
   const travellers = new Travellers(run, fleets)
   for (const shards of SHARDS) {
     for (const crowd of crowds) crowd.fault = `${shards} shards`
@@ -106,7 +108,7 @@ export const linked = async (run: Run): Promise<Figure[]> => {
     await until(`the split into ${shards} shards`, areSettled)
   }
   for (const crowd of crowds) crowd.stop()
-  await Promise.all([...visiting, travellers.stop()])
+  await Promise.all([...visiting, travellers.stop(), ...contenders.map((each) => each.stop())])
   // A write that takes longer misses a target in any case.
   await pause(MAX_PAUSE_MS)
   const undone: string[] = []
@@ -117,6 +119,7 @@ export const linked = async (run: Run): Promise<Figure[]> => {
   }
   await Promise.all(fleets.map(check))
   await Promise.all(fleets.map((fleet) => fleet.stop()))
+  await run.porcupine.judge(contenders.flatMap((each) => each.take()))
   const findings = crowds.map((crowd) => crowd.findings)
   const failed = findings.flatMap((each) => [...each.failed].flatMap(([text, count]) => Array(count).fill(text)))
   const { atMost: _, ...failures } = none('failed calls', failed)

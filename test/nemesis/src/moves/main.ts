@@ -3,12 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { Porcupine } from '../processes/porcupine.js'
 import { randomFrom } from '../processes/random.js'
 import { Service } from '../processes/service.js'
 import { faults } from './faults.js'
 import { large } from './large.js'
 import { linked } from './linked.js'
-import type { Figure, Run } from './run.js'
+import { type Figure, none, type Run } from './run.js'
 
 const USAGE = `Moves and splits regions on this machine, with a PostgreSQL that it starts. Prints each figure beside its target.
 
@@ -23,6 +24,7 @@ const USAGE = `Moves and splits regions on this machine, with a PostgreSQL that 
               --outages 40
 
 Without a scenario it runs all. Ends with 1 if a target is missed; --untimed excuses the times, for a busy machine.
+The check of linearizability needs Go: INSTALL=1 test/services/porcupine.sh check
 `
 
 const { values, positionals } = parseArgs({
@@ -72,8 +74,11 @@ const play = async (names: readonly string[]): Promise<void> => {
   try {
     for (const name of names) {
       say(`${name}, seed ${values.seed}`)
-      const figures = await SCENARIOS[name]!({ random: randomFrom(Number(values.seed)), directory, postgres, trace })
+      const [random, porcupine] = [randomFrom(Number(values.seed)), await Porcupine.find()]
+      const figures = await SCENARIOS[name]!({ random, directory, postgres, porcupine, trace })
+      if (!porcupine.isSkipped) figures.push(none('histories not shown to be linearizable', porcupine.findings))
       if (figures.map(report).includes(false)) isFine = false
+      say(`  ${porcupine.summary}`)
     }
   } catch (error) {
     say(`  FAILED: ${(error as Error).stack}`)

@@ -1,6 +1,7 @@
 /** What the scenarios of `npm run nemesis:moves` share. */
 import { moveText } from '@sojourn/wire'
 import { pause } from '../pause.js'
+import type { Porcupine } from '../processes/porcupine.js'
 import type { Service } from '../processes/service.js'
 import type { Told } from '../processes/worker.js'
 
@@ -9,6 +10,8 @@ export interface Run {
   /** An empty directory. */
   readonly directory: string
   readonly postgres: Service
+  /** Judges the histories of the scenario's contenders. */
+  readonly porcupine: Porcupine
   /** Prints a line of the progress, with `--verbose`. */
   readonly trace: (text: string) => void
 }
@@ -22,6 +25,9 @@ export interface Figure {
   /** Printed below it. */
   readonly details?: readonly string[]
 }
+
+/** The interval of the contenders' bursts of calls. */
+export const BURST_MS = 400
 
 const POLL_MS = 50
 const MAX_WAIT_MS = 120_000

@@ -4,11 +4,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { RegionOptions } from '@sojourn/region'
+import { bugEnv, REGION_BUGS } from '../bugs.js'
+import { until } from '../moves/run.js'
 import { pause } from '../pause.js'
+import { Contenders } from './contenders.js'
 import { Member } from './member.js'
+import { Porcupine } from './porcupine.js'
 import { randomFrom } from './random.js'
 import { Service } from './service.js'
-import { Visitors } from './visitors.js'
+import { type Findings, Visitors } from './visitors.js'
 
 const DURABLE = ['--appendonly', 'yes', '--appendfsync', 'always']
 
@@ -29,16 +33,19 @@ const USAGE = `Runs one region in several processes of this machine, and judges 
   npm run nemesis:processes -- --location postgres://…          on a database of your own
   npm run nemesis:processes -- --server redis                   on a database that it starts, and kills
   npm run nemesis:processes -- --rounds 200 --seed 7 --shards 4 --lease 3000 --faults kill,pause
+  npm run nemesis:processes -- --bug mark-after-the-answer      with a seeded bug of the simulator
 
 Servers: ${Object.keys(SERVERS).join(', ')}.
 Faults: kill a process, pause one for longer than its lease, close one, scale their number; with --server, crash a server.
-Ends with 0 if no acknowledged write was lost and no old state was shown, with 1 otherwise.
+Ends with 0 if no acknowledged write was lost, no old state was shown, and all histories are linearizable; otherwise with 1.
+The check of linearizability needs Go: INSTALL=1 test/services/porcupine.sh check
 `
 
 const { values } = parseArgs({
   options: {
     location: { type: 'string' },
     server: { type: 'string' },
+    bug: { type: 'string' },
     faults: { type: 'string' },
     lease: { type: 'string', default: '1000' },
     rounds: { type: 'string', default: '20' },
@@ -50,6 +57,8 @@ const { values } = parseArgs({
 
 const MAX_PROCESSES = 4
 const VISITORS = 16
+/** The histories before the first fault. Even a short run on a busy machine has so many. */
+const CALM_HISTORIES = 10
 const LEASE_MS = Number(values.lease)
 /** The least time between two faults. */
 const CALM_MS = 1_500
@@ -94,32 +103,7 @@ class Round {
   }
 }
 
-const play = async (options: RegionOptions, rounds: number, seed: number, server?: Service): Promise<boolean> => {
-  const random = randomFrom(seed)
-  const round = new Round(options, random)
-  await round.scale(2)
-  const visitors = new Visitors(round.running, randomFrom(seed + 1), VISITORS)
-  const visiting = visitors.run()
-  const longest = new Map<Fault, number[]>(FAULTS.map((fault) => [fault, []]))
-  for (let number = 1; number <= rounds; number++) {
-    const fault = FAULTS[Math.floor(random() * FAULTS.length)]!
-    visitors.takeLongestMs()
-    visitors.fault = fault
-    if (fault === 'crash') for (const command of ['crash', 'start'] as const) await server!.run(command)
-    else await round.bring(fault)
-    await pause(CALM_MS)
-    await visitors.recovered(RECOVERY_MS)
-    longest.get(fault)!.push(visitors.takeLongestMs())
-    const { calls, broken } = visitors.findings
-    say(
-      `${number}/${rounds} ${fault}: ${round.running().length} processes, ${calls} calls, ${broken.length} broken promises`,
-    )
-  }
-  visitors.stop()
-  await visiting
-  await visitors.settle()
-  await round.scale(0)
-  const { calls, failed, broken } = visitors.findings
+const report = ({ calls, failed }: Findings, longest: ReadonlyMap<Fault, number[]>): void => {
   say(`\n${calls} calls. The longest time without an answer, by fault (median, maximum):`)
   for (const [fault, times] of longest) {
     times.sort((a, b) => a - b)
@@ -130,17 +114,58 @@ const play = async (options: RegionOptions, rounds: number, seed: number, server
   }
   say('Failed calls:')
   for (const [error, count] of failed) say(`  ${count} × ${error}`)
+}
+
+const play = async (options: RegionOptions, rounds: number, seed: number, server?: Service): Promise<boolean> => {
+  const porcupine = await Porcupine.find()
+  const random = randomFrom(seed)
+  const round = new Round(options, random)
+  await round.scale(2)
+  const visitors = new Visitors(round.running, randomFrom(seed + 1), VISITORS)
+  const visiting = visitors.run()
+  const contenders = new Contenders(round.running, randomFrom(seed + 2))
+  await until('the first histories', () => contenders.complete >= CALM_HISTORIES)
+  const longest = new Map<Fault, number[]>(FAULTS.map((fault) => [fault, []]))
+  for (let number = 1; number <= rounds; number++) {
+    const fault = FAULTS[Math.floor(random() * FAULTS.length)]!
+    visitors.takeLongestMs()
+    visitors.fault = fault
+    if (fault === 'crash') for (const command of ['crash', 'start'] as const) await server!.run(command)
+    else await round.bring(fault)
+    await pause(CALM_MS)
+    await visitors.recovered(RECOVERY_MS)
+    longest.get(fault)!.push(visitors.takeLongestMs())
+    await porcupine.judge(contenders.take())
+    const { calls, broken } = visitors.findings
+    say(
+      `${number}/${rounds} ${fault}: ${round.running().length} processes, ${calls} calls, ${broken.length + porcupine.broken.length} broken promises`,
+    )
+  }
+  visitors.stop()
+  await Promise.all([visiting, contenders.stop()])
+  await visitors.settle()
+  await round.scale(0)
+  await porcupine.judge(contenders.take())
+  report(visitors.findings, longest)
+  say(porcupine.summary)
+  const broken = [...porcupine.findings, ...visitors.findings.broken]
   for (const promise of broken.slice(0, 20)) say(`BROKEN: ${promise}`)
   return broken.length === 0
 }
 
 if (values.help) say(USAGE)
-else if (FAULTS.some((fault) => !POSSIBLE.includes(fault)) || (values.server && !SERVERS[values.server])) {
-  say(`Unknown fault or server.\n\n${USAGE}`)
+else if (
+  FAULTS.some((fault) => !POSSIBLE.includes(fault)) ||
+  (values.server && !SERVERS[values.server]) ||
+  (values.bug !== undefined && !REGION_BUGS.some(({ name }) => name === values.bug))
+) {
+  say(`Unknown fault, server or bug.\n\n${USAGE}`)
   process.exitCode = 2
 } else {
   const { settings = [], query = '' } = SERVERS[values.server ?? ''] ?? {}
   const server = values.server ? await Service.start(values.server, ...settings) : undefined
+  // The processes of the region inherit it.
+  Object.assign(process.env, bugEnv(values.bug, REGION_BUGS))
   const database = server ? server.url + query : values.location
   const directory = database === undefined ? mkdtempSync(join(tmpdir(), 'sojourn-nemesis-')) : undefined
   const cleanUp = async () => {

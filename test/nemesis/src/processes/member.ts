@@ -26,7 +26,8 @@ export class Member {
   constructor(options: RegionOptions, listener?: Listener) {
     const child = fork(WORKER, [], {
       env: { ...process.env, NEMESIS_REGION: JSON.stringify(options), ...(listener && { NEMESIS_TELLS: '1' }) },
-      execArgv: ['--expose-gc', ...(listener ? ['--no-warnings'] : [])],
+      // Contenders overwrite each other's values on purpose.
+      execArgv: ['--expose-gc', listener ? '--no-warnings' : '--disable-warning=SojournConflictWarning'],
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     })
     const kill = () => child.kill('SIGKILL')

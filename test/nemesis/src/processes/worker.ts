@@ -2,6 +2,7 @@
 import { isSojournError } from '@sojourn/core/internal'
 import { type MoveStatus, openRegion, type RegionOptions } from '@sojourn/region'
 import { type Step, watchSteps } from './steps.js'
+import { type Kind, timedCall } from './timed-calls.js'
 
 export interface Asked {
   readonly number: number
@@ -65,6 +66,7 @@ const CALLS = {
   get: async (id: string) => (await region.get<Counted>(id))?.data.n,
   increment: async (id: string, path: string) => (await region.increment<Counted>(id, path)).data.n,
   end: async (id: string) => void (await region.end(id)),
+  timed: (kind: Kind, id: string, value: number) => timedCall(region, kind, id, value),
 
   /** Creates sessions whose ids are a prefix and a number. */
   async fill(prefix: string, count: number, data: Counted) {
@@ -75,10 +77,11 @@ const CALLS = {
     await Promise.all(Array.from({ length: FILL_CALLERS }, create))
   },
 
-  /** The number of sessions, and the sum of their counts. */
+  /** The number of sessions, and the sum of their counts, without those of the contenders. */
   async totals() {
     const totals = { sessions: 0, sum: 0 }
     for await (const { data } of region.sessions()) {
+      if ('v' in data) continue
       totals.sessions++
       totals.sum += data.n as number
     }
