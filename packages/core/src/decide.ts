@@ -44,7 +44,7 @@ export interface Decision {
   readonly isMissing?: boolean
   /** For an item from a peer: it is invalid and ignored. */
   readonly isRefused?: boolean
-  /** A session that had expired here is live again, so the whole record must be sent to every region (ADR 22). */
+  /** A session that had expired here is live again, so the whole record must be sent to every region (ADR 7). */
   readonly isRevived?: boolean
   /** The edits that were lost, each pointer once. There may be some even if nothing changes. */
   readonly conflicts?: readonly Conflict[] | undefined

@@ -36,7 +36,7 @@ export interface MarkFile {
   close(): void
 }
 
-/** The files in which the processes of one machine mark changed sessions, by the id of the process (ADR 56). */
+/** The files in which the processes of one machine mark changed sessions, by the id of the process (ADR 26). */
 export interface MarkFiles {
   /** Undefined if it cannot be written. */
   create(member: string, marks: Uint32Array): MarkFile | undefined

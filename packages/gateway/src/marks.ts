@@ -1,5 +1,5 @@
 /**
- * Marks changed sessions in a file, in which the other processes of the machine check their copies (ADR 56).
+ * Marks changed sessions in a file, in which the other processes of the machine check their copies (ADR 26).
  *
  * A copy comes with the mark of its session. The mark changes when a commit is in the journal, before anybody is
  * answered. So a reader that finds the same mark has the latest state, and no write waits for a reader.

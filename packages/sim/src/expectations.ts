@@ -108,7 +108,7 @@ const isUnnoticed = ({ what, key }: Loss): boolean => what !== 'rot' || key === 
 
 /**
  * An edit is purged with an expired session. If another region renews the session later, the edit is lost unless it
- * had replicated (ADR 22). Until the purge it must be present.
+ * had replicated (ADR 7). Until the purge it must be present.
  */
 export const mayBePurged = (history: History, op: Operation, wall: number): boolean => {
   const { maxClockErrorMs, purgeGraceMs } = history

@@ -1,5 +1,5 @@
 /**
- * The file in which a process marks changed sessions (ADR 56): an array of 32-bit numbers. It begins with flags for the
+ * The file in which a process marks changed sessions (ADR 26): an array of 32-bit numbers. It begins with flags for the
  * next owners of its shards, and then has one mark for all sessions whose keys begin with the same 16 bits.
  */
 import type { SessionKey } from '@sojourn/core/internal'
