@@ -31,6 +31,8 @@ export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | '
   readonly opened: (own: OwnShard) => void
   /** The roster was read, or a shard was opened or closed. */
   readonly changed: () => void
+  /** See `ShardsOptions`. */
+  readonly isMoving: () => boolean
   /** Answers requests of the other processes that are not session calls. */
   readonly answer: AnswerRequest
   /** The mark of a shard has shown that the region has moved. */
@@ -146,6 +148,7 @@ export class Membership implements NewPlace {
       member,
       clock: settings.clock,
       grants,
+      isMoving: hooks.isMoving,
       rolesIn: (roster) => guests.rolesIn(roster),
       openReplica: (...opening) => this.#openReplica(...opening),
       opened: (own) => {

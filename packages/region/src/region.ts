@@ -22,11 +22,12 @@ import {
 import type { Encryption, Replica, ReplicaEvents } from '@sojourn/replica'
 import { Desired } from './desired.js'
 import type { RegionHost } from './host.js'
+import type { Membership } from './membership.js'
 import type { RegionSettings } from './options.js'
 import type { Place } from './place.js'
+import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
 import type { Probes } from './probes.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
-import { OPEN_TIMEOUT_MS, Residence } from './residence.js'
 import type { AskOwner } from './routing/router.js'
 import type { Shards } from './shards/shards.js'
 import { type RegionStatus, statusesIn, statusOf } from './status.js'
@@ -35,9 +36,11 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal */
   readonly probes: Probes = { meter: undefined, wrote: undefined, closed: [] }
   readonly #settings: RegionSettings
-  readonly #residence: Residence
+  readonly #placement: Placement
   readonly #events: RegionEvents
   readonly #desired: Desired
+  /** The membership before the last switch, while calls wait there that later ones must not overtake. */
+  #former: Membership | undefined
   #isCaughtUp = false
   #closing: Promise<void> | undefined
 
@@ -46,13 +49,16 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     this.#settings = settings
     this.#desired = new Desired(settings)
     this.#events = new RegionEvents(settings.clock, () => this.replicas.values())
-    this.#residence = new Residence(settings, host, {
+    this.#placement = new Placement(settings, host, {
       replicaOptions: () => this.#desired.replica,
       opened: (own) => {
         this.#events.watch(own.replica)
         this.#desired.apply(own, this.#events.failed)
       },
       moving: (status) => this.#events.moving(settings.region, status, !host.reportsMoves && !host.isCommand),
+      switched: (former) => {
+        this.#former = former
+      },
       failed: this.#events.failed,
     })
   }
@@ -61,7 +67,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   static async open(settings: RegionSettings, host: RegionHost = {}): Promise<Region> {
     const region = new Region(settings, host)
     try {
-      await region.#residence.open()
+      await region.#placement.open()
       return region
     } catch (error) {
       await region.close()
@@ -70,7 +76,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   }
 
   get #shards(): Shards {
-    return this.#residence.current.shards
+    return this.#placement.current.shards
   }
 
   /** A session in memory is answered with a value, because promises would cost more than the read. */
@@ -81,7 +87,8 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   readonly #route = (call: Call): unknown => {
     this.#checkOpen()
-    return this.#residence.perform(call)
+    if (this.#former?.hasWaitingCalls === false) this.#former = undefined
+    return (this.#former ?? this.#placement.current).perform(call)
   }
 
   #checkOpen(): void {
@@ -126,7 +133,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** The processes of the region, and its shards. */
   status(): RegionStatus {
-    const { unauthenticated } = this.#residence.port
+    const { unauthenticated } = this.#placement.port
     const certificateExpiresAt = this.#settings.links.certificates?.files.expiresAt
     const { move } = this
     const shards = statusOf(this.#settings.region, this.#shards)
@@ -139,7 +146,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
    */
   async isCaughtUp(): Promise<boolean> {
     try {
-      const statuses = this.#isCaughtUp ? [] : (await statusesIn(this.#residence.current, 0)).values()
+      const statuses = this.#isCaughtUp ? [] : (await statusesIn(this.#placement.current, 0)).values()
       // Processes of earlier versions do not say.
       this.#isCaughtUp ||= [...statuses].every(({ isCaughtUp }) => isCaughtUp !== false)
     } catch (error) {
@@ -150,7 +157,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** @internal See `RegionStatus`. */
   get move(): RegionStatus['move'] {
-    return this.#residence.move
+    return this.#placement.move
   }
 
   /** Listens to the events of the shards that this process runs. Each is emitted in one process of the region. */
@@ -180,7 +187,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     const alive = this.#settings.clock.after(OPEN_TIMEOUT_MS, () => {})
     alive.hold()
     try {
-      await this.#residence.close()
+      await this.#placement.close()
     } finally {
       alive.cancel()
       for (const closed of this.probes.closed) closed()
@@ -202,7 +209,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** The address of the link listener; undefined without `listen`. */
   get address(): Replica['address'] {
-    return this.#residence.port.address
+    return this.#placement.port.address
   }
 
   /** The replicas that this process runs, by the number of their shard. */
@@ -212,7 +219,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** @internal True if this process runs the session and has caught up, so that its events report all changes. */
   runs(key: SessionKey): boolean {
-    return this.#residence.current.runs(key)
+    return this.#placement.current.runs(key)
   }
 
   /** @internal See `Served`. */
@@ -229,13 +236,13 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   async refresh(): Promise<void> {
     if (this.#closing) return
     this.#shards.poke()
-    if (!this.#residence.gone) await this.#shards.changed()
-    if (this.#residence.gone) throw this.#residence.gone
+    if (!this.#placement.gone) await this.#shards.changed()
+    if (this.#placement.gone) throw this.#placement.gone
   }
 
   /** @internal False while the storage does not answer, so that other processes may have taken the shards of this one over. */
   get isMember(): boolean {
-    return this.#residence.isMember
+    return this.#placement.isMember
   }
 
   /** @internal */
@@ -250,7 +257,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** @internal The place in which the region is now. */
   get place(): Place {
-    return this.#residence.current.where.place
+    return this.#placement.current.where.place
   }
 
   /** @internal The other regions, with their addresses. */
@@ -292,21 +299,21 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
    */
   async rekey(encryption?: Encryption): Promise<void> {
     this.#desired.setKeys(encryption)
-    await this.#residence.restartCopies()
+    await this.#placement.restartCopies()
     await this.#desired.rekeyed(() => {
       this.#checkOpen()
-      if (this.#residence.gone) throw this.#residence.gone
-      return this.#residence.current
+      if (this.#placement.gone) throw this.#placement.gone
+      return this.#placement.current
     })
   }
 
   /** @internal Sends a request to another process, which answers it with `RegionHost.answer`. */
   ask(process: Member, request: unknown): AsyncIterable<Uint8Array> {
-    return this.#residence.current.processes.ask(process, request)
+    return this.#placement.current.processes.ask(process, request)
   }
 
   /** @internal See `Router.askOwners`. */
   askOwners<T>(shards: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
-    return this.#residence.current.router.askOwners(shards, ask, timeoutMs)
+    return this.#placement.current.router.askOwners(shards, ask, timeoutMs)
   }
 }

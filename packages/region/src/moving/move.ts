@@ -1,15 +1,15 @@
 /**
  * A process's part in moving the region away from its present place (ADR 52).
  *
- * While nobody wants to move, nothing runs here. Otherwise a step runs twice a second: it looks for the note of a
- * departure, joins the target, lets the copies begin, and coordinates if this process runs shard 0.
+ * While nobody wants to move, nothing runs here. Otherwise the loop of the shards makes a step twice a second: it looks
+ * for the note of a departure, joins the target, lets the copies begin, and coordinates if this process runs shard 0.
  */
 import { isSojournError, type Member, refuseOption, SojournError, sleep, Task } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
 import type { MoveStatus } from '@sojourn/wire'
 import type { Membership } from '../membership.js'
 import type { OwnShard } from '../shards/own-shard.js'
 import type { Reserved } from '../shards/shard-state.js'
+import { MOVE_STEP_MS } from '../shards/shards.js'
 import { Attempt } from './attempt.js'
 import { Coordinator, type MoveRequest, type Report, type Summary } from './coordinator.js'
 import { Copies, closeAll, pauseAfter, textOf } from './copies.js'
@@ -18,7 +18,6 @@ import { type Departure, movedAway, noteArrived, noteDeparture, readDeparture, r
 import { Target, type TargetOptions, type Wish } from './target.js'
 import { wishesIn } from './wishes.js'
 
-const STEP_MS = 500
 /** The pause while the new place does not answer, and calls wait for it. Milliseconds. */
 const RETRY_MS = 100
 /** How often shards are checked for copies that were given up. Milliseconds. */
@@ -66,7 +65,8 @@ export class Move {
   #summary: Summary | undefined
   #following: Promise<void> | undefined
   #isStarted = false
-  #isPoked = false
+  /** When the next step is due, monotonic. 0 if it is due at once. */
+  #dueAt = 0
   #isBehind = false
 
   /** @throws INVALID_OPTION */
@@ -143,18 +143,18 @@ export class Move {
     this.#isStarted = true
     if (from.where.place.split && !isCommand && this.#wish === undefined)
       this.#sweep.every(SWEEP_MS, () => this.#sweep.isBusy || void this.#sweep.track(this.#sweepCopies()))
-    this.rosterChanged()
+    if (this.isActive) this.poke()
   }
 
-  rosterChanged(): void {
-    if (!this.#task.timer && !this.#task.isBusy && (this.#wish || this.#wishes.isAnyoneMoving)) this.poke()
+  /** True while it needs steps. */
+  get isActive(): boolean {
+    return this.#isStarted && this.#following === undefined && (this.#wish !== undefined || this.#wishes.isAnyoneMoving)
   }
 
   /** Makes the next step soon. */
   poke(): void {
-    if (!this.#isStarted) return
-    if (this.#task.isBusy) this.#isPoked = true
-    else this.#task.after(0, () => this.#run())
+    this.#dueAt = 0
+    if (this.isActive) this.#options.from.shards.poke()
   }
 
   /** A linked region has so many shards. If it has been split, this one must follow. */
@@ -164,8 +164,12 @@ export class Move {
     this.poke()
   }
 
-  async #run(): Promise<void> {
-    this.#isPoked = false
+  /** Makes a step, if one is due. */
+  async step(): Promise<void> {
+    const now = this.#options.settings.clock.monotonic()
+    if (!this.isActive || this.#task.isBusy || this.#task.isClosed || now < this.#dueAt) return
+    // The loop runs more often while calls wait, and its timer is not exact.
+    this.#dueAt = now + MOVE_STEP_MS / 2
     try {
       await this.#task.track(this.#step())
       this.#stall = undefined
@@ -174,8 +178,7 @@ export class Move {
       this.#stall = textOf(error)
     }
     this.#options.changed()
-    if (this.#following === undefined && (this.#wish || this.#wishes.isAnyoneMoving))
-      this.#task.after(this.#isPoked ? 0 : STEP_MS, () => this.#run())
+    if (this.#dueAt === 0) this.poke()
   }
 
   async #step(): Promise<void> {
@@ -198,11 +201,9 @@ export class Move {
     this.#summary = this.#coordinator.summary
   }
 
-  async #ask(process: Member, request: MoveRequest): Promise<unknown> {
+  #ask(process: Member, request: MoveRequest): Promise<unknown> {
     const { shards, processes } = this.#options.from
-    if (process.id === shards.member.id) return this.answer(request)
-    for await (const part of processes.ask(process, request)) return jsonIn(Buffer.from(part).toString())
-    return undefined
+    return process.id === shards.member.id ? this.answer(request) : processes.askOnce(process, request)
   }
 
   /** Answers the coordinator. */

@@ -1,6 +1,7 @@
 /**
  * The loop that keeps the shards of a region running. It renews the leases, which also reads the roster; tells each
- * shard what the roster says (`shard-state.ts`); and opens or closes the shards that `step` names.
+ * shard what the roster says (`shard-state.ts`); and opens or closes the shards that `step` names. Its rounds
+ * also drive a move, and the erasure of the old place.
  */
 import {
   backoffMs,
@@ -36,6 +37,8 @@ import { Handovers, isShort, RETRY_MS, ROSTER_MS, step } from './shares.js'
 export const RENEWALS = 3
 /** The share of a lease that is not used, because clocks may run at slightly different speeds. */
 const MARGIN = 0.1
+/** How often the loop runs while the region moves. Milliseconds. */
+export const MOVE_STEP_MS = 500
 
 export interface ShardsOptions {
   readonly storage: SharedStorage
@@ -53,6 +56,8 @@ export interface ShardsOptions {
   readonly opened: (shard: OwnShard) => void
   /** A shard takes no more calls, and another process will open it. */
   readonly leaving: () => void
+  /** True while a move needs its steps, which `changed` makes. */
+  readonly isMoving: () => boolean
   /** The roster was read, or a shard was opened or closed. */
   readonly changed: (roster: Roster) => void
   readonly failed: (error: unknown) => void
@@ -109,6 +114,11 @@ export class Shards implements Tenure {
 
   get roster(): Roster {
     return this.#roles.roster
+  }
+
+  /** True if every shard has an owner. */
+  get isRunning(): boolean {
+    return this.#states.every((_, shard) => this.own(shard) || this.otherOwner(shard))
   }
 
   /** Undefined if this process does not run the shard. */
@@ -208,13 +218,14 @@ export class Shards implements Tenure {
   }
 
   #later(): void {
-    const { clock } = this.#options
+    const { clock, isMoving } = this.#options
     const { leaseMs = RENEWALS * ROSTER_MS } = this.storage
     const isAwaited =
       this.#isPoked ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
       (this.#roles.isGuest ? this.all.length > 0 : isShort(this.member.id, this.#roles.runners))
-    const pauseMs = isAwaited ? backoffMs((this.#failure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS) : leaseMs / RENEWALS
+    const idleMs = Math.min(leaseMs / RENEWALS, isMoving() ? MOVE_STEP_MS : leaseMs)
+    const pauseMs = isAwaited ? backoffMs((this.#failure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS) : idleMs
     this.#task.after(Math.max(0, pauseMs - (clock.monotonic() - this.#readAt)), () => this.#round())
     if (this.#change) this.#task.timer?.hold()
   }

@@ -31,7 +31,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     'open-the-old-place-again',
     'a process that starts in the old place heeds neither its note nor its marks',
     10,
-    edit('region/dist/residence.js', 'if (departure || (arrival && !where.arrival))', 'if (arrival && !where.arrival)'),
+    edit('region/dist/placement.js', 'if (departure || (arrival && !where.arrival))', 'if (arrival && !where.arrival)'),
     IGNORE_THE_MARK,
   ),
   bug(

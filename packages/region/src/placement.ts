@@ -1,16 +1,5 @@
 /** Keeps a process a member of its region, wherever that is: joins the present place, and follows moves (ADR 52). */
-import {
-  backoffMs,
-  type Call,
-  deferred,
-  isSojournError,
-  OpenWork,
-  pause,
-  refuseOption,
-  SojournError,
-  Task,
-} from '@sojourn/core/internal'
-import type { MoveHost } from '@sojourn/replica'
+import { backoffMs, isSojournError, OpenWork, refuseOption, SojournError, Task } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
 import { LinkPort } from './links/link-port.js'
@@ -36,12 +25,14 @@ const SPLIT_MS = 10_000
 const MIN_ERASE_RETRY_MS = 250
 const MAX_ERASE_RETRY_MS = 10_000
 
-export interface ResidenceHooks extends Pick<MemberHooks, 'replicaOptions' | 'opened' | 'failed'> {
+export interface PlacementHooks extends Pick<MemberHooks, 'replicaOptions' | 'opened' | 'failed'> {
   /** The status of a move may have changed. */
   readonly moving: (status: MoveStatus | undefined) => void
+  /** The region has switched, and this membership forwards its calls. */
+  readonly switched: (former: Membership) => void
 }
 
-export class Residence {
+export class Placement {
   readonly port: LinkPort
   /** Set by {@link open}. */
   current!: Membership
@@ -49,23 +40,21 @@ export class Residence {
   gone: SojournError | undefined
   readonly #settings: RegionSettings
   readonly #host: RegionHost
-  readonly #hooks: ResidenceHooks
-  /** The membership before the last switch, while calls wait there that later ones must not overtake. */
-  #former: Membership | undefined
+  readonly #hooks: PlacementHooks
   #move: Move | undefined
-  /** The last move, once the region has arrived. */
   #oldPlace: OldPlace | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
   readonly #retiring = new OpenWork()
-  readonly #erasing: Task
-  /** Resolved when the status of a move may have changed. */
-  #change = deferred()
+  /** Erases the old place. A start that waits for a move sleeps in it. */
+  readonly #task: Task
+  /** The attempts to erase the old place, and the time of the next one, monotonic. */
+  #erasure = { count: 0, at: Number.POSITIVE_INFINITY }
 
-  constructor(settings: RegionSettings, host: RegionHost, hooks: ResidenceHooks) {
+  constructor(settings: RegionSettings, host: RegionHost, hooks: PlacementHooks) {
     this.#settings = settings
     this.#host = host
     this.#hooks = hooks
-    this.#erasing = new Task(settings.clock)
+    this.#task = new Task(settings.clock)
     this.port = new LinkPort(settings, (connection) => this.current.links.take(connection), hooks.failed)
   }
 
@@ -84,8 +73,10 @@ export class Residence {
     await this.port.check(others, processes)
     this.#arrive()
     this.#move!.start()
-    if (others().length === 0 && shards.all.reduce((sum, { records }) => sum + records, 0) <= SMALL_RECORDS)
-      await this.#moved()
+    if (others().length > 0 || shards.all.reduce((sum, { records }) => sum + records, 0) > SMALL_RECORDS) return
+    const until = settings.clock.monotonic() + OPEN_TIMEOUT_MS
+    while (this.#isUnderWay && settings.clock.monotonic() < until)
+      await this.#task.sleep(until - settings.clock.monotonic(), true)
   }
 
   /** Returns false if the region is elsewhere. */
@@ -124,11 +115,13 @@ export class Residence {
     const move = () => (joined !== undefined && joined === this.current ? this.#move : undefined)
     joined = await Membership.join(this.#settings, where, host, {
       ...this.#hooks,
-      ...({ checkFilled: (mark) => this.#oldPlace!.checkFilled(mark) } satisfies Partial<MoveHost>),
+      checkFilled: (mark) => this.#oldPlace!.checkFilled(mark),
+      isMoving: () => move()?.isActive === true || this.#isUnderWay,
       port: this.port,
-      changed() {
+      changed: () => {
         if (move() === undefined) return
-        move()!.rosterChanged()
+        void move()!.step()
+        this.#erase()
         host.changed?.()
       },
       async *answer(request) {
@@ -160,21 +153,10 @@ export class Residence {
     })
   }
 
-  /** Waits until a move is done, or is delayed. */
-  async #moved(): Promise<void> {
-    const isUnderWay = ({ move } = this) => move && move.state !== 'done' && !move.keptUntil && !move.reasons.length
-    if (!isUnderWay()) return
-    const late = pause(this.#settings.clock, OPEN_TIMEOUT_MS)
-    const isLate = late.over.then(() => true)
-    late.timer.hold()
-    while (isUnderWay() && !(await Promise.race([this.#change.promise, isLate])));
-    late.end()
-  }
-
-  /** It may answer with a value, or throw. */
-  perform(call: Call): unknown {
-    if (this.#former?.hasWaitingCalls === false) this.#former = undefined
-    return (this.#former ?? this.current).perform(call)
+  /** False once a move is done, is delayed, or only keeps its old place. */
+  get #isUnderWay(): boolean {
+    const { move } = this
+    return move !== undefined && move.state !== 'done' && !move.keptUntil && move.reasons.length === 0
   }
 
   /** False while the storage does not answer, and if the region has gone where this process cannot follow. */
@@ -191,8 +173,7 @@ export class Residence {
 
   #report(): void {
     this.#hooks.moving(this.move)
-    this.#change.resolve()
-    this.#change = deferred()
+    this.#task.wake()
   }
 
   #switch(next: Membership | SojournError, reserved: Map<number, Reserved>, arrived: Departure): void {
@@ -201,38 +182,38 @@ export class Residence {
     this.#host.leaving?.()
     this.#move = undefined
     const retiring = Promise.all([move?.close(), old.close()]).catch(this.#hooks.failed)
-    void this.#retiring.track(retiring)
+    void this.#retiring.track(retiring).then(() => this.#erase())
     if (next instanceof SojournError) {
       this.gone = next
       this.#hooks.failed(next)
       this.#report()
       return
     }
-    this.#former = old
+    this.#hooks.switched(old)
     this.current = next
     this.#switchedAt = this.#settings.clock.monotonic()
     this.#oldPlace = new OldPlace(this.#settings, next, this.#host, { arrived, mustErase: true, total: last?.total })
     next.shards.start(reserved)
-    if (this.#erasing.isClosed) return
+    if (this.#task.isClosed) return
     this.#move = this.#moveFrom(next)
     this.#move.start()
-    this.#arrive(retiring)
+    this.#arrive()
   }
 
-  /** Erases the earlier places. @param retiring resolves when this process has closed its shards there */
-  #arrive(retiring?: Promise<unknown>): void {
-    const [task, oldPlace] = [this.#erasing, this.#oldPlace!]
-    const step = async (round: number) => {
-      await oldPlace.step(task.signal).catch(this.#hooks.failed)
-      if (task.isClosed || oldPlace !== this.#oldPlace) return
-      this.#report()
-      if (oldPlace.isPending)
-        task.after(backoffMs(round, MIN_ERASE_RETRY_MS, MAX_ERASE_RETRY_MS), () => task.track(step(round + 1)))
-    }
+  #arrive(): void {
+    this.#erasure = { count: 0, at: 0 }
     this.#report()
-    if (!oldPlace.isPending) return
-    const running = this.current.shards.ready(this.#settings.clock.monotonic() + OPEN_TIMEOUT_MS)
-    void Promise.allSettled([retiring, running]).then(() => task.after(0, () => task.track(step(1))))
+    this.#erase()
+  }
+
+  /** Makes an attempt to erase the old place, if one is due and this process has closed its shards there. */
+  #erase(): void {
+    const [task, oldPlace, erasure] = [this.#task, this.#oldPlace!, this.#erasure]
+    const now = this.#settings.clock.monotonic()
+    const isBusy = task.isBusy || task.isClosed || this.#retiring.isBusy
+    if (!oldPlace.isPending || isBusy || now < erasure.at || !this.current.shards.isRunning) return
+    erasure.at = now + backoffMs(++erasure.count, MIN_ERASE_RETRY_MS, MAX_ERASE_RETRY_MS)
+    void task.track(oldPlace.step(task.signal).catch(this.#hooks.failed)).then(() => task.isClosed || this.#report())
   }
 
   /** See `Move.restartCopies`. */
@@ -244,7 +225,7 @@ export class Residence {
   async close(): Promise<void> {
     const joined = this.current as Membership | undefined
     await joined?.answerOpenCalls()
-    const erasing = this.#erasing.close()
+    const erasing = this.#task.close()
     await this.#move?.close()
     await (this.current as Membership | undefined)?.close(() => this.port.close())
     await Promise.all([this.port.close(), erasing, this.#retiring.idle()])
