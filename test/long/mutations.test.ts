@@ -1,4 +1,4 @@
-import { AIMED_BUGS, ALL_MUTATIONS, aimedAt, PLANS, runPlan, tryMutation, type WorldKind } from '@sojourn/sim'
+import { AIMED_BUGS, ALL_MUTATIONS, aimedAt, BASIC_PLANS, runPlan, tryMutation, type WorldKind } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { expectClean } from '../support/clean-world.js'
 import { EVERYTHING } from '../support/runs.js'
@@ -7,7 +7,7 @@ describe('a simulator that finds nothing must be able to', () => {
   it.runIf(EVERYTHING).each(AIMED_BUGS)('[SIM-1] the worlds that aim at %s are clean without it', async (bug) => {
     const { worlds = 'regions' } = ALL_MUTATIONS.find(({ name }) => name === bug)!
     for (let seed = 1; seed <= 5; seed++)
-      expectClean(await runPlan(aimedAt(bug, PLANS[worlds as WorldKind](seed))), bug)
+      expectClean(await runPlan(aimedAt(bug, BASIC_PLANS[worlds as WorldKind](seed))), bug)
   })
 
   // Searching for all of them takes minutes. found-worlds.test.ts replays some from stored plans.

@@ -1,4 +1,4 @@
-import { aimedAt, movePlanOf, runPlan } from '@sojourn/sim'
+import { aimedAt, movePlanOf, PLANS, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { expectClean, worldSeeds } from '../support/clean-world.js'
 
@@ -7,7 +7,7 @@ describe('simulated worlds whose regions move and split', () => {
     '[SIM-11] [MOVE-2] [MOVE-3] [MOVE-4] [MOVE-6] [MOVE-7] no rule is broken in the worlds from $first on',
     async ({ seeds }) => {
       for (const seed of seeds) {
-        const result = await runPlan(movePlanOf(seed))
+        const result = await runPlan(PLANS.moves(seed))
         const { clients: counts } = result.totals
         expectClean(result)
         const arrivals = counts['splits in a location']! + counts['moves to another location']!

@@ -1,4 +1,4 @@
-import { processPlanOf, runDirectories, runPlan } from '@sojourn/sim'
+import { PLANS, processPlanOf, runDirectories, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { expectClean, worldSeeds } from '../support/clean-world.js'
 
@@ -6,7 +6,7 @@ describe('simulated worlds whose regions have several processes', () => {
   it.each(worldSeeds(25))(
     '[SIM-9] [PROC-1] [PROC-4] [KEEP-1] no rule is broken in the worlds from $first on',
     async ({ seeds }) => {
-      for (const seed of seeds) expectClean(await runPlan(processPlanOf(seed)))
+      for (const seed of seeds) expectClean(await runPlan(PLANS.processes(seed)))
     },
   )
 

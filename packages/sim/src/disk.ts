@@ -69,9 +69,7 @@ export class Disk {
   #lockedBy: Host | undefined
   /** The owner before another one appended; its next append must be refused. */
   #intruded: Host | undefined
-  #copy:
-    | { readonly rows: RowMap; readonly journal: Appended[]; readonly dropped: number; readonly at: number }
-    | undefined
+  #copy: Readonly<{ rows: RowMap; journal: Appended[]; dropped: number; at: number }> | undefined
   readonly speed: DiskSpeed
   /** The parts that refuse writes. */
   readonly full = new Set<Part>()
@@ -293,10 +291,10 @@ export class Disk {
     this.#durableThrough = this.#head
   }
 
-  /** Saves a copy of the directory. */
-  copy(): void {
-    const [rows, journal] = [new Map(this.#rows), this.#journal.map((entry) => ({ ...entry }))]
-    this.#copy = { rows, journal, dropped: this.#dropped, at: this.#time.now }
+  /** Saves a copy of this directory, or of another. */
+  copy(source: Disk = this): void {
+    const [rows, journal] = [new Map(source.#rows), source.#journal.map((entry) => ({ ...entry }))]
+    this.#copy = { rows, journal, dropped: source.#dropped, at: this.#time.now }
   }
 
   /** Replaces the directory with the copy. */
@@ -376,6 +374,10 @@ export class Disk {
     const [lost] = this.#journal.splice(through - this.#dropped)
     this.#durableThrough = Math.min(this.#durableThrough, through)
     return lost?.at
+  }
+
+  get values(): Uint8Array[] {
+    return [...this.#rows.values()]
   }
 
   /** The number of rows by the first byte of their key. */

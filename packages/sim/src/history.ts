@@ -300,6 +300,19 @@ export interface FinalState {
   readonly wall: number
 }
 
+/** Shards that were seen to contradict a call which had resolved. */
+export interface ChoresHistory {
+  /** They name the key that a rekey has replaced. */
+  readonly oldKeys: readonly { readonly place: string; readonly shard: number; readonly at: number }[]
+  /** They serve without a peer that was added, or with one that was removed. */
+  readonly missedPeers: readonly {
+    readonly process: string
+    readonly shard: number
+    readonly isAdded: boolean
+    readonly at: number
+  }[]
+}
+
 /** Everything that checkers may use. */
 export interface History {
   readonly operations: readonly Operation[]
@@ -315,6 +328,7 @@ export interface History {
   /** For worlds in which regions have several processes, in the order of their times. */
   readonly openings?: readonly Opening[] | undefined
   readonly options?: OptionsHistory | undefined
+  readonly chores?: ChoresHistory | undefined
   /** For worlds of moves. */
   readonly moves?: MovesHistory | undefined
   readonly formats?: {

@@ -14,6 +14,9 @@ export interface Place {
 /** The minimum delay of a timer. With a much smaller one, floating-point time would not advance. */
 const MIN_TIMER_MS = 0.001
 
+/** Thrown by a listener of the app, whose handler for uncaught errors lets the process go on. */
+export class ListenerError extends Error {}
+
 export class RunningHost implements Host {
   readonly machine: string
   readonly clock: Clock
@@ -53,7 +56,12 @@ export class RunningHost implements Host {
   deliver(run: () => void): void {
     if (!this.#alive) return
     if (this.#paused) this.#backlog.push(run)
-    else run()
+    else
+      try {
+        run()
+      } catch (error) {
+        if (!(error instanceof ListenerError)) throw error
+      }
   }
 
   /** As with SIGSTOP: the process does nothing while time continues. */

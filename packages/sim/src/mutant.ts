@@ -2,13 +2,13 @@
 import { aimedAt, seedsFor } from './aims.js'
 import type { Violation } from './history.js'
 import { runPlan } from './run.js'
-import { PLANS, STORIES, type StoryKind, type WorldKind } from './worlds.js'
+import { BASIC_PLANS, STORIES, type StoryKind, type WorldKind } from './worlds.js'
 
 /** Runs worlds until one breaks a rule, and reports its seed and the rule. Started as a child process. */
 const [within = '100', kind] = process.argv.slice(2)
 const bug = process.env.SOJOURN_SIM_MUTATION!
 const play = (seed: number): Promise<{ readonly violations: readonly Violation[] }> =>
-  STORIES[kind as StoryKind]?.(seed) ?? runPlan(aimedAt(bug, PLANS[kind as WorldKind](seed)))
+  STORIES[kind as StoryKind]?.(seed) ?? runPlan(aimedAt(bug, BASIC_PLANS[kind as WorldKind](seed)))
 const report = (found: { seed: number; rule: string; what: string } | undefined) =>
   process.stdout.write(`${JSON.stringify(found ?? null)}\n`)
 

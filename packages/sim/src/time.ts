@@ -9,6 +9,9 @@ interface Happening {
 
 const HAPPENINGS_A_TURN = 64
 
+/** The interval at which people look at a condition. Milliseconds. */
+const LOOK_MS = 50
+
 const EPOCH_MS = Date.UTC(2030, 0, 1)
 
 /** Events of the same time run in the order in which they were scheduled. */
@@ -45,6 +48,15 @@ export class WorldTime {
       hold() {},
       release() {},
     }
+  }
+
+  pass(ms: number): Promise<void> {
+    return new Promise((resolve) => this.schedule(ms, resolve))
+  }
+
+  /** Checks a condition at intervals, until it holds or the time is over. */
+  async until(isSo: () => boolean, maxMs = Number.POSITIVE_INFINITY): Promise<void> {
+    for (let waitedMs = 0; waitedMs < maxMs && !isSo(); waitedMs += LOOK_MS) await this.pass(LOOK_MS)
   }
 
   /**

@@ -5,16 +5,24 @@ import { runEvents } from './events/world.js'
 import { runLogins } from './logins.js'
 import { movePlanOf } from './moves/swarm.js'
 import type { Plan } from './plan.js'
+import { withChores } from './processes/chore-swarm.js'
 import { processPlanOf } from './processes/swarm.js'
 import { planOf } from './swarm.js'
 
-/** Draws the plan of a seed. */
-export const PLANS = {
+/** The plans in which seeded bugs are sought. Further kinds of faults leave them, and the known seeds, as they are. */
+export const BASIC_PLANS = {
   regions: planOf,
   clients: clientPlanOf,
   processes: processPlanOf,
   moves: movePlanOf,
 } as const satisfies Record<string, (seed: number) => Plan>
+
+/** Draws the plan of a seed. */
+export const PLANS: typeof BASIC_PLANS = {
+  ...BASIC_PLANS,
+  processes: (seed) => withChores(processPlanOf(seed)),
+  moves: (seed) => withChores(movePlanOf(seed)),
+}
 
 export type WorldKind = keyof typeof PLANS
 

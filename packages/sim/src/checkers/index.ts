@@ -7,6 +7,7 @@ import { arrays } from './arrays.js'
 import { availability } from './availability.js'
 import { boundedness } from './boundedness.js'
 import { callOrder } from './call-order.js'
+import { chores } from './chores.js'
 import { clientsServed } from './clients.js'
 import { convergence } from './convergence.js'
 import { expiry } from './expiry.js'
@@ -28,6 +29,7 @@ import { uniqueness } from './uniqueness.js'
 
 /** None shares code with the product. */
 export const CHECKERS: readonly Checker[] = [
+  chores,
   convergence,
   acknowledgedWrites,
   resurrection,

@@ -1,6 +1,7 @@
 /** Rolls new options out to the processes of a region, as docs/scaling.md tells operators to. */
 import { isSojournError } from '@sojourn/core/internal'
-import { hostRegion } from '@sojourn/region'
+import { hostRegion, type Region, releaseOldPlace } from '@sojourn/region'
+import type { RunningHost } from '../host.js'
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import type { World } from '../world.js'
@@ -9,6 +10,7 @@ import type { Places } from './places.js'
 import type { Placement, Rollout } from './plan.js'
 
 const LOOK_MS = 50
+const RELEASE_MS = 250
 /** A rollout goes on after this time, if a process does not stop or start. Milliseconds. */
 const PATIENCE_MS = 5_000
 
@@ -59,6 +61,7 @@ export class Operator {
     try {
       const region = await hostRegion(placed, { ...host, reportsMoves: true, shardHost: this.#places.shardHost })
       note(undefined)
+      void this.#release(region, running)
       return region.on('move', ({ state, reasons }) => process.report(`move: ${state} ${reasons.join('; ')}`))
     } catch (error) {
       note(isSojournError(error) ? error : { code: 'crash', message: String((error as Error).stack) })
@@ -66,15 +69,21 @@ export class Operator {
     }
   }
 
+  /** Releases the old place as soon as a process reports that it is kept. */
+  async #release(region: Region, running: RunningHost): Promise<void> {
+    for (; running.isAlive(); await this.#world.time.pass(RELEASE_MS))
+      if (region.move?.keptUntil) await releaseOldPlace(region.storage).catch(() => {})
+  }
+
   async run(rollouts: readonly Rollout[]): Promise<void> {
     const { time, trace } = this.#world
     for (const rollout of rollouts) {
       const { at, kind, placement, processes, pauseMs } = rollout
-      await this.#pass(at - time.now)
+      await time.pass(at - time.now)
       trace.report(this.#site.name, `=== rollout ${kind}: ${JSON.stringify(placement)}`)
       this.#current = rollout
       for (const number of processes) {
-        await this.#pass(pauseMs)
+        await time.pass(pauseMs)
         await this.#restart(this.#site.processes[number]!, rollout)
       }
       if (kind === 'forward') await this.#until(() => this.#lacking() === undefined, Number.POSITIVE_INFINITY)
@@ -91,7 +100,7 @@ export class Operator {
     if (process.state !== 'closing') process.stop()
     await this.#until(() => !running?.isAlive(), PATIENCE_MS)
     if (running?.isAlive()) process.kill()
-    await this.#pass(rollout.pauseMs)
+    await time.pass(rollout.pauseMs)
     const before = this.starts.length
     process.start()
     await this.#until(() => this.starts.slice(before).some((each) => each.process === process.name), PATIENCE_MS)
@@ -116,11 +125,7 @@ export class Operator {
     return isThere ? undefined : `${name} has ${roster.owners.length} shards in ${place.location}`
   }
 
-  #pass(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#world.time.schedule(ms, resolve))
-  }
-
   async #until(isSo: () => boolean, maxMs: number): Promise<void> {
-    for (let waitedMs = 0; waitedMs < maxMs && !isSo(); waitedMs += LOOK_MS) await this.#pass(LOOK_MS)
+    for (let waitedMs = 0; waitedMs < maxMs && !isSo(); waitedMs += LOOK_MS) await this.#world.time.pass(LOOK_MS)
   }
 }

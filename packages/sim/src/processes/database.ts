@@ -88,6 +88,11 @@ export class Database {
     )
   }
 
+  /** The values of the rows of each shard. */
+  values(split?: string): Uint8Array[][] {
+    return tablesOf(this.#tables, split).shards.map(({ rows }) => [...rows.values()])
+  }
+
   connected(connection: Connected): void {
     this.#connected.add(connection)
   }

@@ -4,6 +4,7 @@ import { waysBetween } from '../network.js'
 import { Remedies } from '../remedies.js'
 import { WireFaults } from '../wire-faults.js'
 import type { World } from '../world.js'
+import { EVENTS } from './chores.js'
 import type { Location } from './location.js'
 import type { MarkFaultKind, ProcessFaultKind, ProcessFaultStep } from './plan.js'
 import type { RegionProcess } from './region-process.js'
@@ -76,6 +77,15 @@ export class ProcessFaults {
       case 'successors-apart':
         for (const other of this.#sites.values())
           if (other !== site) this.#wires.cut(waysBetween(names(others), names(other.processes)), reset, ms)
+        return true
+      case 'rekey':
+        void site.chores.rekey()
+        return true
+      case 'peer-change':
+        return this.#spoil(ms, (isAdded) => site.chores.changePeer(isAdded))
+      case 'listeners-throw':
+      case 'event-misspelt':
+        site.chores.listen(process, fault === 'event-misspelt' ? ['expire'] : EVENTS)
         return true
       case 'sink-down':
         return this.#spoil(ms, (isDown) => (site.isSinkDown = isDown))

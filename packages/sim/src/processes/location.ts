@@ -104,6 +104,11 @@ export class Location {
     }
   }
 
+  /** The values of the rows of each shard. */
+  valuesIn(place: string): Uint8Array[][] {
+    return this.database?.values(splitOf(place)) ?? this.directories.get(place)!.disks.map((disk) => disk.values)
+  }
+
   /** Numbers of rows by the first byte of their key. A kind may appear several times. */
   rowsIn(place: string): [kind: string, count: number][] {
     if (this.database) return this.database.kinds(splitOf(place)).map((kind) => [kind, 1])

@@ -19,11 +19,14 @@ export const PROCESS_FAULTS = [
 export type MarkFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** Faults that only worlds of moves draw. `region-power` and `storage-full` need a directory. */
 type MoveFaultKind = 'region-kill' | 'region-power' | 'storage-full' | 'sink-down'
+/** Calls of an app to the region as a whole. `peer-change` adds a peer, and removes it after its duration. */
+export type ChoreKind = 'rekey' | 'peer-change' | 'listeners-throw' | 'event-misspelt'
 /** A backup, and later its restore, are drawn together. */
 export type ProcessFaultKind =
   | (typeof PROCESS_FAULTS)[number]
   | MoveFaultKind
   | MarkFaultKind
+  | ChoreKind
   | 'region-backup'
   | 'region-restore'
 
@@ -96,7 +99,7 @@ export interface ProcessesPlan {
   readonly expires: boolean
   /** The average delay between processes of one region, and to their storage, milliseconds. */
   readonly nearMs: number
-  /** Further options of all processes, by their path. Those that are no plain data are `true`. */
+  /** Further options of all processes, by their path. Those that are no plain data are `true`; `encryption` is `ring` for a rekey. */
   readonly options?: { readonly [path: string]: string | number | boolean }
   /** True if the storage keeps notes, which a restore needs. */
   readonly hasNotes?: boolean

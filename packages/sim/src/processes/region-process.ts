@@ -26,6 +26,7 @@ export interface ProcessHost {
   nextIncarnation(): number
   engineFor(host: RunningHost, process: RegionProcess): SharedEngine
   newSink(): EventSink
+  readonly chores: { readonly ring: NonNullable<RegionOptions['encryption']> }
   /** The status of all shards. Undefined while one moves. */
   readonly served: readonly ReplicaStatus[] | undefined
   /** The machine to which the address of another region leads now. */
@@ -69,7 +70,8 @@ export class RegionProcess extends Program<RunningHost, Region> {
   protected override open(running: RunningHost): Promise<Region> {
     const { role } = this
     const { options = {} } = this.world.plan.processes!
-    const given = withDrawn(this.#optionsFor(running), options, role, this.#host.newSink())
+    const drawn = withDrawn(this.#optionsFor(running), options, role, this.#host.newSink())
+    const given = options.encryption === 'ring' ? { ...drawn, encryption: this.#host.chores.ring } : drawn
     const opening = this.opener(given, { awaitsRestored: role === 'server', isCommand: role === 'command' })
     return opening.then((region) => {
       if (!running.isAlive()) return region

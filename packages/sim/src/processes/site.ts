@@ -7,6 +7,7 @@ import type { Prng } from '../prng.js'
 import { LINK_PORT } from '../region.js'
 import { MachineClock } from '../time.js'
 import type { World } from '../world.js'
+import { Chores } from './chores.js'
 import { Location, locationsOf } from './location.js'
 import type { ProcessesPlan } from './plan.js'
 import { RegionProcess } from './region-process.js'
@@ -27,6 +28,7 @@ export class Site {
   readonly locations: readonly Location[]
   /** The places in which replicas have run, in that order. Only worlds of moves add to it. */
   readonly homes: string[]
+  readonly chores: Chores
   readonly #world: World
   readonly #sites: ReadonlyMap<string, Site>
   readonly #balancer: Prng
@@ -46,6 +48,7 @@ export class Site {
     const { processes } = sites[name]!
     this.locations = locationsOf(name, sites[name]!).map((each) => new Location(name, each, world))
     this.homes = [name]
+    this.chores = new Chores(this, world)
     this.processes = processes.map(({ clock: errorMs, drift, role = 'app' }, number) => {
       const clock = new MachineClock(time, errorMs)
       clock.drift(1 + drift)

@@ -5,6 +5,7 @@ import type { Wire } from '../network.js'
 import type { OperationStep, Plan, Step } from '../plan.js'
 import type { RunResult } from '../result.js'
 import { differenceOf, World } from '../world.js'
+import type { Chores } from './chores.js'
 import { CROWD, Errands } from './errands.js'
 import { ProcessFaults } from './faults.js'
 import { databaseOf, locationsOf } from './location.js'
@@ -45,6 +46,10 @@ export class ProcessWorld extends World {
     return [...this.sites.values()].flatMap(({ openings }) => openings)
   }
 
+  get #chores(): Chores[] {
+    return [...this.sites.values()].map(({ chores }) => chores)
+  }
+
   get programs(): RegionProcess[] {
     return [...this.sites.values()].flatMap(({ processes }) => processes)
   }
@@ -65,6 +70,7 @@ export class ProcessWorld extends World {
 
   override async settle(): Promise<void> {
     const { options } = this.processes
+    for (const chores of this.#chores) chores.lookAtKeys()
     if (!options?.['session.maxPerSubject'] && !options?.['events.sinks']) return
     await this.time.advance(AFTERMATH_MS)
     for (const { name, processes } of this.sites.values()) {
@@ -114,6 +120,8 @@ export class ProcessWorld extends World {
   disagreement(): string | undefined {
     const down = this.programs.find(({ opened }) => opened === undefined)
     if (down) return `${down.name} is not open`
+    const rekey = this.#chores.map(({ waiting }) => waiting).find(Boolean)
+    if (rekey) return rekey
     if (this.users.operations.some(({ outcome }) => outcome === 'pending')) return 'some calls are not answered'
     const seen = [...this.sites.values()].flatMap((site) => site.shards.map((each) => ({ ...each, region: site.name })))
     for (let shard = 0; shard < this.shardCount; shard++) {
@@ -196,7 +204,11 @@ export class ProcessWorld extends World {
     const { nearMs, sites } = this.processes
     const statementMs = Math.max(...Object.values(sites).map((site) => site.statementMs))
     const usualDelayMs = Math.max(history.usualDelayMs + 5 * nearMs, 10 * statementMs)
-    return { ...history, openings: this.#openings, options: this.#optionsHistory, usualDelayMs }
+    const chores = {
+      oldKeys: this.#chores.flatMap(({ oldKeys }) => oldKeys),
+      missedPeers: this.#chores.flatMap(({ missedPeers }) => missedPeers),
+    }
+    return { ...history, chores, openings: this.#openings, options: this.#optionsHistory, usualDelayMs }
   }
 }
 

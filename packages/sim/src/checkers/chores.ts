@@ -1,0 +1,13 @@
+/** Checks that a rekey or a change of peers holds for every shard once it has resolved. */
+import { violation } from '../expectations.js'
+import type { Checker } from '../history.js'
+
+export const chores: Checker = function* ({ chores: history }) {
+  for (const { place, shard, at } of history?.oldKeys ?? [])
+    yield violation('CRYPT-4', `shard ${shard} in ${place} needs the old key at ${at.toFixed(0)} ms, after the rekey`)
+  for (const { process, shard, isAdded, at } of history?.missedPeers ?? [])
+    yield violation(
+      isAdded ? 'MEM-1' : 'MEM-2',
+      `${process} serves shard ${shard} at ${at.toFixed(0)} ms ${isAdded ? 'without a peer that it has added' : 'with a peer that it has removed'}`,
+    )
+}

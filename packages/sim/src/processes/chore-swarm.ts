@@ -1,0 +1,54 @@
+/** Adds rekeys, changes of peers and listeners that throw to the plan of a world of processes or moves. */
+import { MOMENTS } from '../moves/plan.js'
+import type { Plan, Step } from '../plan.js'
+import { Prng } from '../prng.js'
+import type { ChoreKind, ProcessFaultStep } from './plan.js'
+
+/** Shards are paused or change their owner at these steps of a move. */
+const SWITCH = ['finish', 'mark', 'decide', 'depart', 'arrive', 'run'] as const
+
+/** Half of the worlds stay as they are, and so do those without faults, whose calls must all succeed. */
+export const withChores = (plan: Plan): Plan => {
+  const random = new Prng(`chores ${plan.seed}`)
+  const processes = plan.processes!
+  if (random.chance(0.5) || !JSON.stringify(plan.steps).includes('"process-fault"')) return plan
+  const rekeyed = random.chance(0.6) ? plan.regions.filter((region) => mayRekey(plan, region)) : []
+  const steps = [
+    ...rekeyed.map((region) => drawChore(random, plan, region, 'rekey')),
+    ...(['peer-change', 'listeners-throw'] as const).flatMap((kind) =>
+      Array.from({ length: random.pick([0, 2, 4]) }, () => drawChore(random, plan, random.pick(plan.regions), kind)),
+    ),
+    ...(random.chance(0.3) ? [drawChore(random, plan, random.pick(plan.regions), 'event-misspelt')] : []),
+  ]
+  return {
+    ...plan,
+    processes: rekeyed.length > 0 ? { ...processes, options: { ...processes.options, encryption: 'ring' } } : processes,
+    steps: [...plan.steps, ...steps].sort((a, b) => a.at - b.at),
+  }
+}
+
+/** A rekey drops the journal, which sinks may still need. A storage that goes back needs the old key again. */
+const mayRekey = ({ processes, steps }: Plan, region: string): boolean => {
+  const { storage, lagMs } = processes!.sites[region]!
+  const isRestored = steps.some((step) => 'fault' in step && step.fault === 'region-restore')
+  return !processes!.options?.['events.sinks'] && !isRestored && (storage === 'directory' || lagMs === 0)
+}
+
+/** It meets a step of a move, or another fault. Listeners are there before that. */
+const drawChore = (random: Prng, { processes, steps, endsAt }: Plan, region: string, fault: ChoreKind): Step => {
+  const { sites, leaseMs, rollouts } = processes!
+  const chore = (at: number): ProcessFaultStep => ({
+    ...{ do: 'process-fault', at, fault, region, reset: false, ms: random.pick([20, 500, 3_000]) },
+    process: random.int(0, sites[region]!.processes.length - 1),
+  })
+  const isListener = fault === 'listeners-throw' || fault === 'event-misspelt'
+  if (rollouts) {
+    const moment = random.pick(isListener || random.chance(0.3) ? MOMENTS : SWITCH)
+    const { at } = random.pick(rollouts[region]!.filter((rollout) => rollout.at > 0))
+    return { do: 'ambush', at, region, moment, skips: random.int(0, 1), steps: [chore(random.exponential(2))] }
+  }
+  const faults = steps.filter((step) => step.do === 'process-fault' && step.region === region)
+  const at = faults.length > 0 ? random.pick(faults).at : random.between(500, endsAt)
+  const afterMs = isListener ? -100 : random.between(0, random.pick([20, 1.2 * leaseMs]))
+  return chore(Math.min(endsAt, Math.max(0, at + afterMs)))
+}

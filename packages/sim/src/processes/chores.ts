@@ -1,0 +1,166 @@
+/** Calls that an app makes to a running region as a whole: rekeys, changes of peers, and listeners that throw. */
+import { isSojournError } from '@sojourn/core/internal'
+import type { Region } from '@sojourn/region'
+import { firstKeyOf } from '@sojourn/wire'
+import type { ChoresHistory } from '../history.js'
+import { ListenerError } from '../host.js'
+import type { World } from '../world.js'
+import type { RegionProcess } from './region-process.js'
+import type { Site } from './site.js'
+
+/** Stores name the keys that they need in the clear. */
+const OLD_KEY = 'the-old-key'
+const NEW_KEY = { 'the-new-key': new Uint8Array(32).fill(9) }
+const BOTH_KEYS = { [OLD_KEY]: new Uint8Array(32).fill(8), ...NEW_KEY }
+
+/** The key rings before a rekey, during it, and after the old key was destroyed. */
+const RINGS = {
+  before: { active: OLD_KEY, keys: BOTH_KEYS },
+  during: { active: 'the-new-key', keys: BOTH_KEYS },
+  after: { active: 'the-new-key', keys: NEW_KEY },
+}
+
+/** A region that never starts. */
+const PEER = 'planned'
+export const EVENTS = [
+  'fault',
+  'move',
+  'link',
+  'fenced',
+  'committed',
+  'created',
+  'updated',
+  'ended',
+  'expired',
+] as const
+const LOOK_MS = 50
+const REPEAT_MS = 500
+
+interface PeerChange {
+  readonly isAdded: boolean
+  isDone: boolean
+  /** The replicas that were checked since. */
+  readonly seen: WeakSet<object>
+}
+
+export class Chores {
+  readonly #site: Site
+  readonly #world: World
+  #rekey: keyof typeof RINGS = 'before'
+  #rekeyFailure = 'it has no answer'
+  /** The last one of each process. It ends with the process. */
+  readonly #peerChanges = new WeakMap<Region, PeerChange>()
+  #isWatchingPeers = false
+  readonly oldKeys: ChoresHistory['oldKeys'][number][] = []
+  readonly missedPeers: ChoresHistory['missedPeers'][number][] = []
+
+  constructor(site: Site, world: World) {
+    this.#site = site
+    this.#world = world
+  }
+
+  /** The option `encryption` of a process that starts now. */
+  get ring(): (typeof RINGS)[keyof typeof RINGS] {
+    return RINGS[this.#rekey]
+  }
+
+  /** Describes a rekey that is not over. */
+  get waiting(): string | undefined {
+    return this.#rekey === 'during' ? `the rekey of ${this.#site.name} is not over: ${this.#rekeyFailure}` : undefined
+  }
+
+  /** Calls `rekey` in every process until all have resolved, and then destroys the old key. */
+  async rekey(): Promise<void> {
+    if (this.#rekey !== 'before') return
+    this.#rekey = 'during'
+    const round = () => Promise.all(this.#site.processes.map((process) => this.#rekeyAt(process)))
+    while ((await round()).includes(false)) await this.#world.time.pass(REPEAT_MS)
+    this.#rekey = 'after'
+    this.#world.trace.report(this.#site.name, '=== the rekey has resolved, and the old key is destroyed')
+    this.lookAtKeys()
+  }
+
+  /** Returns false if the call fails, or the process ends before its answer. */
+  async #rekeyAt(process: RegionProcess): Promise<boolean> {
+    const { time } = this.#world
+    while (!process.opened) await time.pass(LOOK_MS)
+    const { running, opened } = process
+    let isDone: boolean | undefined
+    running!.deliver(async () => {
+      isDone = await this.#attempt(process, 'rekey', () => opened.rekey(RINGS.during))
+    })
+    await time.until(() => isDone !== undefined || !running!.isAlive())
+    return isDone === true
+  }
+
+  /** Notes the shards that still need the key that was destroyed. */
+  lookAtKeys(): void {
+    if (this.#rekey !== 'after') return
+    const place = this.#site.homes.at(-1)!
+    const rowsOfShards = this.#site.locations.find((each) => each.has(place))!.valuesIn(place)
+    for (const [shard, rows] of rowsOfShards.entries())
+      if (rows.some((row) => Buffer.from(row).includes(OLD_KEY)))
+        this.oldKeys.push({ place, shard, at: this.#world.time.now })
+  }
+
+  /** Adds or removes the peer in every process that is open. Others start without it. */
+  changePeer(isAdded: boolean): void {
+    for (const process of this.#site.processes) process.call(() => void this.#changePeerAt(process, isAdded))
+    if (!this.#isWatchingPeers) void this.#watchPeers()
+  }
+
+  async #changePeerAt(process: RegionProcess, isAdded: boolean): Promise<void> {
+    const region = process.opened!
+    const change: PeerChange = { isAdded, isDone: false, seen: new WeakSet() }
+    this.#peerChanges.set(region, change)
+    const call = async () => (isAdded ? region.addPeer(PEER, null) : region.removePeer(PEER))
+    change.isDone = await this.#attempt(process, isAdded ? 'addPeer' : 'removePeer', call)
+  }
+
+  /** Ends with the first shard that serves with other peers than its process has confirmed. */
+  async #watchPeers(): Promise<void> {
+    const { time } = this.#world
+    this.#isWatchingPeers = true
+    while (this.missedPeers.length === 0) {
+      await time.pass(LOOK_MS)
+      for (const process of this.#site.processes) this.#lookAtPeers(process)
+    }
+  }
+
+  #lookAtPeers({ name: process, opened }: RegionProcess): void {
+    const change = opened && this.#peerChanges.get(opened)
+    if (!change?.isDone) return
+    const { isAdded, seen } = change
+    for (const [shard, replica] of opened!.replicas) {
+      if (seen.has(replica) || !opened!.runs(firstKeyOf(shard, opened!.roster.owners.length))) continue
+      seen.add(replica)
+      if (PEER in replica.status().links !== isAdded)
+        this.missedPeers.push({ process, shard, isAdded, at: this.#world.time.now })
+    }
+  }
+
+  /** Adds listeners that throw. */
+  listen(process: RegionProcess, events: readonly string[]): void {
+    const fail = () => {
+      throw new ListenerError()
+    }
+    process.call(() => {
+      const region = process.opened!
+      void this.#attempt(process, 'on', async () => events.map((name) => region.on(name as 'fault', fail)))
+    })
+  }
+
+  /** Returns false if the call is refused. */
+  async #attempt(process: RegionProcess, name: string, call: () => Promise<unknown>): Promise<boolean> {
+    try {
+      await call()
+      process.report(`${name} → ok`)
+      return true
+    } catch (error) {
+      if (!isSojournError(error)) this.#world.complaints.push(`${name} failed with ${(error as Error).stack}`)
+      if (name === 'rekey') this.#rekeyFailure = String(error)
+      process.report(`${name} → ${error}`)
+      return false
+    }
+  }
+}
