@@ -4,13 +4,11 @@ import { STEPS } from '../processes/steps.js'
 import { Journey, type Kind, type Tally } from './journey.js'
 import { type Figure, none, type Run } from './run.js'
 
-/** Journeys at the same time. Outages would hit the others' database, too. */
-const AT_ONCE = { kills: 3, outages: 1 }
-
 const countsOf = (names: readonly string[], all: readonly string[]): string =>
   names.map((name) => `${name} ${all.filter((each) => each === name).length}`).join(', ')
 
-export const faults = async (run: Run, kind: Kind, count: number): Promise<Figure[]> => {
+/** @param atOnce journeys at the same time */
+export const faults = async (run: Run, kind: Kind, count: number, atOnce: number): Promise<Figure[]> => {
   const tally: Tally = { enough: count, faults: [], broken: [], inBoth: [], moves: 0, calls: 0 }
   let journeys = 0
   const travel = async () => {
@@ -19,7 +17,7 @@ export const faults = async (run: Run, kind: Kind, count: number): Promise<Figur
       await new Journey({ ...run, random }, `${kind}${++journeys}`, kind, tally).travel()
     }
   }
-  await Promise.all(Array.from({ length: AT_ONCE[kind] }, travel))
+  await Promise.all(Array.from({ length: atOnce }, travel))
   const [steps, whats] = [tally.faults.map(({ step }) => step), tally.faults.map(({ what }) => what)]
   return [
     { name: kind, value: steps.length, details: [countsOf(STEPS, steps), countsOf([...new Set(whats)], whats)] },

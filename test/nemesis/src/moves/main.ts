@@ -19,7 +19,7 @@ const USAGE = `Moves and splits regions on this machine, with a PostgreSQL that 
               --sessions 1000000   --keep DIRECTORY, to create them only once
   linked    three linked regions, from 1 to 4 to 16 shards
   kills     kill -9 at each step of a move
-              --kills 200
+              --kills 200   --regions 3, the number that move at the same time
   outages   a full disk or a killed PostgreSQL at each step. Filling needs the right to mount a tmpfs
               --outages 40
 
@@ -34,6 +34,7 @@ const { values, positionals } = parseArgs({
     sessions: { type: 'string', default: '1000000' },
     keep: { type: 'string' },
     kills: { type: 'string', default: '200' },
+    regions: { type: 'string', default: '3' },
     outages: { type: 'string', default: '40' },
     untimed: { type: 'boolean' },
     verbose: { type: 'boolean' },
@@ -44,8 +45,9 @@ const { values, positionals } = parseArgs({
 const SCENARIOS: { readonly [name: string]: (run: Run) => Promise<Figure[]> } = {
   large: (run) => large(run, Number(values.sessions), values.keep),
   linked,
-  kills: (run) => faults(run, 'kills', Number(values.kills)),
-  outages: (run) => faults(run, 'outages', Number(values.outages)),
+  kills: (run) => faults(run, 'kills', Number(values.kills), Math.max(1, Number(values.regions))),
+  // One at a time, because an outage would hit the others' database, too.
+  outages: (run) => faults(run, 'outages', Number(values.outages), 1),
 }
 
 const say = (text: string) => void process.stdout.write(`${text}\n`)
@@ -87,7 +89,7 @@ const play = async (names: readonly string[]): Promise<void> => {
   await exit(isFine ? 0 : 1)
 }
 
-const numbers = [values.seed, values.sessions, values.kills, values.outages]
+const numbers = [values.seed, values.sessions, values.kills, values.regions, values.outages]
 if (values.help) say(USAGE)
 else if (positionals.some((name) => !Object.hasOwn(SCENARIOS, name)) || numbers.some((text) => !/^\d+$/.test(text))) {
   say(`Unknown scenario, or not a whole number.\n\n${USAGE}`)
