@@ -39,6 +39,7 @@ interface Batch<C> {
   readonly writeIds: WriteId[]
   /** Set when the batch is appended. */
   notes: Notes | undefined
+  progress: Progress | undefined
   readonly done: Promise<void>
   readonly resolve: () => void
   readonly reject: (error: unknown) => void
@@ -53,7 +54,7 @@ const newBatch = <C>(): Batch<C> => {
   })
   // Callers receive the error. If all have given up, it must not end the process.
   done.catch(() => {})
-  return { commits: [], writeIds: [], notes: undefined, done, resolve, reject }
+  return { commits: [], writeIds: [], notes: undefined, progress: undefined, done, resolve, reject }
 }
 
 /** The error of commits that were never sent, because the entry before them may be lost. */
@@ -187,8 +188,9 @@ export class JournalWriter<C extends JournalCommit> {
     const { journal, fsync, notes } = this.#options
     try {
       batch.notes = notes.take(batch.commits)
-      const progress = this.#isProgressDue ? this.#options.progress() : undefined
-      const { commits, writeIds } = batch
+      if (this.#isProgressDue) batch.progress = this.#options.progress()
+      this.#isProgressDue = false
+      const { commits, writeIds, progress } = batch
       const format = this.#options.format.current
       const entry = encodeEntry({ format, incarnation: undefined, commits, writeIds, progress }, batch.notes)
       const appending = journal.append(this.#head, entry)
@@ -207,7 +209,7 @@ export class JournalWriter<C extends JournalCommit> {
       this.#fail(batch, error)
     }
     this.#running = undefined
-    if (this.#next) this.#flush()
+    this.#flush()
   }
 
   /** Syncs the journal. If that fails, returns the error: the commits may not survive a power failure. */
@@ -227,7 +229,6 @@ export class JournalWriter<C extends JournalCommit> {
   #settle(batch: Batch<C>, unsure?: SojournError): void {
     this.#head++
     this.#isUnsynced = this.#options.fsync === 'everysec'
-    this.#isProgressDue = false
     this.#pending -= batch.commits.length
     for (const { item } of batch.commits) this.#pendingBytes -= item?.length ?? 0
     for (const id of batch.writeIds) this.#options.writeIds.add(id, true)
@@ -246,6 +247,9 @@ export class JournalWriter<C extends JournalCommit> {
   #fail(batch: Batch<C>, error: unknown): void {
     const later = this.#next
     this.#next = undefined
+    // The progress waits for the next interval, because a broken journal would refuse it in a loop.
+    this.#hasProgressed ||= this.#isProgressDue || batch.progress !== undefined
+    this.#isProgressDue = false
     this.#options.notes.out.clear()
     for (const id of [...batch.writeIds, ...(later?.writeIds ?? [])]) this.#options.writeIds.refused(id)
     this.#pending = 0

@@ -1,0 +1,36 @@
+/** Progress entries, which the journal gets once a second. */
+import { expect, it } from 'vitest'
+import { keyOf, StoreWorld } from '../support/store-world.js'
+
+const opened = async (appendMs: number) => {
+  const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs, isRemote: false })
+  await world.open()
+  return world
+}
+
+const progressAfterKill = async (world: StoreWorld) => {
+  await world.time.advance(10_000)
+  await world.stop('kill')
+  await world.open()
+  return world.store.recovered.progress.expiredThrough
+}
+
+it('[SYNC-1] progress that falls due during an append reaches the journal', async () => {
+  const world = await opened(200)
+  // Appends follow each other without a gap, until the progress is due.
+  for (let n = 0; n < 19; n++) {
+    if (n === 0) world.store.advanceExpired(7)
+    void world.create(keyOf(n), 10)
+    await world.time.advance(50)
+  }
+  expect(await progressAfterKill(world)).toBe(7)
+})
+
+it('[SYNC-1] progress that a full disk refuses is written when it has space again', async () => {
+  const world = await opened(0)
+  world.disk.full.add('journal')
+  world.store.advanceExpired(7)
+  await world.time.advance(1_500)
+  world.disk.full.clear()
+  expect(await progressAfterKill(world)).toBe(7)
+})
