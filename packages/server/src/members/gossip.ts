@@ -36,13 +36,21 @@ export interface GossipOptions {
   readonly failed: (error: SojournError) => void
 }
 
+interface Request {
+  url: string
+  /** True until the previous request is answered. */
+  isWaiting: boolean
+  readonly notice: Promise<Notice>
+}
+
 /**
  * Sends the list of added and removed regions over HTTP to the peer listeners. An HMAC with the link secret
  * authenticates each body. Replays are harmless, because versions only increase.
  */
 export class Gossip {
   readonly #options: GossipOptions
-  readonly #asking = new Map<string, Promise<Notice>>()
+  /** The latest request to each region, until it is answered. */
+  readonly #requests = new Map<string, Request>()
   readonly #task: Task
 
   constructor(options: GossipOptions) {
@@ -69,21 +77,30 @@ export class Gossip {
     return Object.fromEntries(notices)
   }
 
-  /** Sends one request at a time to each region. A call during a request waits for the next one. */
+  /** Sends one request at a time to each region. All calls during a request share the next one. */
   async send(region: string, url: string | null): Promise<Notice> {
     if (url === null) return 'dials this region'
-    if (this.#task.isClosed) return 'unreachable'
-    await this.#asking.get(region)
-    const asking = this.#exchange(region, url).catch((error: unknown): Notice => {
+    const previous = this.#requests.get(region)
+    if (previous?.isWaiting) {
+      previous.url = url
+      return previous.notice
+    }
+    const notice = Promise.resolve(previous?.notice).then(() => this.#ask(region, request))
+    const request: Request = { url, isWaiting: true, notice }
+    this.#requests.set(region, request)
+    return notice
+  }
+
+  async #ask(region: string, request: Request): Promise<Notice> {
+    request.isWaiting = false
+    try {
+      return this.#task.isClosed ? 'unreachable' : await this.#exchange(region, request.url)
+    } catch (error) {
       if (!isSojournError(error)) return 'unreachable'
       this.#options.failed(error)
       return 'refused'
-    })
-    this.#asking.set(region, asking)
-    try {
-      return await asking
     } finally {
-      if (this.#asking.get(region) === asking) this.#asking.delete(region)
+      if (this.#requests.get(region) === request) this.#requests.delete(region)
     }
   }
 
