@@ -1,6 +1,6 @@
 /** The tools of operators for a region inside an app, in processes of their own. */
 import { execFileSync, spawn } from 'node:child_process'
-import { chmodSync, lstatSync, mkdirSync, readdirSync } from 'node:fs'
+import { chmodSync, chownSync, lstatSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import { openRegion } from '@sojourn/region'
@@ -13,6 +13,7 @@ import { until } from '../support/until.js'
 
 afterEach(closeOpened)
 
+const asRoot = it.runIf(process.getuid?.() === 0)
 const NOBODY = 65_534
 const LOST_ID = `${'a'.repeat(22)}.${'b'.repeat(22)}`
 
@@ -61,7 +62,10 @@ it('[CON-10] [GUEST-3] the link of a console signs in once, and an app that star
   expect(readdirSync(join(location, 'processes')).filter((name) => name.endsWith('.sock'))).toHaveLength(1)
 })
 
-it.runIf(process.getuid?.() === 0)("[GUEST-3] root leaves no files of its own in the app's directory", async () => {
+const ownersIn = (path: string) =>
+  readdirSync(path, { recursive: true, encoding: 'utf8' }).map((name) => lstatSync(join(path, name)).uid)
+
+asRoot("[GUEST-3] root leaves no files of its own in the app's directory", async () => {
   const { folder, location } = await stoppedApp()
   execFileSync('chown', ['-R', `${NOBODY}:${NOBODY}`, location])
   const backups = join(folder, 'backups')
@@ -70,10 +74,37 @@ it.runIf(process.getuid?.() === 0)("[GUEST-3] root leaves no files of its own in
   expect(await backUp()).toMatchObject({ code: 3, stderr: expect.stringContaining("as the app's user") })
   chmodSync(folder, 0o755)
   expect(await backUp()).toMatchObject({ code: 0, stderr: '' })
-  const ownersIn = (path: string) =>
-    readdirSync(path, { recursive: true, encoding: 'utf8' }).map((name) => lstatSync(join(path, name)).uid)
   expect(new Set(ownersIn(location))).toEqual(new Set([NOBODY]))
   expect(ownersIn(backups)).toEqual([0])
+})
+
+asRoot('[GUEST-3] root restores as the owner of the volume, from a file of its own', async () => {
+  const { folder, location } = await stoppedApp()
+  const [file, volume] = [join(await temporary(), 'eu.backup'), join(folder, 'volume')]
+  expect(await sojourn(['backup', file, '--location', location])).toMatchObject({ code: 0 })
+  chmodSync(folder, 0o755)
+  mkdirSync(volume)
+  chownSync(volume, NOBODY, NOBODY)
+  for (const place of [
+    ['--location', volume],
+    ['--data', join(volume, 'new', 'data')],
+  ])
+    expect(await sojourn(['restore', file, ...place])).toMatchObject({ code: 0, stderr: '' })
+  expect(new Set(ownersIn(volume))).toEqual(new Set([NOBODY]))
+})
+
+asRoot("[GUEST-3] root imports a file of its own, and learns why a sink's file is closed to the command", async () => {
+  const [folder, own] = [await temporary(), await temporary()]
+  const location = join(folder, 'eu')
+  await (await openRegion({ region: 'eu', location, events: { retainFor: '1h' } })).close()
+  execFileSync('chown', ['-R', `${NOBODY}:${NOBODY}`, folder])
+  const file = join(own, 'in.jsonl')
+  writeFileSync(file, JSON.stringify({ id: 'a'.repeat(32), data: {} }))
+  const run = (...args: string[]) => sojourn([...args, '--location', location])
+  const imported = await run('import', 'jsonl', file, '--json')
+  expect(JSON.parse(imported.stdout)).toMatchObject({ imported: 1 })
+  const { stderr } = await run('events', 'replay', '--from', '1h', '--sink', `file:${join(own, 'events.ndjson')}`)
+  expect(stderr).toContain(`acts as the user ${NOBODY}`)
 })
 
 it('[SRV-8] [REGION-3] a server logs that it starts empty, and its warning about unknown cookies', async () => {

@@ -2,6 +2,7 @@
 import { type AdminClient, adminClients } from './admin-client.js'
 import { ADMIN_FLAGS } from './admin-flags.js'
 import { type Call, type Command, command, type Flags } from './command.js'
+import { nameUser } from './directory-owner.js'
 import { exitOfSignal } from './exit-codes.js'
 import type { LocationCall, LocationClient } from './location-client.js'
 import { LOCATION_FLAGS } from './location-flags.js'
@@ -24,7 +25,7 @@ export const atLocations = async <T>(
   }
   for (const signal of SIGNALS) process.on(signal, interrupt)
   try {
-    return await run(clients)
+    return await run(clients).catch(nameUser)
   } finally {
     // The calls that leaving has broken off are no errors.
     await (interrupted ?? leave())

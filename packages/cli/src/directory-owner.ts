@@ -1,7 +1,7 @@
 /** Makes a command that root runs act as the app's user, who could not open the files and sockets of root. */
-import { accessSync, constants, type Stats, statSync } from 'node:fs'
-import { join } from 'node:path'
-import { SojournError } from '@sojourn/core/internal'
+import { accessSync, constants, existsSync, type Stats, statSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
 
 /** The app has made one of these. The directory itself may be a volume of root. */
 const MADE_BY_APP = ['processes', 'region', '']
@@ -64,4 +64,23 @@ export const actAsOwner = async (directory: string): Promise<() => void> => {
     throw refused(directory, `lies in a directory that its owner, the user ${owner.uid}, cannot enter`)
   }
   return restore
+}
+
+/**
+ * Like {@link actAsOwner}, for a directory that the command may create. Root creates it as the owner of its parent,
+ * unless that user cannot reach it.
+ */
+export const actAsCreator = async (directory: string): Promise<() => void> => {
+  let known = resolve(directory)
+  while (!existsSync(known) && dirname(known) !== known) known = dirname(known)
+  return existsSync(directory) ? actAsOwner(directory) : actAsOwner(known).catch(() => () => {})
+}
+
+/** Throws an error again. If a file was closed to the app's user, it says why that matters to root. */
+export const nameUser = (error: unknown): never => {
+  const user = holders > 0 && process.geteuid!()
+  // Sinks keep only the text of the system's error.
+  if (!user || !isSojournError(error) || !/\bEACCES\b/.test(error.message)) throw error
+  const why = `The command acts as the user ${user}, who owns the location. Give files that this user may open`
+  throw new SojournError(error.code, `${messageOf(error)}. ${why}`, { cause: error })
 }

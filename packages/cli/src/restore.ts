@@ -10,9 +10,11 @@ import {
   makePrivateDirectory,
   restoredNoteOf,
   SealedEngine,
+  tried,
 } from '@sojourn/store'
 import { type AgeIdentities, openAge } from './age.js'
 import { failed, percent, readCounted } from './counted.js'
+import { actAsCreator } from './directory-owner.js'
 import { EXIT } from './exit-codes.js'
 import { isDatabase } from './location-flags.js'
 import type { Output } from './output.js'
@@ -67,9 +69,11 @@ export const restore = async (
   checkTarget(target)
   const { region, data, location, keys, fromRegion = region } = target
   const progress = out.progress(isQuiet)
+  // Read now, because the command may act as another user later.
+  const size = tried(() => statSync(file).size) ?? 0
   const read = (what: string) =>
     openAge(
-      readCounted(file, (bytes) => progress.report(() => `${file}: ${percent(bytes, statSync(file).size)} ${what}`)),
+      readCounted(file, (bytes) => progress.report(() => `${file}: ${percent(bytes, size)} ${what}`)),
       identities,
     )
   const { header, rows } = await checkBackup(read('checked'), keys)
@@ -122,9 +126,12 @@ export const fillTarget = async (
       isNoted: location !== undefined,
       servesAtOnce,
     }))
-  await (location === undefined ? intoDirectory(data, servesAtOnce ? undefined : copy.takenAt, fill) : fill(location))
+  const directory = isDatabase(`${location}`) ? undefined : `${location ?? data}`
+  const restoreUser = directory === undefined ? undefined : await actAsCreator(directory)
+  const takenAt = servesAtOnce ? undefined : copy.takenAt
+  await (location === undefined ? intoDirectory(data, takenAt, fill) : fill(location)).finally(restoreUser)
   // The address of a database contains a password.
-  return isDatabase(`${location}`) ? 'the database' : `${location ?? data}`
+  return directory ?? 'the database'
 }
 
 /** @throws INVALID_OPTION if it cannot be restored */

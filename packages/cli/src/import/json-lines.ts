@@ -1,10 +1,11 @@
 /** Sessions in a file with one JSON object a line, which any database can write. */
+import { open } from 'node:fs/promises'
 import { pipeline, Readable } from 'node:stream'
 import { TextDecoder } from 'node:util'
 import { createGunzip } from 'node:zlib'
 import { isPlainObject, SojournError } from '@sojourn/core/internal'
 import { encodingOf, jsonIn } from '@sojourn/net'
-import { failed, readCounted } from '../counted.js'
+import { failed } from '../counted.js'
 import { STANDARD_INPUT } from '../flags.js'
 import type { Foreign, Source } from './source.js'
 
@@ -20,8 +21,10 @@ const MAX_LINE_CHARS = 16 * 1024 * 1024
 const GZIP = 0x1f
 
 export const openJsonLines = async (file: string, input: AsyncIterable<Uint8Array>): Promise<Source> => {
-  const bytes = file === STANDARD_INPUT ? input : readCounted(file, () => {})
-  return { sessions: read(bytes, file === STANDARD_INPUT ? 'standard input' : file), close: async () => {} }
+  if (file === STANDARD_INPUT) return { sessions: read(input, 'standard input'), close: async () => {} }
+  // Opened now, because the command may act as another user later.
+  const opened = await open(file).catch(failed(`${file} cannot be read`))
+  return { sessions: read(opened.createReadStream({ autoClose: false }), file), close: () => opened.close() }
 }
 
 const read = async function* (bytes: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Foreign> {

@@ -4,10 +4,10 @@ import { loadPart } from '@sojourn/server/parts'
 import { credentialsOf } from '../admin-client.js'
 import { ADMIN_FLAGS } from '../admin-flags.js'
 import type { Call } from '../command.js'
-import { actAsOwner } from '../directory-owner.js'
+import { actAsCreator } from '../directory-owner.js'
 import { directory, duration, text } from '../flags.js'
 import { secretsOf } from '../location-client.js'
-import { nameFlag, SECRET_FLAGS } from '../location-flags.js'
+import { isDatabase, nameFlag, SECRET_FLAGS } from '../location-flags.js'
 import { configInput, SETTING_FLAGS } from '../settings-flags.js'
 
 const { tokenFile, caFile, certFile, keyFile } = ADMIN_FLAGS
@@ -57,7 +57,7 @@ export const openTarget = async ({ flags, env }: Pick<Call<typeof TARGET_FLAGS>,
   const { notedOptions, regionAt, visitRegion } = await import('@sojourn/region')
   const { maxLifetime } = flags
   const options = { ...secretsOf({ flags, env }), session: maxLifetime === undefined ? undefined : { maxLifetime } }
-  const restoreUser = await actAsOwner(location!)
+  const restoreUser = isDatabase(location!) ? () => {} : await actAsCreator(location!)
   try {
     // Only a command that names a region may create it.
     const isNamed =
