@@ -25,6 +25,7 @@ import {
   readIfThere,
   refuseForeign,
   refuseServerDirectory,
+  regionIn,
   reportingLevelEngine,
   restoredNoteOf,
   shardsAt,
@@ -52,6 +53,9 @@ export const processesIn = (location: string): string => join(location, PROCESSE
 
 /** The folder in which a region goes on after a split. */
 export const splitDirectory = (location: string, shards: number): string => join(location, `shards-${shards}`)
+
+/** The name of the region in a directory. Earlier versions record it only in the shards. */
+export const regionInDirectory = (location: string) => regionIn(location) ?? regionIn(join(location, 'shard-0'))
 
 /**
  * The lock of each store decides which process runs it. A process that ends loses its locks, so the leases do not

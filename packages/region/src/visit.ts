@@ -1,8 +1,7 @@
 /** Joins a region as a command: a guest while an app runs, and otherwise a stand-in that changes little (ADR 55). */
 import { refuseOption, type SharedStorage, systemClock, systemRandom } from '@sojourn/core/internal'
-import { regionIn } from '@sojourn/store'
 import { type AppNotes, readAppNotes } from './app-notes.js'
-import { notesIn, splitDirectory } from './directory.js'
+import { notesIn, regionInDirectory, splitDirectory } from './directory.js'
 import { databaseEngine } from './engines.js'
 import type { RegionHost } from './host.js'
 import { readDeparture } from './moving/move-notes.js'
@@ -33,7 +32,7 @@ const CALL_TIMEOUT_MS = 15_000
  */
 export const regionAt = async (location: Location): Promise<string | undefined> => {
   const database = await databaseEngine(location)
-  return database ? database.regionAt?.(String(location), PORTS) : regionIn(String(location))
+  return database ? database.regionAt?.(String(location), PORTS) : regionInDirectory(String(location))
 }
 
 /** Those of the place in which the region is now, or else of the last one that has any. */

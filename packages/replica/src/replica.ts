@@ -343,7 +343,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     await rekey!.run(encryption)
   }
 
-  /** A copy of the store's rows, made while the replica runs. Pass it to `fillStore` of @sojourn/store. */
+  /** A copy of the store's rows, for `fillStore` of @sojourn/store. @throws STORE_CORRUPT at its end if it lacks records */
   rows(): AsyncIterable<readonly Row[]> {
     return this.#open().store.rows()
   }

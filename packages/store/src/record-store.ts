@@ -380,7 +380,7 @@ export class RecordStore {
 
   /** A copy of the store for `fillStore`. No record is older than the first step. */
   rows(): AsyncIterable<readonly Row[]> {
-    return snapshotRows(this, this.#options.clock)
+    return snapshotRows(this, this.#options.clock, () => this.#admit({ isAdmitted: true }))
   }
 
   /** Brings the whole journal to the rows and drops it, also if readers still need it. @throws REPLICA_CLOSED, STORE_FAILED, STORE_CORRUPT */

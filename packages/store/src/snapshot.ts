@@ -24,8 +24,15 @@ const ROWS_A_CHUNK = 256
 /**
  * Yields the records that exist at the first step, then those that changed meanwhile, and finally the state as of the
  * first step. So the copy contains everything that was committed before it began, and claims no more than that.
+ * @param checkOpen throws if the store is closed, when another owner may have replaced its rows
+ * @throws STORE_CORRUPT after the state, if corrupt records are missing from the copy
  */
-export const snapshotRows = async function* (store: Snapshotted, clock: Clock): AsyncGenerator<readonly Row[]> {
+export const snapshotRows = async function* (
+  store: Snapshotted,
+  clock: Clock,
+  checkOpen: () => void,
+): AsyncGenerator<readonly Row[]> {
+  const corrupt = new Set<SessionKey>()
   const state = { ...store.stateAt(0), head: store.committed }
   const cursor = store.index.openFeed(store.committed)
   try {
@@ -33,7 +40,7 @@ export const snapshotRows = async function* (store: Snapshotted, clock: Clock): 
     if (store.format.current > FORMATS.first) yield formatRows(store.format.current)
     for (const keys of store.index.keys())
       for (let start = 0; start < keys.length; start += ROWS_A_CHUNK) {
-        yield await rowsOf(store, keys.slice(start, start + ROWS_A_CHUNK))
+        yield await rowsOf(store, keys.slice(start, start + ROWS_A_CHUNK), corrupt)
         await new Promise<void>((resolve) => clock.soon(resolve))
       }
     for (;;) {
@@ -43,24 +50,35 @@ export const snapshotRows = async function* (store: Snapshotted, clock: Clock): 
         if (next === undefined) break
         changed.push(next.key)
       }
-      if (changed.length > 0) yield await rowsOf(store, changed)
+      if (changed.length > 0) yield await rowsOf(store, changed, corrupt)
       // Records that change faster than they are copied may be left out, because these changes are newer than the
       // copy's state.
       if (changed.length < ROWS_A_CHUNK) break
     }
+    if (corrupt.size > 0) checkOpen()
     const format = store.format.current
     yield [...(format === state.format ? [] : formatRows(format)), [STATE_KEY, encodeState({ ...state, format })]]
+    if (corrupt.size > 0) throw new SojournError('STORE_CORRUPT', `the copy lacks corrupt records: ${corrupt.size}`)
   } finally {
     store.index.closeFeed(cursor)
   }
 }
 
-const rowsOf = async (store: Snapshotted, keys: readonly SessionKey[]): Promise<Row[]> => {
+/**
+ * True for the last rows of a store's copy.
+ * @example for await (const rows of replica.rows()) isComplete = endsCopy(rows)
+ */
+export const endsCopy = (rows: readonly Row[]): boolean => rows.some(([key]) => Buffer.compare(key, STATE_KEY) === 0)
+
+/** @param corrupt gains the keys that cannot be read, and loses those that a peer has repaired */
+const rowsOf = async (store: Snapshotted, keys: readonly SessionKey[], corrupt: Set<SessionKey>): Promise<Row[]> => {
   const rows: Row[] = []
   for (const [at, key] of keys.entries()) {
     store.readAhead(keys, at)
     // Only journaled states are copied, because the disk may refuse others.
     const held = await store.journaled(key)
+    if (held.state === 'corrupt') corrupt.add(key)
+    else corrupt.delete(key)
     if (held.state !== 'held') continue
     const rowKey = recordRowKey(key)
     const row = rowOf(key, held.record, held.encoded, held.sequence, store.index.originOf(key))

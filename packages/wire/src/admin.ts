@@ -303,6 +303,8 @@ export const ADMIN_ROUTES = {
        * Default: `ring`.
        */
       seal: maybe(word('ring', 'none')),
+      /** `fail`: the answer breaks off if a record is corrupt. `skip`: such records are left out. Default: `fail`. */
+      corrupt: maybe(word('fail', 'skip')),
     }),
     answer: 'bytes',
   },

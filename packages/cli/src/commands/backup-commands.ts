@@ -19,6 +19,7 @@ export const backup = adminCommand({
       '<age1…>',
     ),
     ageRecipientsFile: texts({ about: 'A file of such keys, one a line', files: 'file' }, '<file>'),
+    skipCorrupt: toggle('Leave out corrupt records, instead of failing. If one is a logout, a restore may undo it'),
   },
   example: {
     line: 'sojourn backup eu.backup',
@@ -26,7 +27,13 @@ export const backup = adminCommand({
   },
   async run({ args, flags, out }, [client]) {
     const recipients = await AgeRecipients.of(flags.ageRecipient, flags.ageRecipientsFile)
-    const options = { file: args[0]!, recipients, isJson: flags.json, isQuiet: flags.quiet }
+    const options = {
+      file: args[0]!,
+      recipients,
+      skipsCorrupt: flags.skipCorrupt,
+      isJson: flags.json,
+      isQuiet: flags.quiet,
+    }
     return backUp(client, options, out)
   },
 })

@@ -3,6 +3,7 @@ import { refuseOption, SojournError, systemClock } from '@sojourn/core/internal'
 import { kafkaSink } from '@sojourn/events'
 import { decodeBackup, stateEventsOf } from '@sojourn/server/parts'
 import { adminCommand } from '../admin-command.js'
+import { explainBreak } from '../backup.js'
 import { EXIT } from '../exit-codes.js'
 import { QUIET_FLAG, text } from '../flags.js'
 
@@ -34,6 +35,8 @@ export const snapshot = adminCommand({
         for (const { data } of events) counts[data.state!]++
         progress.report(summary)
       }
+    } catch (error) {
+      await explainBreak(client, error)
     } finally {
       progress.end()
       await sink.close()

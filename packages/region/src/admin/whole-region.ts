@@ -1,6 +1,7 @@
 /** Takes the calls of operators to the shards and processes of the region, and answers those of other processes. */
-import { isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
+import { isSojournError, type Member, messageOf, type Row, SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
+import { endsCopy } from '@sojourn/store'
 import type { Region } from '../region.js'
 import { type AskOwner, beginList, isMoved } from '../routing/router.js'
 import { moved } from '../shards/own-shard.js'
@@ -11,8 +12,8 @@ import { SHARD_CALLS } from './shard-calls.js'
 const MOVE_MS = 10_000
 /** Attempts to copy a shard that moves each time. */
 const MAX_COPIES = 5
-/** The answer of an app of an earlier version to every request. */
-const NO_ANSWERS = 'answers no requests'
+/** An app of an earlier version answers every request so. Only the text tells it from a process that is starting. */
+const NO_ANSWERS = 'this process of the region answers no requests'
 
 /** Calls by their names. Arguments and results are sent as JSON. */
 interface Calls {
@@ -63,9 +64,9 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     this.#shard = shard ?? SHARD_CALLS
   }
 
-  /** The number of shards. */
+  /** The number of shards. Not by the roster, which is empty just after a move. */
   get count(): number {
-    return this.#region.roster.owners.length
+    return this.#region.storage.shards
   }
 
   /** True for a request about this process that it cannot answer. */
@@ -150,8 +151,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     try {
       yield* this.#region.ask(member, request)
     } catch (error) {
-      if ('server' in request || !isSojournError(error, 'UNAVAILABLE') || !error.message.includes(NO_ANSWERS))
-        throw error
+      if ('server' in request || !isSojournError(error, 'UNAVAILABLE') || messageOf(error) !== NO_ANSWERS) throw error
       const why = 'an app runs the region with an earlier version of Sojourn, which does not answer operators'
       throw new SojournError('LINK_VERSION', `${why}. Upgrade the app, or stop it`)
     }
@@ -188,14 +188,14 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   /**
    * The rows of all shards, one after the other. Each ends with its state. Of rows with the same key, the last counts.
    * @param of the number of shards that the caller expects
-   * @throws UNAVAILABLE if that number changes, or a shard has no owner
+   * @throws UNAVAILABLE if that number changes, or a shard has no owner; STORE_CORRUPT if records are missing
    */
-  async *rows(of = this.count): AsyncGenerator<readonly Row[]> {
-    for (let shard = 0; shard < of; shard++) yield* this.#rowsOf(shard, of)
+  async *rows(of = this.count, skipsCorrupt = false): AsyncGenerator<readonly Row[]> {
+    for (let shard = 0; shard < of; shard++) yield* this.#rowsOf(shard, of, skipsCorrupt)
   }
 
   /** If the shard moves meanwhile, its new owner copies it again. */
-  async *#rowsOf(shard: number, of: number): AsyncGenerator<readonly Row[]> {
+  async *#rowsOf(shard: number, of: number, skipsCorrupt: boolean): AsyncGenerator<readonly Row[]> {
     for (let attempt = 1; ; attempt++) {
       const copy = await this.#beginRows(shard, of)
       let last: readonly Row[] = []
@@ -204,12 +204,12 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
           yield last
           last = rows
         }
-        // The state is in the last part, and only a whole copy may have it.
-        yield last
-        return
       } catch (error) {
-        if (attempt === MAX_COPIES || !(isMoved(error) || isSojournError(error, 'STORE_FAILED'))) throw error
+        if (attempt < MAX_COPIES && (isMoved(error) || isSojournError(error, 'STORE_FAILED'))) continue
+        if (!(skipsCorrupt && isSojournError(error, 'STORE_CORRUPT') && endsCopy(last))) throw error
       }
+      // The state is in the last part, and only a whole copy may have it.
+      return yield last
     }
   }
 

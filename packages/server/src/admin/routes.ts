@@ -87,7 +87,7 @@ export const adminHandlers = (host: AdminHost, own: OwnHandlers): AdminHandlers 
 const activityAfter = async ({ whole }: AdminHost, sampledAt = 0) =>
   joinActivities([...(await whole.onProcesses('activity', sampledAt)).values()])
 
-const backUp = async (host: AdminHost, { seal: wanted = 'ring' }: AdminRequest<'backup'>) => {
+const backUp = async (host: AdminHost, { seal: wanted = 'ring', corrupt }: AdminRequest<'backup'>) => {
   const { region, whole, clock, log } = host
   const about = { region, takenAt: clock.now(), version: VERSION }
   const keys = host.readKeys()
@@ -98,7 +98,8 @@ const backUp = async (host: AdminHost, { seal: wanted = 'ring' }: AdminRequest<'
   else if (isEncrypted && keys === undefined) throw keyRefused('the region is encrypted, so its backup needs the keys')
   const seal = keys && wanted === 'ring' ? await BackupSeal.begin(keys, systemRandom, about) : undefined
   const shards = statuses.length
-  return { stream: encodeBackup({ ...about, ...(shards > 1 && { shards }) }, whole.rows(shards), seal) }
+  const rows = whole.rows(shards, corrupt === 'skip')
+  return { stream: encodeBackup({ ...about, ...(shards > 1 && { shards }) }, rows, seal) }
 }
 
 const callSession = async (
