@@ -20,11 +20,15 @@ interface LogLine {
 const logged = () => {
   const lines: LogLine[] = []
   let later = 0
-  const due: { readonly at: number; readonly call: () => void }[] = []
+  const due: { at: number; readonly call: () => void }[] = []
   const monotonic = () => later
   const after = (delayMs: number, call: () => void) => {
-    due.push({ at: later + delayMs, call })
-    return { cancel: () => {}, hold: () => {}, release: () => {} }
+    const timer = { at: later + delayMs, call }
+    due.push(timer)
+    const cancel = () => {
+      timer.at = Number.POSITIVE_INFINITY
+    }
+    return { cancel, hold: () => {}, release: () => {} }
   }
   const log = openLog('info', 'a', { write: (line) => void lines.push(JSON.parse(line) as LogLine) })
   logReplica(a, log, { ...systemClock, monotonic, after })
@@ -47,9 +51,10 @@ it('[SRV-4] a link that goes up and down without end has ten lines a minute, and
   const seen = changes.filter(({ region }) => region === 'b').length
   expect(seen).toBeGreaterThanOrEqual(2 * times)
   expect(lines).toHaveLength(10)
-  pass(60_000)
+  pass(1_000)
   expect(lines).toHaveLength(11)
-  expect(lines.at(-1)).toMatchObject({ peer: 'b', msg: 'link down', suppressed: seen - 11 })
+  expect(lines.at(-1)).toMatchObject({ peer: 'b', msg: 'link down' })
+  expect(lines.reduce((sum, { suppressed = 0 }) => sum + suppressed, lines.length)).toBe(seen)
   await expectService()
 })
 

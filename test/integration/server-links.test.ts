@@ -112,7 +112,7 @@ it('[REGION-2] the second of two servers of one region is not ready, lets no cli
   await until(() => second.status().ready && second.status().listeners.clients !== undefined, 'it to take over')
 })
 
-it('[CLOCK-1] [ADM-1] a server whose clock jumped is not ready, and says so, until it is right again', async () => {
+it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock jumped is not ready, and says so, until it is right again', async () => {
   let ahead = 0
   const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead }
   await using servers = await openServers(['eu', 'us', 'ap'])
@@ -128,6 +128,10 @@ it('[CLOCK-1] [ADM-1] a server whose clock jumped is not ready, and says so, unt
   ahead = 0
   await servers.settled()
   expect(await (await eu.ask('/metrics')).text()).toMatch(/sojourn_clock_trusted\{region="eu"\} 1/)
+  const changes = linesOf(eu).filter(({ msg }) => /ready/.test(`${msg}`))
+  const reasons = expect.arrayContaining([expect.stringContaining('its clock is ahead')])
+  expect(changes).toContainEqual(expect.objectContaining({ msg: 'not ready', level: 'warn', reasons }))
+  expect(changes.at(-1)).toMatchObject({ msg: 'ready again' })
 })
 
 it('[GUEST-2] servers in the middle of a rotation of the secret link, and tell each other of regions', async () => {

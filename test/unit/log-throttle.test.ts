@@ -68,11 +68,11 @@ describe('[SRV-4] the log of what happens again and again', () => {
     ])
   })
 
-  it('has of a state some lines a minute, and at its end how it is', () => {
+  it('has of a state some lines a minute, and then each one that lasts a second', () => {
     const { throttle, line, pass, shown } = opened()
     for (let n = 0; n < 1_000; n++) throttle.writeState(line('link us', n), 3)
     expect(shown()).toEqual([0, 1, 2].map((n) => ['link us', n, undefined]))
-    pass(59_999)
+    pass(999)
     expect(shown()).toEqual([])
     pass(1)
     expect(shown()).toEqual([['link us', 999, 996]])

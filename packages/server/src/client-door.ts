@@ -40,6 +40,7 @@ export class ClientDoor implements Part {
   readonly name = 'clients'
   readonly #options: ClientDoorOptions
   #listener: ClientListener | undefined
+  hasOpened = false
   readonly #task: Task
 
   constructor(options: ClientDoorOptions) {
@@ -60,6 +61,7 @@ export class ClientDoor implements Part {
 
   async #open(): Promise<void> {
     this.#listener = await this.#options.open()
+    this.hasOpened = true
     if (!this.#task.isClosed) this.#options.opened()
   }
 

@@ -4,6 +4,8 @@ import type { Logger } from './log.js'
 
 /** The interval for repeated lines. A refused peer keeps dialing, and a full disk fails every write. */
 const QUIET_MS = 60_000
+/** A suppressed state that lasts so long is logged. */
+const STEADY_MS = 1_000
 /** The limit of remembered names. There are few, because they consist of members, codes and places in the program. */
 const MAX_NAMES = 1_024
 
@@ -13,7 +15,7 @@ interface Recent {
   since: number
   lines: number
   suppressed: number
-  /** Writes the newest suppressed line at the end of the interval. */
+  /** Writes the newest suppressed line. */
   last: ((suppressed: number) => void) | undefined
   timer: Timer | undefined
 }
@@ -59,23 +61,19 @@ export class LogThrottle {
   }
 
   /**
-   * For changing states: writes the first lines of each minute, and at its end the newest suppressed one, so that the
-   * log ends with the current state.
+   * For changing states: writes the first lines of each minute. A later one is written when its state has lasted a
+   * second, so that the log ends with the current state.
    * @param burst the number of lines per minute
    */
   writeState(line: LogLine, burst: number): void {
     const recent = this.#at(line.name)
-    if (recent.lines < burst) {
-      recent.lines++
-      this.#write(line, 0)
-      return
-    }
     recent.suppressed++
     recent.last = (suppressed) => this.#write(line, suppressed - 1)
-    recent.timer ??= this.#clock.after(recent.since + QUIET_MS - this.#clock.monotonic(), () => {
-      recent.timer = undefined
+    recent.timer?.cancel()
+    if (recent.lines < burst) {
+      recent.lines++
       this.#settle(recent)
-    })
+    } else recent.timer = this.#clock.after(STEADY_MS, () => this.#settle(recent))
   }
 
   /** Writes suppressed lines, and clears the state. */
@@ -90,8 +88,6 @@ export class LogThrottle {
     recent.last?.(recent.suppressed)
     if (recent.last) recent.suppressed = 0
     recent.last = undefined
-    recent.lines = 1
-    recent.since = this.#clock.monotonic()
   }
 
   #at(name: string): Recent {
@@ -102,7 +98,6 @@ export class LogThrottle {
       recent = { since: now, lines: 0, suppressed: 0, last: undefined, timer: undefined }
       this.#recent.set(name, recent)
     } else if (now - recent.since >= QUIET_MS) {
-      if (recent.last) this.#settle(recent)
       recent.since = now
       recent.lines = 0
     }

@@ -45,6 +45,9 @@ export const NOBODY_KNOWS =
  * A replica is ready once it has caught up with the peers that it could reach at the start. Later, offline peers do not
  * make it unready: after a long partition, all regions would become unready together. Its own faults do: an untrusted
  * clock, another process with its name, or refusal by all of several peers.
+ *
+ * A replica's `isCaughtUp` cannot take its place: it gives up on a peer after `links.timeout`, while a server waits for
+ * `readyPeerWait`, and a restored one without limit.
  * @example
  * const readiness = new Readiness({ replica, clock })
  * if (!readiness.isCaughtUp) answer(503)

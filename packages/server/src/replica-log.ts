@@ -7,16 +7,19 @@ import { type MoveStatus, moveText } from '@sojourn/wire'
 import type { Logger } from './log.js'
 import { LogThrottle } from './log-throttle.js'
 
-/**
- * The limit of logged changes per link and minute, followed by the newest suppressed one. A start causes four or five.
- */
+/** The limit of logged changes per link and minute. A start causes four or five. */
 const LINK_CHANGES_A_MINUTE = 10
+/** A busy link alternates between `live` and `lagging`, which must leave lines for `down` and `up`. */
+const PACE_CHANGES_A_MINUTE = 6
 
 /** An error, because two processes that run as one region need an operator. */
 const levelOf = (code: string | undefined): 'warn' | 'error' => (code === 'LINK_REGION_TAKEN' ? 'error' : 'warn')
 
 /** Regions with different options continue to work. */
 const levelOfFault = (code: ErrorCode): 'warn' | 'error' => (code === 'OPTIONS_DIFFER' ? 'warn' : 'error')
+
+/** `update` logs the links that are up, for changes without an event: at the start, and after a shard has left. */
+export type ReplicaLog = LogThrottle & { readonly update: () => void }
 
 /**
  * Logs until the replica closes. Unknown callers are only counted, because they could fill the disk.
@@ -27,18 +30,25 @@ export const logReplica = (
   replica: Pick<OwnShards, 'on' | 'status'> & { readonly shards?: number },
   log: Logger,
   clock: Clock,
-): LogThrottle => {
+): ReplicaLog => {
   const throttle = new LogThrottle(log, clock)
-  /** The last logged state of each link. Several shards have a link with each peer, and the worst one counts. */
+  /** The last logged state of each link. */
   const logged = new Map<string, string>()
-  const isNews = (peer: string): boolean => {
-    const { state = 'down' } = replica.status().links[peer] ?? {}
-    if (logged.get(peer) === state) return false
+  const write = (peer: string, state: string, failure?: object): void => {
+    const isPace = state === 'live' || state === 'lagging'
+    const last = logged.get(peer)
+    if (state === last) return
+    if (isPace && (last ?? 'down') === 'down') write(peer, 'up')
     logged.set(peer, state)
-    return true
+    const line = { name: `link ${peer}`, body: { peer, ...failure }, message: `link ${state}` }
+    const level = state === 'down' ? 'warn' : 'info'
+    throttle.writeState({ ...line, level }, isPace ? PACE_CHANGES_A_MINUTE : LINK_CHANGES_A_MINUTE)
+  }
+  /** Each shard has a link with a peer, and the worst one counts. */
+  const update = (): void => {
+    for (const [peer, { state }] of Object.entries(replica.status().links)) if (state !== 'down') write(peer, state)
   }
   replica.on('link', ({ region: peer, state, code, reason, why }) => {
-    const isDown = state === 'down'
     const body = { peer, code, reason, why }
     if (state === 'unreachable')
       throttle.write({ name: `unreachable ${peer} ${reason}`, level: 'warn', body, message: 'peer unreachable' })
@@ -46,15 +56,14 @@ export const logReplica = (
       // The name comes from an unauthenticated caller.
       if (!Object.hasOwn(replica.status().links, peer)) return
       throttle.write({ name: `refused ${peer} ${code}`, level: levelOf(code), body, message: 'link refused' })
-    } else if (replica.shards === undefined || replica.shards === 1 || isNews(peer)) {
-      const line = { body: isDown ? body : { peer }, message: `link ${state}` }
-      throttle.writeState({ name: `link ${peer}`, level: isDown ? 'warn' : 'info', ...line }, LINK_CHANGES_A_MINUTE)
-    }
+    } else if (state === 'down') write(peer, state, body)
+    else if ((replica.shards ?? 1) === 1) write(peer, state)
+    else update()
   })
   replica.on('fault', ({ code, message }) =>
     throttle.write({ name: `fault ${code}`, level: levelOfFault(code), body: { code }, message }),
   )
-  return throttle
+  return Object.assign(throttle, { update })
 }
 
 /** Logs each state of a move, each reason why it waits, and each tenth of its copy. */

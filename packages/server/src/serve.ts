@@ -23,12 +23,13 @@ import { type Places, placesIn } from './places.js'
 import { ProtocolListeners } from './protocols/listeners.js'
 import { Readiness } from './readiness.js'
 import { Reloader } from './reloader.js'
-import { logMoves, logReplica } from './replica-log.js'
+import { logMoves, logReplica, type ReplicaLog } from './replica-log.js'
 import { type OpenedRegion, openServedRegion } from './shards/open-region.js'
 import { OwnerAddresses } from './shards/owner-addresses.js'
 import { Owners } from './shards/owners.js'
 import { rekeyShards } from './shards/server-calls.js'
 import { WholeStatus } from './shards/whole-status.js'
+import { StateLog } from './state-log.js'
 import { reportMemory, warnOf, warnOfRestored } from './warnings.js'
 
 export interface ServeOptions {
@@ -116,7 +117,9 @@ class Server {
   readonly #door: ClientDoor
   readonly #identity: IdentityPart
   readonly #reloader: Reloader
+  readonly #states: StateLog
   #open: Opened | undefined
+  #replicaLog: ReplicaLog | undefined
   #admin: HttpListener | undefined
 
   constructor(config: Config, log: Logger, clock: Clock, failed: (error: unknown) => void) {
@@ -147,6 +150,7 @@ class Server {
     })
     this.#metrics = new Metrics(settings.region, () => this.#door.listener?.status())
     this.#activity = this.#makeActivity()
+    this.#states = this.#makeStateLog()
     const shared = { clock, tokens: this.#tokens, metrics: this.#metrics, throttle: this.#throttle }
     this.#protocols = new ProtocolListeners({ ...shared, settings, tls: this.#tls })
     this.#door = new ClientDoor({
@@ -195,6 +199,7 @@ class Server {
       this.#identity,
       this.#door,
       this.#reloader,
+      this.#states,
       // Stops first, so that load balancers send requests elsewhere.
       { name: 'readiness', start: () => {}, stop: () => this.#opened.readiness.stop() },
     ]
@@ -213,6 +218,7 @@ class Server {
   status(): AdminStatus {
     const { region, meter, readiness } = this.#opened
     const reasons = readiness.reasons()
+    this.#states.updateReadiness(reasons)
     const listener = this.#door.listener
     return {
       region: region.region,
@@ -244,18 +250,18 @@ class Server {
   }
 
   #replicaPart(): Part {
-    let replicaLog: LogThrottle | undefined
     return {
       name: 'replica',
       start: async () => {
         this.#open = await this.#openRegion()
-        replicaLog = logReplica(this.#open.meter.own, this.#log, this.#clock)
+        this.#replicaLog = logReplica(this.#open.meter.own, this.#log, this.#clock)
+        this.#replicaLog.update()
         logMoves(this.#open.region, this.#log)
         this.#metrics.show(this.#open.meter)
       },
       stop: async () => {
         await this.#opened.region.close()
-        replicaLog?.close()
+        this.#replicaLog?.close()
       },
     }
   }
@@ -274,7 +280,10 @@ class Server {
       log: this.#log,
       state: () => this.status(),
       leaving: () => this.#door.listener?.takeCopiesBack(),
-      changed: () => this.#open?.addresses.update(),
+      changed: () => {
+        this.#open?.addresses.update()
+        this.#states.updateShards()
+      },
       calls: (region) => ({
         ...this.#activity.calls,
         report: () => reportOf(region, this.status()),
@@ -292,7 +301,7 @@ class Server {
     this.#isRestored = all !== undefined
     const readiness = new Readiness({
       clock,
-      replica: () => opened.meter.own.status(),
+      replica: () => opened.meter.own.snapshot(),
       shards: all && (() => all.ofShards),
       peerWaitMs: settings.readyPeerWait,
       awaitsAll: this.#isRestored && !settings.restoredDangerouslyServeAtOnce,
@@ -306,7 +315,7 @@ class Server {
   }
 
   async #listenForAdmin(): Promise<void> {
-    const { whole, sessions } = this.#opened
+    const { region, whole, sessions } = this.#opened
     this.#admin = await listenForAdmin({
       config: this.#config,
       whole,
@@ -321,7 +330,10 @@ class Server {
       log: this.#log,
       failed: (error) => this.#throttle.unexpected(error),
     })
-    this.#log.info({ version: VERSION, listeners: this.status().listeners }, 'open')
+    this.#log.info(
+      { version: VERSION, listeners: this.status().listeners, shards: [...region.replicas.keys()] },
+      'open',
+    )
   }
 
   async #openClients(): Promise<ClientListener | undefined> {
@@ -350,6 +362,17 @@ class Server {
       places: this.#places,
       throttle: this.#throttle,
       opened: () => this.#opened,
+    })
+  }
+
+  #makeStateLog(): StateLog {
+    return new StateLog({
+      clock: this.#clock,
+      throttle: this.#throttle,
+      region: () => this.#opened.region,
+      reasons: () => this.#opened.readiness.reasons(),
+      gaveUp: () => this.#replicaLog?.update(),
+      hasOpened: () => this.#door.hasOpened,
     })
   }
 
