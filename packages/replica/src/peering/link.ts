@@ -267,7 +267,10 @@ export class Link {
   #afterCopies(applied: Applied): Applied {
     const { copiesEnded } = this.#host
     if (copiesEnded === undefined) return applied
-    return { wants: applied.wants, writes: [Promise.all(applied.writes).then(copiesEnded) as Promise<void>] }
+    const written = Promise.all(applied.writes).then(copiesEnded) as Promise<void>
+    // Nobody waits for a segment that the peer sends again.
+    written.catch(() => {})
+    return { wants: applied.wants, writes: [written] }
   }
 
   #answer(message: Message | undefined): void {
