@@ -90,6 +90,18 @@ describe('[FACE-2] what is internal stays so', () => {
   })
 })
 
+describe('[FACE-2] an entry point that once exported a whole package', () => {
+  it.each([
+    ['region', 11],
+    ['replica', 11],
+    ['client', 5],
+  ])('sojourn/%s lists its exports, and keeps the former ones', async (name, count) => {
+    expect(readSource(`packages/sojourn/src/${name}.ts`).code).not.toContain(`export * from '@sojourn/${name}'`)
+    const names = Object.keys(await import(`../../packages/sojourn/src/${name}.ts`))
+    expect(names.filter((each) => !(each in face))).toHaveLength(count)
+  })
+})
+
 const filesOf = (folder: string) => {
   try {
     return ['.ts', '.js', '.mjs'].flatMap((ending) => filesBelow(folder, ending)).map(readSource)

@@ -60,13 +60,19 @@ export const checkPeer = (
   if (hostOf && hostOf(region) === undefined) refuseOption(`peers.${region}`, HOSTLESS)
 }
 
-/** @throws INVALID_OPTION if the default levels need more regions than would remain */
+/**
+ * @example checkRemoval({ members: 3, read: 'local', write: 2 })
+ * @throws INVALID_OPTION if the default levels need more regions than would remain
+ */
 export const checkRemoval = ({ members, read, write }: Pick<Settings, 'members' | 'read' | 'write'>): void => {
   regionsNeeded(read, members - 1, 'consistency.read')
   regionsNeeded(write, members - 1, 'consistency.write')
 }
 
-/** @throws INVALID_OPTION if the store is not encrypted, or the key ring is invalid */
+/**
+ * @example checkRekey(true, { keys, active: '2026-12' })
+ * @throws INVALID_OPTION if the store is not encrypted, or the key ring is invalid
+ */
 export const checkRekey = (isEncrypted: boolean, encryption: unknown): void => {
   if (encryption !== undefined) checkOption(encryption, 'encryption', ENCRYPTION_RULE, 'rekey')
   if (!isEncrypted)
