@@ -4,9 +4,10 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ALL_MUTATIONS } from '@sojourn/sim'
+import { ALL_MUTATIONS, type FoundWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { ROOT } from '../support/sources.js'
+import { OWN_BUGS } from '../nemesis/src/bugs.js'
+import { filesBelow, ROOT, readSource } from '../support/sources.js'
 
 describe('bugs that are put in on purpose', () => {
   it('[SIM-4] there are at least twenty ways to break the product', () => {
@@ -14,10 +15,16 @@ describe('bugs that are put in on purpose', () => {
     expect(new Set(ALL_MUTATIONS.map(({ name }) => name)).size).toBe(ALL_MUTATIONS.length)
   })
 
-  it('[SIM-4] each still finds the line that it is to break', () => {
-    const stale = ALL_MUTATIONS.flatMap(({ name, edits }) =>
+  it('[SIM-4] each finds its text in the compiled product, also those of the nemesis and of stored plans', () => {
+    const stored = filesBelow('test/long/found-worlds', '.json').map((name) => {
+      const { bug } = JSON.parse(readSource(name).text) as FoundWorld
+      return { name, edits: typeof bug === 'string' ? [] : bug }
+    })
+    const stale = [...ALL_MUTATIONS, ...OWN_BUGS, ...stored].flatMap(({ name, edits }) =>
       edits.flatMap(({ file, find }) =>
-        readFileSync(join(ROOT, 'packages', file), 'utf8').includes(find) ? [] : [`${name}: ${file}`],
+        readFileSync(join(ROOT, 'packages', file), 'utf8').includes(find)
+          ? []
+          : [`${name}: packages/${file} lacks ${find}`],
       ),
     )
     expect(stale).toEqual([])
