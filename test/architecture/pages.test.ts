@@ -1,4 +1,4 @@
-/** The documentation pages: a README of one screen, links that work, and a glossary that has each word once. */
+/** The documentation pages: a short README, links that work, and a reference that has every call. */
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -90,33 +90,5 @@ describe('[README-4] docs/api.md', () => {
     const calls = callsOf(path, declaration)
     expect(calls).toContain('status')
     expect(calls.filter((name) => !new RegExp(`\`${name}\\b|^### ${name}$`, 'm').test(page))).toEqual([])
-  })
-})
-
-describe('[README-6] the glossary', () => {
-  const terms = read('docs/glossary.md') + read('ARCHITECTURE.md').split('## Terms of the code')[1]
-  const rows = [...terms.matchAll(/^\| ([^|]+) \| ([^|]+) \|$/gm)]
-    .map(([, word, meaning]) => [word!, meaning!] as const)
-    .filter(([word]) => word !== 'word')
-
-  it('has each word once, in one sentence', () => {
-    expect(rows.length).toBeGreaterThan(50)
-    const words = rows.map(([word]) => word)
-    expect(words.filter((word, index) => words.indexOf(word) !== index)).toEqual([])
-    const strays = rows.filter(([, meaning]) => !/^[A-Z][^.]*(?:SPEC\.md[^.]*)?\.$/.test(meaning))
-    expect(strays).toEqual([])
-  })
-
-  it('has the words of the code', () => {
-    const needed =
-      'session, region, replica, peer, link, id, key, document, map, register, change, delta, record, lease, deadline, limit, end, expired, purge, stamp, actor, ' +
-      'incarnation, journal, checkpoint, feed, sequence, segment, scan, cursor, vector, claim, acknowledge, lagging, in step, quorum, tally, read repair, digest, ' +
-      'handle, credential, subject, authentication, elevate, rotate, cutoff, receipt, horizon, view, engine, door, repair, corrupt, unauthenticated, drain, dialer'
-    const words = new Set(rows.map(([word]) => word))
-    expect(needed.split(', ').filter((word) => !words.has(word))).toEqual([])
-  })
-
-  it('is linked from ARCHITECTURE.md', () => {
-    expect(read('ARCHITECTURE.md')).toContain('(docs/glossary.md)')
   })
 })

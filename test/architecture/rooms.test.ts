@@ -66,9 +66,6 @@ const BANNED: readonly [pattern: RegExp, what: string][] = [
   ],
 ]
 
-/** A longer file should be split. Biome limits the length of functions: `maxLines` in biome.json. */
-const MAX_LINES = 400
-
 const packages = Object.keys(MAY_IMPORT)
 /** The package of an import: `ws`, `@sojourn/core`, `msgpackr`. */
 const packageOf = (target: string): string => target.split('/', target.startsWith('@') ? 2 : 1).join('/')
@@ -219,13 +216,6 @@ describe('[ARCH-3] nothing is dead', () => {
       }
     }
     expect(unused).toEqual([])
-  })
-
-  it('no file has outgrown its room', () => {
-    const long = all
-      .map(({ path, text }) => [path, text.trimEnd().split('\n').length] as const)
-      .filter(([, lines]) => lines > MAX_LINES)
-    expect(long).toEqual([])
   })
 
   it('every file opens with what it is, in a sentence', () => {

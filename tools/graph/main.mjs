@@ -1,12 +1,15 @@
 /**
- * Prints the imports between packages, their sizes, and cycles. `--mermaid` draws a diagram, `--files NAME` lists the
- * files of a package with descriptions.
+ * Prints the imports between packages, their sizes, long files, and cycles. `--mermaid` draws a diagram, `--files NAME`
+ * lists the files of a package with descriptions.
  */
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { circlesIn, importGraph } from './imports.mjs'
+
+/** A longer file may have two jobs. */
+const LONG_LINES = 400
 
 const { values } = parseArgs({ options: { mermaid: { type: 'boolean' }, files: { type: 'string' } } })
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
@@ -50,6 +53,8 @@ else if (values.mermaid) {
       `${name.padEnd(12)} ${String(files).padStart(4)} files ${String(lines).padStart(6)} lines  ${edges.get(name).join(', ')}`,
     )
 
-if (!values.mermaid)
+if (!values.mermaid) {
+  for (const [path, { lines }] of graph) if (lines > LONG_LINES) print(`long: ${path} has ${lines} lines`)
   print(circles.length === 0 ? 'no circles' : `circles: ${circles.map((circle) => circle.join(' ')).join('; ')}`)
+}
 if (circles.length > 0) process.exitCode = 1
