@@ -3,7 +3,6 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { OWN_BUGS } from '../nemesis/src/bugs.js'
 import { ROOT } from '../support/sources.js'
 
 /** The command `npm run nemesis`. */
@@ -78,14 +77,5 @@ describe('the command', () => {
     const { code, text } = await run('--help').ended
     expect(code).toBe(0)
     for (const fault of ['half-open', 'SIGSTOP', 'SIGKILL', 'SIGTERM', 'libfaketime']) expect(text).toContain(fault)
-  })
-})
-
-describe('a nemesis that finds nothing must be able to', () => {
-  it('[NEM-5] each bug still finds the lines that it is to break', async () => {
-    expect(OWN_BUGS.length).toBeGreaterThan(3)
-    for (const { edits, name } of OWN_BUGS)
-      for (const { file, find } of edits)
-        expect(await readFile(join(ROOT, 'packages', file), 'utf8'), `${name}: ${file}`).toContain(find)
   })
 })

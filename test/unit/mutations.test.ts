@@ -15,7 +15,7 @@ describe('bugs that are put in on purpose', () => {
     expect(new Set(ALL_MUTATIONS.map(({ name }) => name)).size).toBe(ALL_MUTATIONS.length)
   })
 
-  it('[SIM-4] each finds its text in the compiled product, also those of the nemesis and of stored plans', () => {
+  it('[SIM-4] [NEM-5] each finds its text in the compiled product, also those of the nemesis and of stored plans', () => {
     const stored = filesBelow('test/long/found-worlds', '.json').map((name) => {
       const { bug } = JSON.parse(readSource(name).text) as FoundWorld
       return { name, edits: typeof bug === 'string' ? [] : bug }
