@@ -31,6 +31,17 @@ describe('simulated worlds whose regions move and split', () => {
     expect(FEATURES.filter((feature) => !plans.some((plan) => feature.test(plan)))).toEqual([])
   })
 
+  it('[SIM-11] plans have outdated copies, standbys that lag, and calls to the whole region at the switch', () => {
+    const FEATURES = [
+      ...['seeded', 'rehearsed', 'rival', 'failover'].map((kind) => new RegExp(`"mishap":\\{"kind":"${kind}"`)),
+      ...['rekey', 'peer-change', 'listeners-throw'].map(
+        (chore) => new RegExp(`"moment":"decide","skips":\\d,"steps":\\[\\{[^}]*"${chore}"`),
+      ),
+    ]
+    const plans = Array.from({ length: 100 }, (_, seed) => JSON.stringify(PLANS.moves(seed + 1)))
+    expect(FEATURES.filter((feature) => !plans.some((plan) => feature.test(plan)))).toEqual([])
+  })
+
   it('[SIM-2] a seed is one history, with a fault at a step of a move, too', async () => {
     const plan = aimedAt('stay-without-the-note', movePlanOf(1))
     const [one, two] = [await runPlan(plan), await runPlan(plan)]

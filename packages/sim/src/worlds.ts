@@ -3,6 +3,7 @@ import { clientPlanOf } from './client-swarm.js'
 import { runDirectories } from './directories.js'
 import { runEvents } from './events/world.js'
 import { runLogins } from './logins.js'
+import { withMishap } from './moves/mishap-swarm.js'
 import { movePlanOf } from './moves/swarm.js'
 import type { Plan } from './plan.js'
 import { withChores } from './processes/chore-swarm.js'
@@ -21,7 +22,7 @@ export const BASIC_PLANS = {
 export const PLANS: typeof BASIC_PLANS = {
   ...BASIC_PLANS,
   processes: (seed) => withChores(processPlanOf(seed)),
-  moves: (seed) => withChores(movePlanOf(seed)),
+  moves: (seed) => withMishap(withChores(movePlanOf(seed))),
 }
 
 export type WorldKind = keyof typeof PLANS

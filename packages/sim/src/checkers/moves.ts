@@ -1,7 +1,7 @@
 /** Checks that a region is in one place at a time, and that a move without faults goes unnoticed. */
 import { violation } from '../expectations.js'
 import type { Checker, History, Operation } from '../history.js'
-import type { MovesHistory } from '../moves/history.js'
+import type { MovesHistory, Use } from '../moves/history.js'
 
 const MAX_WAIT_MS = 2_000
 const MAX_LINK_PAUSE_MS = 5_000
@@ -14,15 +14,19 @@ const REFUSALS = ['STORE_MOVED', 'INVALID_OPTION']
 /** A move that never completes shows as regions that do not agree. */
 export const moves: Checker = function* (history) {
   if (history.moves === undefined) return
-  yield* secondPlaces(history.moves)
+  const { runs, entries } = history.moves
+  for (const undos of new Set(runs.map((run) => run.undos))) {
+    const isThen = (use: Use) => use.undos === undos
+    yield* secondPlaces(runs.filter(isThen), entries.filter(isThen))
+  }
   yield* wrongStarts(history.moves)
   for (const [region, rows] of Object.entries(history.unsettled ? {} : history.moves.leftBehind))
     if (rows > 0) yield violation('MOVE-4', `${region} has left ${rows} rows of sessions in its earlier places`)
   if (history.moves.isCalm) yield* disturbances(history, history.moves)
 }
 
-/** Once a replica has run in a new place, no earlier place opens a replica or accepts an entry. */
-const secondPlaces = function* ({ runs, entries }: MovesHistory) {
+/** Once a replica has run in a new place, no earlier place opens a replica or accepts an entry, until an undo. */
+const secondPlaces = function* (runs: readonly Use[], entries: readonly Use[]) {
   const arrivals = runs.filter((run, at) => runs.findIndex(({ place }) => place === run.place) === at)
   for (const [uses, what] of [
     [runs, 'ran'],
@@ -45,6 +49,7 @@ const wrongStarts = function* ({ starts, isCalm }: MovesHistory) {
     const allowed = [
       ...(isCalm ? [] : PASSING),
       ...(kind === 'forward' || (isCalm && kind !== 'stale') ? [] : REFUSALS),
+      ...(kind === 'spoilt' ? ['STORE_CORRUPT'] : []),
     ]
     if (error && !allowed.includes(error.code))
       yield violation('MOVE-3', `${when} does not start: ${error.code}: ${error.message}`)

@@ -7,6 +7,8 @@ export interface Use {
   readonly place: string
   readonly shard: number
   readonly incarnation: number
+  /** How often the operator had undone a move of the region. */
+  readonly undos: number
   /** When the process asked for the shard, or sent the entry. */
   readonly from: number
   readonly until: number

@@ -6,16 +6,17 @@ import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import type { World } from '../world.js'
 import type { Start } from './history.js'
+import { Mishaps } from './mishaps.js'
 import type { Places } from './places.js'
 import type { Placement, Rollout } from './plan.js'
 
-const LOOK_MS = 50
 const RELEASE_MS = 250
 /** A rollout goes on after this time, if a process does not stop or start. Milliseconds. */
 const PATIENCE_MS = 5_000
 
 export class Operator {
   readonly starts: Start[] = []
+  readonly mishaps: Mishaps
   readonly #site: Site
   readonly #world: World
   readonly #places: Places
@@ -28,6 +29,7 @@ export class Operator {
     this.#site = site
     this.#world = world
     this.#places = places
+    this.mishaps = new Mishaps(site, world, places, (process, rollout) => this.#restart(process, rollout))
     this.#current = { kind: 'forward', placement: { shards: world.plan.processes!.shards, location: 0 } }
     for (const process of site.processes) {
       this.#given.set(process, this.#current)
@@ -45,7 +47,9 @@ export class Operator {
       // A command takes the number of shards that it finds.
       const mayOpen = host.isCommand && given.kind === 'stale' && locations[location]!.has(this.#site.homes.at(-1)!)
       const kind = mayOpen || (given.kind === 'forward' && given !== this.#current) ? 'outdated' : given.kind
-      if (running.isAlive()) this.starts.push({ process: process.name, at: this.#world.time.now, kind, error })
+      if (!running.isAlive()) return
+      this.starts.push({ process: process.name, at: this.#world.time.now, kind, error })
+      if (error) this.mishaps.heard(error)
     }
     const placed = {
       ...options,
@@ -62,6 +66,7 @@ export class Operator {
       const region = await hostRegion(placed, { ...host, reportsMoves: true, shardHost: this.#places.shardHost })
       note(undefined)
       void this.#release(region, running)
+      region.on('fault', (fault) => running.isAlive() && this.mishaps.heard(fault))
       return region.on('move', ({ state, reasons }) => process.report(`move: ${state} ${reasons.join('; ')}`))
     } catch (error) {
       note(isSojournError(error) ? error : { code: 'crash', message: String((error as Error).stack) })
@@ -69,26 +74,30 @@ export class Operator {
     }
   }
 
-  /** Releases the old place as soon as a process reports that it is kept. */
+  /** Releases the old place as soon as a process reports that it is kept, unless a standby lags. */
   async #release(region: Region, running: RunningHost): Promise<void> {
     for (; running.isAlive(); await this.#world.time.pass(RELEASE_MS))
-      if (region.move?.keptUntil) await releaseOldPlace(region.storage).catch(() => {})
+      if (region.move?.keptUntil && !this.mishaps.isLagging) await releaseOldPlace(region.storage).catch(() => {})
   }
 
   async run(rollouts: readonly Rollout[]): Promise<void> {
     const { time, trace } = this.#world
     for (const rollout of rollouts) {
-      const { at, kind, placement, processes, pauseMs } = rollout
+      const { at, kind, placement, mishap } = rollout
       await time.pass(at - time.now)
       trace.report(this.#site.name, `=== rollout ${kind}: ${JSON.stringify(placement)}`)
       this.#current = rollout
-      for (const number of processes) {
-        await time.pass(pauseMs)
-        await this.#restart(this.#site.processes[number]!, rollout)
-      }
-      if (kind === 'forward') await this.#until(() => this.#lacking() === undefined, Number.POSITIVE_INFINITY)
+      await (mishap ? this.mishaps.around(rollout, (each) => this.#roll(each)) : this.#roll(rollout))
+      if (kind === 'forward') await time.until(() => this.#lacking() === undefined)
     }
     this.#isOver = true
+  }
+
+  async #roll(rollout: Rollout): Promise<void> {
+    for (const number of rollout.processes) {
+      await this.#world.time.pass(rollout.pauseMs)
+      await this.#restart(this.#site.processes[number]!, rollout)
+    }
   }
 
   async #restart(process: RegionProcess, rollout: Rollout): Promise<void> {
@@ -98,12 +107,12 @@ export class Operator {
     process.report('*** restart with other options')
     const { running } = process
     if (process.state !== 'closing') process.stop()
-    await this.#until(() => !running?.isAlive(), PATIENCE_MS)
+    await time.until(() => !running?.isAlive(), PATIENCE_MS)
     if (running?.isAlive()) process.kill()
     await time.pass(rollout.pauseMs)
     const before = this.starts.length
     process.start()
-    await this.#until(() => this.starts.slice(before).some((each) => each.process === process.name), PATIENCE_MS)
+    await time.until(() => this.starts.slice(before).some((each) => each.process === process.name), PATIENCE_MS)
     faults.troubles.push({ region: this.#site.name, ways: [], from, until: time.now })
   }
 
@@ -123,9 +132,5 @@ export class Operator {
     if (move && move.state !== 'done') return `the move at ${name} is ${move.state}: ${move.reasons.join('; ')}`
     const isThere = roster.owners.length === shards && this.#site.locations[location]!.has(String(place.location))
     return isThere ? undefined : `${name} has ${roster.owners.length} shards in ${place.location}`
-  }
-
-  async #until(isSo: () => boolean, maxMs: number): Promise<void> {
-    for (let waitedMs = 0; waitedMs < maxMs && !isSo(); waitedMs += LOOK_MS) await this.#world.time.pass(LOOK_MS)
   }
 }

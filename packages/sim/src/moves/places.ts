@@ -6,6 +6,7 @@ import type { Prng } from '../prng.js'
 import type { Location } from '../processes/location.js'
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
+import { splitLocation } from '../processes/tables.js'
 import type { World } from '../world.js'
 import type { Use } from './history.js'
 import type { Moment } from './plan.js'
@@ -45,6 +46,7 @@ export class Places {
   readonly #visits = new WeakMap<SharedStorage, Visit>()
   /** Processes that have completed a successor, and mark its predecessor next. */
   readonly #marking = new WeakSet<RunningHost>()
+  #undos = 0
 
   constructor(site: Site, world: World, reached: (moment: Moment, process: RegionProcess) => void) {
     this.#site = site
@@ -61,13 +63,26 @@ export class Places {
     const location = this.#site.locations[number]!
     return {
       ...engine,
-      splitLocation: (root, shards) => `${root}#${shards}`,
+      splitLocation,
       connect: async (place, options) => {
         await this.#delay(running)
         const storage = await engine.connect(place, options)
         return this.#watched(storage, { process, incarnation, running, location, place, askedAt: new Map() })
       },
     }
+  }
+
+  /** Writes the notes of `sojourn move undo`. The target was emptied, and no process runs. */
+  undoMove(target: Location): void {
+    const { homes, locations } = this.#site
+    if (target.has(homes.at(-1)!)) homes.pop()
+    this.#undos++
+    const place = homes.at(-1)!
+    const location = locations.find((each) => each.has(place))!
+    location.changeNotes(place, (notes) => {
+      for (const name of notes.keys()) if (name.startsWith('outcome-')) notes.set(name, 'stayed')
+      notes.delete('moved')
+    })
   }
 
   /** See `RegionHost`. */
@@ -86,7 +101,7 @@ export class Places {
   }
 
   #useOf({ place, incarnation }: Visit, shard: number, from: number): Use {
-    return { region: this.#site.name, place, shard, incarnation, from, until: this.#world.time.now }
+    return { region: this.#site.name, undos: this.#undos, place, shard, incarnation, from, until: this.#world.time.now }
   }
 
   /** It never ends in a process that has died. */

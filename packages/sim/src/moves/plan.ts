@@ -21,9 +21,22 @@ export interface Rollout {
   readonly pauseMs: number
   /**
    * `forward` is over when the region has arrived. `trial` may be taken `back`, which a region that has moved meanwhile
-   * refuses. `stale` has the options of a place that the region has left.
+   * refuses. `stale` has the options of a place that the region has left. `spoilt` is `forward` during a mishap.
    */
-  readonly kind: 'forward' | 'trial' | 'back' | 'stale'
+  readonly kind: 'forward' | 'trial' | 'back' | 'stale' | 'spoilt'
+  readonly mishap?: Mishap
+}
+
+/**
+ * `seeded`: the target is a copy of the old place. `rehearsed`: a copy has moved there. `rival`: a copy asks for the
+ * target while the move waits. `failover`: the target returns to a state from before or soon after the switch.
+ */
+export interface Mishap {
+  readonly kind: 'seeded' | 'rehearsed' | 'rival' | 'failover'
+  /** The age of the copy when it is used, or the time from the switch to the failover. Milliseconds. */
+  readonly afterMs: number
+  /** The most statements since the copying began that survive the failover. */
+  readonly maxKept: number
 }
 
 /**

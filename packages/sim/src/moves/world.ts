@@ -39,7 +39,10 @@ export class MoveWorld extends ProcessWorld {
       this.#places.push(places)
       this.#operators.set(site.name, new Operator(site, this, places))
     }
-    if (!this.#isCalm) for (const { expected } of this.programs) for (const code of AFTER_FAULTS) expected.add(code)
+    for (const { expected, region } of this.#isCalm ? [] : this.programs) {
+      const failsOver = processes.rollouts![region]!.some(({ mishap }) => mishap?.kind === 'failover')
+      for (const code of [...AFTER_FAULTS, ...(failsOver ? ['STORE_CORRUPT'] : [])]) expected.add(code)
+    }
   }
 
   protected override get shardCount(): number {
@@ -58,7 +61,8 @@ export class MoveWorld extends ProcessWorld {
         this.processes.rollouts![region]!.some(isWholeTrial) || (later.length > 0 && apps.length < processes.length)
       )
     }
-    return !this.plan.steps.some(isFault) && !this.plan.regions.some(leavesBehind)
+    const hasMishap = Object.values(this.processes.rollouts!).some((all) => all.some(({ mishap }) => mishap))
+    return !hasMishap && !this.plan.steps.some(isFault) && !this.plan.regions.some(leavesBehind)
   }
 
   override start(): void {
@@ -74,6 +78,7 @@ export class MoveWorld extends ProcessWorld {
   }
 
   #reached(moment: Moment, { region, number }: RegionProcess): void {
+    this.#operators.get(region)!.mishaps.reached(moment)
     for (const [ambush, skips] of this.#isHealed ? [] : this.#ambushes) {
       if (ambush.moment !== moment || ambush.region !== region) continue
       this.#ambushes.set(ambush, skips - 1)

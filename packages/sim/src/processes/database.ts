@@ -51,9 +51,12 @@ export class Database {
   slowness = 1
   /** Connections are refused until then. */
   downUntil = 0
+  /** See `DatabaseOptions`. */
+  lagMs: number
 
   constructor(options: DatabaseOptions) {
     this.#options = options
+    this.lagMs = options.lagMs
   }
 
   get name(): string {
@@ -93,6 +96,10 @@ export class Database {
     return tablesOf(this.#tables, split).shards.map(({ rows }) => [...rows.values()])
   }
 
+  notes(split?: string): Tables['notes'] {
+    return tablesOf(this.#tables, split).notes
+  }
+
   connected(connection: Connected): void {
     this.#connected.add(connection)
   }
@@ -110,6 +117,11 @@ export class Database {
   run<T>(statement: Statement<T>, answer: (value: T) => void): void {
     this.#queue.push(() => answer(this.#execute(statement)))
     this.#next()
+  }
+
+  /** Runs a statement at once. */
+  change(statement: Statement<void>): void {
+    this.#execute(statement)
   }
 
   #next(): void {
@@ -133,11 +145,11 @@ export class Database {
   }
 
   #execute<T>(statement: Statement<T>): T {
-    const { time, clock, lagMs } = this.#options
+    const { time, clock } = this.#options
     const now = clock.wall
     this.#behind.push({ statement, now, at: time.now })
     const result = statement(this.#tables, now)
-    while (this.#behind[0] && this.#behind[0].at <= time.now - lagMs) this.#replay()
+    while (this.#behind[0] && this.#behind[0].at <= time.now - this.lagMs) this.#replay()
     return result
   }
 
@@ -149,11 +161,12 @@ export class Database {
 
   /**
    * Replaces the server by its standby.
+   * @param maxKept the most statements that the standby still receives
    * @returns the simulated time of the first lost statement; undefined if none is lost
    */
-  failOver(downMs: number): number | undefined {
-    const { time, clock, random, lagMs } = this.#options
-    for (let left = random.int(0, this.#behind.length); left > 0; left--) this.#replay()
+  failOver(downMs: number, maxKept = Number.POSITIVE_INFINITY): number | undefined {
+    const { time, clock, random } = this.#options
+    for (let left = random.int(0, Math.min(maxKept, this.#behind.length)); left > 0; left--) this.#replay()
     const [lost] = this.#behind
     this.#behind = []
     this.downUntil = time.now + downMs
@@ -162,7 +175,7 @@ export class Database {
     this.#hangsUntil = 0
     this.#tables = this.#standby
     this.#server++
-    if (lagMs > 0) {
+    if (this.lagMs > 0) {
       this.#tables.timeline++
       this.#tables.promotedAt = clock.wall + downMs
     }
@@ -175,15 +188,26 @@ export class Database {
   backUp(): (notes: Tables['notes']) => void {
     const { shards, region } = copyOf(this.#tables)
     return (notes) => {
-      const { timeline, promotedAt } = this.#tables
       const free = shards.map((shard) => ({ ...shard, lease: undefined }))
-      this.#tables = copyOf({ ...newTables(), region, shards: free, notes, timeline, promotedAt })
-      this.#standby = copyOf(this.#tables)
-      this.#behind = []
-      this.#queue = []
-      this.#isBusy = false
-      this.reset()
+      this.#set({ ...newTables(), region, shards: free, notes })
     }
+  }
+
+  /** Replaces the tables by a dump of another database, or by none. The leases in a dump expire. */
+  replace(other: Database | undefined): void {
+    this.#set(other ? other.#tables : newTables())
+    // Statements on their way find no tables.
+    this.#server++
+  }
+
+  #set(tables: Tables): void {
+    const { timeline, promotedAt } = this.#tables
+    this.#tables = copyOf({ ...tables, timeline, promotedAt })
+    this.#standby = copyOf(this.#tables)
+    this.#behind = []
+    this.#queue = []
+    this.#isBusy = false
+    this.reset()
   }
 
   heal(): void {

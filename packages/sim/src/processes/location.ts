@@ -8,7 +8,7 @@ import { Database } from './database.js'
 import { databaseEngine } from './database-engine.js'
 import { Directory, directoryEngine } from './directory-engine.js'
 import type { SitePlan } from './plan.js'
-import { splitOf } from './tables.js'
+import { splitOf, tablesOf } from './tables.js'
 
 /** A statement without an answer breaks the connection after this share of a lease. */
 const STATEMENT_SHARE = 0.3
@@ -73,6 +73,10 @@ export class Location {
     const known = this.directories.get(place)
     if (known) return known
     this.checkSpace()
+    return this.#create(place, shards)
+  }
+
+  #create(place: string, shards: number): Directory {
     const { plan, time, random } = this.#world
     const speed = { ...plan.disks[this.#region]!, appendMs: 0 }
     const disks = Array.from({ length: shards }, (_, at) => new Disk(time, random.fork(`disk ${place} ${at}`), speed))
@@ -102,6 +106,36 @@ export class Location {
       for (const disk of directory?.disks ?? []) disk.restore()
       directory?.notes.set('restored', '0')
     }
+  }
+
+  /** Becomes a snapshot of another location of its kind, with the splits. */
+  copyFrom(other: Location): void {
+    this.database?.replace(other.database!)
+    for (const [place, { disks, region, notes }] of other.directories) {
+      const copy = this.#create(this.name + place.slice(other.name.length), disks.length)
+      copy.region = region
+      for (const [name, text] of notes) copy.notes.set(name, text)
+      for (const [shard, disk] of copy.disks.entries()) {
+        disk.copy(disks[shard])
+        disk.restore()
+      }
+    }
+  }
+
+  /** Deletes everything. No process may use it. */
+  empty(): void {
+    this.database?.replace(undefined)
+    this.directories.clear()
+  }
+
+  /** The notes of a place; undefined if it does not exist. */
+  notesIn(place: string): Map<string, string> | undefined {
+    return this.database?.notes(splitOf(place)) ?? this.directories.get(place)?.notes
+  }
+
+  changeNotes(place: string, change: (notes: Map<string, string>) => void): void {
+    if (this.database) this.database.change((tables) => change(tablesOf(tables, splitOf(place)).notes))
+    else change(this.directories.get(place)!.notes)
   }
 
   /** The values of the rows of each shard. */

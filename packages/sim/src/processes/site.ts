@@ -4,6 +4,7 @@ import type { ReplicaStatus } from '@sojourn/replica'
 import type { Opening } from '../history.js'
 import type { RunningHost } from '../host.js'
 import type { Prng } from '../prng.js'
+import { REOPEN_MS } from '../program.js'
 import { LINK_PORT } from '../region.js'
 import { MachineClock } from '../time.js'
 import type { World } from '../world.js'
@@ -24,6 +25,8 @@ export interface ShardSeen {
 export class Site {
   readonly name: string
   readonly processes: readonly RegionProcess[]
+  /** Processes that run a copy of the region. */
+  readonly strangers: RegionProcess[] = []
   /** The first one, and those to which the region moves. */
   readonly locations: readonly Location[]
   /** The places in which replicas have run, in that order. Only worlds of moves add to it. */
@@ -107,7 +110,8 @@ export class Site {
   losePower(): boolean {
     const directories = this.locations.flatMap((each) => [...each.directories])
     if (directories.length === 0) return false
-    for (const process of this.processes) process.kill(false)
+    for (const process of [...this.processes, ...this.strangers]) process.kill(false)
+    for (const stranger of this.strangers) this.#world.time.schedule(REOPEN_MS, () => stranger.start())
     for (const [place, { disks }] of directories)
       for (const from of disks.map((disk) => disk.lostPower()))
         if (place === this.homes.at(-1)) this.#world.lost(this.name, from, 'power')

@@ -76,6 +76,7 @@ export const tablesOf = (root: Tables, split: string | undefined): Tables => {
 }
 
 /** Engines name the place of a split `location#shards`. */
+export const splitLocation = (root: string, shards: number): string => `${root}#${shards}`
 export const splitOf = (place: string): string | undefined => place.split('#')[1]
 
 export const headOf = ({ dropped, entries }: ShardTable): number => dropped + entries.length

@@ -1,0 +1,49 @@
+/** Adds outdated copies, and standbys that lag, to the plan of a world of moves. */
+import type { Plan } from '../plan.js'
+import { Prng } from '../prng.js'
+import { isGuest, type SitePlan } from '../processes/plan.js'
+import type { Mishap, Rollout } from './plan.js'
+
+/** One move of one region gets a mishap. A copy or a standby needs the old key, so worlds with a rekey get none. */
+export const withMishap = (plan: Plan): Plan => {
+  const random = new Prng(`mishap ${plan.seed}`)
+  const processes = plan.processes!
+  if (random.chance(0.3) || processes.options?.encryption === 'ring') return plan
+  const choices = Object.entries(processes.rollouts!).flatMap(([region, rollouts]) =>
+    rollouts.flatMap((rollout, at) =>
+      kindsFor(processes.sites[region]!, rollouts, at).map((kind) => ({ region, rollout, kind })),
+    ),
+  )
+  if (choices.length === 0) return plan
+  const { region, rollout, kind } = random.pick(choices)
+  const site = processes.sites[region]!
+  const mishap = { kind, afterMs: random.pick([0, 50, 1_000, 3_000]), maxKept: random.pick([0, 30, 1_000_000]) }
+  const spare = kind === 'rehearsed' || kind === 'rival' ? [storageOf(site, rollout.placement.movedFrom!)] : []
+  const rollouts = processes.rollouts![region]!.map((each) => (each === rollout ? { ...each, mishap } : each))
+  return {
+    ...plan,
+    processes: {
+      ...processes,
+      sites: { ...processes.sites, [region]: { ...site, later: [...site.later!, ...spare] } },
+      rollouts: { ...processes.rollouts, [region]: rollouts },
+    },
+  }
+}
+
+const storageOf = ({ storage, later }: SitePlan, location: number) => [storage, ...later!][location]!
+
+/** The mishaps that can meet a rollout. It must be the first to name its location. */
+const kindsFor = (site: SitePlan, rollouts: readonly Rollout[], at: number): Mishap['kind'][] => {
+  const { kind, placement, processes } = rollouts[at]!
+  const { location, movedFrom } = placement
+  const isFirst = rollouts.findIndex((each) => each.placement.location === location) === at
+  if (kind !== 'forward' || movedFrom === undefined || !isFirst) return []
+  const isApp = (number: number) => !isGuest(site.processes[number]!.role)
+  const isPossible: { readonly [kind in Mishap['kind']]: boolean } = {
+    seeded: storageOf(site, location) === storageOf(site, movedFrom),
+    rehearsed: true,
+    rival: processes.slice(1).some(isApp),
+    failover: storageOf(site, location) === 'database',
+  }
+  return (Object.keys(isPossible) as Mishap['kind'][]).filter((each) => isPossible[each])
+}

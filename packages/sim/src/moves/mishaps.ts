@@ -1,0 +1,144 @@
+/** Spoils the target of a move with an outdated copy or a failover, and applies the remedy that the manual gives. */
+import type { RegionProcess } from '../processes/region-process.js'
+import type { Site } from '../processes/site.js'
+import type { World } from '../world.js'
+import type { Places } from './places.js'
+import type { Moment, Rollout } from './plan.js'
+import { Stranger } from './stranger.js'
+
+/** How long a process is given to show what it does with a copy. Milliseconds. */
+const TRIAL_MS = 1_500
+/** How long the database is away while its standby takes over. Milliseconds. */
+const FAILOVER_MS = 100
+
+/** Gives a process the options of a rollout. */
+type Restart = (process: RegionProcess, rollout: Rollout) => Promise<void>
+
+export class Mishaps {
+  readonly #site: Site
+  readonly #world: World
+  readonly #places: Places
+  readonly #restart: Restart
+  /** Resolves a wait for a step of the move. */
+  #reached: ((moment: Moment) => void) | undefined
+  /** True once a process has refused the target since its standby began to lag. */
+  #isRefused = false
+  /** True from then until the region has recovered from the failover. */
+  isLagging = false
+
+  constructor(site: Site, world: World, places: Places, restart: Restart) {
+    this.#site = site
+    this.#world = world
+    this.#places = places
+    this.#restart = restart
+  }
+
+  reached(moment: Moment): void {
+    this.#reached?.(moment)
+  }
+
+  /** Called with each fault, and each error of a start. */
+  heard({ code }: { readonly code: string }): void {
+    if (code === 'STORE_CORRUPT' || code === 'INVALID_OPTION') this.#isRefused = true
+  }
+
+  /** @param roll restarts all processes with the options of the rollout */
+  async around(rollout: Rollout, roll: (rollout: Rollout) => Promise<void>): Promise<void> {
+    const { kind } = rollout.mishap!
+    this.#report(`mishap: ${kind}`)
+    if (kind === 'failover') return this.#failOver(rollout, roll)
+    await (kind === 'rival' ? this.#startRival(rollout) : this.#tryOutdatedTarget(rollout))
+    await roll(rollout)
+  }
+
+  /** The target is a copy of the old place, or a copy has moved there. A process gets the new options all the same. */
+  async #tryOutdatedTarget(rollout: Rollout): Promise<void> {
+    const { time } = this.#world
+    const { locations, homes } = this.#site
+    const { placement, mishap } = rollout
+    const target = locations[placement.location]!
+    if (mishap!.kind === 'seeded') target.copyFrom(locations[placement.movedFrom!]!)
+    else await this.#withStranger(rollout, (stranger) => time.until(() => stranger.hasMoved))
+    await time.pass(mishap!.afterMs)
+    const first = this.#site.processes[rollout.processes[0]!]!
+    await this.#restart(first, { ...rollout, kind: 'spoilt' })
+    await time.pass(TRIAL_MS)
+    if (target.has(homes.at(-1)!)) return
+    this.#report('the target is emptied')
+    first.kill()
+    target.empty()
+    await this.#restart(first, rollout)
+  }
+
+  /** While the move waits for the other processes, one with a copy of the old place gets the same options. */
+  async #startRival(rollout: Rollout): Promise<void> {
+    const { time } = this.#world
+    const { placement, mishap, processes } = rollout
+    const [first, target] = [this.#site.processes[processes[0]!]!, this.#site.locations[placement.location]!]
+    await this.#restart(first, rollout)
+    // Otherwise, the copy would be the first to ask for the target.
+    if (!target.notesIn(target.name)?.has('arrival')) return
+    await this.#withStranger(rollout, () => time.pass(TRIAL_MS), mishap!.afterMs)
+  }
+
+  /** Copies the old place to the last location, from which a process moves it to the target. */
+  async #withStranger({ placement }: Rollout, use: (stranger: Stranger) => Promise<void>, afterMs = 0): Promise<void> {
+    const { locations } = this.#site
+    locations.at(-1)!.copyFrom(locations[placement.movedFrom!]!)
+    await this.#world.time.pass(afterMs)
+    const stranger = new Stranger(this.#site, this.#world, { ...placement, movedFrom: locations.length - 1 })
+    this.#site.strangers.push(stranger)
+    stranger.start()
+    await use(stranger)
+    stranger.dismiss()
+  }
+
+  /** The standby of the target stops when the copying begins, and takes over after the switch with a part of the rest. */
+  async #failOver(rollout: Rollout, roll: (rollout: Rollout) => Promise<void>): Promise<void> {
+    const { time } = this.#world
+    const { name, locations, processes, openings } = this.#site
+    const { placement, mishap } = rollout
+    const target = locations[placement.location]!
+    const database = target.database!
+    const rolling = roll({ ...rollout, kind: 'spoilt' })
+    await this.#next('copy', 'finish')
+    database.lagMs = Number.POSITIVE_INFINITY
+    this.#isRefused = false
+    this.isLagging = true
+    await this.#next('depart', 'arrive')
+    const switchedAt = time.now
+    await time.pass(mishap!.afterMs)
+    this.#report('the standby of the target takes over')
+    const [failedAt, lostFrom] = [time.now, database.failOver(FAILOVER_MS, mishap!.maxKept)]
+    database.lagMs = 0
+    this.#world.lost(name, lostFrom && Math.max(lostFrom, switchedAt), 'failover')
+    this.#world.faults.troubles.push({ region: name, ways: [], from: failedAt, until: failedAt + FAILOVER_MS })
+    const isReopened = (shard: number) =>
+      openings.some((each) => each.place === target.name && each.shard === shard && each.at > failedAt)
+    const isBack = () => {
+      const running = new Set(this.#site.shards.map(({ shard }) => shard).filter(isReopened))
+      return running.size === placement.shards
+    }
+    await rolling
+    await time.until(() => this.#isRefused || isBack())
+    if (this.#isRefused) {
+      this.#report('the move is undone, and the target is emptied')
+      for (const process of processes) process.kill()
+      target.empty()
+      this.#places.undoMove(target)
+      this.#world.lost(name, switchedAt, 'failover')
+    }
+    this.isLagging = false
+    await roll(rollout)
+  }
+
+  #next(...moments: Moment[]): Promise<void> {
+    return new Promise((resolve) => {
+      this.#reached = (moment) => moments.includes(moment) && resolve()
+    })
+  }
+
+  #report(what: string): void {
+    this.#world.trace.report(this.#site.name, `=== ${what}`)
+  }
+}

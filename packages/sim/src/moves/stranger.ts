@@ -1,0 +1,51 @@
+/** A process that runs a copy of a region. It has no peers and no users, and no checker takes it for the region. */
+import { hostRegion } from '@sojourn/region'
+import { RegionProcess } from '../processes/region-process.js'
+import type { Site } from '../processes/site.js'
+import { splitLocation } from '../processes/tables.js'
+import type { World } from '../world.js'
+import type { Placement } from './plan.js'
+
+/** It shares the machine of the region's first process. */
+const PORT = 7_301
+
+export class Stranger extends RegionProcess {
+  #isDismissed = false
+
+  constructor(site: Site, world: World, { shards, location, movedFrom }: Placement) {
+    super(0, 'app', site.processes[0]!.place, world, site)
+    for (const code of ['STORE_MOVED', 'INVALID_OPTION']) this.expected.add(code)
+    const engineOf = (number: number) => ({
+      ...site.locations[number]!.engineFor(this.running!, false, () => () => {}),
+      splitLocation,
+    })
+    this.opener = ({ listen, peers, events, processes, ports, ...options }) =>
+      hostRegion(
+        {
+          ...{ ...options, shards, location: site.locations[location]!.name },
+          movedFrom: site.locations[movedFrom!]!.name,
+          processes: { ...processes, port: PORT },
+          ports: { ...ports, shared: engineOf(location), movedFrom: engineOf(movedFrom!) },
+        },
+        { reportsMoves: true },
+      )
+  }
+
+  get hasMoved(): boolean {
+    const state = this.opened?.move?.state
+    return state === 'erasing' || state === 'done'
+  }
+
+  override report(what: string): void {
+    super.report(`with the copy: ${what}`)
+  }
+
+  override start(): void {
+    if (!this.#isDismissed) super.start()
+  }
+
+  dismiss(): void {
+    this.#isDismissed = true
+    this.kill()
+  }
+}
