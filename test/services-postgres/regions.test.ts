@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { EventSink } from '@sojourn/core/internal'
-import { openRegion, type RegionOptions } from '@sojourn/region'
+import { openRegion, type RegionOptions, settleMove } from '@sojourn/region'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { CertificateDirectory } from '../support/certificates.js'
 import { hasPostgres, PostgresServer } from '../support/postgres.js'
@@ -45,8 +45,10 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
       const old = region
       region = await openRegion({ ...common, ...options })
       const closing = old.close()
-      for (; region.status().move?.state !== 'done'; rounds++)
+      for (; region.status().move?.state !== 'done'; rounds++) {
         await Promise.all(ids.map((id) => region.increment(id, '/n', 1)))
+        if (region.move?.keptUntil) await settleMove(database, 'release')
+      }
       await closing
       expect(JSON.stringify(region.status())).not.toContain('password')
     }

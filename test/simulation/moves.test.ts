@@ -1,6 +1,10 @@
 /** Splits and moves of a region that serves, in virtual time. */
 import type { RegionOptions } from '@sojourn/region'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { readDeparture, undoMove } from '../../packages/region/src/moving/move-notes.js'
+import type { Database } from '../../packages/sim/src/processes/database.js'
+import type { Directory } from '../../packages/sim/src/processes/directory-engine.js'
+import { notesBy } from '../../packages/sim/src/processes/tables.js'
 import { memorySink } from '../support/memory-sink.js'
 import { FAULTS, MOVES, moveWithFault } from '../support/move-faults.js'
 import { MovingLoad } from '../support/moving-load.js'
@@ -181,6 +185,112 @@ describe('a region that serves', () => {
     }
     await stopping
     expect(await Promise.all(calls)).not.toContain(false)
+  })
+})
+
+describe('a new database that loses writes', () => {
+  const moved = { location: 'db', movedFrom: 'dir', shards: 2 }
+  const LOSS = 'has lost the state of the switch'
+
+  /** Returns a function that takes the database back to this moment. */
+  const snapshot = async ({ places }: MovingWorld) => {
+    const database = places.get('db') as Database
+    const [notes, restore] = await new Promise<[Map<string, string>, ReturnType<Database['backUp']>]>((resolve) =>
+      database.run(
+        ({ notes }) => new Map(notes),
+        (notes) => resolve([notes, database.backUp()]),
+      ),
+    )
+    return () => restore(notes)
+  }
+
+  const waiting = async (seed: string, options: Options = {}) => {
+    const { world, load } = start(seed)
+    const old = await world.open('eu-1', { location: 'dir', ...options })
+    await load.fill(old.region, 5)
+    return { world, load, old, next: await world.open('eu-2', { ...moved, ...options }) }
+  }
+
+  it('[MOVE-11] finds the sessions in the old place until `erasureInterval` is over', async () => {
+    const { world, old, next } = await waiting('kept', { erasureInterval: '30s' })
+    await world.stop(old)
+    await world.until(() => next.region.move?.keptUntil !== undefined)
+    const switchedAt = world.time.now
+    const again = await world.restart(next, next.options)
+    await world.after(20_000)
+    expect([again.region.move?.state, world.recordsIn('dir')]).toEqual(['erasing', 5])
+    await world.until(() => again.region.move?.state === 'done')
+    expect(world.time.now - switchedAt).toBeLessThan(45_000)
+    expect(world.recordsIn('dir')).toBe(0)
+  })
+
+  it.each(['the copy', 'the last attempt'])(
+    '[MOVE-3] [MOVE-11] is refused if it goes back before %s',
+    async (moment) => {
+      const { world, load, old, next } = await waiting(moment, { erasureInterval: '30s' })
+      let goBack = await snapshot(world)
+      const isLate = moment === 'the last attempt'
+      // The first attempt completes the copy, and fails at its decision.
+      let refusals = Number(isLate)
+      world.stepping = ({ what }) => (what.startsWith('claim outcome') && refusals-- > 0 ? 'refused' : undefined)
+      await world.stop(old)
+      if (isLate) {
+        await world.until(() => refusals < 0)
+        goBack = await snapshot(world)
+        await next.region.end(load.sessions[0]!.id)
+        load.sessions[0]!.state = 'ended'
+      }
+      await world.until(() => next.region.move?.keptUntil !== undefined)
+      goBack()
+      await world.until(() => reasonsAt(next).includes(LOSS))
+      await world.after(45_000)
+      await expect(next.region.get(load.sessions[0]!.id)).rejects.toThrow(LOSS)
+      await world.stop(next)
+      await expect(world.open('eu-3', moved)).rejects.toThrow(LOSS)
+      world.kill(world.lastHost)
+
+      const directory = { notes: notesBy(async (statement) => statement((world.places.get('dir') as Directory).notes)) }
+      const undo = async () => undoMove(directory, (await readDeparture(directory))!)
+      expect(await undo()).toBe(true)
+      await expect(world.open('eu-4', moved)).rejects.toThrow('give an empty location')
+      world.kill(world.lastHost)
+      const last = await world.open('eu-5', { ...moved, location: 'db2' })
+      await world.moved(2)
+      await load.check(last.region)
+      expect(await undo()).toBe(false)
+    },
+  )
+
+  it('[MOVE-4] is reserved again if it is emptied before the switch', async () => {
+    const { world, load } = start('emptied')
+    const old = await world.open('eu-1', { location: 'dir' })
+    await load.fill(old.region, 5)
+    let empty: ReturnType<Database['backUp']> | undefined
+    world.stepping = ({ location }) => {
+      if (location === 'db') empty ??= (world.places.get('db') as Database).backUp()
+      return undefined
+    }
+    const next = await world.open('eu-2', moved)
+    empty!(new Map())
+    await world.stop(old)
+    await world.moved(2)
+    expect(world.recordsIn('dir')).toBe(0)
+    expect(await next.region.storage.notes!.read('arrival')).toBeDefined()
+    await load.check(next.region)
+  })
+
+  it('[MOVE-1] a step that fails shows its reason', async () => {
+    const { world, load, old, next } = await waiting('stalled')
+    const { notes } = world.places.get('dir') as Directory
+    await world.after(1_000)
+    notes.set('moved', 'damaged')
+    await world.until(() => reasonsAt(next).includes('the note of a move is damaged'))
+    await world.after(2_000)
+    expect(next.faults.filter((fault) => fault.includes('damaged'))).toHaveLength(1)
+    notes.delete('moved')
+    await world.stop(old)
+    await world.moved(2)
+    await load.check(next.region)
   })
 })
 

@@ -6,6 +6,7 @@ import { activity, history, inspect, webConsole } from './commands/console-comma
 import { events } from './commands/event-commands.js'
 import { importing } from './commands/import-commands.js'
 import { keygen, rekeying } from './commands/key-commands.js'
+import { move } from './commands/move-commands.js'
 import { region, status, top, verifying } from './commands/region-commands.js'
 import { configCheck, dev, serve, settings } from './commands/server-commands.js'
 import { end, get, sessions, touch } from './commands/session-commands.js'
@@ -53,6 +54,7 @@ export const COMMANDS: readonly Entry[] = [
   keygen,
   rekeying,
   region,
+  move,
   { name: 'config', about: 'Look at the settings of a server without starting it', commands: [configCheck] },
   settings,
   completion,

@@ -6,6 +6,7 @@ import {
   type SojournError,
   shortPeriod,
   shortTimeout,
+  withoutPassword,
 } from '@sojourn/core/internal'
 import {
   type Config,
@@ -44,7 +45,7 @@ const valueAt = (settings: object, path: string): unknown =>
 
 /** Addresses may contain a proxy's password. */
 const withoutPasswords = (value: unknown): unknown => {
-  if (typeof value === 'string') return value.replace(/\/\/[^/@]*@/, '//…@')
+  if (typeof value === 'string') return withoutPassword(value)
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, withoutPasswords(each)]))
 }

@@ -253,6 +253,6 @@ export { CLAIMED, DESTROYED, GRANTED, TURN_CLAIM_MS, TURN_LEASE_MS, TURN_MAX_MS,
 export { type Ancestor, type FeedId, type Held, heldThrough, raise, resumeFrom, type Vector } from './vector.js'
 export { versionHash } from './version-hash.js'
 export { warnDeprecated, warnOnce } from './warning.js'
-export { isThenable, nearestName, quoted, quotedList, shownValue } from './wording.js'
+export { isThenable, nearestName, quoted, quotedList, shownValue, withoutPassword } from './wording.js'
 export { CALLER_BYTES, WRITE_ID, type WriteId, writeIdOf } from './write-id.js'
 export { hasWrite, isWritten, parseWritten, READ_AT, readAtOf, type Written, writtenToken } from './written.js'

@@ -42,7 +42,9 @@ const kindOf = (value: unknown): string => {
 export const isThenable = (value: unknown): value is PromiseLike<unknown> =>
   typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
 
-const withoutPassword = (text: string): string => text.replace(/\/\/[^/@]*@/, '//…@')
+/** Hides the login in an address, also in a mistyped one, and a parameter with a password. */
+export const withoutPassword = (text: string): string =>
+  text.replace(/(:\/\/?|\/\/|:(?![\\/])).*@/s, '$1…@').replace(/(password\s*=\s*).*/is, '$1…')
 
 /**
  * Finds the name that was probably meant, allowing another case and one or two mistakes; undefined if none is similar.

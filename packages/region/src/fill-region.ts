@@ -14,6 +14,7 @@ import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
 import { readArrival } from './moving/move-notes.js'
+import { refuseMistyped } from './place.js'
 import { forgetRestored, isRestored, noteRestored } from './restored-region.js'
 
 export interface FillRegionOptions extends FillOptions {
@@ -94,6 +95,7 @@ export const fillRegion = async (
   { shards, newShards = shards, around, takenAt, isNoted, servesAtOnce, ...options }: FillRegionOptions,
 ): Promise<number> => {
   const database = await databaseEngine(location)
+  if (database === undefined) refuseMistyped(`${location}`)
   const hasNote = database !== undefined || isNoted === true
   if (!hasNote && shards === 1 && newShards === 1) return fillStore(around(levelEngine), `${location}`, rows, options)
   // The address of a database contains a password.

@@ -17,6 +17,7 @@ export const openRegion = async (options: RegionOptions): Promise<Region> => hos
 export type { MoveStatus } from '@sojourn/wire'
 export { fillRegion } from './fill-region.js'
 export type { RegionHost } from './host.js'
+export { settleMove } from './moving/kept-place.js'
 export { releaseOldPlace } from './moving/move-notes.js'
 export { hostRegion } from './opening.js'
 export type { RegionOptions, RegionPorts } from './options.generated.js'

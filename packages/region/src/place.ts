@@ -12,6 +12,7 @@ import {
   systemClock,
   systemRandom,
   warnOnce,
+  withoutPassword,
 } from '@sojourn/core/internal'
 import { IN_MEMORY, refuseServerDirectory, shardsAt, shardsFileOf } from '@sojourn/store'
 import { aloneEngine, directoryEngine, processesIn, splitDirectory } from './directory.js'
@@ -56,6 +57,18 @@ export interface PlaceOptions extends Pick<SettingsOf<typeof REGION_OPTIONS>, 'p
 /** A directory as an absolute path, at once, because the app may change its working directory. */
 export const absolute = (location: Place['location']): string => resolve(String(location))
 
+/** A scheme, a login or a password: an address with quotes, say, or of which a path has kept one slash. */
+const LIKE_ADDRESS = /:\/\/|[a-z]{2}:\/.*@|:[^/\\]*@|password\s*=/i
+
+/** A new directory would have the password in its name. @throws INVALID_OPTION */
+export const refuseMistyped = (location: string): void => {
+  if (LIKE_ADDRESS.test(location) && shardsAt(location) === undefined)
+    refuseOption(
+      'location',
+      'looks like the address of a database, but does not begin like one. Remove quotes and any other text before postgres://, redis://, mongodb:// or ignite://',
+    )
+}
+
 /** @throws INVALID_OPTION */
 export const placeOf = async (
   location: Place['location'],
@@ -66,9 +79,10 @@ export const placeOf = async (
   if (database) return inDatabase(location, database, options)
   if (typeof location !== 'string') refuseOption('location', 'is an array, and only databases can share a region')
   const { storage } = options.ports
+  if (!storage) refuseMistyped(location)
   if (location !== IN_MEMORY && !storage) return inDirectory(directory, directory, options.engine)
   const alone = { engine: aloneEngine(storage), sockets: undefined, host: (id: string) => id, secret: '' }
-  return { location, placeName: location, ...alone, exists: async () => false, identity: () => '' }
+  return { location, placeName: withoutPassword(location), ...alone, exists: async () => false, identity: () => '' }
 }
 
 /** Engines know only the option `location`. @throws the error, under the right name */

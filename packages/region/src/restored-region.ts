@@ -18,7 +18,7 @@ export const isRestored = async ({ notes }: SharedStorage): Promise<boolean> => 
   if (note === INCOMPLETE)
     throw new SojournError(
       'STORE_CORRUPT',
-      'a backup is being restored into the location, or that was interrupted. If so, delete its files, tables or keys, and restore it again',
+      'a backup is being restored into the location, or that was interrupted. If so, restore it again into an empty location',
     )
   return note !== undefined
 }

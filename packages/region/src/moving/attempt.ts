@@ -101,8 +101,7 @@ export class Attempt {
 
   /** Ends the attempt, unless it has succeeded. Until the storage answers, the shards must stay sealed. */
   async #giveUp(): Promise<void> {
-    while (!this.isOver && !this.#limit.isClosed)
-      await this.#settle().catch(() => sleep(this.#options.settings.clock, RETRY_MS))
+    while (!this.isOver && !this.#limit.isClosed) await this.#settle().catch(() => this.#limit.sleep(RETRY_MS))
   }
 
   async #settle(): Promise<void> {

@@ -1,5 +1,5 @@
 /** The copies of the shards that this process runs: one loop fills them in turns, and then keeps them up to date. */
-import { nextTurn, type OpenedStorage, type Pause, pause, SojournError } from '@sojourn/core/internal'
+import { backoffMs, nextTurn, type OpenedStorage, SojournError, Task } from '@sojourn/core/internal'
 import { ShardCopy } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
@@ -20,7 +20,12 @@ const SPARE_BYTES = 32 * MB
 const SPACE_FACTOR = 1.5
 
 /** The pause after so many failures in a row. Milliseconds. */
-export const pauseAfter = (failures: number): number => Math.min(MAX_RETRY_MS, MIN_RETRY_MS * 2 ** (failures - 1))
+export const pauseAfter = (failures: number): number => backoffMs(failures, MIN_RETRY_MS, MAX_RETRY_MS)
+
+/** The check of long work for a shard. It throws REPLICA_CLOSED once the task is closed, or the shard leaves. */
+export const checkFor = (task: Task, own: OwnShard) => (): void => {
+  if (task.isClosed || own.isLeaving) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+}
 
 export const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
@@ -51,18 +56,17 @@ export interface CopiesOptions {
 export class Copies {
   readonly #options: CopiesOptions
   readonly #copies = new Map<OwnShard, Copy>()
-  readonly #running: Promise<void>
+  readonly #task: Task
   /** The end of the running round, or of what holds the copies. */
   #turn: Promise<unknown> = Promise.resolve()
-  #pause: Pause | undefined
   #failure: { readonly count: number; readonly text: string } | undefined
-  #isClosed = false
   /** False while no copy may begin. */
   mayBegin = false
 
   constructor(options: CopiesOptions) {
     this.#options = options
-    this.#running = this.#run()
+    this.#task = new Task(options.settings.clock)
+    void this.#task.track(this.#run())
   }
 
   /** The reason why the last copy has failed, until all have caught up. */
@@ -89,15 +93,14 @@ export class Copies {
 
   /** Ends the pause. */
   wake(): void {
-    if (this.#failure === undefined) this.#pause?.end()
+    if (this.#failure === undefined) this.#task.wake()
   }
 
   async #run(): Promise<void> {
     const { clock } = this.#options.settings
-    while (!this.#isClosed) {
+    while (!this.#task.isClosed) {
       const pauseMs = await this.holding(() => this.#round())
-      this.#pause = pauseMs > 0 && !this.#isClosed ? pause(clock, pauseMs) : undefined
-      await (this.#pause?.over ?? nextTurn(clock))
+      await (pauseMs > 0 ? this.#task.sleep(pauseMs) : nextTurn(clock))
     }
   }
 
@@ -108,11 +111,11 @@ export class Copies {
     let pauseMs = FOLLOW_MS
     for (const own of shards.all)
       try {
-        if (!this.#isClosed && !own.isLeaving && !(await this.#step(own))) pauseMs = 0
+        if (!this.#task.isClosed && !own.isLeaving && !(await this.#step(own))) pauseMs = 0
       } catch (error) {
         const copy = this.#copies.get(own)
         if (copy) await this.#drop(copy)
-        if (this.#isClosed || own.isLeaving) continue
+        if (this.#task.isClosed || own.isLeaving) continue
         const { text, count = 0 } = this.#failure ?? {}
         this.#failure = { count: count + 1, text: textOf(error) }
         if (text !== this.#failure.text) failed(error)
@@ -139,9 +142,7 @@ export class Copies {
     const { shards, target, encryption, beginning } = this.#options
     const numbers = successorsOf(own.number, shards.count, target.wish.shards)
     const openings = new Map<number, OpenedStorage>()
-    const check = () => {
-      if (this.#isClosed || own.isLeaving) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
-    }
+    const check = checkFor(this.#task, own)
     await beginning(own)
     try {
       for (const number of numbers) {
@@ -191,14 +192,12 @@ export class Copies {
       for (const [at, [number, opening]] of [...openings].entries())
         reserved.set(number, { opening: filled(opening), index: shard.successors[at]!.index })
     this.#copies.clear()
-    this.#isClosed = true
+    void this.#task.close()
     return reserved
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true
-    this.#pause?.end()
-    await this.#running
+    await this.#task.close()
     await this.holding(() => this.dropAll())
   }
 }

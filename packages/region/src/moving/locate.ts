@@ -144,7 +144,7 @@ const locateMoving = async (settings: RegionSettings, movedFrom: () => Promise<P
   if (!(await target.exists()) || !(await arrive(settings, target, departure)))
     refuseOption(
       'movedFrom',
-      `the region has left it for ${departure.placeName}, which is not this location, or has lost its data. ${UNDO}`,
+      `the region has left it for ${departure.placeName}, which is not this location, or has lost its data. If you have restored a backup into location, remove movedFrom. ${UNDO}`,
     )
   return lastOf(await stopsIn(settings, target), true)
 }

@@ -127,7 +127,7 @@ export const claimFate = async (storage: Noted, { attempt }: Departure, fate: 'e
   (await claim(storage, `fate-${attempt}`, fate)) === fate
 
 /** Lets the region run in its old place again, as it was at the switch. Returns false if that is no longer kept. */
-export const undoMove = async (storage: SharedStorage, departure: Departure): Promise<boolean> => {
+export const undoMove = async (storage: Noted, departure: Departure): Promise<boolean> => {
   // Earlier versions erase without deciding.
   if (departure.keptUntil === undefined || (await hasNote(storage, 'erased-0'))) return false
   if (!(await claimFate(storage, departure, 'undone'))) return false

@@ -4,7 +4,7 @@
  * While nobody wants to move, nothing runs here. Otherwise the loop of the shards makes a step twice a second: it looks
  * for the note of a departure, joins the target, lets the copies begin, and coordinates if this process runs shard 0.
  */
-import { isSojournError, type Member, refuseOption, SojournError, sleep, Task } from '@sojourn/core/internal'
+import { isSojournError, type Member, refuseOption, SojournError, Task } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import type { Membership } from '../membership.js'
 import type { OwnShard } from '../shards/own-shard.js'
@@ -12,7 +12,7 @@ import type { Reserved } from '../shards/shard-state.js'
 import { MOVE_STEP_MS } from '../shards/shards.js'
 import { Attempt } from './attempt.js'
 import { Coordinator, type MoveRequest, type Report, type Summary } from './coordinator.js'
-import { Copies, closeAll, pauseAfter, textOf } from './copies.js'
+import { Copies, checkFor, closeAll, pauseAfter, textOf } from './copies.js'
 import { replaceSplitCopies } from './erase.js'
 import { type Departure, movedAway, noteArrived, noteDeparture, readDeparture, readMoveNotes } from './move-notes.js'
 import { Target, type TargetOptions, type Wish } from './target.js'
@@ -236,7 +236,7 @@ export class Move {
   }
 
   async #follow(departure: Departure, reserved: Map<number, Reserved>): Promise<void> {
-    const { settings, from, switched } = this.#options
+    const { from, switched } = this.#options
     const note = () => noteDeparture(from.shards.storage, departure)
     // The old location may be gone. Only the place of a split cannot be found without the note.
     if (!departure.isSplit) note().catch(() => {})
@@ -255,7 +255,7 @@ export class Move {
           return switched(movedAway(departure), new Map(), departure)
         }
         this.#fail(error)
-        await sleep(settings.clock, RETRY_MS)
+        await this.#task.sleep(RETRY_MS)
       }
   }
 
@@ -288,9 +288,7 @@ export class Move {
 
   #replaceCopies(own: OwnShard): Promise<void> {
     const { settings, from } = this.#options
-    const check = () => {
-      if (this.#task.isClosed || own.isLeaving) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
-    }
+    const check = checkFor(this.#task, own)
     return replaceSplitCopies(settings, from, own, this.#wish?.isSplit ? this.#wish.shards : undefined, check)
   }
 

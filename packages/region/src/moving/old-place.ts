@@ -63,11 +63,12 @@ export class OldPlace {
     const mayBeEmpty = arrived?.keptUntil === undefined || (!this.isPending && this.#keptUntil === undefined)
     const isOfSwitch = !arrived || !mark?.filledFor || mark.filledFor === arrived.attempt
     if (mark ? mark.stateRow && isOfSwitch : mayBeEmpty) return
+    if (this.status && this.isPending) this.status = { ...this.status, keptUntil: undefined, reasons: [LOSS] }
     if (arrived) await claim(this.#present.shards.storage, lossNote(arrived))
     throw new SojournError('STORE_CORRUPT', LOSS)
   }
 
-  /** Erases the old place if it is released. @throws an error that the status did not show yet */
+  /** Erases the old place if it is released. Call it while all shards run. @throws an error that the status did not show yet */
   async step(signal: AbortSignal): Promise<void> {
     const { keptUntil: _, ...before } = this.status!
     try {
@@ -95,7 +96,6 @@ export class OldPlace {
   async #erase(signal: AbortSignal): Promise<boolean> {
     const settings = this.#settings
     const { shards, where } = this.#present
-    if (!shards.roster.owners.every(Boolean)) return false
     // A failover may have lost this note alone.
     if (this.#arrived) await noteArrived(shards.storage, this.#arrived)
     const check = () => signal.throwIfAborted()

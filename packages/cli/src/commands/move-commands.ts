@@ -1,0 +1,69 @@
+/** Commands for the old place of a move. */
+import { refuseOption } from '@sojourn/core/internal'
+import { loadPart, placesIn } from '@sojourn/server/parts'
+import { type Call, command, type Group } from '../command.js'
+import { actAsOwner } from '../directory-owner.js'
+import { EXIT } from '../exit-codes.js'
+import { text, toggle } from '../flags.js'
+import { isDatabase } from '../location-flags.js'
+import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../settings-flags.js'
+
+const PLACE_FLAGS = {
+  ...CONFIG_FLAG,
+  data: SETTING_FLAGS.data!,
+  location: text(
+    { about: 'Instead of --data: the directory or database address of an app', files: 'directory' },
+    '<location>',
+  ),
+  locationFile: SETTING_FLAGS.locationFile!,
+} as const
+
+const settle = async ({ flags, env }: Call<typeof PLACE_FLAGS>, choice: 'release' | 'undo'): Promise<void> => {
+  const { settleMove } = await import('@sojourn/region')
+  // The location knows the name of its region.
+  const settings = loadPart(configInput(flags, env), 'any')
+  const location = flags.location ?? (flags.data ? undefined : settings.location) ?? placesIn(settings.data).store
+  const restoreUser = isDatabase(`${location}`) ? undefined : await actAsOwner(`${location}`)
+  await settleMove(location, choice).finally(restoreUser)
+}
+
+const release = command({
+  name: 'release',
+  about: 'Let a region erase its old place now, instead of an hour after the switch',
+  flags: PLACE_FLAGS,
+  example: { line: 'sojourn move release --location-file new.url', does: 'The move is done, and cannot be undone' },
+  async run(call) {
+    await settle(call, 'release')
+    call.out.text('The old place is released. The processes of the region erase it, and then report the move as done')
+    return EXIT.ok
+  },
+})
+
+const undo = command({
+  name: 'undo',
+  about: 'Return a stopped region to its old place, if the new one has lost the sessions',
+  flags: {
+    ...PLACE_FLAGS,
+    dangerouslyDropChanges: toggle('Accept that the logins, writes and logouts since the switch are lost'),
+  },
+  example: {
+    line: 'sojourn move undo --location ./data/eu --dangerously-drop-changes',
+    does: 'The old location opens again, with the sessions of the switch',
+  },
+  async run(call) {
+    if (!call.flags.dangerouslyDropChanges)
+      refuseOption(
+        '--dangerously-drop-changes',
+        'is required, because sessions that ended since the switch are live again. Stop all processes of the region first',
+      )
+    await settle(call, 'undo')
+    call.out.text('The region is in its old place again. Start it there, or move it to an empty location')
+    return EXIT.ok
+  },
+})
+
+export const move: Group = {
+  name: 'move',
+  about: 'Release the old place of a move, or return to it',
+  commands: [release, undo],
+}
