@@ -5,11 +5,11 @@ import type { SessionData } from 'express-session'
 import { revivedCookie, storedCookie } from './cookie.js'
 
 /** Copies a session's data as its middleware would serialize it. */
-export const snapshotOf = (session: SessionData, base?: Data): Snapshot => {
+export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
   const { toJSON } = session as { toJSON?: unknown }
   const held = (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
-  const snapshot = snapshotWithout(held, 'cookie')
-  const cookie = storedCookie(held.cookie, base?.cookie)
+  const snapshot = snapshotWithout(held, 'cookie', base)
+  const cookie = storedCookie(held.cookie, base?.data.cookie)
   if (cookie !== undefined) Object.assign(snapshot.data, { cookie })
   return snapshot
 }

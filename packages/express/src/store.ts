@@ -235,7 +235,7 @@ export class SojournStore extends session.Store {
     if (base === undefined) watchCookie(sid, data, this.#warnings)
     this.#lifetimes.cap(data, read.found?.createdAt)
     if (context) capKoaCookie(context, this.#lifetimes.latest(read.found?.createdAt) - this.#clock.now())
-    const next = snapshotOf(data, base)
+    const next = snapshotOf(data, read.base)
     const moved = this.#moved(read, data, next.data)
     if (moved) return this.#setMoved(moved)
     const { replaced } = read

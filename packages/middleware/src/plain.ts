@@ -5,6 +5,13 @@ import { type Copied, warnOnce } from '@sojourn/core/internal'
 /** Copying an object with this as an own key would replace the copy's prototype. */
 const LEFT_OUT = '__proto__'
 
+/** The previous copy of a value. The next one shares the items of its arrays that have not changed. */
+export interface Previous {
+  readonly value: unknown
+  /** The original of each of its objects and arrays. */
+  readonly sources: ReadonlyMap<object, object>
+}
+
 /**
  * Copies a value as `JSON.parse(JSON.stringify(value))` would, so that one unusual value does not fail the whole save:
  * `NaN`, infinities and invalid dates become null; `undefined`, functions and symbols are left out, or become null in
@@ -24,10 +31,11 @@ export const toPlain = (
   copied?: Copied,
   key: string | number = '',
   above: readonly object[] = [],
+  previous?: Previous,
 ): unknown => {
   // Fast path for most values of most sessions, which have no `toJSON`.
   if (value === null || (!isObject(value) && typeof value !== 'bigint')) return withoutToJson(value, above, copied)
-  if (isBare(value)) return above.includes(value) ? value : plainContainer(value, [...above, value], copied)
+  if (isBare(value)) return above.includes(value) ? value : plainContainer(value, [...above, value], copied, previous)
   if (types.isDate(value)) return Number.isNaN(Date.prototype.getTime.call(value)) ? null : new Date(value)
   if (types.isUint8Array(value)) {
     if (Buffer.isBuffer(value)) warnOfType('Buffer', 'a Uint8Array. Read it with Buffer.from(bytes), or store a text')
@@ -83,17 +91,47 @@ const plainObject = (value: object, path: readonly object[], copied: Copied | un
   return plainContainer(value, path, copied)
 }
 
-const plainContainer = (value: object, path: readonly object[], copied: Copied | undefined): object => {
-  const out = Array.isArray(value) ? plainItems(value, copied, path) : plainFields(value, copied, path)
+const plainContainer = (value: object, path: readonly object[], copied?: Copied, previous?: Previous): object => {
+  const out = Array.isArray(value)
+    ? plainItems(value, copied, path, previous)
+    : plainFields(value, copied, path, LEFT_OUT, previous)
   copied?.(out, value)
   return out
 }
 
-const plainItems = (array: readonly unknown[], copied: Copied | undefined, path: readonly object[]): unknown[] => {
+const plainItems = (
+  array: readonly unknown[],
+  copied: Copied | undefined,
+  path: readonly object[],
+  previous: Previous | undefined,
+): unknown[] => {
   const items: unknown[] = []
+  const before: readonly unknown[] = Array.isArray(previous?.value) ? previous.value : []
+  // Items before an edit keep their index, and those behind it their distance from the end.
+  const shift = before.length - array.length
   // `map` would keep holes.
-  for (let index = 0; index < array.length; index++) items.push(toPlain(array[index], copied, index, path) ?? null)
+  for (let index = 0; index < array.length; index++) {
+    const item = array[index]
+    if (previous && isKept(before[index], item, previous.sources)) items.push(before[index])
+    else if (previous && isKept(before[index + shift], item, previous.sources)) items.push(before[index + shift])
+    else items.push(toPlain(item, copied, index, path) ?? null)
+  }
   return items
+}
+
+/** True if an object or array is the original of a copy, and still has the same values and the same objects. */
+const isKept = (copy: unknown, own: unknown, sources: Previous['sources']): boolean => {
+  if (!isObject(own) || sources.get(copy as object) !== own || 'toJSON' in own) return false
+  const was = copy as Record<string, unknown>
+  const is = own as Record<string, unknown>
+  const keys = Object.keys(is)
+  let at = 0
+  for (const key in was) {
+    if (key !== keys[at++]) return false
+    const value = was[key]
+    if (isObject(value) ? !isKept(value, is[key], sources) : !Object.is(value, is[key])) return false
+  }
+  return at === keys.length && (!Array.isArray(own) || own.length === at)
 }
 
 /**
@@ -105,11 +143,14 @@ export const plainFields = (
   copied?: Copied,
   above: readonly object[] = [],
   leftOut = LEFT_OUT,
+  previous?: Previous,
 ): Record<string, unknown> => {
   const out: Record<string, unknown> = {}
   for (const key of Object.keys(object)) {
     if (key === LEFT_OUT || key === leftOut) continue
-    const item = toPlain((object as Record<string, unknown>)[key], copied, key, above)
+    const was = (previous?.value as Record<string, unknown> | undefined)?.[key]
+    const inner = isObject(was) ? { value: was, sources: previous!.sources } : undefined
+    const item = toPlain((object as Record<string, unknown>)[key], copied, key, above, inner)
     if (item !== undefined) out[key.toWellFormed()] = item
   }
   return out

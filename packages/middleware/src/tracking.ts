@@ -34,6 +34,8 @@ export interface Snapshot {
   readonly data: Data
   /** The request's own object for each object and array of the data. One that is not among them was assigned since. */
   readonly sources: ReadonlyMap<object, object>
+  /** The sources of the previous data, if this data shares its unchanged items. */
+  readonly shared?: ReadonlyMap<object, object> | undefined
   /** True after a write that may have been made. Writing its new elements again could insert them twice. */
   readonly isInDoubt?: boolean
   /** Set by the write of this data, until another write builds on it. */
@@ -42,10 +44,26 @@ export interface Snapshot {
 
 export const NO_DATA: Snapshot = { data: {}, sources: new Map() }
 
-/** Copies the fields of a session object, because the request may change them while a save waits. */
-export const snapshotOf = (session: object, leftOut?: string): Snapshot => {
+/**
+ * Copies the fields of a session object, because the request may change them while a save waits.
+ * @param base the items of its arrays need no copy if they are unchanged
+ */
+export const snapshotOf = (session: object, leftOut?: string, base?: Snapshot): Snapshot => {
   const sources = new Map<object, object>()
-  return { data: plainFields(session, (copy, own) => sources.set(copy, own), [], leftOut) as Data, sources }
+  // Otherwise, the saves of a socket would form a chain.
+  const previous = base && !base.shared ? { value: base.data, sources: base.sources } : undefined
+  const data = plainFields(session, (copy, own) => sources.set(copy, own), [], leftOut, previous) as Data
+  return { data, sources, shared: previous?.sources }
+}
+
+const sourceIn = ({ sources, shared }: Snapshot, object: object): object | undefined =>
+  shared?.get(object) ?? sources.get(object)
+
+/** A copy whose objects and arrays have no identities, and belong to no other data. */
+const unshared = (snapshot: Snapshot): Snapshot => {
+  const sources = new Map<object, object>()
+  const data = thaw(snapshot.data, (copy, original) => sources.set(copy, sourceIn(snapshot, original)!))
+  return { ...snapshot, data, sources, shared: undefined }
 }
 
 /** True if the fields of a session object are those of the data. */
@@ -58,11 +76,7 @@ export const isSame = (held: object, base: Data): boolean => {
 }
 
 /** A base for data that has moved to another session, in which its objects and arrays have other identities. */
-export const withoutIdentities = (snapshot: Snapshot): Snapshot => {
-  const sources = new Map<object, object>()
-  const data = thaw(snapshot.data, (copy, original) => sources.set(copy, snapshot.sources.get(original)!))
-  return { ...snapshot, data, sources, written: undefined }
-}
+export const withoutIdentities = (snapshot: Snapshot): Snapshot => ({ ...unshared(snapshot), written: undefined })
 
 /**
  * Gives a session object the fields that other requests have changed. The rest stays, because the app may hold it.
@@ -71,7 +85,7 @@ export const withoutIdentities = (snapshot: Snapshot): Snapshot => {
 export const refreshed = (held: Record<string, unknown>, base: Snapshot, data: Data): Snapshot => {
   const sources = new Map<object, object>()
   const keep = (is: unknown, was: unknown): void => {
-    const own = base.sources.get(was as object)
+    const own = sourceIn(base, was as object)
     if (own === undefined) return
     sources.set(is as object, own)
     for (const [key, item] of Object.entries(is as object)) keep(item, (was as Data)[key])
@@ -157,11 +171,13 @@ export const changeTracked = (
   options: ReplaceOptions,
   unowned?: string,
 ): MaybePromise<boolean> => {
+  // Shared items have the identities with which they were read, and the last write may have replaced them.
+  if (tracked.base.shared) tracked.base = unshared(tracked.base)
   const before = tracked.base
   const { data: base, sources, isInDoubt, written } = before
   if (written) identifyWritten(base, written.on, written.as.data)
   const byReference = assignedBy(
-    (is) => next.sources.get(is),
+    (is) => sourceIn(next, is),
     (was) => sources.get(was),
   )
   const isAssigned = unowned === undefined ? byReference : except(byReference, unowned)

@@ -282,7 +282,7 @@ export class Visit implements SessionOwner, SaverContext {
     const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewed(saver))
     const isIdle = this.#order.saving === undefined && this.#failedEnds.length === 0
     if (isIdle && !saver.hasPromisedId && isSame(held, saver.base.data)) return saveInOrder(this.#order, renew)
-    const next = snapshotOf(held)
+    const next = snapshotOf(held, undefined, saver.base)
     if (this.#isAhead && Object.keys(next.data).length > 0) saver.idFor(next.data)
     const id = saver.takeId(next.data)
     const write = () =>
