@@ -249,6 +249,13 @@ export const afterUint = (bytes: Uint8Array, at: number): number => {
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
+/** Up to this length, a text is read without a call into C++. */
+const TINY_TEXT = 12
+
+// biome-ignore format: one argument for each byte
+const tinyText = (b: Uint8Array, at: number): string =>
+  String.fromCharCode(b[at]!, b[at + 1]!, b[at + 2]!, b[at + 3]!, b[at + 4]!, b[at + 5]!, b[at + 6]!, b[at + 7]!, b[at + 8]!, b[at + 9]!, b[at + 10]!, b[at + 11]!)
+
 /** Reads the output of {@link ByteWriter} from untrusted bytes. */
 export class ByteReader {
   readonly #buffer: Buffer
@@ -370,7 +377,10 @@ export class ByteReader {
   #ascii(size: number): string | undefined {
     const end = this.#at + size
     for (let at = this.#at; at < end; at++) if (this.#buffer[at]! >= 0x80) return undefined
-    const text = this.#buffer.toString('latin1', this.#at, end)
+    const text =
+      size <= TINY_TEXT && this.left >= TINY_TEXT
+        ? tinyText(this.#buffer, this.#at).slice(0, size)
+        : this.#buffer.toString('latin1', this.#at, end)
     this.#at = end
     return text
   }

@@ -1,9 +1,9 @@
 /** Encodes a document in a record (SPEC.md). Actors are stored once, in a table, and referred to by index. */
 import { afterUint, ByteReader, type ByteWriter, uintAt } from './bytes.js'
 import { type Fold, type Head, MAX_MAP_DEPTH, type Seen } from './document/fold.js'
-import { VALUE } from './document/list.js'
+import { POSITION, VALUE } from './document/list.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './document/live.js'
-import { isMap, isOfMaking, liveOp, MapNode, NOTHING_LOST, nameOf } from './document/live.js'
+import { hasListMark, isMap, isOfMaking, liveOp, MARK, MapNode, NOTHING_LOST, nameOf } from './document/live.js'
 import type { ActorId, Scalar } from './document/op.js'
 import { compareOpIds, isInteger } from './document/op.js'
 import { MAX_COUNTER } from './document/operation-columns.js'
@@ -21,7 +21,7 @@ export interface DocumentLimits {
   readonly maxKeyBytes: number
 }
 
-/** Decodes a document that was checked before. The objects in its lists stay bytes until they are read. */
+/** Decodes a document that was checked before. The elements of its lists stay bytes until they are read. */
 export const decodeDocument = (bytes: Uint8Array): Fold =>
   readDocument(
     new ByteReader(bytes, 'RECORD_INVALID'),
@@ -62,10 +62,21 @@ export const writeDocument = (out: ByteWriter, fold: Fold): void => {
 
 const writeRegisters = (out: ByteWriter, registers: Registers, places: Places, map?: LiveMap): void => {
   out.uint(registers.size)
-  for (const [key, register] of registers) {
-    out.text(key).uint(register.length)
-    for (const op of register) writeOp(out, op, places, map)
-  }
+  // Neighbours that are still bytes are copied together.
+  let first: EncodedNode | undefined
+  let last: EncodedNode | undefined
+  registers.forEach((register, key) => {
+    const node = register.length === 1 ? register[0]!.value : undefined
+    if (node instanceof EncodedNode && last?.precedes(node)) last = node
+    else {
+      first?.copyTo(out, last!)
+      first = last = node instanceof EncodedNode && node.fits(places) ? node : undefined
+      if (first) return
+      out.text(key).uint(register.length)
+      for (const op of register) writeOp(out, op, places, map)
+    }
+  })
+  first?.copyTo(out, last!)
 }
 
 /** The index of each actor in the table. */
@@ -78,29 +89,50 @@ export const readDocument = (from: ByteReader, { maxKeyBytes }: DocumentLimits, 
   return { seen, heads, registers: readRegisters(from, reading, ROOT) }
 }
 
-/** The value of an element, with its fields as bytes. An edit of a list decodes and encodes only those that it changes. */
+/** An element, or its value, with its fields as bytes. An edit of a list decodes and encodes only those that it changes. */
 class EncodedNode extends MapNode {
   readonly #reading: DocumentReading
   readonly #within: Within
+  /** The offsets of its key, of its fields, and of their end. */
+  readonly #keyAt: number
   readonly #from: number
   readonly #to: number
   readonly #latestTime: number
+  readonly #position: string | undefined
   #registers: Registers | undefined
 
-  constructor(from: ByteReader, reading: DocumentReading, within: Within, isFresh: boolean, lost: LostMap) {
+  constructor(
+    from: ByteReader,
+    reading: DocumentReading,
+    within: Within,
+    keyAt: number,
+    isFresh: boolean,
+    lost: LostMap,
+  ) {
     super(undefined, isFresh, within.end, lost)
     // An own property, as in other maps, so that equal documents compare as equal.
     Object.defineProperty(this, 'registers', EncodedNode.#FIELDS)
     const cursor = reading.sound!
     this.#reading = reading
     this.#within = within
+    this.#keyAt = keyAt
     this.#from = from.offset
     cursor.at = from.offset
     cursor.latestTime = 0
-    cursor.skipFields()
+    let fields = cursor.uint()
+    let position: string | undefined
+    if (fields === 2 && cursor.isSingleAt(POSITION) && cursor.skipToValue() === SCALAR.text) {
+      from.skip(cursor.at - from.offset)
+      position = from.text(from.left)
+      cursor.at = from.offset
+      fields--
+      if (!cursor.isSingleAt(VALUE)) position = undefined
+    } else cursor.at = afterUint(cursor.bytes, this.#from)
+    cursor.skipFields(fields)
+    this.#position = position
     this.#to = cursor.at
     this.#latestTime = cursor.latestTime
-    from.skip(this.#to - this.#from)
+    from.skip(this.#to - from.offset)
   }
 
   static readonly #FIELDS = {
@@ -118,12 +150,22 @@ class EncodedNode extends MapNode {
     return this.#latestTime
   }
 
+  override get position(): string | undefined {
+    return this.#position
+  }
+
   /** False if the actors have other places now. */
-  copyTo(out: ByteWriter, places: Places): boolean {
-    const { actors, sound } = this.#reading
-    for (let at = 0; at < actors.length; at++) if (places.get(actors[at]!) !== at) return false
-    out.copy(sound!.bytes, this.#from, this.#to)
-    return true
+  fits(places: Places): boolean {
+    return this.#reading.actors.every((actor, at) => places.get(actor) === at)
+  }
+
+  precedes(next: EncodedNode): boolean {
+    return this.#reading === next.#reading && this.#to === next.#keyAt
+  }
+
+  /** Copies the keys and values from this one to the last. */
+  copyTo(out: ByteWriter, last: EncodedNode): void {
+    out.copy(this.#reading.sound!.bytes, this.#keyAt, last.#to)
   }
 }
 
@@ -168,7 +210,7 @@ interface Within {
   readonly counter: number
   readonly actor: ActorId
   /** The last operation of its making. */
-  readonly end: number
+  end: number
   readonly time: number
   readonly depth: number
 }
@@ -176,10 +218,14 @@ const ROOT: Within = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
 
 const readRegisters = (from: ByteReader, reading: DocumentReading, within: Within): Registers => {
   const registers = new Map<string, Register>()
+  let isList = false
   for (let count = from.uint(from.left); count > 0; count--) {
+    const keyAt = from.offset
     const key = readKey(from, reading)
-    if (registers.has(key)) from.fail('a field appears twice')
-    registers.set(key, readRegister(from, reading, within, key))
+    if (!reading.sound && registers.has(key)) from.fail('a field appears twice')
+    const staysBytes = reading.sound && (isList || key === VALUE)
+    registers.set(key, readRegister(from, reading, within, staysBytes ? keyAt : undefined))
+    if (key === MARK) isList = hasListMark(registers)
   }
   return registers
 }
@@ -189,12 +235,13 @@ const readKey = (from: ByteReader, { maxKeyBytes, sound }: DocumentReading): str
   return sound ? text : (internSegment(text) ?? from.fail(segmentFault(text)!))
 }
 
-const readRegister = (from: ByteReader, reading: DocumentReading, within: Within, key: string): Register => {
+/** @param keyAt the offset of the key, if a map that is its only value stays bytes */
+const readRegister = (from: ByteReader, reading: DocumentReading, within: Within, keyAt?: number): Register => {
   const count = from.uint(from.left)
   if (count === 0) from.fail('a field has no value')
-  const register = [readOp(from, reading, within, key)]
+  const register = [readOp(from, reading, within, count === 1 ? keyAt : undefined)]
   for (let index = 1; index < count; index++) {
-    const op = readOp(from, reading, within, key)
+    const op = readOp(from, reading, within)
     if (compareOpIds(register[index - 1]!, op) >= 0) from.fail('the operations are not in order')
     register.push(op)
   }
@@ -212,7 +259,7 @@ const writeOp = (out: ByteWriter, op: LiveOp, places: Places, map: LiveMap | und
       .u8(isFresh ? 1 : 0)
       .uint(end - op.counter)
     writeLost(out, lost)
-    if (!(node instanceof EncodedNode && node.copyTo(out, places))) writeRegisters(out, node.registers, places, op)
+    writeRegisters(out, node.registers, places, op)
     return
   }
   writeScalar(out, op.value as Scalar)
@@ -221,7 +268,7 @@ const writeOp = (out: ByteWriter, op: LiveOp, places: Places, map: LiveMap | und
   for (const [actor, by] of op.increments ?? []) out.uint(places.get(actor)!).int(by)
 }
 
-const readOp = (from: ByteReader, reading: DocumentReading, within: Within, key: string): LiveOp => {
+const readOp = (from: ByteReader, reading: DocumentReading, within: Within, keyAt?: number): LiveOp => {
   const { actors, seen } = reading
   const actor = actors[from.uint()] ?? from.fail('an unknown actor')
   const { maxOp } = seen.get(actor)!
@@ -240,7 +287,7 @@ const readOp = (from: ByteReader, reading: DocumentReading, within: Within, key:
   if (type === SCALAR.map) {
     if (reading.maps && reading.maps.size === reading.maps.add(nameOf({ counter, actor })).size)
       from.fail('a map appears twice')
-    const node = readMap(from, reading, { counter, actor, time, depth: within.depth + 1 }, maxOp, key)
+    const node = readMap(from, reading, { counter, actor, end: maxOp, time, depth: within.depth + 1 }, keyAt)
     return liveOp(counter, actor, node, undefined, time)
   }
   const value = readScalar(from, type, reading.sound !== undefined)
@@ -254,23 +301,16 @@ const readOp = (from: ByteReader, reading: DocumentReading, within: Within, key:
   return liveOp(counter, actor, value, increments, time)
 }
 
-/** @param maxOp the last operation of the actor that made the map */
-const readMap = (
-  from: ByteReader,
-  reading: DocumentReading,
-  map: Omit<Within, 'end'>,
-  maxOp: number,
-  key: string,
-): MapNode => {
-  const { counter, actor, time, depth } = map
-  if (depth > MAX_MAP_DEPTH) from.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
+/** @param map its `end` is the last operation of its actor, until the real one has been read */
+const readMap = (from: ByteReader, reading: DocumentReading, map: Within, keyAt: number | undefined): MapNode => {
+  if (map.depth > MAX_MAP_DEPTH) from.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
   const isFresh = from.flag()
-  const end = counter + from.uint(MAX_COUNT)
-  if (end > maxOp) from.fail('the making of a map ends ahead of its actor')
-  const lost = readLost(from, reading, depth)
-  const within = { counter, actor, end, time, depth }
-  if (reading.sound && key === VALUE) return new EncodedNode(from, reading, within, isFresh, lost)
-  return new MapNode(readRegisters(from, reading, within), isFresh, end, lost)
+  const end = map.counter + from.uint(MAX_COUNT)
+  if (end > map.end) from.fail('the making of a map ends ahead of its actor')
+  map.end = end
+  const lost = readLost(from, reading, map.depth)
+  if (keyAt !== undefined) return new EncodedNode(from, reading, map, keyAt, isFresh, lost)
+  return new MapNode(readRegisters(from, reading, map), isFresh, end, lost)
 }
 
 /** A key is followed by 1 if its value is a map, otherwise by 0 and a hash. */

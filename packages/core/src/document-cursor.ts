@@ -148,9 +148,23 @@ export class DocumentCursor {
       visitor.field({ keyAt, keyLength, count, opsAt, endAt: this.at, actor, counter, type }, map)
   }
 
-  /** Skips the fields of a map, starting at their count. */
-  skipFields(): void {
-    for (let fields = this.uint(); fields > 0; fields--) {
+  /** True if the next field has this key of one letter, and one operation. */
+  isSingleAt(key: string): boolean {
+    const { bytes, at } = this
+    return bytes[at] === 1 && bytes[at + 1] === key.charCodeAt(0) && bytes[at + 2] === 1
+  }
+
+  /** Goes to the first value of the next field, and returns its type. */
+  skipToValue(): number {
+    this.#skipBytes()
+    // The count of operations, the actor and the counter.
+    for (let left = 3; left > 0; left--) this.#skipInt()
+    return this.type()
+  }
+
+  /** Skips fields. By default, all of a map, starting at their count. */
+  skipFields(count = this.uint()): void {
+    for (let fields = count; fields > 0; fields--) {
       this.#skipBytes()
       for (let ops = this.uint(); ops > 0; ops--) {
         // Actor and counter.

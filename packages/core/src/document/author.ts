@@ -7,7 +7,16 @@ import { FoldDraft } from './fold-draft.js'
 import { elementIdOf, tokenOf } from './identity.js'
 import { checkCount, kindOfData } from './increment.js'
 import { contentOfElement, type Element, elementContent, elementsOf, fitsList, POSITION } from './list.js'
-import { arrange, elementsRead, idsByValue, mayBeAmong, type Slot, valueOfElement, withoutTwins } from './list-order.js'
+import {
+  arrange,
+  elementsRead,
+  idsByValue,
+  mayBeAmong,
+  othersIn,
+  type Slot,
+  valueOfElement,
+  withoutTwins,
+} from './list-order.js'
 import { idOf, isList, type LiveMap, MARK, nameOf, type Register, type Registers, scalarHash } from './live.js'
 import { type ActorId, type Change, isInteger, type Op, type OpId, type Scalar } from './op.js'
 import {
@@ -186,51 +195,65 @@ export class Author {
   #editElements(shown: Shown, lists: readonly LiveMap[], edit: ListEdit, scope: Scope): boolean {
     const current = elementsOf(lists)
     const read = elementsRead(edit, shown, current)
-    const known = new Set(read)
-    const others = current.filter((element) => !known.has(element))
-    const untouched = new Set(edit.elements.map((one) => one.from !== undefined && one.edits.length === 0 && one.from))
-    const missing = read.flatMap((element, from) =>
-      element || untouched.has(from) ? [] : [(edit.was as Value[])[from]],
-    )
+    const others = othersIn(current, read)
+    // The edits of each element that was read; undefined if it is removed.
+    const edits: (readonly Edit[] | undefined)[] = new Array(read.length)
+    for (const one of edit.elements) if (one.from !== undefined) edits[one.from] = one.edits
+    const touched: number[] = []
+    for (let from = 0; from < read.length; from++) if (edits[from]?.length !== 0) touched.push(from)
+    const missing = touched.filter((from) => !read[from]).map((from) => (edit.was as Value[])[from])
     // In an array that has replaced the one that was read, a missing object may be among the others, with a new value.
     if (missing.length > 0 && !wasRead(edit, shown) && mayBeAmong(missing, others)) {
       if (!edit.isDeclared) return false
       this.#options.conflicts?.add(`${patternOf(edit, scope)}/*`, 'dropped')
     }
-    this.#editRead(shown, read, edit, scope)
+    this.#editRead(
+      shown,
+      read,
+      touched.filter((from) => !edits[from]),
+      edit,
+      scope,
+    )
     // A removal or an increment leaves no operation by which a concurrent replacement would notice that it drops them.
     const [list] = lists as [LiveMap]
     const marks = this.#at(list, MARK)
-    if (read.some((element, from) => element && !untouched.has(from)))
+    if (touched.length > missing.length)
       this.#emit({ action: 'set', obj: idOf(list), key: MARK, value: marks[0]!.value as Scalar, pred: marks.map(idOf) })
-    const slots = arrange(edit.isDeclared ? edit.elements : withoutTwins(edit.elements, others), read, current)
+    const slots = arrange(edit.isDeclared ? edit.elements : withoutTwins(edit.elements, others), read, others)
     this.#place(idOf(list), slots, edit.path, edit.isDeclared ? undefined : idsByValue(lists.map(this.#read)))
     return true
   }
 
   /** Removes and changes the elements that were read. */
-  #editRead(shown: Shown, read: readonly (Element | undefined)[], edit: ListEdit, outer: Scope): void {
+  #editRead(
+    shown: Shown,
+    read: readonly (Element | undefined)[],
+    removed: readonly number[],
+    edit: ListEdit,
+    outer: Scope,
+  ): void {
     const { conflicts } = this.#options
     const elements = `${patternOf(edit, outer)}/*`
-    const kept = new Set(edit.elements.map(({ from }) => from))
-    for (const [from, element] of read.entries()) {
-      if (element === undefined || kept.has(from)) continue
+    for (const from of removed) {
+      const element = read[from]
+      if (element === undefined) continue
       if (!sameValue(valueOfElement(element), (edit.was as unknown[])[from])) conflicts?.add(elements, 'dropped')
       this.#delete(shown.maps!, element.id)
     }
-    for (const [index, one] of edit.elements.entries()) {
-      if (one.from === undefined || one.edits.length === 0) continue
+    edit.elements.forEach((one, index) => {
+      if (one.from === undefined || one.edits.length === 0) return
       const element = read[one.from]
       if (element) {
         const scope = scopeOf(edit, outer, shown, index, element)
         conflicts?.ofEdits(one.edits, valueOfElement(element), scope)
         for (const inner of one.edits) this.write(inner, scope)
       } else conflicts?.add(elements, 'dropped')
-    }
+    })
   }
 
   /** Inserts the new elements of a list, and sets the positions that change. */
   #place(list: OpId, slots: readonly Slot[], path: Pointer, idFor?: (value: Content) => string): void {
+    if (slots.every((slot) => slot.element && !slot.isMoved)) return
     const nextToken = () => tokenOf({ counter: this.#draft.next, actor: this.#actor })
     const ids = slots.map((slot) => (slot.element ? undefined : idFor?.(slot.value)))
     // Equal additions get equal positions, too, so that they show as one element with the counts of both.
@@ -239,7 +262,7 @@ export class Author {
       slots.map((slot) => (slot.element && !slot.isMoved ? slot.element.position : undefined)),
       Number.parseInt(tag.slice(0, 12), 16),
     )
-    for (const [index, slot] of slots.entries()) {
+    slots.forEach((slot, index) => {
       const position = positions[index]!
       if (slot.element === undefined)
         this.#put(list, ids[index] ?? elementIdOf(nextToken()), elementContent(position, slot.value), NO_PREDS, {
@@ -249,7 +272,7 @@ export class Author {
         const objects = slot.element.maps
         this.#set({ objects, key: POSITION, shown: shownAt(objects.map(this.#read), POSITION) }, position)
       }
-    }
+    })
   }
 
   #increment(field: Field, { path, by }: Increment): void {

@@ -11,9 +11,17 @@ import { convertedScalar, isArrayScalar, isConverted } from './value.js'
 /** Other actors begin with 8 random bytes, or are hashes. */
 const PREFIX = '6c6973740000'
 
+/** The last result, because a write asks for it at each look at its array. */
+let last = { counter: 0, actor: '', converter: '' }
+
 /** The author of an array's conversion. */
-export const converterOf = (array: OpId): ActorId =>
-  PREFIX + sha256Of(`sojourn list\0${nameOf(array)}`).slice(PREFIX.length, 32)
+export const converterOf = ({ counter, actor }: OpId): ActorId => {
+  if (counter !== last.counter || actor !== last.actor) {
+    const hash = sha256Of(`sojourn list\0${nameOf({ counter, actor })}`)
+    last = { counter, actor, converter: PREFIX + hash.slice(PREFIX.length, 32) }
+  }
+  return last.converter
+}
 
 /** True for the operations of conversions. */
 export const isConversion = ({ actor }: { readonly actor: ActorId }): boolean => actor.startsWith(PREFIX)

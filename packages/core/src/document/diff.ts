@@ -180,9 +180,15 @@ const listEdit = (field: Field, next: readonly unknown[], options: Bounded): Lis
   if (!(known || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
   // Writing such an array whole refuses it.
   if (maxDepth === 0 || Object.keys(next).length !== next.length) return undefined
+  const equals = new Array<number>(next.length)
+  // Remembers its results, because both the search for origins and the edits need them.
+  const isEqual = (from: number, index: number): boolean => {
+    if (equals[index] !== from && sameValue(base![from], next[index])) equals[index] = from
+    return equals[index] === from
+  }
   const origins = isDeclared
     ? declaredOrigins(base ?? [], next, known)
-    : simpleOrigins(base!, next, known!, path, options)
+    : simpleOrigins(base!, next, known!, isEqual, path, options)
   if (origins === undefined) return undefined
   const list = base && (options.original ?? identityOf(base))
   const inner = {
@@ -191,7 +197,7 @@ const listEdit = (field: Field, next: readonly unknown[], options: Bounded): Lis
     isInItem: true,
   }
   const elements = origins.map((from, index): ElementEdit => {
-    if (from !== NEW && sameValue(base![from], next[index])) return { from, edits: NO_EDITS }
+    if (from !== NEW && isEqual(from, index)) return { from, edits: NO_EDITS }
     const item = {
       was: base?.[from],
       value: next[index],

@@ -31,9 +31,13 @@ export const assignedBy = (ofNext: SourceOf, ofBase: SourceOf): IsAssigned => {
 
 const originsBy = (next: readonly unknown[], ofNext: SourceOf, base: readonly unknown[], ofBase: SourceOf) => {
   const indexes = new Map<object | undefined, number>()
-  for (const [index, element] of base.entries()) if (isContainer(element)) indexes.set(ofBase(element), index)
+  for (let index = 0; index < base.length; index++) {
+    const element = base[index]
+    if (isContainer(element)) indexes.set(ofBase(element), index)
+  }
   indexes.delete(undefined)
-  const origins = Array.from(next, (element) => (isContainer(element) ? indexes.get(ofNext(element)) : NEW) ?? NEW)
+  const origins: number[] = []
+  for (const element of next) origins.push((isContainer(element) ? indexes.get(ofNext(element)) : NEW) ?? NEW)
   const own = ofNext(next)
   return (own !== undefined && own === ofBase(base)) || origins.some((from) => from !== NEW) ? origins : undefined
 }

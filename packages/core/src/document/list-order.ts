@@ -1,7 +1,7 @@
 /** Fits the edit of an array into its list, which others may have changed since the array was read. */
 import type { ElementEdit, ListEdit } from './edit.js'
 import { isContainer, itemIdOf, matchElements, NEW } from './lineage.js'
-import { type Element, idsOf, registersOf, VALUE } from './list.js'
+import { type Element, idsOf, registersOf, searchIn, VALUE } from './list.js'
 import { type Registers, scalarHash } from './live.js'
 import { wasRead } from './place.js'
 import type { Shown } from './shown.js'
@@ -19,8 +19,15 @@ export const elementsRead = (edit: ListEdit, shown: Shown, current: readonly Ele
   if (!Array.isArray(was)) return []
   if (!wasRead(edit, shown))
     return matchElements(current.map(valueOfElement), was, [], isDeclared).map((at) => current[at])
-  const byId = new Map(current.map((element) => [element.id, element]))
-  return idsOf(was).map((id) => byId.get(id))
+  const indexOf = searchIn(current.map(({ id }) => id))
+  return idsOf(was).map((id) => current[indexOf(id)])
+}
+
+/** The elements that were not read. */
+export const othersIn = (current: readonly Element[], read: readonly (Element | undefined)[]): Element[] => {
+  const others: (Element | undefined)[] = current.slice()
+  for (const element of read) if (element) others[element.index] = undefined
+  return others.filter((element) => element !== undefined)
 }
 
 /** False if ids or types show that none of the elements is a changed form of one of the values. */
@@ -59,50 +66,51 @@ export type Slot =
  * The list after an edit. New and moved elements follow the nearest element before them that kept its place. Those at
  * the end of the array go to the end of the list.
  * @param read the result of {@link elementsRead}
+ * @param others the result of {@link othersIn}
  */
 export const arrange = (
   edits: readonly ElementEdit[],
   read: readonly (Element | undefined)[],
-  current: readonly Element[],
+  others: readonly Element[],
 ): Slot[] => {
-  const staying = longestRise(edits)
-  const lastStaying = edits.findLastIndex((_, index) => staying.has(index))
-  const [first, last]: [Slot[], Slot[]] = [[], []]
-  const followers = new Map<Element, Slot[]>()
-  let run = first
-  for (const [index, edit] of edits.entries()) {
+  const isStaying = longestRise(edits)
+  const lastStaying = isStaying.lastIndexOf(true)
+  const slots: Slot[] = []
+  const last: Slot[] = []
+  /** By the index of the element with which they begin. */
+  const runs: (Slot[] | undefined)[] = new Array(read.length + others.length)
+  for (const element of others) runs[element.index] = [{ element, isMoved: false }]
+  let run = slots
+  edits.forEach((edit, index) => {
     if (index > lastStaying) run = last
     const element = edit.from === undefined ? undefined : read[edit.from]
     if (edit.from === undefined) run.push({ element: undefined, value: edit.value })
-    else if (element && !staying.has(index)) run.push({ element, isMoved: true })
+    else if (element && !isStaying[index]) run.push({ element, isMoved: true })
     else if (element) {
       run = [{ element, isMoved: false }]
-      followers.set(element, run)
+      runs[element.index] = run
     }
-  }
-  const known = new Set(read)
-  const middle = current.flatMap((element) =>
-    known.has(element) ? (followers.get(element) ?? []) : { element, isMoved: false },
-  )
-  return [...first, ...middle, ...last]
+  })
+  for (const each of runs) if (each) for (const slot of each) slots.push(slot)
+  return slots.concat(last)
 }
 
-/** The indexes of the most elements that are still in their order (patience sorting). The others have moved. */
-const longestRise = (edits: readonly ElementEdit[]): Set<number> => {
+/** Marks the most elements that are still in their order (patience sorting). The others have moved. */
+const longestRise = (edits: readonly ElementEdit[]): boolean[] => {
   const ends: number[] = []
   const previous = new Array<number | undefined>(edits.length)
-  for (const [index, { from }] of edits.entries()) {
-    if (from === undefined) continue
-    let [low, high] = [0, ends.length]
-    while (low < high) {
-      const middle = (low + high) >>> 1
+  edits.forEach(({ from }, index) => {
+    if (from === undefined) return
+    let low = 0
+    // The search begins at the end, where most elements belong.
+    for (let high = ends.length, middle = high - 1; low < high; middle = (low + high) >>> 1) {
       if (edits[ends[middle]!]!.from! < from) low = middle + 1
       else high = middle
     }
-    previous[index] = ends[low - 1]
+    if (low > 0) previous[index] = ends[low - 1]
     ends[low] = index
-  }
-  const rise = new Set<number>()
-  for (let index = ends.at(-1); index !== undefined; index = previous[index]) rise.add(index)
-  return rise
+  })
+  const isRising = edits.map(() => false)
+  for (let index = ends.at(-1); index !== undefined; index = previous[index]) isRising[index] = true
+  return isRising
 }

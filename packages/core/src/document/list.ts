@@ -4,7 +4,7 @@
  */
 import { converterOf } from './conversion.js'
 import { elementIdsOf } from './identity.js'
-import { type LiveMap, type LiveOp, MARK, type Registers } from './live.js'
+import { isMap, type LiveMap, type LiveOp, MARK, type Registers } from './live.js'
 import type { Change, Op, OpId } from './op.js'
 import { keysOf, type Pointer } from './pointer.js'
 import { firstPosition } from './position.js'
@@ -19,20 +19,50 @@ export interface Element {
   readonly id: string
   readonly position: string
   readonly maps: readonly LiveMap[]
+  /** Its place among the visible elements. */
+  index: number
 }
 
 /** The visible elements in order. @param lists the lists that are shown as one */
 export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
   const objects = registersOf(lists)
   const elements: Element[] = []
-  for (const id of keysIn(objects)) {
-    const maps = id === MARK ? undefined : shownAt(objects, id)?.maps
-    if (maps === undefined) continue
-    const fields = registersOf(maps)
-    const position = shownAt(fields, POSITION)?.top.value
-    if (typeof position === 'string' && shownAt(fields, VALUE)) elements.push({ id, position, maps })
+  const add = (id: string, maps: readonly LiveMap[] | undefined): void => {
+    const position = maps && positionOf(maps)
+    if (typeof position === 'string') elements.push({ id, position, maps: maps!, index: elements.length })
   }
-  return elements.sort((a, b) => ((a.position === b.position ? a.id < b.id : a.position < b.position) ? -1 : 1))
+  objects.forEach((registers, at) => {
+    registers.forEach((register, id) => {
+      if (id === MARK || (at > 0 && objects.findIndex((other) => other.has(id)) < at)) return
+      const isAlone = objects.length === 1 && register.length === 1 && isMap(register[0]!)
+      add(id, isAlone ? (register as readonly LiveMap[]) : shownAt(objects, id)?.maps)
+    })
+  })
+  if (elements.every((element, at) => at === 0 || inOrder(elements[at - 1]!, element) < 0)) return elements
+  for (const [index, element] of elements.sort(inOrder).entries()) element.index = index
+  return elements
+}
+
+const inOrder = (a: Element, b: Element): number =>
+  a.position < b.position || (a.position === b.position && a.id < b.id) ? -1 : 1
+
+const positionOf = (maps: readonly LiveMap[]): unknown => {
+  const known = maps.length === 1 ? maps[0]!.value.position : undefined
+  if (known !== undefined) return known
+  const fields = registersOf(maps)
+  return shownAt(fields, VALUE) && shownAt(fields, POSITION)?.top.value
+}
+
+/** Returns a search for the index of an id. It needs no table while the ids are asked for in their order. */
+export const searchIn = (ids: readonly string[]): ((id: string) => number) => {
+  let next = 0
+  let indexes: Map<string, number> | undefined
+  return (id) => {
+    if (ids[next] === id) return next++
+    indexes ??= new Map(ids.map((one, index) => [one, index]))
+    next = (indexes.get(id) ?? -1) + 1
+    return next - 1
+  }
 }
 
 export const keysIn = (objects: readonly Registers[]): Iterable<string> =>
@@ -58,6 +88,7 @@ export const fitsList = (array: readonly unknown[], path: Pointer, maxKeyBytes =
   let left = MAX_VALUES
   const fits = (value: unknown, depth: number): boolean => {
     if (--left < 0 || depth > MAX_DEPTH) return false
+    if (typeof value !== 'object') return true
     if (Array.isArray(value)) return value.every((item) => fits(item, depth + 1))
     if (!isPlainObject(value)) return true
     for (const key in value) if (lengthFault(key, maxKeyBytes) || !fits(value[key], depth + 1)) return false

@@ -66,6 +66,11 @@ export class MapNode {
   get latestTime(): number {
     return latestTimeIn(this.registers)
   }
+
+  /** The position of a visible element, if it is known without its registers. */
+  get position(): string | undefined {
+    return undefined
+  }
 }
 
 /** A live operation that made a map. */
@@ -78,7 +83,9 @@ export const isMap = (live: LiveOp): live is LiveMap => live.value instanceof Ma
 /** The key of the mark of a list, and of the data of a session that is one value. */
 export const MARK = ''
 
-export const isList = (live: LiveOp): boolean => isMap(live) && isListMark(live.value.registers.get(MARK)?.[0]?.value)
+export const hasListMark = (registers: Registers): boolean => isListMark(registers.get(MARK)?.[0]?.value)
+
+export const isList = (live: LiveOp): boolean => isMap(live) && hasListMark(live.value.registers)
 
 /** The data of a session that is one value. It hides all other fields. */
 export const wholeIn = (root: Registers): Uint8Array | undefined => {

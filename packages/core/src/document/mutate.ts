@@ -140,8 +140,9 @@ const nextConversion = (
       return { change, needs: [{ actor: top.actor, seq: fold.seen.get(top.actor)!.seq }] }
     }
     let elements: ReturnType<typeof elementsRead> | undefined
-    for (const [index, one] of edit.elements.entries()) {
-      if (maps === undefined || one.from === undefined || !one.edits.some(({ kind }) => kind === 'list')) continue
+    for (let index = 0; maps && index < edit.elements.length; index++) {
+      const one = edit.elements[index]!
+      if (one.from === undefined || !one.edits.some(({ kind }) => kind === 'list')) continue
       elements ??= elementsRead(edit, place.shown, elementsOf(maps))
       const element = elements[one.from]
       const inner =

@@ -34,17 +34,19 @@ export const isUnchanged = (was: unknown, is: unknown, path: Pointer, declared: 
 /**
  * The origins of an array's items after a simple edit. Undefined after any other.
  * @param known the origins that are known by reference
+ * @param isEqual compares two items by their indexes
  */
 export const simpleOrigins = (
   base: readonly unknown[],
   next: readonly unknown[],
   known: Origins,
+  isEqual: (from: number, index: number) => boolean,
   path: Pointer,
   declared: Declared,
 ): Origins | undefined => {
   const continues = (from: number, index: number) =>
     ((known[index] ?? NEW) === NEW || known[index] === from) &&
-    isUnchanged(base[from], next[index], `${path}/${index}`, declared)
+    (isEqual(from, index) || isUnchanged(base[from], next[index], `${path}/${index}`, declared))
   const more = next.length - base.length
   if (more > 0) {
     const start = [0, more].find((at) => base.every((_, from) => continues(from, at + from)))

@@ -1,7 +1,7 @@
 /** Builds the visible data of a document. */
 import type { Fold } from './fold.js'
 import { elementIdsOf, identify, identifyAs, identifyElements } from './identity.js'
-import { elementsOf, keysIn, registersOf, VALUE } from './list.js'
+import { elementsOf, keysIn, registersOf, searchIn, VALUE } from './list.js'
 import { isList, isMap, type LiveMap, type Registers, wholeIn } from './live.js'
 import { compareOpIds, type OpId, type Scalar } from './op.js'
 import { type Shown, scalarAt, shownAt } from './shown.js'
@@ -116,12 +116,13 @@ const derive = (data: Data, before: Registers, after: Registers, building: Build
 
 /** The elements of an array that have the same operations in the new lists. */
 const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | undefined): Known | undefined => {
-  if (!Array.isArray(array) || before === undefined) return undefined
-  const values = new Map(elementIdsOf(array)?.map((id, index) => [id, array[index] as Value]))
+  const ids = Array.isArray(array) ? elementIdsOf(array) : undefined
+  if (ids === undefined || before === undefined) return undefined
+  const indexOf = searchIn(ids)
   return (id, lists) =>
     lists.length === before.length &&
     lists.every((list, at) => list.value.registers.get(id) === before[at]!.value.registers.get(id))
-      ? values.get(id)
+      ? (array as readonly Value[])[indexOf(id)]
       : undefined
 }
 
