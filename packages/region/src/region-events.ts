@@ -78,7 +78,7 @@ export class RegionEvents {
     if (news === this.#moveNews) return
     this.#moveNews = news
     const isHeard = this.#emit('move', status)
-    const isWorthALine = reasons.length > 0 || state === 'copying' || state === 'done'
+    const isWorthALine = reasons.length > 0 || state === 'copying' || state === 'done' || status.keptUntil
     if (isPrinted && isWorthALine && !isHeard)
       warnOnce(`SOJOURN_MOVE: ${state} ${shards}`, `region ${quoted(region)}: ${moveText(status)}`, 'SojournNotice')
   }

@@ -78,10 +78,17 @@ export const formatOf = ({ address }: Member): number | undefined => Number(addr
 
 export const withoutMarks = ({ id, address }: Member): Member => ({ id, address: address.split(QUERY)[0]! })
 
+/** Every roster has the same few queries, and parsing them was most of the work of reading it. */
+const parsed = new Map<string, Marks>()
+const MAX_PARSED = 256
+
 /** Undefined for a process of an earlier version. */
 export const marksIn = ({ address }: Member): Marks | undefined => {
   const [, query] = address.split(QUERY)
-  return query === undefined ? undefined : Object.fromEntries(new URLSearchParams(query))
+  if (query === undefined) return undefined
+  if (parsed.size > MAX_PARSED) parsed.clear()
+  if (!parsed.has(query)) parsed.set(query, Object.fromEntries(new URLSearchParams(query)))
+  return parsed.get(query)
 }
 
 /** The options for which two processes would run a shard differently. */
