@@ -43,8 +43,12 @@ export const isThenable = (value: unknown): value is PromiseLike<unknown> =>
   typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
 
 /** Hides the login in an address, also in a mistyped one, and a parameter with a password. */
-export const withoutPassword = (text: string): string =>
-  text.replace(/(:\/\/?|\/\/|:(?![\\/])).*@/s, '$1…@').replace(/(password\s*=\s*).*/is, '$1…')
+export const withoutPassword = (text: string): string => {
+  // Only up to the last `@`, because the search would otherwise begin again at each colon.
+  const end = text.lastIndexOf('@') + 1
+  const hidden = text.slice(0, end).replace(/(:\/\/?|\/\/|:(?![\\/])).*@/s, '$1…@') + text.slice(end)
+  return hidden.replace(/(password\s*=\s*).*/is, '$1…')
+}
 
 /**
  * Finds the name that was probably meant, allowing another case and one or two mistakes; undefined if none is similar.
