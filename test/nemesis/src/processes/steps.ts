@@ -18,6 +18,11 @@ export const STEPS = [
 
 export type Step = (typeof STEPS)[number]
 
+interface Notes {
+  read(name: string): Promise<string | undefined>
+  claim(name: string, text: string): Promise<string>
+}
+
 type Method = (...args: never[]) => Promise<unknown>
 
 /** Runs `then` between the end of a method and its answer. */
@@ -52,7 +57,7 @@ export const watchSteps = async (reach: (step: Step) => Promise<void>): Promise<
   after(StoreCopy.prototype, 'mark', () => reach('marked'))
   await reach('starting')
   return (region) => {
-    const notes = region.storage.notes as { claim: (name: string, text: string) => Promise<string> }
+    const notes = region.storage.notes as Notes
     const claim = notes.claim.bind(notes)
     notes.claim = async (name, text) => {
       const isProposal = name.startsWith('outcome-') && text !== 'stayed'
@@ -61,6 +66,13 @@ export const watchSteps = async (reach: (step: Step) => Promise<void>): Promise<
       if (isProposal && outcome === text) await reach('decided')
       return outcome
     }
-    region.on('move', ({ state }) => state === 'erasing' && void reach('erasing'))
+    // An old place that is kept is erased when a process finds the note of its release, without another event.
+    const read = notes.read.bind(notes)
+    notes.read = async (name) => {
+      const text = await read(name)
+      if (name === 'released' && text !== undefined) void reach('erasing')
+      return text
+    }
+    region.on('move', ({ state, keptUntil }) => state === 'erasing' && !keptUntil && void reach('erasing'))
   }
 }
