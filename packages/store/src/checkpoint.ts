@@ -1,6 +1,6 @@
 /** Writes changed records from the journal to the rows in the background, then drops that part of the journal. */
 import type { Clock, Journal, Limits, Rows, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
-import { isSojournError, SojournError } from '@sojourn/core/internal'
+import { isSojournError, nextTurn, SojournError } from '@sojourn/core/internal'
 import type { Doubts } from './doubts.js'
 import type { JournalCommit } from './journal-entry.js'
 import type { JournalReaders } from './journal-readers.js'
@@ -220,7 +220,7 @@ export class Checkpoint {
     for (let start = 0, rows = 0; start < keys.length; start += rows) {
       rows = this.#rowsABatch
       await this.#write(keys.slice(start, start + rows))
-      await new Promise<void>((resolve) => clock.soon(resolve))
+      await nextTurn(clock)
     }
     if (through === this.#through && !readers.isKeeping) return
     // Synced first: after a power failure, the state must not claim commits that were lost.

@@ -1,7 +1,7 @@
 /** The tests that every engine for several processes must pass: `@sojourn/store/contract`. */
 import assert from 'node:assert/strict'
 import type { Storage } from '@sojourn/core/internal'
-import { isSojournError, systemClock } from '@sojourn/core/internal'
+import { isSojournError, nextTurn, systemClock } from '@sojourn/core/internal'
 import { del, hasCode, put, shown } from './contract-bench.js'
 import { type ContractRunner, declareCase, needs } from './contract-runner.js'
 import { append, entriesOf, SharedBench, type SharedCases, type SharedPlace } from './contract-shared-bench.js'
@@ -150,7 +150,7 @@ const LEASES: SharedCases = {
     await process.open()
     // Longer than the lease, by any clock.
     const end = systemClock.monotonic() + 20
-    while (systemClock.monotonic() < end) await new Promise<void>((resolve) => systemClock.soon(resolve))
+    while (systemClock.monotonic() < end) await nextTurn(systemClock)
     assert.equal((await process.owners())[0], undefined)
   },
 

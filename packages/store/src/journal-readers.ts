@@ -1,6 +1,6 @@
 /** Named readers of the journal. A checkpoint keeps the entries that they have not read, also across restarts. */
 import type { Clock, Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, SojournError } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, SojournError, sleep } from '@sojourn/core/internal'
 import type { CompleteStorage } from './engines/complete.js'
 import { commitsIn, type JournalCommit } from './journal-entry.js'
 import { READERS_KEY, seal, unseal } from './record-row.js'
@@ -225,7 +225,7 @@ export class JournalReaders {
   async release(through: number): Promise<void> {
     const { clock, head } = this.#options
     for (let waited = 0; waited < PATIENCE_MS && this.#behind(through).length > 0; waited += STEP_MS)
-      await new Promise<void>((resolve) => clock.after(STEP_MS, resolve))
+      await sleep(clock, STEP_MS)
     this.#released = Math.max(this.#released, Math.min(through, head()))
   }
 }

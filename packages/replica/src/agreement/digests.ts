@@ -1,7 +1,7 @@
 /** Finds and repairs differences between regions by comparing sums over ranges of keys. */
 import { createHash } from 'node:crypto'
 import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
-import { dueAt, recordVersion, SojournError } from '@sojourn/core/internal'
+import { dueAt, recordVersion, SojournError, sleep } from '@sojourn/core/internal'
 import { RANGE_BITS, type RecordStore } from '@sojourn/store'
 import { DIGEST_SLICES, type Digest, type Records, type Versions, type Want } from '@sojourn/wire'
 import type { Peer } from '../peering/handshake.js'
@@ -214,7 +214,7 @@ export class Digests {
     )
     if (differing.length === 0) return undefined
     const held = heldBy(peer) ?? 0
-    await new Promise<void>((resolve) => clock.after(RECHECK_MS, resolve))
+    await sleep(clock, RECHECK_MS)
     const heldLater = heldBy(peer)
     if (this.#closed || heldLater === undefined) return undefined
     const later = this.#versionsOf(ranges, bits)

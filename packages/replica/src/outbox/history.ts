@@ -1,5 +1,5 @@
 /** Reads the events of all regions that a journal still has, in pages, from a place or a time. */
-import type { Clock, CloudEvent, FeedId } from '@sojourn/core/internal'
+import { type Clock, type CloudEvent, type FeedId, nextTurn } from '@sojourn/core/internal'
 import type { NotedEntry, RecordStore } from '@sojourn/store'
 import { type EventPlace, positionsIn } from '@sojourn/wire'
 import { BATCH_BYTES } from './delivery.js'
@@ -126,7 +126,7 @@ export class History {
   async #timedAfter(after: number, through: number): Promise<readonly NotedEntry[]> {
     const { store, clock } = this.#options
     for await (const entries of store.notes.read(after, through)) {
-      await new Promise<void>((resolve) => clock.soon(resolve))
+      await nextTurn(clock)
       const timed = entries.filter(({ notes }) => notes?.time)
       if (timed.length > 0) return timed
     }

@@ -1,6 +1,6 @@
 /** The one connection of a process to a sink, which its shards share: one call at a time, a timeout, and backoff. */
 import type { Clock, CloudEvent, EventSink, Random, RejectedEvent } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { SojournError, sleep } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net'
 
 const MIN_RETRY_MS = 100
@@ -87,7 +87,7 @@ export class SinkLine {
     // A newer line may use the sink by now.
     if (this.#users === 0) return
     await this.#close()
-    await new Promise<void>((resolve) => this.#options.clock.after(this.#backoff.next(), resolve))
+    await sleep(this.#options.clock, this.#backoff.next())
   }
 
   async #close(): Promise<void> {

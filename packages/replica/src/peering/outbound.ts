@@ -3,7 +3,7 @@
  * records.
  */
 import type { Clock, Connection, FeedId, Limits, Timer } from '@sojourn/core/internal'
-import { encodeItem } from '@sojourn/core/internal'
+import { encodeItem, nextTurn } from '@sojourn/core/internal'
 import type { FeedCursor, RecordStore } from '@sojourn/store'
 import type { Peer } from './handshake.js'
 import type { ReplicationProgress } from './replication-progress.js'
@@ -254,7 +254,7 @@ export class Outbound {
       if (row === undefined) break
       scan.isPartial = true
       this.#position = Math.max(this.#position, row.sequence)
-      if (count % ROWS_A_TURN === 0) await new Promise<void>((resolve) => clock.soon(resolve))
+      if (count % ROWS_A_TURN === 0) await nextTurn(clock)
       if (this.#state !== scan) return
       if (segments.leavesOut(row.sequence, row.origin)) continue
       const found = store.journaled(row.key)

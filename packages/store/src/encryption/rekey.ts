@@ -1,6 +1,6 @@
 /** Replaces the keys of a running store: seals everything with a new data key under the ring's active key. */
 import type { Clock, SessionKey } from '@sojourn/core/internal'
-import { isSojournError, SojournError } from '@sojourn/core/internal'
+import { isSojournError, nextTurn, SojournError } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
 import {
   DOUBTS_KEY,
@@ -113,7 +113,7 @@ export class Rekey {
       this.#checkOpen()
       // Entries count as written only when they are as durable as configured.
       await journal.sync()
-      await this.#turn()
+      await nextTurn(this.#clock)
       await this.#store.checkpoint()
     }
   }
@@ -123,11 +123,7 @@ export class Rekey {
     this.#checkOpen()
     await this.#seal.rows.reseal(some.map(recordRowKey))
     this.#done += some.length
-    await this.#turn()
-  }
-
-  #turn(): Promise<void> {
-    return new Promise((resolve) => this.#clock.soon(resolve))
+    await nextTurn(this.#clock)
   }
 
   #checkOpen(): void {
