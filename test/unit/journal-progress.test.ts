@@ -16,14 +16,14 @@ const progressAfterKill = async (world: StoreWorld) => {
 }
 
 it('[SYNC-1] progress that falls due during an append reaches the journal', async () => {
-  const world = await opened(200)
-  // Appends follow each other without a gap, until the progress is due.
-  for (let n = 0; n < 19; n++) {
-    if (n === 0) world.store.advanceExpired(7)
-    void world.create(keyOf(n), 10)
-    await world.time.advance(50)
+  // One of these appends is under way at the end of the second.
+  for (let startMs = 0; startMs < 1_000; startMs += 50) {
+    const world = await opened(200)
+    world.store.advanceExpired(7)
+    await world.time.advance(startMs)
+    void world.create(keyOf(1), 10)
+    expect(await progressAfterKill(world)).toBe(7)
   }
-  expect(await progressAfterKill(world)).toBe(7)
 })
 
 it('[SYNC-1] progress that a full disk refuses is written when it has space again', async () => {

@@ -1,6 +1,8 @@
 /** The logging of repeated events. */
+import { EventEmitter } from 'node:events'
 import type { Clock, Timer } from '@sojourn/core/internal'
-import { LogThrottle, openLog } from '@sojourn/server'
+import type { ReplicaEvents, ReplicaStatus } from '@sojourn/replica'
+import { LogThrottle, logReplica, openLog } from '@sojourn/server'
 import { describe, expect, it } from 'vitest'
 
 /** Time that only passes on request. */
@@ -106,5 +108,41 @@ describe('[SRV-4] the log of what happens again and again', () => {
       ['one more', 0, undefined],
       ['thing 0', 1, undefined],
     ])
+  })
+})
+
+describe('[SRV-4] "link up" is logged at once', () => {
+  type State = ReplicaEvents['link'][0]['state']
+
+  const linked = (shards: number) => {
+    const lines: string[] = []
+    const us = { state: 'live' }
+    const events = new EventEmitter()
+    const log = logReplica(
+      {
+        shards,
+        on: (name, listener) => events.on(name, listener as () => void),
+        status: () => ({ links: { us } }) as unknown as ReplicaStatus,
+      },
+      openLog('info', 'eu', { write: (line) => void lines.push(JSON.parse(line).msg) }),
+      steppedTime().clock,
+    )
+    const change = (state: State) => events.emit('link', { region: 'us', state })
+    return { lines, log, change }
+  }
+
+  it('although the link was busy', () => {
+    const { lines, change } = linked(1)
+    for (let n = 0; n < 50; n++) change(n % 2 ? 'live' : 'lagging')
+    change('down')
+    change('up')
+    expect(lines.slice(-2)).toEqual(['link down', 'link up'])
+  })
+
+  it('when the only shard without a link has left', () => {
+    const { lines, log, change } = linked(2)
+    change('down')
+    log.update()
+    expect(lines).toEqual(['link down', 'link up', 'link live'])
   })
 })

@@ -57,7 +57,7 @@ export const logReplica = (
       if (!Object.hasOwn(replica.status().links, peer)) return
       throttle.write({ name: `refused ${peer} ${code}`, level: levelOf(code), body, message: 'link refused' })
     } else if (state === 'down') write(peer, state, body)
-    else if ((replica.shards ?? 1) === 1) write(peer, state)
+    else if (replica.shards === undefined || replica.shards === 1) write(peer, state)
     else update()
   })
   replica.on('fault', ({ code, message }) =>
