@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { settleMove } from '@sojourn/region'
 import { expect, it, onTestFinished } from 'vitest'
 import { Browser } from '../support/browser.js'
 import { outputOf, withoutNotice } from '../support/child-output.js'
@@ -114,6 +115,7 @@ it.skipIf(!(await hasPostgres()))('[README-1] a user stays logged in from one pr
     for (const worker of workers)
       await until(async () => {
         const status = await ask(worker, '/status')
+        if (status.move?.keptUntil) await settleMove(postgres.url, 'release')
         return status.shards.length === shards && (status.move?.state ?? 'done') === 'done'
       }, `${shards} shards`)
   }
