@@ -19,6 +19,7 @@ export const withChores = (plan: Plan): Plan => {
       Array.from({ length: random.pick([0, 2, 4]) }, () => drawChore(random, plan, random.pick(plan.regions), kind)),
     ),
     ...(random.chance(0.3) ? [drawChore(random, plan, random.pick(plan.regions), 'event-misspelt')] : []),
+    ...(processes.rollouts && random.chance(0.3) ? [drawStalledSwitch(random, plan.regions[0]!)] : []),
   ]
   return {
     ...plan,
@@ -32,6 +33,16 @@ const mayRekey = ({ processes, steps }: Plan, region: string): boolean => {
   const { storage, lagMs } = processes!.sites[region]!
   const isRestored = steps.some((step) => 'fault' in step && step.fault === 'region-restore')
   return !processes!.options?.['events.sinks'] && !isRestored && (storage === 'directory' || lagMs === 0)
+}
+
+/** A peer is added while shards are paused for a switch. That is given up, because a process hangs, and they go on. */
+const drawStalledSwitch = (random: Prng, region: string): Step => {
+  const fault = { do: 'process-fault', region, process: undefined, reset: false } as const
+  const steps: Step[] = [
+    { ...fault, at: 0, fault: 'process-pause', ms: 4_000 },
+    { ...fault, at: random.between(0, 500), fault: 'peer-change', ms: 6_000 },
+  ]
+  return { do: 'ambush', at: 0, region, moment: random.pick(['finish', 'mark']), skips: 0, steps }
 }
 
 /** It meets a step of a move, or another fault. Listeners are there before that. */
