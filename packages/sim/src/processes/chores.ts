@@ -5,8 +5,8 @@ import { firstKeyOf } from '@sojourn/wire'
 import type { ChoresHistory } from '../history.js'
 import { ListenerError } from '../host.js'
 import type { World } from '../world.js'
+import type { Location } from './location.js'
 import type { RegionProcess } from './region-process.js'
-import type { Site } from './site.js'
 
 /** Stores name the keys that they need in the clear. */
 const OLD_KEY = 'the-old-key'
@@ -36,6 +36,14 @@ export const EVENTS = [
 const LOOK_MS = 50
 const REPEAT_MS = 500
 
+/** See `Site`. */
+interface ChoreSite {
+  readonly name: string
+  readonly processes: readonly RegionProcess[]
+  readonly locations: readonly Location[]
+  readonly homes: readonly string[]
+}
+
 interface PeerChange {
   readonly isAdded: boolean
   isDone: boolean
@@ -44,7 +52,7 @@ interface PeerChange {
 }
 
 export class Chores {
-  readonly #site: Site
+  readonly #site: ChoreSite
   readonly #world: World
   #rekey: keyof typeof RINGS = 'before'
   #rekeyFailure = 'it has no answer'
@@ -54,7 +62,7 @@ export class Chores {
   readonly oldKeys: ChoresHistory['oldKeys'][number][] = []
   readonly missedPeers: ChoresHistory['missedPeers'][number][] = []
 
-  constructor(site: Site, world: World) {
+  constructor(site: ChoreSite, world: World) {
     this.#site = site
     this.#world = world
   }
