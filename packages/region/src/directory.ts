@@ -303,7 +303,8 @@ class SharedDirectory implements SharedStorage {
   }
 }
 
-const identityOf = (location: string): string | undefined => {
+/** Differs in a copy of the directory. */
+export const identityOf = (location: string): string | undefined => {
   const stats = statSync(shardsFileOf(location), { bigint: true, throwIfNoEntry: false })
   return stats && `${stats.ino} ${stats.mtimeNs}`
 }

@@ -1,5 +1,4 @@
 /** The places in which a region is kept: the storage at a location, and the sockets that fit it. */
-import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import {
   isSojournError,
@@ -14,8 +13,8 @@ import {
   warnOnce,
   withoutPassword,
 } from '@sojourn/core/internal'
-import { IN_MEMORY, refuseServerDirectory, shardsAt, shardsFileOf } from '@sojourn/store'
-import { aloneEngine, directoryEngine, processesIn, splitDirectory } from './directory.js'
+import { IN_MEMORY, refuseServerDirectory, shardsAt } from '@sojourn/store'
+import { aloneEngine, directoryEngine, identityOf, processesIn, splitDirectory } from './directory.js'
 import { databaseEngine, databaseNameOf } from './engines.js'
 import type { REGION_OPTIONS } from './option-table.js'
 import { ownAddress } from './own-address.js'
@@ -106,10 +105,7 @@ const inDirectory = (root: string, location: string, engine: StorageEngine | und
       refuseServerDirectory(location)
       return shardsAt(location) !== undefined
     },
-    identity() {
-      const file = statSync(shardsFileOf(location), { bigint: true, throwIfNoEntry: false })
-      return `${file?.ino} ${file?.birthtimeNs}`
-    },
+    identity: () => `${identityOf(location)}`,
     split: (shards) => inDirectory(root, splitDirectory(root, shards), engine),
   }
 }
