@@ -1,7 +1,9 @@
-/** Takes the place of LevelDB, WebSockets, TLS, encryption at rest and event sinks, which the demo's options never select. */
+/** Takes the place of LevelDB, WebSockets, TLS, encryption at rest, backups and event sinks, which the demo never uses. */
+import type { StorageEngine } from '@sojourn/core'
+import { completeStorage } from '@sojourn/store'
 
 function absent(): never {
-  throw new Error('files, sockets, encryption at rest and event sinks are not available in the browser')
+  throw new Error('files, sockets, encryption at rest, backups and event sinks are not available in the browser')
 }
 
 /** Without the option `events`, the real one does nothing either. */
@@ -15,12 +17,21 @@ export class Outbox {
   async close(): Promise<void> {}
 }
 
+/** Without keys, the real one only opens the storage. */
+export class SealedEngine {
+  readonly open: StorageEngine['open']
+
+  constructor(engine: StorageEngine) {
+    this.open = async (location, region) => completeStorage(await engine.open(location, region))
+  }
+}
+
 export const IN_MEMORY = ':memory:'
 export const levelEngine = { open: absent }
 export const KEY_IDS = ''
-export const DataKeys = { open: absent }
 export const ARCHIVE_OPTIONS = {}
 export const SINK_OPTIONS = {}
+export const LINK_TLS_OPTIONS = {}
 export {
   absent as archiveSink,
   absent as reportingLevelEngine,
@@ -31,7 +42,15 @@ export {
   absent as isKeyId,
   absent as keyRefused,
   absent as ringKeyBytes,
-  absent as SealedRows,
-  absent as SealedJournal,
   absent as Rekey,
+  absent as FILE_RULE,
+  absent as TLS_OPTIONS,
+  absent as tlsFaults,
+  absent as linkTlsFaults,
+  absent as snapshotRows,
+  absent as copiesIn,
+  absent as endsCopy,
+  absent as fillStore,
+  absent as checkedRows,
+  absent as refuseFilled,
 }
