@@ -57,7 +57,7 @@ const undo = command({
         'is required, because sessions that ended since the switch are live again. Stop all processes of the region first',
       )
     await settle(call, 'undo')
-    call.out.text('The region is in its old place again. Start it there, or move it to an empty location')
+    call.out.text('The region is in its old place again. This command cannot see the processes of the new location: make sure that none runs. Then start the region here, or move it to an empty location')
     return EXIT.ok
   },
 })

@@ -112,7 +112,7 @@ export const locate = async (settings: RegionSettings): Promise<Whereabouts> => 
   if (stops[0]!.arrival && !stops[0]!.arrived)
     throw new SojournError(
       'STORE_MOVED',
-      `a region is being moved to ${place.placeName}, and has not arrived yet. Set movedFrom to its present location. If the move was given up, give that as location`,
+      `a region is being moved to ${place.placeName}, and has not arrived yet. Set movedFrom to its present location. If the move was given up, give that as location. If it had arrived, this location has lost the switch. ${UNDO}`,
     )
   return lastOf(stops, false)
 }
