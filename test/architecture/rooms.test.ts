@@ -166,6 +166,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
         'packages/store/src/restored-note.ts',
       ],
       'node:fs/promises': [
+        'packages/cli/src/import/json-lines.ts',
         'packages/events/src/archive/directory.ts',
         'packages/events/src/sinks/file.ts',
         'packages/events/src/sinks/json-lines.ts',
