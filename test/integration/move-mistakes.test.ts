@@ -102,13 +102,16 @@ it('[MOVE-11] `sojourn move` names the cause if no old place is kept', async () 
   const undo = 'undo --dangerously-drop-changes'
   expect(await run('release', 'typo')).toContain('holds no region')
   expect(await run('release', 'old')).toContain('no move has arrived there yet')
-  expect(await run(undo, 'old')).toContain('the region has not left it')
+  expect(await run(undo, 'old')).toContain('give the location that the region has left')
   await old.close()
   await move('new', 'old')
   expect(await run('release', 'old')).toContain(`has moved to ${at('new')}`)
   expect(await run('release', 'new')).toContain('is released')
   expect(await run('undo', 'old')).toContain('--dangerously-drop-changes: is required')
-  expect(await run(undo, 'old')).toContain('its sessions are erased')
+  expect(await run(undo, 'old')).toContain(`has moved to ${at('new')}`)
+  const back = `${undo} --moved-from ${at('old')}`
+  expect(await run(back, 'typo')).toContain(`has moved to ${at('new')}`)
+  expect(await run(back, 'new')).toContain('its sessions are erased')
 })
 
 it.each([

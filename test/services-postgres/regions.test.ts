@@ -57,6 +57,22 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
     await expect(open('moving')).rejects.toThrow(`the region has moved to ${last}`)
   })
 
+  it('[MOVE-11] returns to its old place only when no process runs in the new one', async () => {
+    const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
+    onTestFinished(() => rm(root, { recursive: true, force: true }))
+    const before = { region: 'eu', location: root, secret: SECRET, processes: { host: '127.0.0.1' } }
+    const old = await openRegion(before)
+    const { id } = await old.create({ n: 1 })
+    await old.close()
+    const moved = await openRegion({ ...before, location: location('undone'), movedFrom: root })
+    await until(() => moved.move?.keptUntil, 'the switch')
+    await expect(settleMove(location('undone'), 'undo', root)).rejects.toThrow('the region is running')
+    await moved.close()
+    await settleMove(location('undone'), 'undo', root)
+    await using again = await openRegion(before)
+    expect((await again.get(id))?.data).toEqual({ n: 1 })
+  })
+
   it('[PACK-5] runs the example of the package', async () => {
     const [snippet] = snippetsOf(readFileSync(join(ROOT, 'packages/engines/README.md'), 'utf8'))
     await using running = await runSnippet(snippet!, { ports: { 5432: server.port }, env: { SOJOURN_SECRET: SECRET } })

@@ -42,6 +42,7 @@ export class RegionEvents {
   }
 
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
+    checkOption(name, 'event', NAME_RULE)
     const at = this.#listeners.findIndex(([known, each]) => known === name && each === listener)
     if (at >= 0) this.#listeners.splice(at, 1)
     if (name !== 'move') for (const replica of this.#replicas()) replica.off(name as never, listener as never)

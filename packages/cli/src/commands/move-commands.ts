@@ -18,13 +18,18 @@ const PLACE_FLAGS = {
   locationFile: SETTING_FLAGS.locationFile!,
 } as const
 
+const ORIGIN_FLAGS = { movedFrom: SETTING_FLAGS.movedFrom!, movedFromFile: SETTING_FLAGS.movedFromFile! } as const
+
 const settle = async ({ flags, env }: Call<typeof PLACE_FLAGS>, choice: 'release' | 'undo'): Promise<void> => {
   const { settleMove } = await import('@sojourn/region')
   // The location knows the name of its region.
   const settings = loadPart(configInput(flags, env), 'any')
   const location = flags.location ?? (flags.data ? undefined : settings.location) ?? placesIn(settings.data).store
-  const restoreUser = isDatabase(`${location}`) ? undefined : await actAsOwner(`${location}`)
-  await settleMove(location, choice).finally(restoreUser)
+  const { data, location: origin } = (choice === 'undo' && settings.readMovedFrom()) || {}
+  const movedFrom = origin ?? (data && placesIn(data).store)
+  const directory = [movedFrom, location].find((each) => each !== undefined && !isDatabase(`${each}`))
+  const restoreUser = directory === undefined ? undefined : await actAsOwner(`${directory}`)
+  await settleMove(location, choice, movedFrom).finally(restoreUser)
 }
 
 const release = command({
@@ -44,10 +49,11 @@ const undo = command({
   about: 'Return a stopped region to its old place, if the new one has lost the sessions',
   flags: {
     ...PLACE_FLAGS,
+    ...ORIGIN_FLAGS,
     dangerouslyDropChanges: toggle('Accept that the logins, writes and logouts since the switch are lost'),
   },
   example: {
-    line: 'sojourn move undo --location ./data/eu --dangerously-drop-changes',
+    line: 'sojourn move undo --location-file new.url --moved-from ./data/eu --dangerously-drop-changes',
     does: 'The old location opens again, with the sessions of the switch',
   },
   async run(call) {
@@ -57,7 +63,7 @@ const undo = command({
         'is required, because sessions that ended since the switch are live again. Stop all processes of the region first',
       )
     await settle(call, 'undo')
-    call.out.text('The region is in its old place again. This command cannot see the processes of the new location: make sure that none runs. Then start the region here, or move it to an empty location')
+    call.out.text('The region is in its old place again. Start it there, or move it to an empty location')
     return EXIT.ok
   },
 })

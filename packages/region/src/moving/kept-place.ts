@@ -1,7 +1,8 @@
 /** An operator's two choices while the old place of a move is kept: to release it early, or to return to it. */
-import { refuseOption } from '@sojourn/core/internal'
+import { isSojournError, refuseOption } from '@sojourn/core/internal'
 import type { RegionOptions } from '../options.generated.js'
-import { resolveRegion } from '../options.js'
+import { type RegionSettings, resolveRegion } from '../options.js'
+import type { Place } from '../place.js'
 import { regionAt } from '../visit.js'
 import { type Stop, visit } from './locate.js'
 import { movedAway, readMoveNotes, releaseOldPlace, undoMove } from './move-notes.js'
@@ -9,31 +10,53 @@ import { movedAway, readMoveNotes, releaseOldPlace, undoMove } from './move-note
 /** No process is contacted, so any secret will do. */
 const SECRET = 'x'.repeat(32)
 
-/**
- * @internal Writes the notes of either choice. The processes of the region do the rest.
- * @example await settleMove('postgres://db/shop', 'release')
- * @param location the new one for a release, and the old one otherwise
- * @throws INVALID_OPTION if no old place is kept; STORE_MOVED, STORE_FAILED
- */
-export const settleMove = async (location: RegionOptions['location'], choice: 'release' | 'undo'): Promise<void> => {
-  const region = (await regionAt(location)) ?? refuseOption('location', 'holds no region')
-  const settings = await resolveRegion({ region, location, secret: SECRET })
-  // Unlike `stopsIn`, this accepts a split whose place is lost.
+type Location = RegionOptions['location']
+
+/** Unlike `stopsIn`, this accepts a place that is lost. */
+const stopsFrom = async (settings: RegionSettings, root: Place | undefined): Promise<Stop[]> => {
   const stops: Stop[] = []
-  for (let place = settings.place as Stop['place'] | undefined; place && (await place.exists()); ) {
+  for (let place = root; place && (await place.exists()); ) {
     const notes = await visit(settings, place, readMoveNotes)
     stops.push({ place, ...notes })
-    place = notes.departure?.isSplit ? settings.place.split?.(notes.departure.shards) : undefined
+    place = notes.departure?.isSplit ? root!.split?.(notes.departure.shards) : undefined
   }
-  const { place, departure, arrived, isCleared } = stops.at(-1)!
+  return stops
+}
+
+/**
+ * @internal Writes the notes of either choice. The processes of the region do the rest.
+ * @example await settleMove('postgres://db/shop', 'undo', './data/eu')
+ * @param movedFrom needed to undo a move to another location
+ * @throws INVALID_OPTION if no old place is kept, or the region runs; STORE_MOVED, STORE_FAILED
+ */
+export const settleMove = async (
+  location: Location,
+  choice: 'release' | 'undo',
+  movedFrom?: Location,
+): Promise<void> => {
+  const region =
+    (await regionAt(movedFrom ?? location)) ?? refuseOption(movedFrom ? 'movedFrom' : 'location', 'holds no region')
+  const settings = await resolveRegion({ region, location, movedFrom, secret: SECRET })
+  const stops = await stopsFrom(settings, settings.place).catch((error: unknown) => {
+    // The new database may be gone for good.
+    if (movedFrom && isSojournError(error, 'STORE_FAILED')) return []
+    throw error
+  })
+  const last = stops.at(-1)
+  if (last?.departure && !last.departure.isSplit) throw movedAway(last.departure)
   if (choice === 'release') {
-    if (departure) throw movedAway(departure)
-    if (!arrived) refuseOption('location', 'no move has arrived there yet')
-    return isCleared ? undefined : visit(settings, place, releaseOldPlace)
+    if (!last?.arrived || last.departure) return refuseOption('location', 'no move has arrived there yet')
+    return last.isCleared ? undefined : visit(settings, last.place, releaseOldPlace)
   }
-  const left = stops.findLast((stop) => stop.departure) ?? refuseOption('location', 'the region has not left it')
-  if (!departure && (await visit(settings, place, (storage) => storage.renew())).members.length > 1)
-    refuseOption('location', 'the region is running. Stop its processes first')
-  if (!(await visit(settings, left.place, (storage) => undoMove(storage, left.departure!))))
+  const { place, departure } =
+    [...(await stopsFrom(settings, await settings.movedFrom?.())), ...stops].findLast((stop) => stop.departure) ??
+    refuseOption('movedFrom', 'give the location that the region has left')
+  if (!departure!.isSplit && departure!.placeName !== settings.place.placeName) throw movedAway(departure!)
+  if (last && !last.departure && (await visit(settings, last.place, (storage) => storage.renew())).members.length > 1)
+    refuseOption(
+      'location',
+      'the region is running. Stop its processes first. One that was killed counts for two leases',
+    )
+  if (!(await visit(settings, place, (storage) => undoMove(storage, departure!))))
     refuseOption('location', 'the old place has been released, and its sessions are erased. Restore a backup instead')
 }

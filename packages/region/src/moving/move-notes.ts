@@ -138,7 +138,7 @@ export const undoMove = async (storage: Noted, departure: Departure): Promise<bo
 
 /** The remedy if the new place has lost what the switch gave it. */
 export const UNDO =
-  'If the region is lost there, stop its processes and run `sojourn move undo` with the old location, which returns to the sessions of the switch'
+  'If the region is lost there, stop its processes and run `sojourn move undo`, which returns to the sessions of the switch'
 
 /** The error for a process that cannot follow. */
 export const movedAway = ({ placeName, shards, isSplit }: Departure): SojournError =>

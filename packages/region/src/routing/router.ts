@@ -160,7 +160,8 @@ export class Router {
       }
     }
     for (;;) {
-      if (this.#successors) throw new SojournError('SHARD_MOVED', 'the region has moved')
+      if (this.#successors)
+        throw new SojournError('SHARD_MOVED', 'the region has moved meanwhile. Try again, at its present location')
       const { changes } = shards
       await Promise.all(this.#byOwner(numbers.filter((shard) => !results.has(shard))).map(askOne))
       const moving = numbers.find((shard) => !results.has(shard))

@@ -151,14 +151,21 @@ export const loadConfig = (input: ConfigInput): Config => {
  * @param region the region if none is given
  * @throws INVALID_OPTION
  */
-export const loadPart = (
-  input: ConfigInput,
-  region?: string,
-): Pick<Settings, 'region' | 'data' | 'shards'> & Pick<Config, 'location'> & { readonly keys: KeyRing | undefined } => {
+export const loadPart = (input: ConfigInput, region?: string) => {
   const known: Source = new Map(region === undefined ? [] : [['region', { value: region, from: 'the backup' }]])
   const { data, shards, location, locationFile, encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
   const keys = { encryptionKeys, encryptionKeysFile, encryptionActive }
-  const part = { region: SERVER_OPTIONS.region, data, shards, location, locationFile, ...keys }
+  const { movedFrom, movedFromFile } = SERVER_OPTIONS
+  const part = {
+    region: SERVER_OPTIONS.region,
+    data,
+    shards,
+    location,
+    locationFile,
+    movedFrom,
+    movedFromFile,
+    ...keys,
+  }
   const needed = SETTINGS.filter(({ path }) => Object.hasOwn(part, path))
   const given = gather(input, needed, known)
   const settings = readOptions(part, unflatten(given))
@@ -169,6 +176,7 @@ export const loadPart = (
     data: settings.data,
     shards: settings.shards,
     location: readLocation(settings),
+    readMovedFrom: () => readMovedFrom(settings, given.get('movedFrom')?.from),
     keys: readKeyRing(settings),
   }
 }
