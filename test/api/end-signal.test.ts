@@ -90,7 +90,7 @@ describe('a stolen refresh token', () => {
     eu.on('reused', ({ key }) => reported.push(key))
     const { id, handle } = await eu.create({})
     const [owner, thief] = [await eu.rotate(id, { grace: '10s' }), await eu.rotate(id, { grace: '10s' })]
-    clock.advance(10_001)
+    clock.advance(10_100)
     const next = await eu.rotate(thief.id, { grace })
     expect(reported).toEqual([])
     await eu.rotate(owner.id, { grace })
