@@ -116,9 +116,9 @@ export class Shards implements Tenure {
     return this.#roles.roster
   }
 
-  /** True if every shard has an owner. */
-  get isRunning(): boolean {
-    return this.#states.every((_, shard) => this.own(shard) || this.otherOwner(shard))
+  /** The first shard that has no owner, or is leaving this process. -1 if there is none. */
+  get missing(): number {
+    return this.#states.findIndex((_, shard) => this.own(shard)?.isLeaving ?? !this.otherOwner(shard))
   }
 
   /** Undefined if this process does not run the shard. */
@@ -343,7 +343,7 @@ export class Shards implements Tenure {
   async ready(untilMs: number): Promise<void> {
     this.start()
     while (this.#phase !== 'closing') {
-      const missing = this.#states.findIndex((_, shard) => !this.own(shard) && !this.otherOwner(shard))
+      const { missing } = this
       if (missing < 0 && this.roster.members.length > 0) return
       const error = this.errorOf(missing)
       // A shard that another process took while it opened here has an owner soon.
