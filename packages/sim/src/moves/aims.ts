@@ -27,13 +27,13 @@ const ambush = (moment: Moment, fault: ProcessFaultStep['fault'], ms: number, ca
 const DEVICES = [0, 1, 2, 3, 4, 5, 6, 7, 8]
 
 const AIMS: { readonly [bug: string]: Aim } = {
-  // The logins reach ap after its split, and the cutoff reaches eu after its own.
+  // The logins reach ap after its split, and the cutoff reaches eu after its own: the link breaks before it delivers it.
   'cut-off-one-successor': {
     ...{ starts: { ap: 3_000, eu: 1_000 }, shards: 1, placement: { shards: 4, location: 0 } },
     steps: [
-      ambush('copy', 'regions-apart', 2_500, [
+      ambush('copy', 'regions-apart', 4_500, [
         ...DEVICES.map((device) => account(0, 'login', 'eu', device)),
-        account(10, 'cutoff', 'ap'),
+        account(100, 'cutoff', 'ap'),
       ]),
     ],
   },
