@@ -35,7 +35,8 @@ const importing = async (
   const printed: unknown[] = []
   const out = { json: (value: unknown) => void printed.push(value), aside() {}, progress: () => NO_PROGRESS }
   const options = { subject, isJson: true, isQuiet: true, clock }
-  const code = await importSessions(await openJsonLines(file, process.stdin), sessions, options, out as never)
+  const source = await openJsonLines(file, process.stdin)
+  const code = await importSessions(source, sessions, options, out as never).finally(source.close)
   return { code, ...(printed[0] as object) }
 }
 
