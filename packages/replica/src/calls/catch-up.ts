@@ -28,7 +28,9 @@ export class CatchUp {
   /** When a link left a question unanswered, monotonic. It is not asked again before it answers a heartbeat. */
   readonly #silent = new WeakMap<Link, number>()
   readonly #lookups = new OpenWork()
+  /** The calls that wait, and those of them that have not begun to ask. */
   #size = 0
+  readonly #waiting: (() => void)[] = []
   /** Ends at the next change of a link. */
   #change: Pause | undefined
   #isOver = false
@@ -103,14 +105,18 @@ export class CatchUp {
     if (this.#hasNoSource) return undefined
     const { settings, store } = this.#runtime
     const limit = settings.limits.maxPendingQuorums
-    if (this.#size > 0 && (this.#size + 1) * RECORDS * settings.peers.size > limit)
+    if (this.#size >= limit)
       throw new SojournError('OVERLOADED', `${this.#size} calls wait for other regions (limits.maxPendingQuorums)`, {
         limit,
       })
     const late = timeout === undefined ? undefined : pause(this.#clock, callTimeout(settings, timeout))
-    this.#size++
-    const found = this.#lookups.track(withCutoffs(store, key, (each) => this.#bring(each))).finally(() => {
+    const look = () => withCutoffs(store, key, (each) => this.#bring(each))
+    // The questions to the peers count toward the same limit, so further calls wait until earlier ones are done.
+    const mustWait = ++this.#size > Math.max(1, limit / (RECORDS * settings.peers.size))
+    const looking = mustWait ? new Promise<void>((resolve) => this.#waiting.push(resolve)).then(look) : look()
+    const found = this.#lookups.track(looking).finally(() => {
       this.#size--
+      this.#waiting.shift()?.()
       late?.end()
     })
     return late ? Promise.race([found, late.over]) : found
