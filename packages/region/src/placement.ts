@@ -210,7 +210,7 @@ export class Placement {
   #erase(): void {
     const [task, oldPlace, erasure] = [this.#task, this.#oldPlace!, this.#erasure]
     const now = this.#settings.clock.monotonic()
-    const isBusy = task.isBusy || task.isClosed || this.#retiring.isBusy
+    const isBusy = task.isBusy || task.isClosed || this.#retiring.isBusy || this.gone
     if (!oldPlace.isPending || isBusy || now < erasure.at || this.current.shards.missing >= 0) return
     erasure.at = now + backoffMs(++erasure.count, MIN_ERASE_RETRY_MS, MAX_ERASE_RETRY_MS)
     void task.track(oldPlace.step(task.signal).catch(this.#hooks.failed)).then(() => task.isClosed || this.#report())
