@@ -109,6 +109,7 @@ const LAST_SEEN: { readonly [bug: string]: number } = {
   'go-on-without-asking': 187,
   'keep-a-lost-shard': 15,
   'keep-what-the-disk-refused': 10,
+  'leave-the-events-behind': 28,
   'name-an-origin-of-a-merge': 114,
   'one-link-after-the-other': 324,
   'purge-tombstones-early': 63,

@@ -61,7 +61,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
   bug(
     'leave-the-events-behind',
     'sinks go on at the end of the journal of a successor',
-    10,
+    40,
     edit('replica/dist/moving/event-copy.js', 'base + countThrough(ends, entry)', 'base + ends.length'),
   ),
   bug(
