@@ -14,7 +14,8 @@ export class Stranger extends RegionProcess {
 
   constructor(site: Site, world: World, { shards, location, movedFrom }: Placement) {
     super(0, 'app', site.processes[0]!.place, world, site)
-    for (const code of ['STORE_MOVED', 'INVALID_OPTION']) this.expected.add(code)
+    // It has no sinks, unlike the processes that a copied database still lists.
+    for (const code of ['STORE_MOVED', 'INVALID_OPTION', 'OPTIONS_DIFFER']) this.expected.add(code)
     const engineOf = (number: number) => ({
       ...site.locations[number]!.engineFor(this.running!, false, () => () => {}),
       splitLocation,
