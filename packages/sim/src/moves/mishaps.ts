@@ -51,7 +51,7 @@ export class Mishaps {
     await roll(rollout)
   }
 
-  /** The target is a copy of the old place, or a copy has moved there. A process gets the new options all the same. */
+  /** The target is a copy of the old place, or a copy has moved there. A process still gets the new options. */
   async #tryOutdatedTarget(rollout: Rollout): Promise<void> {
     const { time } = this.#world
     const { locations, homes } = this.#site
