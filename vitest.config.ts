@@ -75,7 +75,14 @@ export default defineConfig({
     testTimeout: 300_000,
     hookTimeout: 300_000,
     projects: [
-      { extends: true, test: { name: 'all', include: ['test/**/*.test.ts'], globalSetup: 'test/support/scratch.ts' } },
+      {
+        extends: true,
+        test: {
+          name: 'all',
+          include: ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'],
+          globalSetup: 'test/support/scratch.ts',
+        },
+      },
       // The session API answers the same through a client.
       { extends: true, test: { name: 'client', include: ['test/api/*.test.ts'], env: { SOJOURN_DOOR: 'client' } } },
       // Also if it has no connection.

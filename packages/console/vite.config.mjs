@@ -16,7 +16,7 @@ const port = (name) => here(`web/demo/platform/${name}.ts`)
 const PORTED = /^node:(crypto|events|zlib|util|buffer)$/
 /** Parts of the replica that the demo's options never select: see web/demo/platform/absent.ts. */
 const ADAPTERS =
-  /\/(engines\/level|peering\/websocket|tls(-options)?|sealed-engine|key-ring|rekey|outbox|snapshot)\.js$|events\/src\/index\.ts$/
+  /\/(engines\/level|peering\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox|snapshot)\.js$|events\/src\/index\.ts$/
 /** Entry points re-export code that imports these. The bundler drops it. */
 const UNUSED = /^(node:|ws$|level$)/
 

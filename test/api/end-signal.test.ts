@@ -1,8 +1,8 @@
 import { MAX_RECENT_ENDS } from '@sojourn/core/internal'
 import { endSignal } from 'sojourn'
 import { afterEach, describe, expect, it } from 'vitest'
-import { closeOpened, open, openStepped } from '../support/replica.js'
-import { aborted, settled, socketsOf } from '../support/signals.js'
+import { aborted, settled, socketsOf } from '../support/adapters/signals.js'
+import { closeOpened, open, openStepped } from '../support/regions/replica.js'
 
 afterEach(closeOpened)
 

@@ -1,10 +1,25 @@
 /** The store with frameworks other than Express, whose sessions are copies of the store's objects. */
 import { SojournStore } from '@sojourn/express'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { closeOpened, expectIdleTimeout, gate, MINUTE_MS, overtake, pause, regionsOf } from '../support/express-app.js'
-import { FRAMEWORKS, fastifyApp, listening, OLDER_FRAMEWORKS, type Route, underKoa } from '../support/frameworks.js'
-import { steppedClock } from '../support/region.js'
+import { Browser } from '../support/adapters/browser.js'
+import {
+  closeOpened,
+  expectIdleTimeout,
+  gate,
+  MINUTE_MS,
+  overtake,
+  pause,
+  regionsOf,
+} from '../support/adapters/express-app.js'
+import {
+  FRAMEWORKS,
+  fastifyApp,
+  listening,
+  OLDER_FRAMEWORKS,
+  type Route,
+  underKoa,
+} from '../support/adapters/frameworks.js'
+import { steppedClock } from '../support/regions/region.js'
 
 afterEach(closeOpened)
 

@@ -3,9 +3,18 @@ import { SojournStore } from '@sojourn/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { closeOpened, login, MINUTE_MS, overtake, pause, regionsOf, serve, show } from '../support/express-app.js'
-import { steppedClock } from '../support/region.js'
+import { Browser } from '../support/adapters/browser.js'
+import {
+  closeOpened,
+  login,
+  MINUTE_MS,
+  overtake,
+  pause,
+  regionsOf,
+  serve,
+  show,
+} from '../support/adapters/express-app.js'
+import { steppedClock } from '../support/regions/region.js'
 import { until } from '../support/until.js'
 
 afterEach(closeOpened)

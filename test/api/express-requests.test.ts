@@ -1,7 +1,17 @@
 import type { RequestHandler } from 'express'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { closeOpened, gate, login, MINUTE_MS, pause, regionsOf, serve, show, view } from '../support/express-app.js'
+import { Browser } from '../support/adapters/browser.js'
+import {
+  closeOpened,
+  gate,
+  login,
+  MINUTE_MS,
+  pause,
+  regionsOf,
+  serve,
+  show,
+  view,
+} from '../support/adapters/express-app.js'
 
 afterEach(closeOpened)
 

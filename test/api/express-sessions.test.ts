@@ -3,9 +3,17 @@ import type { SessionApi } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { closeOpened, expectIdleTimeout, login, MINUTE_MS, regionsOf, serve, show } from '../support/express-app.js'
-import { steppedClock } from '../support/region.js'
+import { Browser } from '../support/adapters/browser.js'
+import {
+  closeOpened,
+  expectIdleTimeout,
+  login,
+  MINUTE_MS,
+  regionsOf,
+  serve,
+  show,
+} from '../support/adapters/express-app.js'
+import { steppedClock } from '../support/regions/region.js'
 
 afterEach(closeOpened)
 

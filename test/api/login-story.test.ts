@@ -7,7 +7,7 @@ import { systemClock } from '@sojourn/core'
 import { sessionCookie, sessionTokens } from '@sojourn/identity'
 import type { Replica } from '@sojourn/replica'
 import { expect, test } from 'vitest'
-import { openRegions } from '../support/region.js'
+import { openRegions } from '../support/regions/region.js'
 import { until } from '../support/until.js'
 
 const collect = async <T>(list: AsyncIterable<T>): Promise<T[]> => {

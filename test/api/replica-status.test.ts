@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegions, SECRET } from '../support/region.js'
-import { all, closeOpened, open } from '../support/replica.js'
+import { openRegions, SECRET } from '../support/regions/region.js'
+import { all, closeOpened, open } from '../support/regions/replica.js'
 import { until } from '../support/until.js'
 
 afterEach(closeOpened)

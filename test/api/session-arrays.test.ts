@@ -5,13 +5,13 @@ import { SojournError } from '@sojourn/core/internal'
 import { SojournStore } from '@sojourn/express'
 import { SessionMiddleware } from '@sojourn/middleware'
 import { afterEach, describe, expect, it } from 'vitest'
-import { anyHandler, anySession } from '../support/handlers.js'
-import { type Declared, type Draft, listRegions } from '../support/list-world.js'
-import { closeOpened, open, refuses, temporary } from '../support/replica.js'
+import { anyHandler, anySession } from '../support/documents/handlers.js'
+import { type Declared, type Draft, listRegions } from '../support/documents/list-world.js'
+import { closeOpened, open, refuses, temporary } from '../support/regions/replica.js'
+import { Opened } from '../support/regions/serve.js'
 import { runs } from '../support/runs.js'
 import { seeded } from '../support/seeded.js'
-import { Opened } from '../support/serve.js'
-import { VirtualProcesses } from '../support/virtual-processes.js'
+import { VirtualProcesses } from '../support/simulation/virtual-processes.js'
 
 const opened = new Opened()
 afterEach(async () => {

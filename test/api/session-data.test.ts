@@ -1,7 +1,7 @@
 import { runInNewContext, runInThisContext } from 'node:vm'
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegions } from '../support/api-regions.js'
-import { all, closeOpened, EVERYTHING, MINUTE, open, openStepped, refuses } from '../support/replica.js'
+import { openRegions } from '../support/regions/api-regions.js'
+import { all, closeOpened, EVERYTHING, MINUTE, open, openStepped, refuses } from '../support/regions/replica.js'
 
 afterEach(closeOpened)
 

@@ -1,7 +1,17 @@
 import { type Duration, openReplica, sessionKey } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegions } from '../support/api-regions.js'
-import { all, closeOpened, EVERYTHING, HOUR, listen, MINUTE, open, openStepped, refuses } from '../support/replica.js'
+import { openRegions } from '../support/regions/api-regions.js'
+import {
+  all,
+  closeOpened,
+  EVERYTHING,
+  HOUR,
+  listen,
+  MINUTE,
+  open,
+  openStepped,
+  refuses,
+} from '../support/regions/replica.js'
 
 afterEach(closeOpened)
 

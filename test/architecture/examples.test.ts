@@ -12,11 +12,11 @@ import * as replica from '@sojourn/replica'
 import * as server from '@sojourn/server'
 import * as store from '@sojourn/store'
 import { describe, expect, it } from 'vitest'
-import { filesBelow, readSource } from '../support/sources.js'
+import { readSource, sourceFiles } from '../support/sources.js'
 
 const FACES = { automerge, client, core, events, express, identity, net, postgres, replica, server, store }
 
-const sources = filesBelow('packages', '.ts')
+const sources = sourceFiles()
   .filter((path) => path.includes('/src/'))
   .map(readSource)
 
@@ -36,7 +36,7 @@ describe('[FACE-3] what a package shows has an example', () => {
   })
 
   it('of the session API, each method, too', () => {
-    const { text } = readSource('packages/core/src/session.ts')
+    const { text } = readSource('packages/core/src/api/session.ts')
     const api = text.slice(text.indexOf('export interface SessionApi'))
     const methods = [...api.matchAll(/^ {2}(\w+)(?:<[^>]*>)?\(/gm)].map(([, name]) => name!)
     expect(methods).toContain('update')

@@ -10,7 +10,7 @@ import * as replica from '@sojourn/replica'
 import * as server from '@sojourn/server'
 import * as umbrella from 'sojourn'
 import { describe, expect, it } from 'vitest'
-import { filesBelow, readSource } from '../support/sources.js'
+import { filesBelow, readSource, sourceFiles } from '../support/sources.js'
 
 /**
  * The names an app, an adapter, an engine or a transport needs. Each is a promise to users: think twice before adding
@@ -77,7 +77,7 @@ describe('[FACE-2] what is internal stays so', () => {
   })
 
   it('no file hands it on, types among it', () => {
-    const sources = filesBelow('packages', '.ts').map(readSource)
+    const sources = sourceFiles().map(readSource)
     expect(sources.filter(({ code }) => INTERNAL.test(code)).map(({ path }) => path)).toEqual([])
     expect("export { a } from '@sojourn/core/internal'").toMatch(INTERNAL)
   })

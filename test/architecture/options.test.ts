@@ -95,12 +95,12 @@ const sources = ROOMS.flatMap((room) => filesBelow(`packages/${room}/src`, '.ts'
 /** Files that declare options call a function of `option-table.ts` for it. */
 const DECLARES = /\b(?:option|optional|required|limit)\((?:[A-Z\w.]+\(|[A-Z]\w*|\d|\n)/
 const isDeclaration = ({ code, path }: { code: string; path: string }): boolean =>
-  DECLARES.test(code) && !path.endsWith('core/src/option-table.ts')
+  DECLARES.test(code) && !path.endsWith('core/src/options/option-table.ts')
 
 /** A listener that has no settings: only tests open it. */
 const UNSET = ["packages/gateway/src/listener.ts: .host ?? '1"]
 /** The parser of durations, and the durations that NIST names. */
-const DURATIONS = ['packages/core/src/duration.ts', 'packages/core/src/profiles.ts']
+const DURATIONS = ['packages/core/src/options/duration.ts', 'packages/core/src/logins/profiles.ts']
 /** Names of classes and methods. (A cookie's `name` is an option.) */
 const OTHER_NAMES = [
   "packages/core/src/document/value.ts: .name ?? 'a",
@@ -132,9 +132,9 @@ describe('[ARCH-5] an option is declared once', () => {
   it('defaults stand in declarations', () => {
     const declaring = sources.filter(isDeclaration).map(({ path }) => path)
     expect(declaring).toEqual([
-      'packages/core/src/call-options.ts',
-      'packages/core/src/limits.ts',
-      'packages/core/src/sink-options.ts',
+      'packages/core/src/api/call-options.ts',
+      'packages/core/src/options/limits.ts',
+      'packages/core/src/options/sink-options.ts',
       'packages/engines/src/postgres/options.ts',
       'packages/engines/src/shared/options.ts',
       'packages/replica/src/option-table.ts',

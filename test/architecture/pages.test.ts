@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { PAGES } from '../support/snippets.js'
+import { PAGES } from '../support/pages/snippets.js'
 import { filesBelow, ROOT } from '../support/sources.js'
 
 const MAX_README_LINES = 200
@@ -74,7 +74,7 @@ describe('[README-4] docs/api.md', () => {
   }
 
   it('has an example of each call of the session API', () => {
-    const calls = callsOf('packages/core/src/session.ts', 'export interface SessionApi').filter(
+    const calls = callsOf('packages/core/src/api/session.ts', 'export interface SessionApi').filter(
       (name) => name !== 'answersWithinMs',
     )
     expect(calls).toEqual(expect.arrayContaining(['create', 'endSubject', 'lifetimes', 'now']))

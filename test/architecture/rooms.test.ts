@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { filesBelow, ROOT, readSource, resolveImport, type Source } from '../support/sources.js'
+import { filesBelow, ROOT, readSource, resolveImport, type Source, testFiles } from '../support/sources.js'
 
 /** The packages that each package may import: the arrows in ARCHITECTURE.md. */
 const MAY_IMPORT: Record<string, readonly string[]> = {
@@ -41,7 +41,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 
 /** Packages that are not part of the product, with several entry points. */
 const TOOLS: Record<string, readonly string[]> = {
-  sim: ['index', 'main', 'mutant', 'mutation-loader', 'mutation-hooks', 'shop', 'shop/replay'],
+  sim: ['index', 'main', 'bugs/mutant', 'bugs/mutation-loader', 'bugs/mutation-hooks', 'shop', 'shop/replay'],
 }
 
 /** Each entry point has a twin for CommonJS. */
@@ -50,10 +50,10 @@ const doorsOf = (name: string): readonly string[] =>
   filesBelow(`packages/${name}/src`, '.cts').map((path) => path.replace('.cts', '.ts'))
 
 /** The only file that uses the real clock, timers and randomness. */
-const SYSTEM = 'packages/core/src/system.ts'
+const SYSTEM = 'packages/core/src/ports/system.ts'
 
 /** The simulator lets promises settle between two events, and measures its own speed. */
-const OUTSIDE = ['packages/sim/src/time.ts', 'packages/sim/src/main.ts']
+const OUTSIDE = ['packages/sim/src/machine/time.ts', 'packages/sim/src/main.ts']
 
 const BANNED: readonly [pattern: RegExp, what: string][] = [
   [/\bDate\.now\b|\bnew Date\(\s*\)/, 'the wall clock'],
@@ -140,17 +140,17 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
 
   it('and only these rooms touch disks', () => {
     const doors: Record<string, readonly string[]> = {
-      level: ['packages/store/src/engines/level-rows.ts', 'packages/store/src/level-module.ts'],
+      level: ['packages/store/src/engines/level-rows.ts', 'packages/store/src/engines/level-module.ts'],
       'node:fs': [
         'packages/store/src/engines/level.ts',
         'packages/store/src/engines/level-rows.ts',
         'packages/store/src/engines/segment-journal.ts',
-        'packages/store/src/private-directory.ts',
-        'packages/cli/src/backup.ts',
-        'packages/cli/src/counted.ts',
+        'packages/store/src/directory/private-directory.ts',
+        'packages/cli/src/backup/backup.ts',
+        'packages/cli/src/terminal/counted.ts',
         'packages/cli/src/dev/files.ts',
-        'packages/cli/src/directory-owner.ts',
-        'packages/cli/src/restore.ts',
+        'packages/cli/src/admin/directory-owner.ts',
+        'packages/cli/src/backup/restore.ts',
         'packages/console/src/pages.ts',
         'packages/net/src/local-address.ts',
         'packages/net/src/local-socket.ts',
@@ -158,12 +158,12 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
         'packages/region/src/directory.ts',
         'packages/region/src/mark-files.ts',
         'packages/server/src/files.ts',
-        'packages/store/src/directory-layout.ts',
-        'packages/store/src/small-files.ts',
-        'packages/store/src/directory-lock.ts',
+        'packages/store/src/directory/layout.ts',
+        'packages/store/src/directory/small-files.ts',
+        'packages/store/src/directory/lock.ts',
         'packages/store/src/migration/flat-directory.ts',
-        'packages/store/src/region-marker.ts',
-        'packages/store/src/restored-note.ts',
+        'packages/store/src/directory/region-marker.ts',
+        'packages/store/src/directory/restored-note.ts',
       ],
       'node:fs/promises': [
         'packages/cli/src/import/json-lines.ts',
@@ -199,11 +199,7 @@ describe('[ARCH-3] nothing is dead', () => {
   })
 
   it('every export is used by another file', () => {
-    const users = [
-      ...all,
-      ...filesBelow('test', '.ts').map(readSource),
-      ...filesBelow('demo/src', '.ts').map(readSource),
-    ]
+    const users = [...all, ...testFiles().map(readSource), ...filesBelow('demo/src', '.ts').map(readSource)]
     const unused: string[] = []
     for (const source of all) {
       // Node.js calls the exports of loader hooks.
@@ -227,7 +223,7 @@ describe('[ARCH-3] nothing is dead', () => {
 })
 
 describe('[ARCH-4] errors have a code from the one table', () => {
-  const table = readSource('packages/core/src/errors.ts')
+  const table = readSource('packages/core/src/errors/errors.ts')
   const codes = [...table.code.matchAll(/^ {2}([A-Z_]+):/gm)].map((match) => match[1]!)
 
   it('every code of the table is thrown somewhere', () => {
@@ -245,7 +241,7 @@ describe('[ARCH-4] errors have a code from the one table', () => {
     const allowed = [
       // Caught in the same file.
       'packages/core/src/document/value.ts',
-      'packages/store/src/contract-runner.ts',
+      'packages/store/src/contract/runner.ts',
       // A response that waits throws as one that has begun.
       'packages/middleware/src/held-response.ts: throw new HeadersSent',
       // Hono answers with its status.

@@ -1,6 +1,6 @@
 /** docs/security.md answers each requirement, with rules that have tests. */
 import { describe, expect, it } from 'vitest'
-import { carriedRules, rulesIn, statedRules } from '../support/rules.js'
+import { carriedRules, rulesIn, statedRules } from '../support/pages/rules.js'
 import { readSource } from '../support/sources.js'
 
 const page = readSource('docs/security.md').text

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { carriedRules, statedRules } from '../support/rules.js'
+import { carriedRules, statedRules } from '../support/pages/rules.js'
 
 const stated = statedRules()
 const carried = carriedRules()

@@ -1,10 +1,10 @@
 /** The app of the manual in three containers that share a PostgreSQL database. */
 import { afterAll, describe, expect, it } from 'vitest'
-import { eventually, POSTGRES_IMAGE, portOf, whyNoCluster, whyNoDatabase } from '../support/cluster.js'
-import { output, run } from '../support/program.js'
-import { snippetsOfPage } from '../support/snippets.js'
+import { Visitor } from '../support/adapters/workers.js'
+import { snippetsOfPage } from '../support/pages/snippets.js'
+import { output, run } from '../support/processes/program.js'
+import { eventually, POSTGRES_IMAGE, portOf, whyNoCluster, whyNoDatabase } from '../support/services/cluster.js'
 import { ROOT } from '../support/sources.js'
-import { Visitor } from '../support/workers.js'
 
 const without = (await whyNoCluster()) ?? (await whyNoDatabase())
 if (without !== undefined) process.stderr.write(`SKIPPED: the app of the manual in containers, because ${without}\n`)

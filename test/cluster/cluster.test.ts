@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { type Client, connect, isSojournError } from '@sojourn/client'
 import type { Level } from '@sojourn/core/internal'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
+import { Browser } from '../support/adapters/browser.js'
+import { Workload } from '../support/processes/workload.js'
 import {
   buildImages,
   buildNewer,
@@ -13,9 +14,8 @@ import {
   type Region,
   runServer,
   whyNoCluster,
-} from '../support/cluster.js'
+} from '../support/services/cluster.js'
 import { until } from '../support/until.js'
-import { Workload } from '../support/workload.js'
 
 const without = await whyNoCluster()
 if (without !== undefined) process.stderr.write(`SKIPPED: the tests on the real cluster, because ${without}\n`)

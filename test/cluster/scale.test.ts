@@ -3,7 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
+import { Browser } from '../support/adapters/browser.js'
+import { output, run } from '../support/processes/program.js'
 import {
   buildImages,
   composeCommand,
@@ -14,8 +15,7 @@ import {
   SHOP_IMAGE,
   whyNoCluster,
   whyNoDatabase,
-} from '../support/cluster.js'
-import { output, run } from '../support/program.js'
+} from '../support/services/cluster.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 

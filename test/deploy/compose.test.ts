@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { loadConfig, settingsTable } from '@sojourn/server'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
-import { output, run } from '../support/program.js'
+import { output, run } from '../support/processes/program.js'
 import { ROOT, readSource } from '../support/sources.js'
 
 interface Service {

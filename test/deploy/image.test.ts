@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readdir, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { output, run } from '../support/program.js'
+import { output, run } from '../support/processes/program.js'
 import { ROOT, readSource } from '../support/sources.js'
 
 const dockerfile = readSource('Dockerfile').text

@@ -6,9 +6,9 @@ import { loadConfig, settingsTable } from '@sojourn/server'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { memoryNeed } from '../../packages/server/src/memory.js'
-import { type Manifest, manifestsIn, unknownNames } from '../support/manifests.js'
-import { output } from '../support/program.js'
-import { openServers } from '../support/servers.js'
+import { output } from '../support/processes/program.js'
+import { openServers } from '../support/regions/servers.js'
+import { type Manifest, manifestsIn, unknownNames } from '../support/services/manifests.js'
 import { filesBelow, ROOT, readSource } from '../support/sources.js'
 
 let secrets: string

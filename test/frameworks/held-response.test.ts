@@ -6,10 +6,10 @@ import { SojournError } from '@sojourn/core'
 import { session } from '@sojourn/express'
 import express, { type ErrorRequestHandler, type RequestHandler } from 'express'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { change, serving } from '../support/framework-answers.js'
-import { CONTRACT_OPTIONS } from '../support/framework-contract.js'
-import { openRegions } from '../support/region.js'
-import { regionOfTest } from '../support/session-app.js'
+import { change, serving } from '../support/adapters/answers.js'
+import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
+import { regionOfTest } from '../support/adapters/session-app.js'
+import { openRegions } from '../support/regions/region.js'
 
 // It has no types.
 const compression: (options: object) => RequestHandler = createRequire(import.meta.url)('compression')

@@ -3,7 +3,7 @@
 import { secondaryStorage } from 'sojourn/better-auth'
 import { sojournDriver } from 'sojourn/unstorage'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { openRegions, steppedClock } from '../support/region.js'
+import { openRegions, steppedClock } from '../support/regions/region.js'
 import { until } from '../support/until.js'
 
 const MINUTE_MS = 60_000

@@ -2,7 +2,7 @@ import type { SessionApi } from '@sojourn/core'
 import { SojournError } from '@sojourn/core/internal'
 import { type AppSession, type MiddlewareOptions, SessionMiddleware } from '@sojourn/middleware'
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegions, type Regions } from '../support/region.js'
+import { openRegions, type Regions } from '../support/regions/region.js'
 
 const KEYS = ['signs the cookies of the tests, at length']
 

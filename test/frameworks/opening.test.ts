@@ -7,8 +7,8 @@ import { openOnce } from '@sojourn/middleware'
 import { openRegion, type Region } from '@sojourn/region'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { closeOpened, regionsOf, serve, show, view } from '../support/express-app.js'
+import { Browser } from '../support/adapters/browser.js'
+import { closeOpened, regionsOf, serve, show, view } from '../support/adapters/express-app.js'
 
 afterEach(closeOpened)
 afterEach(() => void vi.unstubAllEnvs())

@@ -6,9 +6,9 @@ import expressSession from 'express-session'
 import { SojournStore } from 'sojourn'
 import { session } from 'sojourn/express'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { serving } from '../support/framework-answers.js'
-import { regionOfTest } from '../support/session-app.js'
+import { serving } from '../support/adapters/answers.js'
+import { Browser } from '../support/adapters/browser.js'
+import { regionOfTest } from '../support/adapters/session-app.js'
 
 const LOGINS = { subject: (data: AnyData) => data.claims?.sub, auth: (data: AnyData) => data.claims }
 

@@ -11,10 +11,10 @@ import { session as onKoa } from 'sojourn/koa'
 import { session as onNuxt } from 'sojourn/nuxt'
 import { session as onSvelteKit } from 'sojourn/sveltekit'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { serving } from '../support/framework-answers.js'
-import { CONTRACT_OPTIONS } from '../support/framework-contract.js'
-import { type Handler, regionOfTest, sessionApp } from '../support/session-app.js'
+import { serving } from '../support/adapters/answers.js'
+import { Browser } from '../support/adapters/browser.js'
+import { CONTRACT_OPTIONS } from '../support/adapters/contract.js'
+import { type Handler, regionOfTest, sessionApp } from '../support/adapters/session-app.js'
 
 const MINUTE_MS = 60_000
 const TOO_LARGE = 'x'.repeat(70_000)

@@ -1,11 +1,11 @@
 import type { FromClient } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
 import { WEIGHTS } from '../../packages/gateway/src/limits.js'
-import { say, status, tokens, watch } from '../support/client-flood.js'
 import { heldBytes } from '../support/heap.js'
-import { direct, joined } from '../support/hostile-client.js'
-import { hex } from '../support/hostile-peer.js'
-import { Opened } from '../support/serve.js'
+import { direct, joined } from '../support/hostile/client.js'
+import { say, status, tokens, watch } from '../support/hostile/client-flood.js'
+import { hex } from '../support/hostile/peer.js'
+import { Opened } from '../support/regions/serve.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

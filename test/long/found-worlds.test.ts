@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { ALL_MUTATIONS, type FoundWorld, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { expectClean } from '../support/clean-world.js'
-import { run } from '../support/program.js'
+import { run } from '../support/processes/program.js'
 import { EVERYTHING } from '../support/runs.js'
+import { expectClean } from '../support/simulation/clean-world.js'
 import { filesBelow, ROOT, readSource } from '../support/sources.js'
 
 /** A change of the product shifts the order of events, so that one schedule alone would soon miss the bug. */

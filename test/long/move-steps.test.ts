@@ -1,7 +1,7 @@
 /** Each kind of fault at each storage step of a move with SOJOURN_STEPS=all, which takes minutes, and else at every seventh. */
 import { describe, expect, it } from 'vitest'
-import { FAULTS, MOVES, moveWithFault } from '../support/move-faults.js'
 import { EVERYTHING } from '../support/runs.js'
+import { FAULTS, MOVES, moveWithFault } from '../support/simulation/move-faults.js'
 
 const IS_WHOLE = process.env.SOJOURN_STEPS === 'all'
 const STRIDE = IS_WHOLE ? 1 : 7

@@ -1,7 +1,7 @@
 import { AIMED_BUGS, ALL_MUTATIONS, aimedAt, BASIC_PLANS, runPlan, tryMutation, type WorldKind } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { expectClean } from '../support/clean-world.js'
 import { EVERYTHING } from '../support/runs.js'
+import { expectClean } from '../support/simulation/clean-world.js'
 
 describe('a simulator that finds nothing must be able to', () => {
   it.runIf(EVERYTHING).each(AIMED_BUGS)('[SIM-1] the worlds that aim at %s are clean without it', async (bug) => {

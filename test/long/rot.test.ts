@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { openReplica } from '@sojourn/replica'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { contents, SECRET } from '../support/region.js'
-import { openRegionProcess, type RegionProcess } from '../support/region-process.js'
-import { compareUntil, flipIn, journalAt, make, rowsAt } from '../support/rot.js'
+import { openRegionProcess, type RegionProcess } from '../support/processes/region-process.js'
+import { contents, SECRET } from '../support/regions/region.js'
 import { seeded } from '../support/seeded.js'
+import { compareUntil, flipIn, journalAt, make, rowsAt } from '../support/stores/rot.js'
 import { until } from '../support/until.js'
 
 describe('bits of the files themselves', () => {

@@ -1,8 +1,8 @@
 /** Links whose peers read or acknowledge nothing, under load: the sender's memory stays small. */
 import type { Replica } from '@sojourn/replica'
 import { describe, expect, test } from 'vitest'
-import { linkAs } from '../support/hostile-peer.js'
-import { openRegions } from '../support/region.js'
+import { linkAs } from '../support/hostile/peer.js'
+import { openRegions } from '../support/regions/region.js'
 import { until } from '../support/until.js'
 
 describe('a peer that stops reading', () => {

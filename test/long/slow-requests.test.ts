@@ -1,6 +1,6 @@
 import { request as openRequest } from 'node:http'
 import { afterEach, expect, it } from 'vitest'
-import { Opened } from '../support/serve.js'
+import { Opened } from '../support/regions/serve.js'
 import { until } from '../support/until.js'
 
 const opened = new Opened()

@@ -4,7 +4,7 @@ import { systemClock } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { levelEngine } from '@sojourn/store'
 import { expect, test } from 'vitest'
-import { openRegions } from '../support/region.js'
+import { openRegions } from '../support/regions/region.js'
 import { EVERYTHING } from '../support/runs.js'
 import { until } from '../support/until.js'
 

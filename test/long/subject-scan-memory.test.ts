@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { openReplica } from '@sojourn/replica'
 import { afterEach, expect, it } from 'vitest'
 import { heldBytes } from '../support/heap.js'
-import { Opened } from '../support/serve.js'
+import { Opened } from '../support/regions/serve.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

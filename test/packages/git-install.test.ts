@@ -4,9 +4,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import type { Manifest } from '../support/packages.js'
-import { output } from '../support/program.js'
-import { runSnippet, snippetsOf } from '../support/snippets.js'
+import { runSnippet, snippetsOf } from '../support/pages/snippets.js'
+import type { Manifest } from '../support/processes/packages.js'
+import { output } from '../support/processes/program.js'
 import { filesBelow, ROOT } from '../support/sources.js'
 
 const INSTALLING_MS = 600_000

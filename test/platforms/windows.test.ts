@@ -1,9 +1,9 @@
 /** The real Node.js for Windows, under Wine. */
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { has, output } from '../support/program.js'
-import { expectReadmeApp } from '../support/readme-app.js'
-import { closeOpened, temporary } from '../support/replica.js'
+import { expectReadmeApp } from '../support/pages/readme-app.js'
+import { has, output } from '../support/processes/program.js'
+import { closeOpened, temporary } from '../support/regions/replica.js'
 import { ROOT } from '../support/sources.js'
 
 const SCRIPT = join(ROOT, 'test/services/windows.sh')
@@ -19,7 +19,7 @@ describe.skipIf(!hasWine)('on Windows', () => {
   )
 
   it('[RUN-2] a named pipe needs the passwords in its file', async () => {
-    const printed = await output(SCRIPT, ['node', join(ROOT, 'test/support/named-pipe.mjs')], {
+    const printed = await output(SCRIPT, ['node', join(ROOT, 'test/support/processes/named-pipe.mjs')], {
       cwd: await temporary(),
     })
     expect(printed).toContain('passed')

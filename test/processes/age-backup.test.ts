@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import { generateX25519Identity, identityToRecipient } from 'age-encryption'
 import { describe, expect, test } from 'vitest'
-import { emptyPlace, filesWith } from '../support/sealed.js'
-import { type Server, startServer, TOKENS } from '../support/servers.js'
-import { sojourn } from '../support/sojourn-process.js'
+import { sojourn } from '../support/processes/sojourn-process.js'
+import { type Server, startServer, TOKENS } from '../support/regions/servers.js'
+import { emptyPlace, filesWith } from '../support/stores/encrypted.js'
 import { until } from '../support/until.js'
 
 const MARKER = `marker-${randomBytes(12).toString('hex')}`

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import { openRegion } from '@sojourn/region'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import { outputOf, wholeLines } from '../support/child-output.js'
-import { closeOpened, temporary } from '../support/replica.js'
-import { sojourn, startServerProcess, startSojourn } from '../support/sojourn-process.js'
+import { outputOf, wholeLines } from '../support/processes/child-output.js'
+import { sojourn, startServerProcess, startSojourn } from '../support/processes/sojourn-process.js'
+import { closeOpened, temporary } from '../support/regions/replica.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
@@ -26,7 +26,7 @@ const stoppedApp = async () => {
 
 it('[ADM-9] [REGION-3] the workers of node:cluster report together, and say once that their region is new', async () => {
   const location = join(await temporary(), 'eu')
-  const app = spawn(process.execPath, [join(ROOT, 'test/support/metered-cluster.mjs'), location], { env: {} })
+  const app = spawn(process.execPath, [join(ROOT, 'test/support/processes/metered-cluster.mjs'), location], { env: {} })
   const { stdout, stderr } = await outputOf(app).ended
   expect(stderr).toBe(`sojourn: the region "eu" is new, and starts empty in ${location}\n`)
   expect(stdout.split('\n')).toEqual(

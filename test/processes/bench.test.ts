@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type Result, savedResults } from '../../bench/src/results.js'
-import { hasPostgres } from '../support/postgres.js'
-import { hasRedis } from '../support/redis.js'
 import { EVERYTHING } from '../support/runs.js'
+import { hasPostgres } from '../support/services/postgres.js'
+import { hasRedis } from '../support/services/redis.js'
 import { ROOT } from '../support/sources.js'
 
 const newDirectory = (): string => {

@@ -1,9 +1,9 @@
 /** The scripts of `sojourn completion`, loaded by their shells. */
 import { beforeAll, describe, expect, it } from 'vitest'
-import { commandPaths, flagName } from '../../packages/cli/src/command.js'
-import { COMMANDS } from '../../packages/cli/src/commands.js'
-import { hasShell, offersOf, type Shell } from '../support/completion.js'
-import { sojourn } from '../support/sojourn-process.js'
+import { commandPaths, flagName } from '../../packages/cli/src/commands/command.js'
+import { COMMANDS } from '../../packages/cli/src/commands/table.js'
+import { hasShell, offersOf, type Shell } from '../support/processes/completion.js'
+import { sojourn } from '../support/processes/sojourn-process.js'
 import { ROOT } from '../support/sources.js'
 
 const SHELLS: readonly Shell[] = ['bash', 'zsh', 'fish']

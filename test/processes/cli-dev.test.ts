@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import type { RecentSession } from '@sojourn/wire'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { outputOf } from '../support/child-output.js'
-import { BIN, type SojournProcess, sojourn, sojournUnread, startSojourn } from '../support/sojourn-process.js'
+import { outputOf } from '../support/processes/child-output.js'
+import { BIN, type SojournProcess, sojourn, sojournUnread, startSojourn } from '../support/processes/sojourn-process.js'
 import { until } from '../support/until.js'
 
 interface Guide {

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import type { CloudEvent } from '@sojourn/core'
 import { expect, it, onTestFinished } from 'vitest'
-import { wholeLines } from '../support/child-output.js'
-import { type Flags, type Server, startServer, TOKENS } from '../support/servers.js'
-import { sojourn, startSojourn } from '../support/sojourn-process.js'
+import { wholeLines } from '../support/processes/child-output.js'
+import { sojourn, startSojourn } from '../support/processes/sojourn-process.js'
+import { type Flags, type Server, startServer, TOKENS } from '../support/regions/servers.js'
 import { until } from '../support/until.js'
 
 const open = async (flagsIn: (directory: string) => Flags) => {

@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import { openRegion } from '@sojourn/region'
 import { expect, it, onTestFinished } from 'vitest'
-import { openServers, TOKENS } from '../support/servers.js'
-import { sojourn } from '../support/sojourn-process.js'
+import { sojourn } from '../support/processes/sojourn-process.js'
+import { openServers, TOKENS } from '../support/regions/servers.js'
 
 const DAY_MS = 86_400_000
 

@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { main } from '@sojourn/cli'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { flagName } from '../../packages/cli/src/command.js'
-import { SETTING_FLAGS } from '../../packages/cli/src/settings-flags.js'
-import { BIN, sojourn } from '../support/sojourn-process.js'
+import { flagName } from '../../packages/cli/src/commands/command.js'
+import { SETTING_FLAGS } from '../../packages/cli/src/flags/settings-flags.js'
+import { BIN, sojourn } from '../support/processes/sojourn-process.js'
 import { ROOT } from '../support/sources.js'
 
 let directory: string

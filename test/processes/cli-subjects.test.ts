@@ -5,8 +5,8 @@
 import { type Client, connect } from '@sojourn/client'
 import { sessionKey } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
-import { openServers, type Server, type Servers, startServer, TOKENS } from '../support/servers.js'
-import { sojourn } from '../support/sojourn-process.js'
+import { sojourn } from '../support/processes/sojourn-process.js'
+import { openServers, type Server, type Servers, startServer, TOKENS } from '../support/regions/servers.js'
 import { until } from '../support/until.js'
 
 /** Not ASCII, so that a cut inside a character is noticed. */

@@ -4,8 +4,8 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { Demo, freePorts, READY } from '../support/demo.js'
+import { Browser } from '../support/adapters/browser.js'
+import { Demo, freePorts, READY } from '../support/pages/demo.js'
 import { until } from '../support/until.js'
 
 let port: number

@@ -11,8 +11,8 @@ import { Worker } from 'node:worker_threads'
 import { openReplica } from '@sojourn/replica'
 import { fillStore, levelEngine, lockDirectory } from '@sojourn/store'
 import { afterEach, describe, expect, it } from 'vitest'
-import { openRegionProcess } from '../support/region-process.js'
-import { closeOpened, open, refuses, temporary } from '../support/replica.js'
+import { openRegionProcess } from '../support/processes/region-process.js'
+import { closeOpened, open, refuses, temporary } from '../support/regions/replica.js'
 
 const BUILT = fileURLToPath(new URL('../../packages/replica/dist/index.js', import.meta.url))
 const hasProc = process.platform === 'linux'

@@ -6,9 +6,9 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { mappedPorts } from '../support/child-output.js'
-import { Demo, freePorts, READY } from '../support/demo.js'
-import { emptyDirectory, PAGES, snippetsOfPage } from '../support/snippets.js'
+import { Demo, freePorts, READY } from '../support/pages/demo.js'
+import { emptyDirectory, PAGES, snippetsOfPage } from '../support/pages/snippets.js'
+import { mappedPorts } from '../support/processes/child-output.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
@@ -33,7 +33,10 @@ describe('a region as a server', () => {
     const [operators] = codesOf('run: operators of the server')
     const directory = await emptyDirectory()
     const portsFile = join(directory, 'ports')
-    const node = { NODE_OPTIONS: `--import ${join(ROOT, 'test/support/mapped-ports.mjs')}`, TEST_PORTS_FILE: portsFile }
+    const node = {
+      NODE_OPTIONS: `--import ${join(ROOT, 'test/support/pages/mapped-ports.mjs')}`,
+      TEST_PORTS_FILE: portsFile,
+    }
     const child = spawn('sh', ['-ec', server!], { cwd: directory, env: { ...process.env, ...node }, detached: true })
     let output = ''
     for (const stream of [child.stdout, child.stderr])

@@ -4,11 +4,8 @@ import { readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { compile } from '../support/compiled.js'
-import { run } from '../support/program.js'
-import { hasRedis, startRedis } from '../support/redis.js'
-import { Opened } from '../support/serve.js'
+import { Browser } from '../support/adapters/browser.js'
+import { compile } from '../support/pages/compiled.js'
 import {
   emptyDirectory,
   PAGES,
@@ -16,7 +13,10 @@ import {
   type Running,
   runSnippet,
   snippetsOfPage,
-} from '../support/snippets.js'
+} from '../support/pages/snippets.js'
+import { run } from '../support/processes/program.js'
+import { Opened } from '../support/regions/serve.js'
+import { hasRedis, startRedis } from '../support/services/redis.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
@@ -299,7 +299,7 @@ describe.runIf(hasRedis)('[README-1] sessions of Redis', () => {
     await client.set('something else', 'is left alone')
     const cwd = await emptyDirectory()
     const env = {
-      NODE_OPTIONS: `--import ${join(ROOT, 'test/support/mapped-ports.mjs')}`,
+      NODE_OPTIONS: `--import ${join(ROOT, 'test/support/pages/mapped-ports.mjs')}`,
       TEST_PORTS: JSON.stringify({ 6379: redis.port }),
     }
     expect(await run('sh', ['-ec', command.code], { cwd, env })).toEqual({

@@ -1,9 +1,9 @@
 import { type Encryption, openReplica, type Replica } from '@sojourn/replica'
 import { describe, expect, test } from 'vitest'
-import { contents } from '../support/region.js'
-import { type Acknowledged, nothingAcknowledged, openRegionProcess } from '../support/region-process.js'
-import { refuses } from '../support/replica.js'
-import { emptyPlace, ringOf } from '../support/sealed.js'
+import { type Acknowledged, nothingAcknowledged, openRegionProcess } from '../support/processes/region-process.js'
+import { contents } from '../support/regions/region.js'
+import { refuses } from '../support/regions/replica.js'
+import { emptyPlace, ringOf } from '../support/stores/encrypted.js'
 import { until } from '../support/until.js'
 
 const WORKERS = 16

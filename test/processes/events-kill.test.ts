@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { build } from 'vite'
 import { expect, it, onTestFinished } from 'vitest'
-import { openProxy } from '../support/proxy.js'
+import { openProxy } from '../support/regions/proxy.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
@@ -26,7 +26,7 @@ const bundleInto = async (directory: string): Promise<void> => {
     logLevel: 'silent',
     ssr: { noExternal: /^@sojourn/ },
     build: {
-      ssr: join(ROOT, 'test/support/events-child.mjs'),
+      ssr: join(ROOT, 'test/support/processes/events-child.mjs'),
       outDir: directory,
       emptyOutDir: false,
       rolldownOptions: { output },

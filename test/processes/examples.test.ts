@@ -6,9 +6,9 @@ import { cp, readFile, rm } from 'node:fs/promises'
 import { Agent, get } from 'node:http'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { mappedPorts } from '../support/child-output.js'
-import { emptyDirectory } from '../support/snippets.js'
+import { Browser } from '../support/adapters/browser.js'
+import { emptyDirectory } from '../support/pages/snippets.js'
+import { mappedPorts } from '../support/processes/child-output.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
@@ -187,7 +187,7 @@ describe('[EXAMPLE-1] each example runs as it stands', () => {
   it('client-and-server', async () => {
     const directory = await copyOf('client-and-server')
     const server = runScript(directory, 'server', {
-      NODE_OPTIONS: `--import ${join(ROOT, 'test/support/mapped-ports.mjs')}`,
+      NODE_OPTIONS: `--import ${join(ROOT, 'test/support/pages/mapped-ports.mjs')}`,
       TEST_PORTS_FILE: join(directory, 'ports'),
       SOJOURN_TOKENS: 'shop:write:a-token-of-the-shop',
     })

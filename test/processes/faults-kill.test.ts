@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openReplica, type Replica } from '@sojourn/replica'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { openProxy } from '../support/proxy.js'
-import { contents, SECRET } from '../support/region.js'
-import { type Acknowledged, nothingAcknowledged, openRegionProcess } from '../support/region-process.js'
+import { type Acknowledged, nothingAcknowledged, openRegionProcess } from '../support/processes/region-process.js'
+import { openProxy } from '../support/regions/proxy.js'
+import { contents, SECRET } from '../support/regions/region.js'
 import { until } from '../support/until.js'
 
 const WORKERS = 32

@@ -1,8 +1,8 @@
 /** A CommonJS app under the real Jest. */
 import { rm } from 'node:fs/promises'
 import { expect, it, onTestFinished } from 'vitest'
-import { buildProject, inFullRun } from '../support/framework-project.js'
-import { run } from '../support/program.js'
+import { buildProject, inFullRun } from '../support/adapters/project.js'
+import { run } from '../support/processes/program.js'
 
 await inFullRun('Jest', async () => {
   const project = await buildProject('test/frameworks/jest', { jest: '30.5.2', supertest: '^7.0.0', express: '5.3.0' })

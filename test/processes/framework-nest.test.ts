@@ -1,5 +1,5 @@
 /** Nest in the oldest major version that `sojourn/nest` supports, and on Fastify. test/frameworks runs it on Express. */
-import { describeProject, inFullRun } from '../support/framework-project.js'
+import { describeProject, inFullRun } from '../support/adapters/project.js'
 
 const nest = (version: string, platform: string) =>
   Object.fromEntries(['common', 'core', platform].map((name) => [`@nestjs/${name}`, version]))

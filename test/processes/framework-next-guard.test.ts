@@ -1,7 +1,7 @@
 /** The guard of docs/frameworks.md, in the development server of Next.js with Turbopack. */
 import { expect, it, onTestFinished } from 'vitest'
-import { buildProject, inFullRun, startProject } from '../support/framework-project.js'
-import { snippetsOfPage } from '../support/snippets.js'
+import { buildProject, inFullRun, startProject } from '../support/adapters/project.js'
+import { snippetsOfPage } from '../support/pages/snippets.js'
 
 const { code: guard } = snippetsOfPage('docs/frameworks.md').find(({ code }) => code.includes('function guard'))!
 

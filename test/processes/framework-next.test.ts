@@ -1,6 +1,6 @@
 /** Next.js, in the oldest and the newest major version that `sojourn/next` supports. */
-import { describeExample } from '../support/framework-example.js'
-import { describeProject, inFullRun } from '../support/framework-project.js'
+import { describeExample } from '../support/adapters/example.js'
+import { describeProject, inFullRun } from '../support/adapters/project.js'
 
 const REACT = { react: '19.2.0', 'react-dom': '19.2.0' }
 const NEWEST = { next: '16.5.2', ...REACT }

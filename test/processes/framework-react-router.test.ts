@@ -1,6 +1,6 @@
 /** React Router in framework mode, from the first version with middleware. */
-import { describeExample } from '../support/framework-example.js'
-import { describeProject, inFullRun, NODE_24 } from '../support/framework-project.js'
+import { describeExample } from '../support/adapters/example.js'
+import { describeProject, inFullRun, NODE_24 } from '../support/adapters/project.js'
 
 const versions = (version: string) =>
   Object.fromEntries(

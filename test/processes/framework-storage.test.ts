@@ -5,9 +5,9 @@ import { pathToFileURL } from 'node:url'
 import { secondaryStorage } from 'sojourn/better-auth'
 import { sojournDriver } from 'sojourn/unstorage'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { describeExample } from '../support/framework-example.js'
-import { buildProject, install, NODE_24, startProject } from '../support/framework-project.js'
-import { openRegions } from '../support/region.js'
+import { describeExample } from '../support/adapters/example.js'
+import { buildProject, install, NODE_24, startProject } from '../support/adapters/project.js'
+import { openRegions } from '../support/regions/region.js'
 import { until } from '../support/until.js'
 
 const BETTER_AUTH = { 'better-auth': '1.7.30' }

@@ -1,6 +1,6 @@
 /** SvelteKit, in its oldest version and the newest of each major version. */
-import { describeExample } from '../support/framework-example.js'
-import { describeProject, inFullRun, NODE_24 } from '../support/framework-project.js'
+import { describeExample } from '../support/adapters/example.js'
+import { describeProject, inFullRun, NODE_24 } from '../support/adapters/project.js'
 
 const OLDEST = {
   '@sveltejs/kit': '2.0.0',

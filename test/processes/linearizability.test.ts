@@ -6,9 +6,9 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { History, Recorded } from '../nemesis/src/processes/contenders.js'
 import { Porcupine } from '../nemesis/src/processes/porcupine.js'
 import type { Kind, Outcome } from '../nemesis/src/processes/timed-calls.js'
-import { run } from '../support/program.js'
+import { run } from '../support/processes/program.js'
 import { EVERYTHING } from '../support/runs.js'
-import { hasService } from '../support/services.js'
+import { hasService } from '../support/services/services.js'
 import { ROOT } from '../support/sources.js'
 
 const isChecked = EVERYTHING && (await hasService('porcupine'))

@@ -1,14 +1,14 @@
 /** Upgrades from a real build that has format 5, and merges every edit of an array. */
 import { openReplica, type Replica } from '@sojourn/replica'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { BUILDING_MS, buildOf } from '../support/earlier-build.js'
-import { anyHandler, anySession, serially } from '../support/handlers.js'
-import type { Draft } from '../support/list-world.js'
-import { SECRET } from '../support/region.js'
-import { closeOpened, temporary } from '../support/replica.js'
+import { anyHandler, anySession, serially } from '../support/documents/handlers.js'
+import type { Draft } from '../support/documents/list-world.js'
+import { BUILDING_MS, buildOf } from '../support/processes/earlier-build.js'
+import { SECRET } from '../support/regions/region.js'
+import { closeOpened, temporary } from '../support/regions/replica.js'
+import { Opened } from '../support/regions/serve.js'
 import { EVERYTHING, runs } from '../support/runs.js'
 import { seeded } from '../support/seeded.js'
-import { Opened } from '../support/serve.js'
 import { until } from '../support/until.js'
 
 const EVERYWHERE = { write: 'all', timeout: '60s' } as const

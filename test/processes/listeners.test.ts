@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { CLIENT_PROTOCOL, LINK_PROTOCOL } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
-import { outputOf } from '../support/child-output.js'
-import { openServers, type Server, startServer, TOKENS } from '../support/servers.js'
+import { outputOf } from '../support/processes/child-output.js'
+import { openServers, type Server, startServer, TOKENS } from '../support/regions/servers.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
@@ -38,7 +38,7 @@ const ask = async (server: Server, path: string, agent: Agent, token?: string): 
 
 describe('a listener', () => {
   it('does not share its port with another worker of node:cluster', async () => {
-    const { ended } = outputOf(spawn(process.execPath, [join(ROOT, 'test/support/port-sharers.mjs')]))
+    const { ended } = outputOf(spawn(process.execPath, [join(ROOT, 'test/support/processes/port-sharers.mjs')]))
     const { stdout, stderr } = await ended
     expect(stderr).toBe('')
     expect(JSON.parse(stdout)).toEqual([{ host: '127.0.0.1', port: expect.any(Number) }, { refused: 'EADDRINUSE' }])

@@ -10,10 +10,10 @@ import express, { type Express } from 'express'
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 import { SojournStore } from 'sojourn'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { serving } from '../support/framework-answers.js'
-import { install } from '../support/framework-project.js'
-import { regionOfTest } from '../support/session-app.js'
-import { emptyDirectory, snippetsOfPage } from '../support/snippets.js'
+import { serving } from '../support/adapters/answers.js'
+import { install } from '../support/adapters/project.js'
+import { regionOfTest } from '../support/adapters/session-app.js'
+import { emptyDirectory, snippetsOfPage } from '../support/pages/snippets.js'
 
 const installed = await install('login-libraries', { 'express-openid-connect': '3.4.0' })
 

@@ -2,9 +2,9 @@
 import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { output } from '../support/program.js'
-import { expectReadmeApp } from '../support/readme-app.js'
-import { closeOpened, temporary } from '../support/replica.js'
+import { expectReadmeApp } from '../support/pages/readme-app.js'
+import { output } from '../support/processes/program.js'
+import { closeOpened, temporary } from '../support/regions/replica.js'
 import { ROOT } from '../support/sources.js'
 
 afterEach(closeOpened)
@@ -25,7 +25,7 @@ const node = (flags: readonly string[], code: string, location: string, env: Nod
 it(`[RUN-1] the README's app runs on Node.js ${process.versions.node}`, () => expectReadmeApp([process.execPath]))
 
 it('[RUN-2] a named pipe needs the passwords in its file', async () => {
-  const printed = await output(process.execPath, [join(ROOT, 'test/support/named-pipe.mjs')], {
+  const printed = await output(process.execPath, [join(ROOT, 'test/support/processes/named-pipe.mjs')], {
     cwd: await temporary(),
   })
   expect(printed).toBe('passed')

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openReplica } from '@sojourn/replica'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { startServer, TOKENS } from '../support/servers.js'
-import { sojourn } from '../support/sojourn-process.js'
+import { sojourn } from '../support/processes/sojourn-process.js'
+import { startServer, TOKENS } from '../support/regions/servers.js'
 
 let directory: string
 let umask: number

@@ -2,8 +2,8 @@
 
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '../support/free-port.js'
-import { runScript } from '../support/script.js'
-import { Opened } from '../support/serve.js'
+import { runScript } from '../support/processes/script.js'
+import { Opened } from '../support/regions/serve.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { runSnippet } from '../support/snippets.js'
+import { runSnippet } from '../support/pages/snippets.js'
 
 it('a process with nothing else to do gets its answers, and closes its region, before it ends', async () => {
   const code = `

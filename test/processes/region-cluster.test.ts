@@ -1,8 +1,8 @@
 /** The app of the manual in several workers of node:cluster. */
 import { describe, expect, it } from 'vitest'
-import { snippetsOfPage } from '../support/snippets.js'
+import { startLoad, startWorkers, Visitor } from '../support/adapters/workers.js'
+import { snippetsOfPage } from '../support/pages/snippets.js'
 import { until } from '../support/until.js'
-import { startLoad, startWorkers, Visitor } from '../support/workers.js'
 
 const app = snippetsOfPage('docs/getting-started.md').find(({ mark }) => mark === 'run: app')!.code
 

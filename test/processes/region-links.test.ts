@@ -2,10 +2,10 @@
 import type { RegionOptions, RegionStatus } from '@sojourn/region'
 import { afterEach, expect, it } from 'vitest'
 import { freePort } from '../support/free-port.js'
-import { startMember } from '../support/region-member.js'
-import { SECRET } from '../support/regions.js'
-import { closeOpened, temporary } from '../support/replica.js'
-import { Opened } from '../support/serve.js'
+import { startMember } from '../support/processes/region-member.js'
+import { SECRET } from '../support/regions/regions.js'
+import { closeOpened, temporary } from '../support/regions/replica.js'
+import { Opened } from '../support/regions/serve.js'
 import { until } from '../support/until.js'
 
 const opened = new Opened()

@@ -6,14 +6,14 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { startLoad, Visitor } from '../support/adapters/workers.js'
 import { freePort } from '../support/free-port.js'
-import { emptyDirectory, snippetsOfPage } from '../support/snippets.js'
+import { emptyDirectory, snippetsOfPage } from '../support/pages/snippets.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
-import { startLoad, Visitor } from '../support/workers.js'
 
 const run = promisify(execFile)
-const HOOKS = fileURLToPath(new URL('../support/worker-hooks.mjs', import.meta.url))
+const HOOKS = fileURLToPath(new URL('../support/adapters/worker-hooks.mjs', import.meta.url))
 
 let tools = ''
 /** False without a registry. */

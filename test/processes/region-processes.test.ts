@@ -4,11 +4,11 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { RegionOptions } from '@sojourn/region'
 import { afterEach, describe, expect, it } from 'vitest'
-import { type MemberProcess, type Refused, startMember, startThread } from '../support/region-member.js'
-import { closeOpened, temporary } from '../support/replica.js'
-import { Opened } from '../support/serve.js'
+import { ownerOf } from '../support/adapters/workers.js'
+import { type MemberProcess, type Refused, startMember, startThread } from '../support/processes/region-member.js'
+import { closeOpened, temporary } from '../support/regions/replica.js'
+import { Opened } from '../support/regions/serve.js'
 import { until } from '../support/until.js'
-import { ownerOf } from '../support/workers.js'
 
 const opened = new Opened()
 afterEach(async () => {

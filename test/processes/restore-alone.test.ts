@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { describe, expect, test } from 'vitest'
-import { refuses, temporary } from '../support/replica.js'
-import { sojourn, startSojourn } from '../support/sojourn-process.js'
+import { sojourn, startSojourn } from '../support/processes/sojourn-process.js'
+import { refuses, temporary } from '../support/regions/replica.js'
 import { until } from '../support/until.js'
 
 const FIXTURE = join(import.meta.dirname, '../fixtures/store-format-1')

@@ -7,7 +7,7 @@ import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 
 const run = promisify(execFile)
-const CHILD = fileURLToPath(new URL('../support/rows-child.mjs', import.meta.url))
+const CHILD = fileURLToPath(new URL('../support/processes/rows-child.mjs', import.meta.url))
 const CALLS = 'write,unlink,fdatasync,faccessat,access'
 
 /** True if strace can trace a process here. */

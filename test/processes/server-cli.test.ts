@@ -9,8 +9,8 @@ import { connect } from '@sojourn/client'
 import { sessionKey } from '@sojourn/core'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freePort } from '../support/free-port.js'
-import { openServers, type Server, TOKENS } from '../support/servers.js'
-import { sojourn, sojournUnread } from '../support/sojourn-process.js'
+import { sojourn, sojournUnread } from '../support/processes/sojourn-process.js'
+import { openServers, type Server, TOKENS } from '../support/regions/servers.js'
 import { until } from '../support/until.js'
 
 const clientOf = (server: Server) => connect({ url: server.url('clients'), token: TOKENS.write })

@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import { placesIn } from '@sojourn/server/parts'
 import { describe, expect, test } from 'vitest'
-import { emptyPlace, filesWith, raw, rowsOf } from '../support/sealed.js'
-import { type Flags, type Server, startServer, TOKENS } from '../support/servers.js'
-import { sojourn } from '../support/sojourn-process.js'
+import { sojourn } from '../support/processes/sojourn-process.js'
+import { type Flags, type Server, startServer, TOKENS } from '../support/regions/servers.js'
+import { emptyPlace, filesWith, raw, rowsOf } from '../support/stores/encrypted.js'
 import { until } from '../support/until.js'
 
 /** Resolves when the server accepts clients. */

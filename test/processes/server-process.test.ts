@@ -11,7 +11,7 @@ import { cannotListen } from '@sojourn/net'
 import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '../support/free-port.js'
-import { BIN, type ServerProcess, sojourn, startServerProcess } from '../support/sojourn-process.js'
+import { BIN, type ServerProcess, sojourn, startServerProcess } from '../support/processes/sojourn-process.js'
 import { until } from '../support/until.js'
 
 const ADMIN = 'an-admin-token-of-the-tests'

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { type Ran, run } from '../support/program.js'
+import { type Ran, run } from '../support/processes/program.js'
 import { ROOT } from '../support/sources.js'
 
 /** Runs commands as the script of a service does, and ends their nodes. */

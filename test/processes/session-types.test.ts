@@ -1,6 +1,6 @@
 /** TypeScript knows the fields of a session in each framework, and keeps the types of other session libraries. */
 import { expect, it } from 'vitest'
-import { compile } from '../support/compiled.js'
+import { compile } from '../support/pages/compiled.js'
 
 const HEAD = `import fastify, { type FastifyRequest } from 'fastify'
 import type { MiddlewareOptions } from 'sojourn/fastify'

@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
-import { Browser } from '../support/browser.js'
+import { Browser } from '../support/adapters/browser.js'
 import { until } from '../support/until.js'
 
-const WORKER = fileURLToPath(new URL('../support/turns-worker.mjs', import.meta.url))
+const WORKER = fileURLToPath(new URL('../support/adapters/lock-worker.mjs', import.meta.url))
 
 const startWorker = async (location: string) => {
   const child = fork(WORKER, [location], { execArgv: [] })

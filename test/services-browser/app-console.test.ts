@@ -2,11 +2,11 @@
 import { join } from 'node:path'
 import { openRegion } from '@sojourn/region'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
-import { wholeLines } from '../support/child-output.js'
-import { hasChromium, useChromium } from '../support/chromium.js'
-import { closeOpened, temporary } from '../support/replica.js'
+import { hasChromium, useChromium } from '../support/pages/chromium.js'
+import { wholeLines } from '../support/processes/child-output.js'
+import { startSojourn } from '../support/processes/sojourn-process.js'
+import { closeOpened, temporary } from '../support/regions/replica.js'
 import { EVERYTHING } from '../support/runs.js'
-import { startSojourn } from '../support/sojourn-process.js'
 import { until } from '../support/until.js'
 
 afterEach(closeOpened)

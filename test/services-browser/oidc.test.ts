@@ -5,11 +5,11 @@ import { cp, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { outputOf, wholeLines } from '../support/child-output.js'
-import { hasChromium, useChromium } from '../support/chromium.js'
-import { install } from '../support/framework-project.js'
+import { install } from '../support/adapters/project.js'
 import { freePort } from '../support/free-port.js'
-import { emptyDirectory } from '../support/snippets.js'
+import { hasChromium, useChromium } from '../support/pages/chromium.js'
+import { emptyDirectory } from '../support/pages/snippets.js'
+import { outputOf, wholeLines } from '../support/processes/child-output.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
@@ -75,7 +75,7 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     const [ISSUER, APP_URL] = [`http://127.0.0.1:${providerPort}`, `http://localhost:${euPort}`]
     const env = { ISSUER, APP_URL, SOJOURN_SECRET: 'the secret of both regions in this test' }
     const peer = (name: string, port?: string) => JSON.stringify({ [name]: `ws://127.0.0.1:${port}` })
-    const NODE_OPTIONS = `--import ${join(ROOT, 'test/support/dying-worker.mjs')}`
+    const NODE_OPTIONS = `--import ${join(ROOT, 'test/support/adapters/dying-worker.mjs')}`
     const provider = await start(directory, 'provider.js', env)
     const [eu, us] = await Promise.all([
       start(

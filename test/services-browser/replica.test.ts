@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { hasChromium, useChromium } from '../support/chromium.js'
-import { PAIRS } from '../support/conflicts.js'
-import { bundled } from '../support/page-bundle.js'
-import { servePages } from '../support/page-server.js'
+import { PAIRS } from '../support/documents/conflicts.js'
+import { hasChromium, useChromium } from '../support/pages/chromium.js'
+import { bundled } from '../support/pages/page-bundle.js'
+import { servePages } from '../support/pages/page-server.js'
 
 describe.runIf(hasChromium)("the demo's replica in a browser", () => {
   const open = useChromium()
@@ -11,7 +11,7 @@ describe.runIf(hasChromium)("the demo's replica in a browser", () => {
     const page = await open(`${await servePages()}/demo/`, {
       prepare: (page) => page.route('**/*.js', (route) => route.fulfill({ contentType: 'text/javascript', body: '' })),
     })
-    await page.evaluate(await bundled('test/integration/conflict-matrix.test.ts'))
+    await page.evaluate(await bundled('packages/replica/test/integration/conflict-matrix.test.ts'))
     // The other test of that file compares a page of the manual.
     const titles = (await page.evaluate<string[]>('Object.keys(tests)')).filter((title) => !title.includes('docs/'))
     expect(titles.length).toBeGreaterThan(PAIRS.length)

@@ -2,7 +2,13 @@
 import { igniteEngine } from '@sojourn/engines/ignite'
 import type { RefusedLocation } from '@sojourn/store/contract'
 import { describe } from 'vitest'
-import { behindProxy, describeContracts, forgetting, hasSlowServer, useServer } from '../support/engine-contract.js'
+import {
+  behindProxy,
+  describeContracts,
+  forgetting,
+  hasSlowServer,
+  useServer,
+} from '../support/services/engine-contract.js'
 
 const refusedAt = (url: string): RefusedLocation[] =>
   (

@@ -3,8 +3,8 @@ import { type RowWrite, type SojournError, type Storage, systemClock, systemRand
 import { mongodbEngine } from '@sojourn/engines/mongodb'
 import { Collection, MongoClient } from 'mongodb'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { freshIn, useServer } from '../support/engine-contract.js'
-import { hasService } from '../support/services.js'
+import { freshIn, useServer } from '../support/services/engine-contract.js'
+import { hasService } from '../support/services/services.js'
 import { until } from '../support/until.js'
 
 const connect = async (location: string) => {

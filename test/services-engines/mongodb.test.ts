@@ -3,6 +3,7 @@ import { mongodbEngine } from '@sojourn/engines/mongodb'
 import type { RefusedLocation } from '@sojourn/store/contract'
 import { MongoClient } from 'mongodb'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { EVERYTHING } from '../support/runs.js'
 import {
   behindProxy,
   describeContracts,
@@ -11,9 +12,8 @@ import {
   hasSlowServer,
   oneShardOf,
   useServer,
-} from '../support/engine-contract.js'
-import { EVERYTHING } from '../support/runs.js'
-import { hasService } from '../support/services.js'
+} from '../support/services/engine-contract.js'
+import { hasService } from '../support/services/services.js'
 
 const refusedAt = (url: string): RefusedLocation[] => {
   const [location, hides] = [url.replace('//', '//app:the-password@'), ['the-password']]

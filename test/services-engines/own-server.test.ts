@@ -2,7 +2,7 @@
 import { describe } from 'vitest'
 // Internal module: the engine of a location.
 import { databaseEngine } from '../../packages/region/src/engines.js'
-import { describeContracts } from '../support/engine-contract.js'
+import { describeContracts } from '../support/services/engine-contract.js'
 
 const location = process.env.SOJOURN_TEST_LOCATION ?? ''
 const engine = await databaseEngine(location)

@@ -1,10 +1,10 @@
 /** Regions on Redis servers that lose data, fill up, move keys or have unusual settings. */
 import { openRegion, type Region, type RegionOptions } from '@sojourn/region'
 import { describe, expect, it } from 'vitest'
-import { CertificateDirectory } from '../support/certificates.js'
-import { hasSlowServer } from '../support/engine-contract.js'
-import { output } from '../support/program.js'
-import { hasService, startService } from '../support/services.js'
+import { output } from '../support/processes/program.js'
+import { CertificateDirectory } from '../support/regions/certificates.js'
+import { hasSlowServer } from '../support/services/engine-contract.js'
+import { hasService, startService } from '../support/services/services.js'
 import { until } from '../support/until.js'
 
 const open = (location: RegionOptions['location'], more: Partial<RegionOptions> = {}) =>

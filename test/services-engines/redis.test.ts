@@ -10,8 +10,8 @@ import {
   hasSlowServer,
   oneShardOf,
   useServer,
-} from '../support/engine-contract.js'
-import { hasService } from '../support/services.js'
+} from '../support/services/engine-contract.js'
+import { hasService } from '../support/services/services.js'
 
 const PASSWORD = 'the-password'
 /** `app` has the rights that the manual names. */

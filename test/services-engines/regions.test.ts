@@ -2,12 +2,12 @@
 import { describe, expect, it } from 'vitest'
 // Internal module: the engine of a location.
 import { databaseEngine } from '../../packages/region/src/engines.js'
-import { commandsAtDatabase } from '../support/commands-at-database.js'
-import { freshIn, hasSlowServer, oneShardOf, useServer } from '../support/engine-contract.js'
-import { restoreInto } from '../support/restore-into.js'
+import { stopAndKill } from '../support/processes/stop-and-kill.js'
 import { EVERYTHING } from '../support/runs.js'
-import { hasService } from '../support/services.js'
-import { stopAndKill } from '../support/stop-and-kill.js'
+import { commandsAtDatabase } from '../support/services/commands-at-database.js'
+import { freshIn, hasSlowServer, oneShardOf, useServer } from '../support/services/engine-contract.js'
+import { restoreInto } from '../support/services/restore-into.js'
+import { hasService } from '../support/services/services.js'
 
 const SERVERS = [
   ['redis', await hasService('redis')],

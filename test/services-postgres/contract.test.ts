@@ -2,8 +2,8 @@
 import { postgresEngine } from '@sojourn/engines/postgres'
 import { describeEngine, type EnginePlace } from '@sojourn/store/contract'
 import { afterAll, beforeAll, describe, test } from 'vitest'
-import { oneShardOf } from '../support/engine-contract.js'
-import { hasPostgres, PostgresServer } from '../support/postgres.js'
+import { oneShardOf } from '../support/services/engine-contract.js'
+import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
 
 const isThere = await hasPostgres()
 

@@ -6,8 +6,8 @@ import { isSojournError } from '@sojourn/core/internal'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { parseLocation } from '../../packages/engines/src/postgres/location.js'
 import { transportsOf } from '../../packages/engines/src/postgres/tls.js'
-import { hasPostgres, PostgresServer } from '../support/postgres.js'
-import { connect, use } from '../support/postgres-region.js'
+import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
+import { connect, use } from '../support/services/postgres-region.js'
 import { until } from '../support/until.js'
 
 const isThere = await hasPostgres()

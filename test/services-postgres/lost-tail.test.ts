@@ -2,9 +2,9 @@
 import { type SharedStorage, systemClock, systemRandom } from '@sojourn/core/internal'
 import { engine } from '@sojourn/engines/postgres'
 import { expect, it } from 'vitest'
-import { hasPostgres, PostgresServer } from '../support/postgres.js'
 import { codeOf } from '../support/refusal.js'
-import { openRegions } from '../support/region.js'
+import { openRegions } from '../support/regions/region.js'
+import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
 import { until } from '../support/until.js'
 
 const isThere = await hasPostgres()

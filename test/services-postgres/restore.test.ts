@@ -1,7 +1,7 @@
 /** Restoring a backup into PostgreSQL. */
 import { it } from 'vitest'
-import { hasPostgres, PostgresServer } from '../support/postgres.js'
-import { restoreInto } from '../support/restore-into.js'
+import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
+import { restoreInto } from '../support/services/restore-into.js'
 
 it.skipIf(!(await hasPostgres()))(
   '[BACKUP-3] a backup is restored into PostgreSQL, and no client is let in before the peers have reported what ended',

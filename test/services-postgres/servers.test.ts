@@ -1,7 +1,7 @@
 /** Servers that share a PostgreSQL database. */
 import { it, onTestFinished } from 'vitest'
-import { hasPostgres, PostgresServer } from '../support/postgres.js'
-import { stopAndKill } from '../support/stop-and-kill.js'
+import { stopAndKill } from '../support/processes/stop-and-kill.js'
+import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
 
 const isThere = await hasPostgres()
 

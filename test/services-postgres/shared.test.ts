@@ -2,10 +2,10 @@
 import { postgresEngine } from '@sojourn/engines/postgres'
 import { describeSharedEngine, type RefusedLocation, type SharedPlace } from '@sojourn/store/contract'
 import { afterAll, beforeAll, describe, test } from 'vitest'
-import { networkOf } from '../support/engine-contract.js'
-import { hasPatroni, hasPostgres, PostgresServer, startPatroni } from '../support/postgres.js'
-import { openProxy, type TcpProxy } from '../support/proxy.js'
+import { openProxy, type TcpProxy } from '../support/regions/proxy.js'
 import { EVERYTHING } from '../support/runs.js'
+import { networkOf } from '../support/services/engine-contract.js'
+import { hasPatroni, hasPostgres, PostgresServer, startPatroni } from '../support/services/postgres.js'
 
 const isThere = await hasPostgres()
 const isPatroniThere = isThere && EVERYTHING && (await hasPatroni())

@@ -4,7 +4,10 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import fc from 'fast-check'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { glob } from '../../packages/protocols/src/keyspace/glob.js'
-import { run } from '../support/program.js'
+import { run } from '../support/processes/program.js'
+import { type Flags, TOKENS } from '../support/regions/servers.js'
+import { runs } from '../support/runs.js'
+import { type Seeded, seeded } from '../support/seeded.js'
 import {
   fieldsOf,
   memcachedOf,
@@ -15,11 +18,8 @@ import {
   type Reply,
   redisOf,
   serveProtocols,
-} from '../support/protocols.js'
-import { runs } from '../support/runs.js'
-import { type Seeded, seeded } from '../support/seeded.js'
-import { type Flags, TOKENS } from '../support/servers.js'
-import { hasService, startService } from '../support/services.js'
+} from '../support/services/protocols.js'
+import { hasService, startService } from '../support/services/services.js'
 
 const SEED = fc.readConfigureGlobal().seed ?? Date.now()
 const PIPELINE = 20

@@ -7,8 +7,8 @@ import { connect as connectNats } from '@nats-io/transport-node'
 import { connect as connectAmqp } from 'amqplib'
 import { type CloudEvent, describeSink, natsSink, rabbitmqSink, sampleEvent, sinkFromUrl } from 'sojourn/events'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, test } from 'vitest'
-import { hasService, type RunningService, startService } from '../support/services.js'
-import { behindTls, opened, proxied } from '../support/sinks.js'
+import { hasService, type RunningService, startService } from '../support/services/services.js'
+import { behindTls, opened, proxied } from '../support/services/sinks.js'
 
 let places = 0
 let server: RunningService

@@ -10,11 +10,11 @@ import session, { type Store } from 'express-session'
 import { MongoClient } from 'mongodb'
 import { createClient } from 'redis'
 import { afterEach, describe, expect, it } from 'vitest'
-import { Browser } from '../support/browser.js'
-import { closeOpened, login, MINUTE_MS, regionsOf, serve, show } from '../support/express-app.js'
-import { hasPostgres, PostgresServer } from '../support/postgres.js'
-import { hasService, startService } from '../support/services.js'
-import { sojourn } from '../support/sojourn-process.js'
+import { Browser } from '../support/adapters/browser.js'
+import { closeOpened, login, MINUTE_MS, regionsOf, serve, show } from '../support/adapters/express-app.js'
+import { sojourn } from '../support/processes/sojourn-process.js'
+import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
+import { hasService, startService } from '../support/services/services.js'
 
 afterEach(closeOpened)
 

@@ -1,9 +1,9 @@
 /** `sojourn import` from a Redis Cluster. */
 import { Cluster } from 'ioredis'
 import { expect, it, onTestFinished } from 'vitest'
-import { hasService, startService } from '../support/services.js'
-import { scratchDirectory } from '../support/sinks.js'
-import { sojourn } from '../support/sojourn-process.js'
+import { sojourn } from '../support/processes/sojourn-process.js'
+import { hasService, startService } from '../support/services/services.js'
+import { scratchDirectory } from '../support/services/sinks.js'
 
 it.runIf(await hasService('redis-cluster'))(
   '[CLI-10] an import reads all primaries of a cluster, or fails',

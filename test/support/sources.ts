@@ -37,6 +37,13 @@ export const filesBelow = (folder: string, ending: string): string[] =>
     .filter((path) => !path.includes('/dist/') && !path.includes('node_modules'))
     .sort()
 
+/** The sources of all packages, without their tests. */
+export const sourceFiles = (): string[] => filesBelow('packages', '.ts').filter((path) => !path.includes('/test/'))
+
+/** The files of all tests: those of the packages, and those of the whole product. */
+export const testFiles = (ending = '.ts'): string[] =>
+  [...filesBelow('packages', ending), ...filesBelow('test', ending)].filter((path) => /(^|\/)test\//.test(path))
+
 /** The file that a relative import refers to. */
 export const resolveImport = (from: Source, name: string): string =>
   relative(ROOT, resolve(ROOT, dirname(from.path), name.replace(/\.js$/, '.ts'))).replaceAll('\\', '/')

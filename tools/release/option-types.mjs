@@ -1,8 +1,8 @@
 /** Generates interfaces with docstrings from the declared options of the compiled packages (ADR 17). */
 import { CLIENT_OPTIONS } from '../../packages/client/dist/options.js'
-import { CALL_OPTIONS } from '../../packages/core/dist/call-options.js'
-import { LIMITS } from '../../packages/core/dist/limits.js'
-import { insideOf } from '../../packages/core/dist/option-table.js'
+import { CALL_OPTIONS } from '../../packages/core/dist/api/call-options.js'
+import { LIMITS } from '../../packages/core/dist/options/limits.js'
+import { insideOf } from '../../packages/core/dist/options/option-table.js'
 import { POSTGRES_OPTIONS } from '../../packages/engines/dist/postgres/options.js'
 import { ENGINE_OPTIONS } from '../../packages/engines/dist/shared/options.js'
 import { SINK_TABLES } from '../../packages/events/dist/sinks/options.js'
@@ -80,12 +80,12 @@ const interfaceOf = (name, options, isComplete = false) =>
 
 const PACKAGES = [
   {
-    path: 'packages/core/src',
+    path: 'packages/core/src/options',
     about: 'The limits of a replica, and the options of the calls of the session API',
     imports: [
       "import type { Duration } from './duration.js'",
-      "import type { EndReason } from './lifetime.js'",
-      "import type { Level } from './quorum.js'",
+      "import type { EndReason } from '../record/lifetime.js'",
+      "import type { Level } from '../api/quorum.js'",
     ],
     tables: CALL_OPTIONS,
     complete: { Limits: LIMITS },

@@ -1,11 +1,11 @@
 /** Parses the command line, runs the command, and sets the exit code. */
 import { isSojournError, VERSION } from '@sojourn/core/internal'
 import { CommanderError } from 'commander'
-import { type Entry, flagName, isGroup } from './command.js'
+import { type Entry, flagName, isGroup } from './commands/command.js'
 import { EXIT, exitOf } from './exit-codes.js'
-import { withPresentFlags } from './former-names.js'
-import { endWithReader, processOutput } from './output.js'
+import { withPresentFlags } from './flags/former-names.js'
 import { programOf } from './program.js'
+import { endWithReader, processOutput } from './terminal/output.js'
 
 const MORE = `
 Exit codes:
@@ -31,9 +31,9 @@ const DASHED_ID = /^-(?:[\w-]{21}\.[\w-]{22}|[\w-]{42})$/
  */
 const entriesFor = async (word: string | undefined): Promise<readonly Entry[]> => {
   if (word === '--version' || word === '-V') return []
-  const { QUICK_COMMANDS } = await import('./quick-commands.js')
+  const { QUICK_COMMANDS } = await import('./commands/quick-commands.js')
   if (QUICK_COMMANDS.some(({ name }) => name === word)) return QUICK_COMMANDS
-  return (await import('./commands.js')).COMMANDS
+  return (await import('./commands/table.js')).COMMANDS
 }
 
 /** Turns `sojourn help end` into `sojourn end --help`, which also handles unknown commands. */

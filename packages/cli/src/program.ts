@@ -1,7 +1,7 @@
 /** Builds the parser and the help from the table of commands. */
 import { Option, Command as Parser } from 'commander'
-import { argumentName, type Call, type Command, type Entry, type Flag, flagName, isGroup } from './command.js'
-import { refused } from './flags.js'
+import { argumentName, type Call, type Command, type Entry, type Flag, flagName, isGroup } from './commands/command.js'
+import { refused } from './flags/flags.js'
 
 /** The environment of a command. */
 export type Surroundings = Pick<Call, 'env' | 'input' | 'out'>

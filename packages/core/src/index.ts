@@ -1,11 +1,24 @@
 /** The public API of `@sojourn/core`: session types, errors, limits and ports. */
+
+export type { Level } from './api/quorum.js'
+export type {
+  AnyData,
+  Authenticated,
+  EndReceipt,
+  Lifetimes,
+  Session,
+  SessionApi,
+  StoredSession,
+  SubjectSession,
+  Update,
+} from './api/session.js'
+export { type SessionKey, sessionKey } from './api/session-id.js'
 export type { Data, Value } from './document/value.js'
-export type { Duration } from './duration.js'
-export { ERROR_CODES, type ErrorCode, type ErrorDetails, isSojournError, SojournError } from './errors.js'
-export type { CloudEvent, EventData, EventKind, EventSink, RejectedEvent, SinkContext } from './event-sink.js'
-export { type SessionKey, sessionKey } from './key.js'
-export type { EndReason } from './lifetime.js'
-export { DEFAULT_LIMITS, type Limits } from './limits.js'
+export { ERROR_CODES, type ErrorCode, type ErrorDetails, isSojournError, SojournError } from './errors/errors.js'
+export { PROFILES, type Profile } from './logins/profiles.js'
+export type { RequestHeaders } from './logins/request-headers.js'
+export type { Duration } from './options/duration.js'
+export { DEFAULT_LIMITS, type Limits } from './options/limits.js'
 export type {
   CreateOptions,
   DataOptions,
@@ -19,7 +32,8 @@ export type {
   TouchOptions,
   UpdateOptions,
   WriteOptions,
-} from './options.generated.js'
+} from './options/options.generated.js'
+export type { CloudEvent, EventData, EventKind, EventSink, RejectedEvent, SinkContext } from './ports/event-sink.js'
 export type {
   Clock,
   Connection,
@@ -37,21 +51,7 @@ export type {
   Timer,
   Transport,
   TransportOptions,
-} from './ports.js'
-export { PROFILES, type Profile } from './profiles.js'
-export type { Level } from './quorum.js'
-export type { RequestHeaders } from './request-headers.js'
-export type {
-  AnyData,
-  Authenticated,
-  EndReceipt,
-  Lifetimes,
-  Session,
-  SessionApi,
-  StoredSession,
-  SubjectSession,
-  Update,
-} from './session.js'
+} from './ports/ports.js'
 export type {
   Member,
   OpenedStorage,
@@ -59,5 +59,6 @@ export type {
   SharedEngine,
   SharedStorage,
   SharedStorageOptions,
-} from './shared-storage.js'
-export { systemClock, systemRandom } from './system.js'
+} from './ports/shared-storage.js'
+export { systemClock, systemRandom } from './ports/system.js'
+export type { EndReason } from './record/lifetime.js'

@@ -1,6 +1,6 @@
 /** The lifecycle of background work: timers, pauses and running steps, which all end with one `close`. */
-import { SojournError } from './errors.js'
-import type { Clock, Timer } from './ports.js'
+import { SojournError } from './errors/errors.js'
+import type { Clock, Timer } from './ports/ports.js'
 
 export interface Deferred<T = void> {
   readonly promise: Promise<T>

@@ -1,11 +1,20 @@
 /** The entry point of `@sojourn/sim`. */
-export { AIMED_BUGS, aimedAt } from './aims.js'
-export type { Door } from './calls.js'
+export { AIMED_BUGS, aimedAt } from './bugs/aims.js'
+export { ALL_MUTATIONS, tryMutation } from './bugs/mutants.js'
+export { type Edit, type FoundWorld, MUTATIONS } from './bugs/mutations.js'
 export { CHECKERS } from './checkers/index.js'
-export { clientPlanOf } from './client-swarm.js'
-export { runDirectories } from './directories.js'
+export { clientPlanOf } from './clients/swarm.js'
+export { runDirectories } from './directories/world.js'
 export { runEvents } from './events/world.js'
-export { drawWeights, type OperationWeights, USUAL } from './habits.js'
+export { type LoginsResult, runLogins } from './logins/world.js'
+export { Prng } from './machine/prng.js'
+export { movePlanOf } from './moves/swarm.js'
+export { processPlanOf } from './processes/swarm.js'
+export { RegionWorld } from './regions/world.js'
+export { runPlan } from './run.js'
+export { runScenario, ScenarioError } from './scenario.js'
+export type { Door } from './world/calls.js'
+export { drawWeights, type OperationWeights, USUAL } from './world/habits.js'
 export type {
   FinalState,
   History,
@@ -18,19 +27,17 @@ export type {
   SessionName,
   Trouble,
   Violation,
-} from './history.js'
-export { type LoginsResult, runLogins } from './logins.js'
-export { movePlanOf } from './moves/swarm.js'
-export { ALL_MUTATIONS, tryMutation } from './mutants.js'
-export { type Edit, type FoundWorld, MUTATIONS } from './mutations.js'
-export { type FaultKind, OPERATIONS, type OperationKind, type OperationStep, type Plan, type Step } from './plan.js'
-export { Prng } from './prng.js'
-export { processPlanOf } from './processes/swarm.js'
-export { RegionWorld } from './region-world.js'
-export type { RunResult } from './result.js'
-export { runPlan } from './run.js'
-export { runScenario, ScenarioError } from './scenario.js'
-export { planOf } from './swarm.js'
-export { Users } from './users.js'
-export { boundsOf, LIMITS } from './world.js'
+} from './world/history.js'
+export {
+  type FaultKind,
+  OPERATIONS,
+  type OperationKind,
+  type OperationStep,
+  type Plan,
+  type Step,
+} from './world/plan.js'
+export type { RunResult } from './world/result.js'
+export { planOf } from './world/swarm.js'
+export { Users } from './world/users.js'
+export { boundsOf, LIMITS } from './world/world.js'
 export { BASIC_PLANS, flagOf, PLANS, type WorldKind } from './worlds.js'

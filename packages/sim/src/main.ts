@@ -4,14 +4,14 @@ import { availableParallelism } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import { parseArgs } from 'node:util'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import { tryMutations } from './mutants.js'
-import type { FoundWorld } from './mutations.js'
-import type { Plan, Step } from './plan.js'
-import type { RunResult } from './result.js'
+import { tryMutations } from './bugs/mutants.js'
+import type { FoundWorld } from './bugs/mutations.js'
 import { runPlan } from './run.js'
 import { shrink } from './shrink.js'
 import { addTotals, noTotals, showProgress, showTotals, type Totals } from './totals.js'
-import { seconds } from './trace.js'
+import type { Plan, Step } from './world/plan.js'
+import type { RunResult } from './world/result.js'
+import { seconds } from './world/trace.js'
 import { flagOf, PLANS, STORIES, type StoryKind, type WorldKind } from './worlds.js'
 
 const USAGE = `Runs the real replicas in simulated worlds, and judges what they did.
@@ -37,7 +37,7 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --keep-going   do not stop at the first failure
   --no-shrink    show a failure as it was found
   --table        print the totals as a Markdown table at the end
-  --mutations    break the product in every way of packages/sim/src/mutations.ts, and see who notices: a table
+  --mutations    break the product in every way of packages/sim/src/bugs/mutations.ts, and see who notices: a table
   --help         this
 
 Ends with 0 if no world broke a rule, with 1 if one did, with 2 if the arguments are wrong.

@@ -1,11 +1,12 @@
 /** Plays a plan and lets its world settle. */
-import type { FinalState } from './history.js'
+
 import { MoveWorld } from './moves/world.js'
-import type { Plan } from './plan.js'
 import { ProcessWorld } from './processes/world.js'
-import { RegionWorld } from './region-world.js'
-import { judge, type RunResult } from './result.js'
-import type { World } from './world.js'
+import { RegionWorld } from './regions/world.js'
+import type { FinalState } from './world/history.js'
+import type { Plan } from './world/plan.js'
+import { judge, type RunResult } from './world/result.js'
+import type { World } from './world/world.js'
 
 /** Rounds of one second for regions to agree after all repairs. */
 const MAX_ROUNDS = 90

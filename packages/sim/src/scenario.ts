@@ -1,10 +1,10 @@
 /** Plays transcripts of single situations. */
 import { type Duration, parseDuration, type Session } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
-import { waysBetween } from './network.js'
-import type { FaultKind, Plan, RegionOptions } from './plan.js'
-import type { Region } from './region.js'
-import { RegionWorld } from './region-world.js'
+import { waysBetween } from './machine/network.js'
+import type { Region } from './regions/region.js'
+import { RegionWorld } from './regions/world.js'
+import type { FaultKind, Plan, RegionOptions } from './world/plan.js'
 
 type Data = { [name: string]: unknown }
 

@@ -1,7 +1,8 @@
 /** Reduces a failing plan. */
-import type { Plan, Step } from './plan.js'
-import type { RunResult } from './result.js'
+
 import { runPlan } from './run.js'
+import type { Plan, Step } from './world/plan.js'
+import type { RunResult } from './world/result.js'
 
 export interface ShrinkOptions {
   /** Maximum number of worlds to try. */

@@ -1,5 +1,5 @@
 /** Sums up the results of many worlds. */
-import type { RunResult } from './result.js'
+import type { RunResult } from './world/result.js'
 
 export interface Totals {
   seeds: number

@@ -1,14 +1,14 @@
 /** The kinds of random worlds. */
-import { clientPlanOf } from './client-swarm.js'
-import { runDirectories } from './directories.js'
+import { clientPlanOf } from './clients/swarm.js'
+import { runDirectories } from './directories/world.js'
 import { runEvents } from './events/world.js'
-import { runLogins } from './logins.js'
+import { runLogins } from './logins/world.js'
 import { withMishap } from './moves/mishap-swarm.js'
 import { movePlanOf } from './moves/swarm.js'
-import type { Plan } from './plan.js'
 import { withChores } from './processes/chore-swarm.js'
 import { processPlanOf } from './processes/swarm.js'
-import { planOf } from './swarm.js'
+import type { Plan } from './world/plan.js'
+import { planOf } from './world/swarm.js'
 
 /** The plans in which seeded bugs are sought. Further kinds of faults leave them, and the known seeds, as they are. */
 export const BASIC_PLANS = {

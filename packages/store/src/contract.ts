@@ -14,14 +14,14 @@ import {
   NUMBERED,
   put,
   shown,
-} from './contract-bench.js'
-import { FOLLOWED, JOURNAL, KEPT_JOURNAL } from './contract-journal.js'
-import { type ContractRunner, declareCase } from './contract-runner.js'
+} from './contract/fixture.js'
+import { FOLLOWED, JOURNAL, KEPT_JOURNAL } from './contract/journal.js'
+import { type ContractRunner, declareCase } from './contract/runner.js'
 
-export type { EnginePlace } from './contract-bench.js'
-export type { ContractRunner } from './contract-runner.js'
-export { describeSharedEngine } from './contract-shared.js'
-export type { RefusedLocation, SharedPlace, TestNetwork } from './contract-shared-bench.js'
+export type { EnginePlace } from './contract/fixture.js'
+export type { ContractRunner } from './contract/runner.js'
+export { describeSharedEngine } from './contract/shared.js'
+export type { RefusedLocation, SharedPlace, TestNetwork } from './contract/shared-fixture.js'
 
 /** Optional properties of an engine. */
 export interface EngineTraits {

@@ -11,21 +11,21 @@ import type {
   View,
 } from '@sojourn/core/internal'
 import { dueAt, expiresAt, longestLifeMs, materialize, SojournError } from '@sojourn/core/internal'
-import { type Commit, type Committed, Items, nextState, purgeOf, type TransactOptions } from './commit.js'
-import type { Entry } from './entry.js'
+import { snapshotRows } from './copies/snapshot.js'
 import type { FeedCursor } from './index/feed-order.js'
 import type { IndexView } from './index/index-view.js'
 import type { Origin, SessionIndex } from './index/session-index.js'
-import type { JournalReaders } from './journal-readers.js'
-import { JournalTail } from './journal-tail.js'
-import { type Journaled, type ReadFor, type Reading, type RecordBookmark, RecordReader } from './record-reader.js'
-import { indexChangeOf, rowOf } from './record-row.js'
-import type { Recovered } from './recovery.js'
-import { snapshotRows } from './snapshot.js'
-import { closeParts, openParts, type Parts, type RecordStoreOptions } from './store-parts.js'
-import type { StoreState } from './store-state.js'
+import { type Commit, type Committed, Items, nextState, purgeOf, type TransactOptions } from './journal/commit.js'
+import type { JournalReaders } from './journal/readers.js'
+import { JournalTail } from './journal/tail.js'
+import { closeParts, openParts, type Parts, type RecordStoreOptions } from './opening/parts.js'
+import type { Recovered } from './opening/recovery.js'
+import type { StoreState } from './opening/state.js'
+import type { Entry } from './records/entry.js'
+import { type Journaled, type ReadFor, type Reading, type RecordBookmark, RecordReader } from './records/reader.js'
+import { indexChangeOf, rowOf } from './records/row.js'
 
-export type { RecordStoreOptions } from './store-parts.js'
+export type { RecordStoreOptions } from './opening/parts.js'
 
 type Pending = Commit & { done: Promise<void> }
 

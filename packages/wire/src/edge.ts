@@ -1,8 +1,8 @@
 /** The part of `@sojourn/wire` that needs no module of Node.js, for edge runtimes. */
 
-export * from './admin-ends.js'
-export * from './call-rates.js'
-export * from './json-calls.js'
-export * from './move-text.js'
-export * from './pasted-id.js'
+export * from './admin/call-rates.js'
+export * from './admin/ends.js'
+export * from './admin/move-text.js'
+export * from './admin/pasted-id.js'
+export * from './client/json-calls.js'
 export * from './shard-ranges.js'

@@ -1,5 +1,13 @@
 /** The entry point of `@sojourn/wire`: the messages of all protocols. */
 /// <reference types="node" preserve="true" />
+
+export {
+  type Activity,
+  type ActivitySample,
+  type RegionUpdate,
+  type SessionFigures,
+  sessionFigures,
+} from './admin/activity.js'
 export {
   ADMIN_END_REASON,
   ADMIN_ROUTES,
@@ -19,15 +27,27 @@ export {
   type Notice,
   RECENT_SESSIONS,
   type RecentSession,
-} from './admin.js'
+} from './admin/admin.js'
+export { callRate, callRates } from './admin/call-rates.js'
+export { CONSOLE_CALLS, type ConsoleCall, type ConsoleUser } from './admin/console.js'
+export { explainEnd, fillReceipt } from './admin/ends.js'
 export {
-  type Activity,
-  type ActivitySample,
-  type RegionUpdate,
-  type SessionFigures,
-  sessionFigures,
-} from './admin-activity.js'
-export { explainEnd, fillReceipt } from './admin-ends.js'
+  type EventPlace,
+  type EventPosition,
+  parsePosition,
+  positionsIn,
+  positionText,
+  timeIn,
+} from './admin/event-position.js'
+export {
+  isAdminUrl,
+  isPeerUrl,
+  MAX_MEMBERS,
+  MAX_URL_CHARS,
+  type MemberEntry,
+  memberEntries,
+} from './admin/member-entry.js'
+export { moveText } from './admin/move-text.js'
 export type {
   AdminStatus,
   ClientsStatus,
@@ -39,9 +59,8 @@ export type {
   MoveStatus,
   ReplicaStatus,
   SinkStatus,
-} from './admin-status.js'
-export { connectionsOf } from './admin-status.js'
-export { callRate, callRates } from './call-rates.js'
+} from './admin/status.js'
+export { connectionsOf } from './admin/status.js'
 export {
   type Choices,
   callIn,
@@ -51,8 +70,26 @@ export {
   editRequestOf,
   requestOf,
   UNNUMBERED,
-} from './client-calls.js'
-export { decodeData, encodeData, type PackedData, packData } from './client-data.js'
+} from './client/calls.js'
+export { decodeData, encodeData, type PackedData, packData } from './client/data.js'
+export { type Comparison, editsBetween, fieldBytes, withValues } from './client/field-edits.js'
+export {
+  CALLS_PATH,
+  callToJson,
+  type JsonAnswer,
+  type JsonError,
+  type JsonServer,
+  type JsonSession,
+  MAX_TOKEN_BYTES,
+} from './client/json-calls.js'
+export {
+  CALLS_BODY,
+  callFromJson,
+  errorToJson,
+  itemToJson,
+  resultToJson,
+} from './client/json-requests.js'
+export { FIRST_MARK, GRANTED_FLAG, MARK_FILE_LENGTH, markIndexOf } from './client/mark-layout.js'
 export {
   type Answer,
   CLIENT_DIALECT,
@@ -83,9 +120,9 @@ export {
   type Welcome,
   writeFromClient,
   writeFromServer,
-} from './client-message.js'
-export { dataBytes, needs, withinBounds, without } from './client-needs.js'
-export type { Revision } from './client-shapes.js'
+} from './client/message.js'
+export { dataBytes, needs, withinBounds, without } from './client/needs.js'
+export type { Revision } from './client/shapes.js'
 export {
   type CreateChoices,
   type ElevateChoices,
@@ -101,34 +138,8 @@ export {
   type UpdateChoices,
   type Who,
   type WriteChoices,
-} from './client-shapes.js'
-export { CONSOLE_CALLS, type ConsoleCall, type ConsoleUser } from './console.js'
-export {
-  type EventPlace,
-  type EventPosition,
-  parsePosition,
-  positionsIn,
-  positionText,
-  timeIn,
-} from './event-position.js'
-export { type Comparison, editsBetween, fieldBytes, withValues } from './field-edits.js'
+} from './client/shapes.js'
 export { checkJson, type JsonOf, type JsonShape } from './json.js'
-export {
-  CALLS_PATH,
-  callToJson,
-  type JsonAnswer,
-  type JsonError,
-  type JsonServer,
-  type JsonSession,
-  MAX_TOKEN_BYTES,
-} from './json-calls.js'
-export {
-  CALLS_BODY,
-  callFromJson,
-  errorToJson,
-  itemToJson,
-  resultToJson,
-} from './json-requests.js'
 export {
   type LinkShard,
   linkShard,
@@ -138,16 +149,7 @@ export {
   shardUrl,
   splitProofIn,
 } from './link-shard.js'
-export { FIRST_MARK, GRANTED_FLAG, MARK_FILE_LENGTH, markIndexOf } from './mark-layout.js'
 export { type Agreement, checkAgreement, meet, type Speech, speechOf } from './meeting.js'
-export {
-  isAdminUrl,
-  isPeerUrl,
-  MAX_MEMBERS,
-  MAX_URL_CHARS,
-  type MemberEntry,
-  memberEntries,
-} from './member-entry.js'
 export {
   type Acks,
   type Ask,
@@ -173,7 +175,6 @@ export {
   type Versions,
   type Want,
 } from './message.js'
-export { moveText } from './move-text.js'
 export { prove, sameProof, type Transcript } from './proof.js'
 export { hostOfRegion, isRegionHost, REGION_HOSTS } from './region-host.js'
 export { isRegionName, MAX_REGION_BYTES, REGION_NAMES } from './region-name.js'

@@ -29,7 +29,7 @@ const COUNTED: Edit = {
 
 /** Ignores an option of requests. */
 const unsaid = (option: string): Edit => ({
-  file: 'wire/dist/client-calls.js',
+  file: 'wire/dist/client/calls.js',
   find: "if (choice !== 'within'",
   replace: `if (choice !== 'within' && choice !== '${option}'`,
 })

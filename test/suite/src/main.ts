@@ -31,8 +31,10 @@ const readArguments = () => {
 }
 
 const testFiles = (): string[] =>
-  readdirSync('test', { recursive: true, encoding: 'utf8' }).flatMap((path) =>
-    path.endsWith('.test.ts') ? `test/${path}` : [],
+  ['packages', 'test'].flatMap((folder) =>
+    readdirSync(folder, { recursive: true, encoding: 'utf8' }).flatMap((path) =>
+      path.endsWith('.test.ts') && !path.includes('node_modules') ? `${folder}/${path}` : [],
+    ),
   )
 
 /** Runs all commands, also after a failure. @returns the parts that failed */

@@ -27,7 +27,7 @@ const WORLDS = {
 export const PARTS: { readonly [name: string]: Part } = {
   quick: {
     about: 'lint, and the tests with examples of `npm test`',
-    commands: ['biome check .', 'vitest run test/architecture test/unit test/api test/integration'],
+    commands: ['biome check .', 'vitest run test/architecture test/tools test/unit test/api test/integration'],
   },
   random: {
     about: 'the random tests of `npm test`, fifteen times as long',

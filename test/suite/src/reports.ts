@@ -1,6 +1,6 @@
 /** The table of what ran and what was skipped, from the files that a run leaves in TEST_REPORTS. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 
 /** The part of vitest's JSON report that the table needs. */
 export interface FileReport {
@@ -24,7 +24,7 @@ const table = (rows: readonly Row[]): string => {
   return rows.map((row) => row.map(cell).join('  ').trimEnd()).join('\n')
 }
 
-const pathOf = ({ name }: FileReport): string => name.slice(name.lastIndexOf('/test/') + 1)
+const pathOf = ({ name }: FileReport): string => relative('.', name)
 
 const titlesOf = ({ assertionResults }: FileReport, ...statuses: string[]): string[] =>
   assertionResults.filter(({ status }) => statuses.includes(status)).map(({ fullName }) => fullName)

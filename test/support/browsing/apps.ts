@@ -19,7 +19,7 @@ import { session as onNuxt } from 'sojourn/nuxt'
 import { createSojournSessionStorage, session as onRouter } from 'sojourn/react-router'
 import { session as onSvelteKit } from 'sojourn/sveltekit'
 import { createApp as createNest } from '../../frameworks/nest/app.mjs'
-import { CONTRACT_OPTIONS } from '../framework-contract.js'
+import { CONTRACT_OPTIONS } from '../adapters/contract.js'
 import type { Handled } from './handler.js'
 import { IDLE_MS } from './history.js'
 

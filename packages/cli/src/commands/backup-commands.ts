@@ -1,12 +1,12 @@
 /** Commands for backups. */
 import { refuseOption } from '@sojourn/core/internal'
 import { loadPart } from '@sojourn/server/parts'
-import { adminCommand } from '../admin-command.js'
-import { AgeIdentities, AgeRecipients } from '../age.js'
-import { backUp } from '../backup.js'
-import { command } from '../command.js'
-import { JSON_FLAG, QUIET_FLAG, text, texts, toggle } from '../flags.js'
-import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../settings-flags.js'
+import { AgeIdentities, AgeRecipients } from '../backup/age.js'
+import { backUp } from '../backup/backup.js'
+import { JSON_FLAG, QUIET_FLAG, text, texts, toggle } from '../flags/flags.js'
+import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
+import { adminCommand } from './admin-command.js'
+import { command } from './command.js'
 
 export const backup = adminCommand({
   name: 'backup',
@@ -77,7 +77,7 @@ export const restoring = command({
     does: 'The region has the sessions of the backup at its next start',
   },
   async run({ args, flags, env, out }) {
-    const { nextStep, regionOf, restore } = await import('../restore.js')
+    const { nextStep, regionOf, restore } = await import('../backup/restore.js')
     const { fromRegion, json, quiet, location, dangerouslyServeAtOnce: servesAtOnce } = flags
     const source = args[0] ?? flags.from
     if (source === undefined || (args[0] !== undefined && flags.from !== undefined))
@@ -94,7 +94,7 @@ export const restoring = command({
     }
     const options = { isJson: json, isQuiet: quiet }
     if (/^\w+:\/\//.test(source)) {
-      const { restoreTopic } = await import('../topic-restore.js')
+      const { restoreTopic } = await import('../backup/topic-restore.js')
       return advise(await restoreTopic(source, targetOf(), options, out))
     }
     const identities = await AgeIdentities.of(flags.ageIdentity)

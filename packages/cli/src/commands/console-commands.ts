@@ -1,14 +1,14 @@
 /** Commands that show the console's figures and explanations in a terminal. */
 
 import { pointerFault, refuseOption, systemPause } from '@sojourn/core/internal'
-import { activityText, historyText } from '../activity.js'
-import { adminCommand, atLocations } from '../admin-command.js'
-import { ADMIN_FLAGS, clientsOf } from '../admin-flags.js'
-import { command } from '../command.js'
 import { EXIT } from '../exit-codes.js'
-import { count, refused, text } from '../flags.js'
-import { LOCATION_FLAGS } from '../location-flags.js'
-import { inspectSession } from '../session.js'
+import { ADMIN_FLAGS, clientsOf } from '../flags/admin-flags.js'
+import { count, refused, text } from '../flags/flags.js'
+import { LOCATION_FLAGS } from '../flags/location-flags.js'
+import { inspectSession } from '../sessions/session.js'
+import { activityText, historyText } from '../status/activity.js'
+import { adminCommand, atLocations } from './admin-command.js'
+import { command } from './command.js'
 
 /** An app samples its calls only since it was asked. Milliseconds. */
 const MEASURE_MS = 3_500

@@ -1,7 +1,8 @@
 /** Commands for durable events. */
-import { adminCommand } from '../admin-command.js'
-import type { Group } from '../command.js'
-import { text } from '../flags.js'
+
+import { text } from '../flags/flags.js'
+import { adminCommand } from './admin-command.js'
+import type { Group } from './command.js'
 import { snapshot } from './snapshot-command.js'
 
 const FROM = 'The position of an event, a time such as 2026-12-24T18:00:00Z, a duration ago such as 15m, or start'
@@ -13,7 +14,7 @@ const tail = adminCommand({
   flags: { from: text({ about: FROM, default: 'now' }, '<position|time>'), ...TYPES },
   example: { line: 'sojourn events tail --types elevated,ended', does: 'A line appears for each login and each end' },
   async run({ flags, out }, [client]) {
-    const { tailEvents } = await import('../events.js')
+    const { tailEvents } = await import('../operations/events.js')
     return tailEvents(client, flags, out)
   },
 })
@@ -34,7 +35,7 @@ const replay = adminCommand({
     does: 'The sink named kafka gets the events of the last two hours again, with the same ids',
   },
   async run({ flags, out }, [client]) {
-    const { replayEvents } = await import('../events.js')
+    const { replayEvents } = await import('../operations/events.js')
     return replayEvents(client, flags, out)
   },
 })

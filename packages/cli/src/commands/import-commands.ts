@@ -1,7 +1,6 @@
 /** Commands that import the sessions of other stores. */
 import { keysOf, pointerFault, SojournError, systemClock } from '@sojourn/core/internal'
-import { type Call, command } from '../command.js'
-import { duration, JSON_FLAG, QUIET_FLAG, refused, text, toggle } from '../flags.js'
+import { duration, JSON_FLAG, QUIET_FLAG, refused, text, toggle } from '../flags/flags.js'
 import { importSessions } from '../import/import-sessions.js'
 import { openJsonLines } from '../import/json-lines.js'
 import { openMongo } from '../import/mongodb.js'
@@ -9,7 +8,8 @@ import { openPostgres } from '../import/postgres.js'
 import { openRedis } from '../import/redis.js'
 import type { Source } from '../import/source.js'
 import { limitsAt, openTarget, TARGET_FLAGS } from '../import/target.js'
-import { givenOrRead } from '../standard-input.js'
+import { givenOrRead } from '../terminal/standard-input.js'
+import { type Call, command } from './command.js'
 
 const SUBJECT = text(
   { about: 'A JSON pointer to the id of the user in the data, such as /passport/user, for logging out everywhere' },

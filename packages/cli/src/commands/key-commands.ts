@@ -1,10 +1,10 @@
 /** Commands for encryption keys. */
 import { systemClock, systemRandom } from '@sojourn/core/internal'
-import { ADMIN_FLAGS, clientsOf, REAL_TIME } from '../admin-flags.js'
-import { command } from '../command.js'
 import { EXIT } from '../exit-codes.js'
-import { QUIET_FLAG, text } from '../flags.js'
-import { newKeyLine, rekey } from '../rekey.js'
+import { ADMIN_FLAGS, clientsOf, REAL_TIME } from '../flags/admin-flags.js'
+import { QUIET_FLAG, text } from '../flags/flags.js'
+import { newKeyLine, rekey } from '../operations/rekey.js'
+import { command } from './command.js'
 
 export const keygen = command({
   name: 'keygen',

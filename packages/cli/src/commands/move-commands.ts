@@ -1,12 +1,12 @@
 /** Commands for the old place of a move. */
 import { refuseOption } from '@sojourn/core/internal'
 import { loadPart, placesIn } from '@sojourn/server/parts'
-import { type Call, command, type Group } from '../command.js'
-import { actAsOwner } from '../directory-owner.js'
+import { actAsOwner } from '../admin/directory-owner.js'
 import { EXIT } from '../exit-codes.js'
-import { text, toggle } from '../flags.js'
-import { isDatabase } from '../location-flags.js'
-import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../settings-flags.js'
+import { text, toggle } from '../flags/flags.js'
+import { isDatabase } from '../flags/location-flags.js'
+import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
+import { type Call, command, type Group } from './command.js'
 
 const PLACE_FLAGS = {
   ...CONFIG_FLAG,

@@ -1,12 +1,12 @@
 /** Commands for regions. */
 import { SojournError } from '@sojourn/core/internal'
-import { adminCommand } from '../admin-command.js'
-import { ADMIN_FLAGS, clientsOf, REAL_TIME } from '../admin-flags.js'
-import { command } from '../command.js'
-import { count, duration, QUIET_FLAG, text, toggle } from '../flags.js'
-import { changeRegions } from '../region.js'
-import { showStatus, showTop } from '../status.js'
-import { verify } from '../verify.js'
+import { ADMIN_FLAGS, clientsOf, REAL_TIME } from '../flags/admin-flags.js'
+import { count, duration, QUIET_FLAG, text, toggle } from '../flags/flags.js'
+import { changeRegions } from '../operations/region.js'
+import { showStatus, showTop } from '../status/status.js'
+import { verify } from '../status/verify.js'
+import { adminCommand } from './admin-command.js'
+import { command } from './command.js'
 
 export const status = adminCommand({
   name: 'status',

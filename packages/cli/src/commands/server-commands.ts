@@ -1,12 +1,12 @@
 /** Commands that run servers or check their settings. */
 import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { settingsTable } from '@sojourn/server/parts'
-import { command } from '../command.js'
-import { checkConfig } from '../config-check.js'
 import { parseRegions } from '../dev/plan.js'
 import { EXIT } from '../exit-codes.js'
-import { count, directory, JSON_FLAG, text, toggle } from '../flags.js'
-import { CONFIG_FLAG, configInput, SECRETS, SETTING_FLAGS } from '../settings-flags.js'
+import { count, directory, JSON_FLAG, text, toggle } from '../flags/flags.js'
+import { CONFIG_FLAG, configInput, SECRETS, SETTING_FLAGS } from '../flags/settings-flags.js'
+import { checkConfig } from '../serve/config-check.js'
+import { command } from './command.js'
 
 const SERVE_MORE = `
 Every setting is, in this order of precedence, a flag, an environment variable (in brackets), or an entry of sojourn.yaml (--clients-port
@@ -39,7 +39,7 @@ export const serve = command({
   },
   more: SERVE_MORE,
   async run({ flags, env, out }) {
-    const { serveHere } = await import('../serve-command.js')
+    const { serveHere } = await import('../serve/serve-command.js')
     out.isLog()
     await serveHere(configInput(flags, env))
     return undefined

@@ -2,14 +2,25 @@
 
 import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS, SojournError } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS, RECENT_SESSIONS } from '@sojourn/wire'
-import { adminCommand } from '../admin-command.js'
-import { type Call, type Command, flagName } from '../command.js'
-import { endAll, endHandle, endSubject } from '../ends.js'
-import { choice, count, duration, handle, handles, level, QUIET_FLAG, secretText, text, toggle } from '../flags.js'
-import { listRecent } from '../recent-sessions.js'
-import { callSession } from '../session.js'
-import { givenOrRead } from '../standard-input.js'
-import { listSessions } from '../subject-sessions.js'
+import {
+  choice,
+  count,
+  duration,
+  handle,
+  handles,
+  level,
+  QUIET_FLAG,
+  secretText,
+  text,
+  toggle,
+} from '../flags/flags.js'
+import { endAll, endHandle, endSubject } from '../sessions/ends.js'
+import { listRecent } from '../sessions/recent-sessions.js'
+import { callSession } from '../sessions/session.js'
+import { listSessions } from '../sessions/subject-sessions.js'
+import { givenOrRead } from '../terminal/standard-input.js'
+import { adminCommand } from './admin-command.js'
+import { type Call, type Command, flagName } from './command.js'
 
 const ID_MORE = `
 The id is a bearer secret, and every user of this machine can read the arguments of a process: give - and the id on standard input.

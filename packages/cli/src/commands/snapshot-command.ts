@@ -2,10 +2,10 @@
 import { refuseOption, SojournError, systemClock } from '@sojourn/core/internal'
 import { kafkaSink } from '@sojourn/events'
 import { decodeBackup, stateEventsOf } from '@sojourn/server/parts'
-import { adminCommand } from '../admin-command.js'
-import { explainBreak } from '../backup.js'
+import { explainBreak } from '../backup/backup.js'
 import { EXIT } from '../exit-codes.js'
-import { QUIET_FLAG, text } from '../flags.js'
+import { QUIET_FLAG, text } from '../flags/flags.js'
+import { adminCommand } from './admin-command.js'
 
 export const snapshot = adminCommand({
   name: 'snapshot',

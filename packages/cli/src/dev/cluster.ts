@@ -1,7 +1,7 @@
 /** `sojourn dev` runs a local cluster with one child process per region, until a signal or the end of all regions. */
 import { type Clock, systemRandom } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
-import type { Output } from '../output.js'
+import type { Output } from '../terminal/output.js'
 import { readControls } from './controls.js'
 import { type ClusterDirectory, openClusterDirectory } from './files.js'
 import { guideJson, guideText } from './guide.js'

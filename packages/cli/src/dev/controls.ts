@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { printable } from '../output.js'
+import { printable } from '../terminal/output.js'
 import type { Regions } from './regions.js'
 
 /** Resolves with the outcome, which follows the region's name. */

@@ -1,6 +1,6 @@
 /** Explains how to reach a local cluster, as text or JSON. */
-import type { Paint } from '../colour.js'
-import { table } from '../table.js'
+import type { Paint } from '../terminal/colour.js'
+import { table } from '../terminal/table.js'
 import { controlsText } from './controls.js'
 import type { ClusterDirectory } from './files.js'
 import { HOST, type RegionPlan } from './plan.js'

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { ENDS_WITH_PARENT, type ParentMessage } from '../settings-flags.js'
+import { ENDS_WITH_PARENT, type ParentMessage } from '../flags/settings-flags.js'
 
 const BIN = fileURLToPath(new URL('../../bin/sojourn.js', import.meta.url))
 

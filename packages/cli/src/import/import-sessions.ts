@@ -11,7 +11,7 @@ import {
   sessionKey,
 } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
-import { type Output, printable } from '../output.js'
+import { type Output, printable } from '../terminal/output.js'
 import { type MovedSession, movedSession } from './moved-session.js'
 import type { Foreign, Source } from './source.js'
 

@@ -5,8 +5,8 @@ import { TextDecoder } from 'node:util'
 import { createGunzip } from 'node:zlib'
 import { isPlainObject, SojournError } from '@sojourn/core/internal'
 import { encodingOf, jsonIn } from '@sojourn/net'
-import { failed } from '../counted.js'
-import { STANDARD_INPUT } from '../flags.js'
+import { STANDARD_INPUT } from '../flags/flags.js'
+import { failed } from '../terminal/counted.js'
 import type { Foreign, Source } from './source.js'
 
 /** Fields by the names that stores and exports give them. */

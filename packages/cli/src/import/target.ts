@@ -1,14 +1,14 @@
 /** The region that `sojourn import` fills: a running server, or the directory of an app. */
 import { type Limits, type SessionApi, SojournError } from '@sojourn/core/internal'
 import { loadPart } from '@sojourn/server/parts'
-import { credentialsOf } from '../admin-client.js'
-import { ADMIN_FLAGS } from '../admin-flags.js'
-import type { Call } from '../command.js'
-import { actAsCreator } from '../directory-owner.js'
-import { directory, duration, text } from '../flags.js'
-import { secretsOf } from '../location-client.js'
-import { isDatabase, nameFlag, SECRET_FLAGS } from '../location-flags.js'
-import { configInput, SETTING_FLAGS } from '../settings-flags.js'
+import { credentialsOf } from '../admin/admin-client.js'
+import { actAsCreator } from '../admin/directory-owner.js'
+import { secretsOf } from '../admin/location-client.js'
+import type { Call } from '../commands/command.js'
+import { ADMIN_FLAGS } from '../flags/admin-flags.js'
+import { directory, duration, text } from '../flags/flags.js'
+import { isDatabase, nameFlag, SECRET_FLAGS } from '../flags/location-flags.js'
+import { configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 
 const { tokenFile, caFile, certFile, keyFile } = ADMIN_FLAGS
 

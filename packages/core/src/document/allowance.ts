@@ -1,5 +1,5 @@
 /** Stops a far too large write early, because encoding it would block the process for seconds. */
-import { SojournError } from '../errors.js'
+import { SojournError } from '../errors/errors.js'
 
 /** The smallest overhead of a field in a record. */
 export const FIELD_BYTES = 5

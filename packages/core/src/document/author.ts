@@ -1,12 +1,6 @@
 /** Writes the operations of one change, with the operations that they overwrite. */
-import { SojournError } from '../errors.js'
-import type { Conflicts } from './conflict.js'
-import { shownCount } from './count.js'
-import { asOneValue, type Edit, type Increment, type ListEdit, type SetEdit } from './edit.js'
-import { FoldDraft } from './fold-draft.js'
-import { elementIdOf, tokenOf } from './identity.js'
-import { checkCount, kindOfData } from './increment.js'
-import { contentOfElement, type Element, elementContent, elementsOf, fitsList, POSITION } from './list.js'
+import { SojournError } from '../errors/errors.js'
+import { contentOfElement, type Element, elementContent, elementsOf, fitsList, POSITION } from './arrays/list.js'
 import {
   arrange,
   elementsRead,
@@ -16,9 +10,16 @@ import {
   type Slot,
   valueOfElement,
   withoutTwins,
-} from './list-order.js'
+} from './arrays/list-order.js'
+import { fillPositions } from './arrays/position.js'
+import { type ActorId, type Change, isInteger, type Op, type OpId, type Scalar } from './automerge/op.js'
+import type { Conflicts } from './conflict.js'
+import { shownCount } from './count.js'
+import { asOneValue, type Edit, type Increment, type ListEdit, type SetEdit } from './edit.js'
+import { FoldDraft } from './fold-draft.js'
+import { elementIdOf, tokenOf } from './identity.js'
+import { checkCount, kindOfData } from './increment.js'
 import { idOf, isList, type LiveMap, MARK, nameOf, type Register, type Registers, scalarHash } from './live.js'
-import { type ActorId, type Change, isInteger, type Op, type OpId, type Scalar } from './op.js'
 import {
   holderOf,
   type Objects,
@@ -33,7 +34,6 @@ import {
   wasRead,
 } from './place.js'
 import { childOf, type Pointer } from './pointer.js'
-import { fillPositions } from './position.js'
 import { MAX_AS_ONE, type Shown, shownAt, sumAt } from './shown.js'
 import {
   asScalar,

@@ -1,16 +1,16 @@
 /** Computes the edits between the data that a caller read and its new data. */
 
-import { SojournError } from '../errors.js'
-import { isThenable } from '../wording.js'
+import { SojournError } from '../errors/errors.js'
+import { isThenable } from '../errors/wording.js'
 import { Allowance } from './allowance.js'
-import { isConversion } from './conversion.js'
+import { isConversion } from './arrays/conversion.js'
+import { fitsList } from './arrays/list.js'
+import { holdsDeclared, isUnchanged, simpleOrigins } from './arrays/simple-edit.js'
+import { isInteger } from './automerge/op.js'
 import { asOneValue, type Edit, type ElementEdit, isBookkeeping, type ListEdit } from './edit.js'
 import { elementIdsOf, identityOf, type ObjectIdentity } from './identity.js'
 import { assignedBy, type IsAssigned, itemIdOf, itself, matchElements, NEW, type Origins } from './lineage.js'
-import { fitsList } from './list.js'
-import { isInteger } from './op.js'
 import { childOf, isAtOrBelow, type Pointer, type PointerSet } from './pointer.js'
-import { holdsDeclared, isUnchanged, simpleOrigins } from './simple-edit.js'
 import {
   type ContentOptions,
   checkTop,

@@ -1,6 +1,7 @@
 /** Edits: what a write does, independent of the current document. */
+
+import type { Scalar } from './automerge/op.js'
 import type { ObjectIdentity } from './identity.js'
-import type { Scalar } from './op.js'
 import type { Pointer } from './pointer.js'
 import { asScalar, type Content, type Value } from './value.js'
 

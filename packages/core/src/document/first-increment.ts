@@ -1,11 +1,11 @@
 /** Creates a missing counter in a way that is the same in every region. */
 import { hash } from 'node:crypto'
-import { encodeChange } from './change.js'
+import { encodeChange } from './automerge/change.js'
+import type { ActorId, Change, ChangeHash, OpId } from './automerge/op.js'
 import type { Increment } from './edit.js'
 import type { Fold } from './fold.js'
 import { checkCount } from './increment.js'
 import { idOf, nameOf } from './live.js'
-import type { ActorId, Change, ChangeHash, OpId } from './op.js'
 import { placeOf, ROOT } from './place.js'
 
 /**

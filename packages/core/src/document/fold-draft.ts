@@ -1,10 +1,10 @@
 /**
  * The registers of a document while a change is applied. Only the maps on the path to the changed fields are copied.
  */
-import { isConversion, settled, withConverted } from './conversion.js'
+import { isConversion, settled, withConverted } from './arrays/conversion.js'
+import { type ActorId, type Change, compareOpIds, NO_TIME, type Op, type OpId } from './automerge/op.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './live.js'
 import { indexIn, isCounter, isMap, isOfMaking, liveOp, lostOf, MapNode, nameOf } from './live.js'
-import { type ActorId, type Change, compareOpIds, NO_TIME, type Op, type OpId } from './op.js'
 
 /** A map that is being changed. */
 interface OpenMap {

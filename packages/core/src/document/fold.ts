@@ -1,9 +1,9 @@
 /** The state of a document without its history. */
-import { isConversion, settled } from './conversion.js'
+import { isConversion, settled } from './arrays/conversion.js'
+import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './automerge/op.js'
 import { FoldDraft } from './fold-draft.js'
 import type { LiveOp, Lost, LostMap, Register, Registers } from './live.js'
 import { indexIn, isMap, liveOp, MARK, MapNode, nameOf } from './live.js'
-import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './op.js'
 import { isListMark } from './value.js'
 
 /** The changes of an actor that a document includes: all up to `seq`, with operations up to `maxOp`. */

@@ -2,9 +2,9 @@
  * The identity of the objects that a caller has read. An edit applies to the object on which it was made, not to one
  * that has replaced it.
  */
-import { sha256Of } from '../platform.js'
+import { sha256Of } from '../ports/platform.js'
+import type { OpId } from './automerge/op.js'
 import { nameOf } from './live.js'
-import type { OpId } from './op.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import { type Data, isPlainObject } from './value.js'
 

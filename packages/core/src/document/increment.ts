@@ -1,11 +1,11 @@
 /** Checks increments, and converts them to edits. */
-import { SojournError } from '../errors.js'
-import { isBytes, isDate } from '../platform.js'
-import { shownValue } from '../wording.js'
+import { SojournError } from '../errors/errors.js'
+import { shownValue } from '../errors/wording.js'
+import { isBytes, isDate } from '../ports/platform.js'
+import { isInteger } from './automerge/op.js'
 import { MAX_COUNT } from './count.js'
 import type { Edit } from './edit.js'
 import type { Registers } from './live.js'
-import { isInteger } from './op.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import { type Shown, scalarAt } from './shown.js'
 import {

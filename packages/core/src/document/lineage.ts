@@ -1,5 +1,5 @@
 /** Says which objects and elements of new data continue those that were read. */
-import { isDate } from '../platform.js'
+import { isDate } from '../ports/platform.js'
 import { childOf, type Pointer } from './pointer.js'
 import { isPlainObject, sameValue } from './value.js'
 

@@ -1,7 +1,7 @@
 /** The content of a document without history: the live operations of each key, and the original content of each map. */
-import { sha256Of } from '../platform.js'
+import { sha256Of } from '../ports/platform.js'
+import { type ActorId, compareOpIds, isInteger, NO_TIME, type OpId, type Scalar } from './automerge/op.js'
 import { shownCount } from './count.js'
-import { type ActorId, compareOpIds, isInteger, NO_TIME, type OpId, type Scalar } from './op.js'
 import { isConverted, isListMark, isWholeData } from './value.js'
 
 /** An operation that has not been overwritten. The latest one of a key is visible. */

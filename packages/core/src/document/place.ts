@@ -1,6 +1,7 @@
 /** Finds the field of an edit in a document. */
+
+import { type Element, VALUE } from './arrays/list.js'
 import type { Edit, ListEdit } from './edit.js'
-import { type Element, VALUE } from './list.js'
 import { isList, type LiveMap, type Registers } from './live.js'
 import { keysOf, type Pointer } from './pointer.js'
 import { type Shown, shownAt } from './shown.js'

@@ -1,7 +1,7 @@
 /** JSON pointers (RFC 6901) to the fields of a session's data. */
-import { SojournError } from '../errors.js'
-import { utf8Length } from '../platform.js'
-import { shownValue } from '../wording.js'
+import { SojournError } from '../errors/errors.js'
+import { shownValue } from '../errors/wording.js'
+import { utf8Length } from '../ports/platform.js'
 
 /** `''` is the whole data, `/cart/items` a field two levels down. */
 export type Pointer = string

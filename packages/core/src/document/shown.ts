@@ -1,6 +1,7 @@
 /** The visible value of a key: the latest one, with a rule for maps that were created concurrently. */
 
-import { isConvertedList, listOf } from './conversion.js'
+import { isConvertedList, listOf } from './arrays/conversion.js'
+import { compareOpIds, type Scalar } from './automerge/op.js'
 import { shownCount } from './count.js'
 import type { LiveMap, LiveOp, Register, Registers } from './live.js'
 import {
@@ -15,7 +16,6 @@ import {
   makingsAgree,
   winner,
 } from './live.js'
-import { compareOpIds, type Scalar } from './op.js'
 import { isConverted } from './value.js'
 
 /** The content of a key, in all the maps that are shown as one. */

@@ -1,9 +1,9 @@
 /** The values that a session can hold, and their conversion to scalars. */
-import { SojournError } from '../errors.js'
-import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../platform.js'
-import { shownValue } from '../wording.js'
+import { SojournError } from '../errors/errors.js'
+import { shownValue } from '../errors/wording.js'
+import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
 import { type Allowance, FIELD_BYTES } from './allowance.js'
-import type { Scalar } from './op.js'
+import type { Scalar } from './automerge/op.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 
 export type Value = null | boolean | string | number | Date | Uint8Array | readonly Value[] | Data

@@ -1,9 +1,10 @@
 /** Builds the visible data of a document. */
+
+import { elementsOf, keysIn, registersOf, searchIn, VALUE } from './arrays/list.js'
+import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
 import type { Fold } from './fold.js'
 import { elementIdsOf, identify, identifyAs, identifyElements } from './identity.js'
-import { elementsOf, keysIn, registersOf, searchIn, VALUE } from './list.js'
 import { isList, isMap, type LiveMap, type Registers, wholeIn } from './live.js'
-import { compareOpIds, type OpId, type Scalar } from './op.js'
 import { type Shown, scalarAt, shownAt } from './shown.js'
 import { type Data, fromScalar, isShareable, type Value } from './value.js'
 

@@ -1,7 +1,7 @@
 /** The edits that users make to the array `list`, written the way apps write them. */
 import type { ReplaceOptions, Session, SessionApi, UpdateOptions } from '@sojourn/core/internal'
-import type { ArrayDeed, Element, Operation, SessionData } from '../history.js'
-import type { ArrayEdit, OperationStep } from '../plan.js'
+import type { ArrayDeed, Element, Operation, SessionData } from '../world/history.js'
+import type { ArrayEdit, OperationStep } from '../world/plan.js'
 
 type Draft = { list: { id: string; note?: string; count: number }[]; [register: string]: unknown }
 

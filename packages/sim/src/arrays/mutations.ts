@@ -1,5 +1,5 @@
 /** Bugs in arrays, in the order of writes, and in the switch of formats, which are put into the product on purpose. */
-import { type Mutation, mutation } from '../mutations.js'
+import { type Mutation, mutation } from '../bugs/mutations.js'
 
 export const ARRAY_MUTATIONS: readonly Mutation[] = [
   mutation(
@@ -13,7 +13,7 @@ export const ARRAY_MUTATIONS: readonly Mutation[] = [
   mutation(
     'positions-without-a-tag',
     'the elements of concurrent writes sort between each other',
-    'core/dist/document/position.js',
+    'core/dist/document/arrays/position.js',
     'prefix + tag + digitsOf(',
     'prefix + digitsOf(',
     300,
@@ -21,7 +21,7 @@ export const ARRAY_MUTATIONS: readonly Mutation[] = [
   mutation(
     'elements-by-index',
     'a slow request edits the elements that now have the places of those that it read',
-    'core/dist/document/list-order.js',
+    'core/dist/document/arrays/list-order.js',
     'if (!Array.isArray(was))',
     'if (Array.isArray(was)) return was.map((_, index) => current[index]); else',
     300,
@@ -29,7 +29,7 @@ export const ARRAY_MUTATIONS: readonly Mutation[] = [
   mutation(
     'one-id-for-all-values',
     'different elements that regions add concurrently count as one',
-    'core/dist/document/list-order.js',
+    'core/dist/document/arrays/list-order.js',
     'Number.parseInt(hash.slice(0, 11), 16)',
     '2 ** 40',
     300,

@@ -1,6 +1,14 @@
 /** Adds edits of arrays, and an upgrade to the format in which they merge, to a plan. They have their own random stream. */
-import { ARRAY_EDITS, type ArrayEdit, type OperationStep, type Plan, type Step, type UpgradeStep } from '../plan.js'
-import { Prng } from '../prng.js'
+
+import { Prng } from '../machine/prng.js'
+import {
+  ARRAY_EDITS,
+  type ArrayEdit,
+  type OperationStep,
+  type Plan,
+  type Step,
+  type UpgradeStep,
+} from '../world/plan.js'
 
 /** Edits of arrays have numbers from here on. */
 const FIRST_STEP = 50_001

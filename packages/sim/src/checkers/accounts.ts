@@ -1,8 +1,9 @@
 /** Checks that logins, positions and cutoffs keep their meaning when a region moves. */
-import { violation } from '../expectations.js'
-import type { Checker, History } from '../history.js'
+
 import type { AccountCall, Device } from '../moves/history.js'
 import { ACCOUNT_MS } from '../moves/plan.js'
+import { violation } from '../world/expectations.js'
+import type { Checker, History } from '../world/history.js'
 
 export const accounts: Checker = function* (history) {
   const { moves, losses, unsettled } = history

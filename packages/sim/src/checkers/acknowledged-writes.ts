@@ -1,6 +1,6 @@
 /** Checks that acknowledged writes are present once regions have settled. */
-import { deedsOf, faultsOf, isKept, mayBePurged, mustRemain, possibleBy, violation } from '../expectations.js'
-import type { Checker, Operation } from '../history.js'
+import { deedsOf, faultsOf, isKept, mayBePurged, mustRemain, possibleBy, violation } from '../world/expectations.js'
+import type { Checker, Operation } from '../world/history.js'
 
 /** Takes into account the level of each write and the disks that were lost. */
 export const acknowledgedWrites: Checker = function* (history) {

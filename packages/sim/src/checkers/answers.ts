@@ -1,7 +1,7 @@
 /** Checks that a client's answers are those that the server gave to the same call. */
-import { violation } from '../expectations.js'
-import type { Checker, Operation, Service } from '../history.js'
-import { shownOf } from '../shown.js'
+import { violation } from '../world/expectations.js'
+import type { Checker, Operation, Service } from '../world/history.js'
+import { shownOf } from '../world/shown.js'
 
 /** The replica calls that each client call may cause. */
 const BECOMES: { readonly [kind: string]: readonly string[] } = {

@@ -1,6 +1,6 @@
 /** Checks the promises about arrays, by the ids of their elements. */
-import { deedsOf, isKept, isLostBetween, violation } from '../expectations.js'
-import type { ArrayDeed, Checker, Element, History, Operation, SessionName, Violation } from '../history.js'
+import { deedsOf, isKept, isLostBetween, violation } from '../world/expectations.js'
+import type { ArrayDeed, Checker, Element, History, Operation, SessionName, Violation } from '../world/history.js'
 import { isInNewFormat } from './formats.js'
 import { type View, viewsOf } from './views.js'
 

@@ -1,6 +1,6 @@
 /** Checks that calls succeed if the regions that they need are healthy. */
-import { violation } from '../expectations.js'
-import type { Checker, History, Operation, Trouble } from '../history.js'
+import { violation } from '../world/expectations.js'
+import type { Checker, History, Operation, Trouble } from '../world/history.js'
 
 /** Time after a repair for links and catch-ups. */
 const RECOVERY_MS = 30_000

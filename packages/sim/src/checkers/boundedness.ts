@@ -1,6 +1,6 @@
 /** Checks that queues and caches stay within their limits. */
-import { violation } from '../expectations.js'
-import type { Checker } from '../history.js'
+import { violation } from '../world/expectations.js'
+import type { Checker } from '../world/history.js'
 
 export const boundedness: Checker = function* ({ samples, settled, bounds, clocksStepped }) {
   for (const sample of samples) {

@@ -1,8 +1,8 @@
 /** Checks that calls which one caller makes without awaiting them take effect as if it had awaited each. */
 import { isDeepStrictEqual } from 'node:util'
-import { violation } from '../expectations.js'
-import type { Checker, Errand, History, OptionsHistory, Reply, SessionData } from '../history.js'
 import type { ErrandCall } from '../processes/plan.js'
+import { violation } from '../world/expectations.js'
+import type { Checker, Errand, History, OptionsHistory, Reply, SessionData } from '../world/history.js'
 
 interface Modelled {
   readonly data: SessionData

@@ -1,6 +1,6 @@
 /** Checks that a rekey or a change of peers holds for every shard once it has resolved. */
-import { violation } from '../expectations.js'
-import type { Checker } from '../history.js'
+import { violation } from '../world/expectations.js'
+import type { Checker } from '../world/history.js'
 
 export const chores: Checker = function* ({ chores: history }) {
   for (const { place, shard, at } of history?.oldKeys ?? [])

@@ -2,8 +2,8 @@
  * Checks that clients' calls end in time, that clients return to their nearest server, and that servers forget
  * clients that are gone.
  */
-import { violation } from '../expectations.js'
-import type { Checker } from '../history.js'
+import { violation } from '../world/expectations.js'
+import type { Checker } from '../world/history.js'
 
 /** Timers need a turn, and a call that is due during a pause ends after it. */
 const LATE_MS = 20

@@ -1,8 +1,8 @@
 /** Checks that connected regions converge. */
 import { isDeepStrictEqual } from 'node:util'
-import { violation } from '../expectations.js'
-import type { Checker } from '../history.js'
-import { showData } from '../users.js'
+import { violation } from '../world/expectations.js'
+import type { Checker } from '../world/history.js'
+import { showData } from '../world/users.js'
 
 /** Regions must agree within the given rounds, on sessions that somebody created. */
 export const convergence: Checker = function* ({ settled, unsettled, operations, complaints }) {

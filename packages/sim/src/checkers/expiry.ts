@@ -1,6 +1,6 @@
 /** Checks that sessions are visible until their deadline, and not after it. */
-import { deedsOf, isSeenByQuorum, isSeenLocally, looks, observerOf, violation } from '../expectations.js'
-import type { Checker } from '../history.js'
+import { deedsOf, isSeenByQuorum, isSeenLocally, looks, observerOf, violation } from '../world/expectations.js'
+import type { Checker } from '../world/history.js'
 
 /** Allows for differences between clocks. */
 export const expiry: Checker = function* (history) {

@@ -1,6 +1,6 @@
 /** Checks that no store switches to the new format while a region holds it back. */
-import { violation } from '../expectations.js'
-import type { Checker, History, Operation } from '../history.js'
+import { violation } from '../world/expectations.js'
+import type { Checker, History, Operation } from '../world/history.js'
 
 export const formats: Checker = function* ({ samples, formats }) {
   const early = samples.find(({ at, format }) => format === 5 && at < (formats?.heldUntil ?? 0))

@@ -1,5 +1,5 @@
 /** The list of all checkers. */
-import type { Checker } from '../history.js'
+import type { Checker } from '../world/history.js'
 import { accounts } from './accounts.js'
 import { acknowledgedWrites } from './acknowledged-writes.js'
 import { answers } from './answers.js'

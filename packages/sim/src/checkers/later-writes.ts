@@ -1,6 +1,6 @@
 /** Checks that the later of two writes wins, and that it wins all the fields that they share. */
-import { deedsOf, isKept, violation } from '../expectations.js'
-import type { Checker, History, Operation } from '../history.js'
+import { deedsOf, isKept, violation } from '../world/expectations.js'
+import type { Checker, History, Operation } from '../world/history.js'
 import { isInNewFormat } from './formats.js'
 import { viewsOf } from './views.js'
 

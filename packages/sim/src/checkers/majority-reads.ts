@@ -1,6 +1,6 @@
 /** Checks that a majority read sees every majority write acknowledged before it. */
-import { isSeenByQuorum, lackedBy, looks, violation } from '../expectations.js'
-import type { Checker } from '../history.js'
+import { isSeenByQuorum, lackedBy, looks, violation } from '../world/expectations.js'
+import type { Checker } from '../world/history.js'
 
 /** Applies to all pairs of levels whose regions must overlap. */
 export const majorityReads: Checker = function* (history) {

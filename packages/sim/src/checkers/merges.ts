@@ -1,6 +1,6 @@
 /** Checks that visible data was written by somebody, and that each increment counts once. */
-import { deedsOf, faultsOf, looks, possibleBy, violation } from '../expectations.js'
-import type { Checker, Operation } from '../history.js'
+import { deedsOf, faultsOf, looks, possibleBy, violation } from '../world/expectations.js'
+import type { Checker, Operation } from '../world/history.js'
 
 /** Refused writes must never be visible. */
 export const merges: Checker = function* (history) {

@@ -1,7 +1,8 @@
 /** Checks that a region is in one place at a time, and that a move without faults goes unnoticed. */
-import { violation } from '../expectations.js'
-import type { Checker, History, Operation } from '../history.js'
+
 import type { MovesHistory, Use } from '../moves/history.js'
+import { violation } from '../world/expectations.js'
+import type { Checker, History, Operation } from '../world/history.js'
 
 const MAX_WAIT_MS = 2_000
 const MAX_LINK_PAUSE_MS = 5_000

@@ -1,8 +1,8 @@
 /** Checks that near-cache answers came from the server and are not older than allowed. */
-import { deedsOf, isKept, violation } from '../expectations.js'
-import type { Checker, CommitsSeen, History, Operation } from '../history.js'
-import { shownOf } from '../shown.js'
-import { keyOf } from '../users.js'
+import { deedsOf, isKept, violation } from '../world/expectations.js'
+import type { Checker, CommitsSeen, History, Operation } from '../world/history.js'
+import { shownOf } from '../world/shown.js'
+import { keyOf } from '../world/users.js'
 
 /** Events at the same time have no order. */
 const MOMENT_MS = 1

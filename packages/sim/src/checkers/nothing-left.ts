@@ -1,6 +1,6 @@
 /** Checks that nothing is kept after all sessions have expired. */
-import { violation } from '../expectations.js'
-import type { Checker } from '../history.js'
+import { violation } from '../world/expectations.js'
+import type { Checker } from '../world/history.js'
 
 /** No rows, no tombstones, and nothing in memory. */
 export const nothingLeft: Checker = function* ({ afterwards }) {

@@ -1,6 +1,6 @@
 /** Checks that objects are never mixtures of two assignments. */
-import { looks, violation } from '../expectations.js'
-import type { Checker, SessionData, Violation } from '../history.js'
+import { looks, violation } from '../world/expectations.js'
+import type { Checker, SessionData, Violation } from '../world/history.js'
 
 export const objects: Checker = function* (history) {
   // Older protocol versions cannot mark an object as new.

@@ -1,6 +1,6 @@
 /** Checks regions of several processes: one owner of each shard, and no answer older than an earlier one. */
-import { deedsOf, isKept, isLostBetween, looks, mayBePurged, violation } from '../expectations.js'
-import type { Checker, History, Opening, Operation, Seen, SessionName } from '../history.js'
+import { deedsOf, isKept, isLostBetween, looks, mayBePurged, violation } from '../world/expectations.js'
+import type { Checker, History, Opening, Operation, Seen, SessionName } from '../world/history.js'
 
 export const processes: Checker = function* (history) {
   if (history.openings === undefined) return

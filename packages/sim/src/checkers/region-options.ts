@@ -1,8 +1,9 @@
 /** Checks that limits of logins, sinks, guests and restores keep their promises in regions of several processes. */
-import { violation } from '../expectations.js'
-import type { Checker, History } from '../history.js'
+
 import { isGuest } from '../processes/plan.js'
-import { keyOf } from '../users.js'
+import { violation } from '../world/expectations.js'
+import type { Checker, History } from '../world/history.js'
+import { keyOf } from '../world/users.js'
 
 export const regionOptions: Checker = function* (history) {
   if (history.options === undefined) return

@@ -1,6 +1,14 @@
 /** Checks that ended sessions never return. */
-import { deedsOf, isKept, isSeenByQuorum, isSeenLocally, mustRemain, observerOf, violation } from '../expectations.js'
-import type { Checker, Operation } from '../history.js'
+import {
+  deedsOf,
+  isKept,
+  isSeenByQuorum,
+  isSeenLocally,
+  mustRemain,
+  observerOf,
+  violation,
+} from '../world/expectations.js'
+import type { Checker, Operation } from '../world/history.js'
 
 /**
  * Applies to regions that know of the end, and to all regions once they have settled. An update must not create a

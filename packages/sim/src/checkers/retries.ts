@@ -1,6 +1,6 @@
 /** Checks that a repeated write is applied once, and that clients report correctly if it was applied. */
-import { isKept, violation } from '../expectations.js'
-import type { Checker, History, Operation, Service } from '../history.js'
+import { isKept, violation } from '../world/expectations.js'
+import type { Checker, History, Operation, Service } from '../world/history.js'
 
 /** Writes whose content identifies their step. */
 const NUMBERED: ReadonlySet<string> = new Set(['create', 'set', 'save', 'add', 'increment'])

@@ -1,6 +1,6 @@
 /** Checks that reads in a region see its acknowledged writes. */
-import { isLostBetween, isSeenLocally, lackedBy, looks, mayBePurged, violation } from '../expectations.js'
-import type { Checker, Operation } from '../history.js'
+import { isLostBetween, isSeenLocally, lackedBy, looks, mayBePurged, violation } from '../world/expectations.js'
+import type { Checker, Operation } from '../world/history.js'
 
 /** Applies to writes of all users and across crashes. A process must not take back what it has shown. */
 export const sessionGuarantees: Checker = function* (history) {

@@ -1,7 +1,7 @@
 /** Checks that a region that has just started shows what the others had by then. */
-import { deedsOf, isKept, lackedBy, mustRemain, violation } from '../expectations.js'
-import type { Checker, History, Operation } from '../history.js'
-import { keyOf } from '../users.js'
+import { deedsOf, isKept, lackedBy, mustRemain, violation } from '../world/expectations.js'
+import type { Checker, History, Operation } from '../world/history.js'
+import { keyOf } from '../world/users.js'
 
 /** Time after a repair for links and catch-ups. */
 const RECOVERY_MS = 15_000

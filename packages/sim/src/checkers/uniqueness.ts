@@ -1,7 +1,7 @@
 /** Checks that no number of a change or feed is used twice. */
 import { decodeChange } from '@automerge/automerge'
-import { violation } from '../expectations.js'
-import type { Checker } from '../history.js'
+import { violation } from '../world/expectations.js'
+import type { Checker } from '../world/history.js'
 
 /**
  * Automerge decodes the changes on the wire: an actor must number them without gaps or repetitions. Feeds must have

@@ -8,8 +8,8 @@ import {
   mustRemain,
   observerOf,
   possibleBy,
-} from '../expectations.js'
-import type { History, Operation, SessionData, SessionName } from '../history.js'
+} from '../world/expectations.js'
+import type { History, Operation, SessionData, SessionName } from '../world/history.js'
 
 export interface View {
   /** Names the session, the place and the time. */

@@ -1,5 +1,5 @@
 /** Judges the events that sinks received by the calls that users made. */
-import type { Violation } from '../history.js'
+import type { Violation } from '../world/history.js'
 
 /** The sink that all regions share. Each region also has one under its own name, which gets all that it sees. */
 export const SHARED = 'shared'

@@ -1,5 +1,5 @@
 /** Bugs that are put into the outbox on purpose. */
-import { type Mutation, mutation } from '../mutations.js'
+import { type Mutation, mutation } from '../bugs/mutations.js'
 
 const ofEvents = (...args: Parameters<typeof mutation>): Mutation => ({ ...mutation(...args), worlds: 'events' })
 
@@ -90,7 +90,7 @@ export const EVENT_MUTATIONS: readonly Mutation[] = [
   ofEvents(
     'keep-notes-of-refused-commits',
     'a commit that the disk refuses still has an event',
-    'store/dist/journal-writer.js',
+    'store/dist/journal/writer.js',
     'this.#options.notes.out.clear();',
     'this.#options.notes.out.raw(batch.notes.bytes);',
     60,

@@ -1,12 +1,12 @@
 /** Worlds whose regions deliver events to unreliable sinks, while they crash, are cut off, lose data and are removed. */
 import { type Clock, type CloudEvent, type EventSink, eventKind, PARTIAL_SUFFIX } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
-import { planOfLogins, REGIONS } from '../login-plan.js'
-import type { LoginsResult } from '../logins.js'
-import { waysBetween } from '../network.js'
-import type { FaultKind, RegionOptions } from '../plan.js'
-import { Prng } from '../prng.js'
-import { RegionWorld } from '../region-world.js'
+import { planOfLogins, REGIONS } from '../logins/plan.js'
+import type { LoginsResult } from '../logins/world.js'
+import { waysBetween } from '../machine/network.js'
+import { Prng } from '../machine/prng.js'
+import { RegionWorld } from '../regions/world.js'
+import type { FaultKind, RegionOptions } from '../world/plan.js'
 import { type Attempt, judgeEvents, type Received, SHARED } from './checkers.js'
 
 const STEPS = 120

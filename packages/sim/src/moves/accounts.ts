@@ -1,7 +1,7 @@
 /** Users who log in on several devices, carry positions from region to region, and end all their sessions. */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
-import type { Door } from '../calls.js'
-import type { World } from '../world.js'
+import type { Door } from '../world/calls.js'
+import type { World } from '../world/world.js'
 import type { AccountCall, Device } from './history.js'
 import { ACCOUNT_MS, type AccountStep } from './plan.js'
 

@@ -1,6 +1,7 @@
 /** Small worlds of moves, for the seeded bugs that random ones rarely show. */
-import type { Plan, Step } from '../plan.js'
+
 import type { ProcessFaultStep } from '../processes/plan.js'
+import type { Plan, Step } from '../world/plan.js'
 import type { AccountStep, Moment, Placement } from './plan.js'
 
 interface Aim {

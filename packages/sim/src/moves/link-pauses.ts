@@ -1,6 +1,7 @@
 /** Measures for how long a range of keys has no link between two regions. */
+
+import type { WorldTime } from '../machine/time.js'
 import type { Site } from '../processes/site.js'
-import type { WorldTime } from '../time.js'
 import type { MovesHistory } from './history.js'
 
 const LOOK_MS = 250

@@ -1,7 +1,8 @@
 /** Adds outdated copies, and standbys that lag, to the plan of a world of moves. */
-import type { Plan } from '../plan.js'
-import { Prng } from '../prng.js'
+
+import { Prng } from '../machine/prng.js'
 import { isGuest, type SitePlan } from '../processes/plan.js'
+import type { Plan } from '../world/plan.js'
 import type { Mishap, Rollout } from './plan.js'
 
 /** One move of one region gets a mishap. A copy or a standby needs the old key, so worlds with a rekey get none. */

@@ -1,7 +1,7 @@
 /** Spoils the target of a move with an outdated copy or a failover, and applies the remedy that the manual gives. */
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
-import type { World } from '../world.js'
+import type { World } from '../world/world.js'
 import type { Places } from './places.js'
 import type { Moment, Rollout } from './plan.js'
 import { Stranger } from './stranger.js'

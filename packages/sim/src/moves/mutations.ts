@@ -1,5 +1,5 @@
 /** Bugs that are put into moves and splits on purpose: worlds of moves must notice each. */
-import type { Edit, Mutation } from '../mutations.js'
+import type { Edit, Mutation } from '../bugs/mutations.js'
 
 const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace })
 

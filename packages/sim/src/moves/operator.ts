@@ -1,10 +1,10 @@
 /** Rolls new options out to the processes of a region, as docs/scaling.md tells operators to. */
 import { isSojournError } from '@sojourn/core/internal'
 import { hostRegion, type Region, releaseOldPlace } from '@sojourn/region'
-import type { RunningHost } from '../host.js'
+import type { RunningHost } from '../machine/host.js'
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
-import type { World } from '../world.js'
+import type { World } from '../world/world.js'
 import type { Start } from './history.js'
 import { Mishaps } from './mishaps.js'
 import type { Places } from './places.js'

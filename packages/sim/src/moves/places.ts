@@ -1,13 +1,13 @@
 /** Watches what the processes of a region do to its places: the steps of moves, and the replicas that run there. */
 import type { OpenedStorage, RowWrite, SharedEngine, SharedStorage } from '@sojourn/core/internal'
 import type { ShardHost } from '@sojourn/replica'
-import type { RunningHost } from '../host.js'
-import type { Prng } from '../prng.js'
+import type { RunningHost } from '../machine/host.js'
+import type { Prng } from '../machine/prng.js'
 import type { Location } from '../processes/location.js'
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import { splitLocation } from '../processes/tables.js'
-import type { World } from '../world.js'
+import type { World } from '../world/world.js'
 import type { Use } from './history.js'
 import type { Moment } from './plan.js'
 

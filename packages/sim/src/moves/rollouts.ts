@@ -1,5 +1,5 @@
 /** Draws the way of the regions of a world: their splits, their locations, and the rollouts that lead there. */
-import type { Prng } from '../prng.js'
+import type { Prng } from '../machine/prng.js'
 import type { Placement, Rollout } from './plan.js'
 
 /** The time for each change of the placement. Milliseconds. */

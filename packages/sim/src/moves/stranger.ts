@@ -3,7 +3,7 @@ import { hostRegion } from '@sojourn/region'
 import { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import { splitLocation } from '../processes/tables.js'
-import type { World } from '../world.js'
+import type { World } from '../world/world.js'
 import type { Placement } from './plan.js'
 
 /** It shares the machine of the region's first process. */

@@ -1,10 +1,11 @@
 /** Draws worlds in which regions get more shards or another location. */
-import { drawLevels, drawWeights, USUAL } from '../habits.js'
-import type { AmbushStep, OperationStep, Plan, Step } from '../plan.js'
-import { Prng } from '../prng.js'
+
+import { Prng } from '../machine/prng.js'
 import { withOptions } from '../processes/option-swarm.js'
 import type { ProcessesPlan, ProcessFaultKind, ProcessFaultStep, SitePlan } from '../processes/plan.js'
-import { regionPlanOf } from '../swarm.js'
+import { drawLevels, drawWeights, USUAL } from '../world/habits.js'
+import type { AmbushStep, OperationStep, Plan, Step } from '../world/plan.js'
+import { regionPlanOf } from '../world/swarm.js'
 import { ACCOUNT_MS, type AccountStep, MOMENTS, type Moment, type Placement } from './plan.js'
 import { drawRollouts, drawShards, drawWay, FIRST_STAGE_MS, STAGE_MS } from './rollouts.js'
 

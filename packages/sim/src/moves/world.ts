@@ -1,11 +1,12 @@
 /** A world of processes whose regions get more shards or another location. Faults and calls wait for the steps of moves. */
-import type { History } from '../history.js'
-import type { AmbushStep, Plan, Step } from '../plan.js'
+
 import type { ProcessesPlan } from '../processes/plan.js'
 import type { RegionProcess } from '../processes/region-process.js'
 import { ProcessWorld } from '../processes/world.js'
-import type { RunResult } from '../result.js'
-import type { World } from '../world.js'
+import type { History } from '../world/history.js'
+import type { AmbushStep, Plan, Step } from '../world/plan.js'
+import type { RunResult } from '../world/result.js'
+import type { World } from '../world/world.js'
 import { Accounts } from './accounts.js'
 import type { MovesHistory } from './history.js'
 import { LinkPauses } from './link-pauses.js'

@@ -1,7 +1,8 @@
 /** Adds rekeys, changes of peers and listeners that throw to the plan of a world of processes or moves. */
+
+import { Prng } from '../machine/prng.js'
 import { MOMENTS } from '../moves/plan.js'
-import type { Plan, Step } from '../plan.js'
-import { Prng } from '../prng.js'
+import type { Plan, Step } from '../world/plan.js'
 import type { ChoreKind, ProcessFaultStep } from './plan.js'
 
 /** Shards are paused or change their owner at these steps of a move. */

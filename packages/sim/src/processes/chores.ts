@@ -2,9 +2,9 @@
 import { isSojournError } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import { firstKeyOf } from '@sojourn/wire'
-import type { ChoresHistory } from '../history.js'
-import { ListenerError } from '../host.js'
-import type { World } from '../world.js'
+import { ListenerError } from '../machine/host.js'
+import type { ChoresHistory } from '../world/history.js'
+import type { World } from '../world/world.js'
 import type { Location } from './location.js'
 import type { RegionProcess } from './region-process.js'
 

@@ -1,7 +1,7 @@
 /** A simulated database that several processes share, as the storage of a region. */
 import type { Member, Roster, SharedEngine, SharedStorage, SharedStorageOptions, Storage } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import type { Host } from '../network.js'
+import type { Host } from '../machine/network.js'
 import type { Database, Statement } from './database.js'
 import { DatabaseLine, LineLost } from './database-line.js'
 import { hex, ShardStorage } from './shard-storage.js'

@@ -1,6 +1,6 @@
 /** A process's connection to a simulated database. */
 import type { Clock } from '@sojourn/core/internal'
-import type { Host } from '../network.js'
+import type { Host } from '../machine/network.js'
 import type { Database, Statement } from './database.js'
 import { tablesOf } from './tables.js'
 

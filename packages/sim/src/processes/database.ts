@@ -1,7 +1,7 @@
 /** A simulated database server with a standby that may miss the last statements. */
-import type { Network } from '../network.js'
-import type { Prng } from '../prng.js'
-import type { MachineClock, WorldTime } from '../time.js'
+import type { Network } from '../machine/network.js'
+import type { Prng } from '../machine/prng.js'
+import type { MachineClock, WorldTime } from '../machine/time.js'
 import { copyOf, newTables, type Tables, tablesOf } from './tables.js'
 
 /** Reads or changes the tables at once. The standby repeats it, so it depends on nothing but its arguments. */

@@ -1,8 +1,8 @@
 /** A simulated directory that the processes of a machine share, as the storage of a region. */
 import type { Member, OpenedStorage, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
-import type { Disk } from '../disk.js'
-import type { Host } from '../network.js'
+import type { Disk } from '../machine/disk.js'
+import type { Host } from '../machine/network.js'
 import { MarkDisk } from './mark-disk.js'
 import { notesBy } from './tables.js'
 

@@ -1,8 +1,8 @@
 /** Makes the calls of errands, and records their answers. */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
-import type { Door } from '../calls.js'
-import type { Errand, Reply, SessionData } from '../history.js'
-import type { World } from '../world.js'
+import type { Door } from '../world/calls.js'
+import type { Errand, Reply, SessionData } from '../world/history.js'
+import type { World } from '../world/world.js'
 import type { ErrandCall, ErrandStep } from './plan.js'
 
 /** The subject that errands share. */

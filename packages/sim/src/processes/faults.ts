@@ -1,9 +1,10 @@
 /** Faults of processes that share a region, and of their storage. */
-import type { Trouble } from '../history.js'
-import { waysBetween } from '../network.js'
-import { Remedies } from '../remedies.js'
-import { WireFaults } from '../wire-faults.js'
-import type { World } from '../world.js'
+
+import { waysBetween } from '../machine/network.js'
+import { Remedies } from '../regions/remedies.js'
+import { WireFaults } from '../regions/wire-faults.js'
+import type { Trouble } from '../world/history.js'
+import type { World } from '../world/world.js'
 import { EVENTS } from './chores.js'
 import type { Location } from './location.js'
 import type { MarkFaultKind, ProcessFaultKind, ProcessFaultStep } from './plan.js'

@@ -1,9 +1,9 @@
 /** A directory or a database of a region, with the places of its splits. */
 import { type SharedEngine, SojournError } from '@sojourn/core/internal'
-import { Disk } from '../disk.js'
-import type { RunningHost } from '../host.js'
-import { MachineClock } from '../time.js'
-import type { World } from '../world.js'
+import { Disk } from '../machine/disk.js'
+import type { RunningHost } from '../machine/host.js'
+import { MachineClock } from '../machine/time.js'
+import type { World } from '../world/world.js'
 import { Database } from './database.js'
 import { databaseEngine } from './database-engine.js'
 import { Directory, directoryEngine } from './directory-engine.js'

@@ -1,6 +1,7 @@
 /** Gives the processes of a directory marks, and draws the situations in which their copies could outlive a change. */
-import type { OperationStep, Plan, Step } from '../plan.js'
-import { Prng } from '../prng.js'
+
+import { Prng } from '../machine/prng.js'
+import type { OperationStep, Plan, Step } from '../world/plan.js'
 import type { ProcessFaultKind, ProcessFaultStep, SitePlan } from './plan.js'
 
 type Mishap = readonly ProcessFaultKind[]

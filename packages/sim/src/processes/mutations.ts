@@ -1,5 +1,5 @@
 /** Bugs that are put into regions of several processes on purpose: worlds with such regions must notice each. */
-import { type Mutation, mutation as ofReplicas } from '../mutations.js'
+import { type Mutation, mutation as ofReplicas } from '../bugs/mutations.js'
 
 const mutation = (...bug: Parameters<typeof ofReplicas>): Mutation => ({ ...ofReplicas(...bug), worlds: 'processes' })
 
@@ -191,7 +191,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'forget-the-ids-of-writes',
     'the next owner of a shard makes a repeated write again',
-    'store/dist/recovery.js',
+    'store/dist/opening/recovery.js',
     'this.#options.writeIds.add(id, true);',
     ';',
     60,

@@ -1,7 +1,7 @@
 /** Adds options, guests, errands and restores to the plan of a world of processes. */
 import { CALL_OPTIONS } from '@sojourn/core/internal'
-import type { OperationStep, Plan, Step } from '../plan.js'
-import { Prng } from '../prng.js'
+import { Prng } from '../machine/prng.js'
+import type { OperationStep, Plan, Step } from '../world/plan.js'
 import { drawOptions } from './options.js'
 import type { ErrandCall, ErrandStep, ProcessesPlan, ProcessFaultStep, Role, SitePlan } from './plan.js'
 

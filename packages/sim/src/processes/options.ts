@@ -2,7 +2,7 @@
 import { type EventSink, insideOf, type Options } from '@sojourn/core/internal'
 import type { RegionOptions } from '@sojourn/region'
 import { REGION_OPTIONS } from '@sojourn/region/options'
-import type { Prng } from '../prng.js'
+import type { Prng } from '../machine/prng.js'
 import { isGuest, type ProcessesPlan, type Role } from './plan.js'
 
 type Drawn = NonNullable<ProcessesPlan['options']>

@@ -1,8 +1,8 @@
 /** Draws worlds in which each region has several processes. */
 import { withArrays } from '../arrays/swarm.js'
-import type { OperationStep, Plan, Step } from '../plan.js'
-import { Prng } from '../prng.js'
-import { regionPlanOf } from '../swarm.js'
+import { Prng } from '../machine/prng.js'
+import type { OperationStep, Plan, Step } from '../world/plan.js'
+import { regionPlanOf } from '../world/swarm.js'
 import { withMarks } from './mark-swarm.js'
 import { withOptions } from './option-swarm.js'
 import {

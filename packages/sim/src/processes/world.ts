@@ -1,10 +1,11 @@
 /** A world whose regions have several processes each. */
-import type { Door } from '../calls.js'
-import type { FinalState, History, Opening, OptionsHistory, Seen } from '../history.js'
-import type { Wire } from '../network.js'
-import type { OperationStep, Plan, Step } from '../plan.js'
-import type { RunResult } from '../result.js'
-import { differenceOf, World } from '../world.js'
+
+import type { Wire } from '../machine/network.js'
+import type { Door } from '../world/calls.js'
+import type { FinalState, History, Opening, OptionsHistory, Seen } from '../world/history.js'
+import type { OperationStep, Plan, Step } from '../world/plan.js'
+import type { RunResult } from '../world/result.js'
+import { differenceOf, World } from '../world/world.js'
 import type { Chores } from './chores.js'
 import { CROWD, Errands } from './errands.js'
 import { ProcessFaults } from './faults.js'

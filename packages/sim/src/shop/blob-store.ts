@@ -2,8 +2,8 @@
  * The store that the demo compares with: a session is one value, and the last writer wins. It has every advantage but
  * merging: exact clocks, tombstones, relays around cut links, and no lost message.
  */
-import type { Network } from '../network.js'
-import type { WorldTime } from '../time.js'
+import type { Network } from '../machine/network.js'
+import type { WorldTime } from '../machine/time.js'
 import { byName, REGIONS, type RegionName } from './clicks.js'
 import { type Copy, Ledger, type ShopWrite } from './ledger.js'
 

@@ -1,5 +1,5 @@
 /** The clicks of the demo page. They are words, so that a history fits on a command line. */
-import type { Prng } from '../prng.js'
+import type { Prng } from '../machine/prng.js'
 
 export const REGIONS = ['eu', 'us', 'ap'] as const
 export const LINKS = ['eu-us', 'eu-ap', 'us-ap'] as const

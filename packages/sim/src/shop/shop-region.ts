@@ -1,9 +1,9 @@
 /** A shop with a real replica, on a simulated machine. */
 import { openReplica, type Replica, sessionKey } from '@sojourn/replica'
-import { Disk } from '../disk.js'
-import { type Place, RunningHost } from '../host.js'
-import type { Prng } from '../prng.js'
-import { linkOptions } from '../region.js'
+import { Disk } from '../machine/disk.js'
+import { type Place, RunningHost } from '../machine/host.js'
+import type { Prng } from '../machine/prng.js'
+import { linkOptions } from '../regions/region.js'
 import { REGIONS, type RegionName } from './clicks.js'
 import type { Ledger, ShopWrite } from './ledger.js'
 import { shop } from './shop-app.js'

@@ -1,8 +1,8 @@
 /** The world of the demo page: three shops on real replicas, and the same clicks on a last-writer-wins store. */
 import { crc32 } from 'node:zlib'
-import { Network, waysBetween } from '../network.js'
-import { Prng } from '../prng.js'
-import { MachineClock, WorldTime } from '../time.js'
+import { Network, waysBetween } from '../machine/network.js'
+import { Prng } from '../machine/prng.js'
+import { MachineClock, WorldTime } from '../machine/time.js'
 import { BlobStore } from './blob-store.js'
 import { type Cargo, cargoIn } from './cargo.js'
 import {

@@ -1,7 +1,7 @@
 /** The row with a store's data keys, each wrapped by a key of the ring, whose id is not encrypted (SPEC.md). */
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { ByteReader, ByteWriter, type Random, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
-import { DATA_KEY_ROWS, seal, unseal } from '../record-row.js'
+import { DATA_KEY_ROWS, seal, unseal } from '../records/row.js'
 import { KEY_BYTES, NONCE_BYTES, openBytes, SEAL_BYTES, sealBytes } from './aes-gcm.js'
 import { isKeyId, keyRefused, type Ring } from './key-ring.js'
 

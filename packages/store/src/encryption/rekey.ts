@@ -10,10 +10,10 @@ import {
   recordRowKey,
   STATE_KEY,
   WRITE_IDS_KEY,
-} from '../record-row.js'
+} from '../records/row.js'
 import type { KeysInUse } from './data-keys.js'
+import type { StoreSeal } from './encrypted-engine.js'
 import { type Encryption, Ring } from './key-ring.js'
-import type { StoreSeal } from './sealed-engine.js'
 
 /** The number of rows sealed per turn, about a millisecond of work. */
 const ROWS_A_TURN = 64

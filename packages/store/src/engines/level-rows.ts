@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import type { Level } from 'level'
-import { codeOf, isLocked, loadLevel, reasonOf } from '../level-module.js'
-import { makeFilesPrivate } from '../private-directory.js'
-import { fileError } from '../small-files.js'
+import { makeFilesPrivate } from '../directory/private-directory.js'
+import { fileError } from '../directory/small-files.js'
+import { codeOf, isLocked, loadLevel, reasonOf } from './level-module.js'
 import { MIN_BUFFER_BYTES, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
 /** With the methods that browsers lack. */

@@ -16,7 +16,7 @@ import {
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Journal, type JournalEntry, SojournError } from '@sojourn/core/internal'
-import { fileError } from '../small-files.js'
+import { fileError } from '../directory/small-files.js'
 import { FRAME_BYTES, type Frames, readFrames, writeFrame } from './frames.js'
 
 const SUFFIX = '.journal'

@@ -2,9 +2,9 @@
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Row, SojournError } from '@sojourn/core/internal'
+import { makePrivateDirectory } from '../directory/private-directory.js'
+import { syncDirectory } from '../directory/small-files.js'
 import { LevelRows } from '../engines/level-rows.js'
-import { makePrivateDirectory } from '../private-directory.js'
-import { syncDirectory } from '../small-files.js'
 import { type MigrationProgress, migratedRows } from './flat-rows.js'
 
 /** LevelDB's main file. It is renamed when the converted rows are on the disk. */

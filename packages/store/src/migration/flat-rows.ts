@@ -13,8 +13,8 @@ import {
   readLease,
   SojournError,
 } from '@sojourn/core/internal'
-import { encodeRecordRow, isRecordRow, keyOfRecordRow, rowOf, STATE_KEY, unseal } from '../record-row.js'
-import { encodeState, readHeld, type StoreState } from '../store-state.js'
+import { encodeState, readHeld, type StoreState } from '../opening/state.js'
+import { encodeRecordRow, isRecordRow, keyOfRecordRow, rowOf, STATE_KEY, unseal } from '../records/row.js'
 import { nestedDocument } from './flat-document.js'
 
 const FORMAT = 1

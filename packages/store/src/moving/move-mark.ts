@@ -5,7 +5,7 @@
 import { ByteReader, ByteWriter, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import type { SessionIndex } from '../index/session-index.js'
-import { STATE_KEY, seal, unseal } from '../record-row.js'
+import { STATE_KEY, seal, unseal } from '../records/row.js'
 
 const MARK_FORMAT = 99
 const MAX_ATTEMPT_BYTES = 64

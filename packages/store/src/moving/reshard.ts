@@ -14,6 +14,7 @@ import {
   SojournError,
   type Storage,
 } from '@sojourn/core/internal'
+import { checkedRows, copiesIn, refuseFilled } from '../copies/snapshot.js'
 import {
   decodeRecordRow,
   encodeRecordRow,
@@ -22,8 +23,7 @@ import {
   type RecordRow,
   recordRowKey,
   rowOf,
-} from '../record-row.js'
-import { checkedRows, copiesIn, refuseFilled } from '../snapshot.js'
+} from '../records/row.js'
 
 /** Rows of all shards that wait to be written. Bytes. */
 const MAX_QUEUED_BYTES = 4 * 1024 * 1024

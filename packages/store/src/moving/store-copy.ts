@@ -16,9 +16,9 @@ import {
   sleep,
 } from '@sojourn/core/internal'
 import type { FeedCursor } from '../index/feed-order.js'
-import { type ReaderPositions, readerWrite } from '../journal-readers.js'
-import { rowOf, STATE_KEY } from '../record-row.js'
+import { type ReaderPositions, readerWrite } from '../journal/readers.js'
 import type { RecordStore } from '../record-store.js'
+import { rowOf, STATE_KEY } from '../records/row.js'
 import { markIn, markWrite, removeMark } from './move-mark.js'
 import type { Successor } from './successor.js'
 

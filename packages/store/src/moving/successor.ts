@@ -1,13 +1,13 @@
 /** A shard of the place to which a region moves, while it is filled (ADR 53). */
 import { type Random, type RowWrite, type SessionKey, SojournError, type Storage } from '@sojourn/core/internal'
-import { Doubts } from '../doubts.js'
+import { SealedEngine } from '../encryption/encrypted-engine.js'
 import type { Encryption } from '../encryption/key-ring.js'
-import { SealedEngine } from '../encryption/sealed-engine.js'
 import type { CompleteStorage } from '../engines/complete.js'
 import { SessionIndex } from '../index/session-index.js'
-import { encodeEntry, type JournalCommit, type Notes } from '../journal-entry.js'
-import { encodeRecordRow, indexChangeOf, type RecordRow, recordRowKey, STATE_KEY } from '../record-row.js'
-import { encodeState, type StoreState } from '../store-state.js'
+import { encodeEntry, type JournalCommit, type Notes } from '../journal/entry.js'
+import { encodeState, type StoreState } from '../opening/state.js'
+import { encodeRecordRow, indexChangeOf, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
+import { Doubts } from '../records/unverified.js'
 import { markIn, markWrite } from './move-mark.js'
 import { keysToWipe, wipe } from './wipe.js'
 

@@ -1,6 +1,6 @@
 /** Deletes the sessions of a shard that is no longer needed. Its mark stays, and the keys with which that is read. */
 import { ByteReader, ByteWriter, type RowWrite, type Storage } from '@sojourn/core/internal'
-import { isDataKeyRow, STATE_KEY } from '../record-row.js'
+import { isDataKeyRow, STATE_KEY } from '../records/row.js'
 
 /**
  * The keys of the rows to delete, packed. All are read first, because no scan may follow a write. They take a fifth of

@@ -1,0 +1,102 @@
+/** Answers the admin calls of a command in its own process, which joins the region at the first call. */
+import { pathToFileURL } from 'node:url'
+import { systemClock } from '@sojourn/core/internal'
+import { bodyOf, readText } from '@sojourn/net'
+import type { Guest } from '@sojourn/server'
+import { AdminClient, loadGuestSettings, placesIn } from '@sojourn/server/parts'
+import { holdsSessions } from '@sojourn/store'
+import type { AdminCall, AdminRequest } from '@sojourn/wire'
+import type { Call } from '../commands/command.js'
+import { refused } from '../flags/flags.js'
+import { isDatabase, type LOCATION_FLAGS, nameFlag } from '../flags/location-flags.js'
+import { configInput } from '../flags/settings-flags.js'
+import { type AdminFlags, credentialsOf, NAMES } from './admin-client.js'
+import { actAsOwner } from './directory-owner.js'
+
+export interface LocationCall extends Pick<Call, 'env' | 'out'> {
+  readonly flags: Call<typeof LOCATION_FLAGS>['flags'] & AdminFlags & { readonly showData?: string | undefined }
+}
+
+const FOREVER_MS = 2 ** 31 - 1
+
+/** The store in the data directory of a server; any other location as it is. */
+const storeAt = (location: string): string => {
+  const { store } = placesIn(location)
+  return !isDatabase(location) && holdsSessions(store) ? store : location
+}
+
+/** The options of a region that come from flags and variables. @throws INVALID_OPTION */
+export const secretsOf = ({ flags, env }: { readonly flags: AdminFlags; readonly env: NodeJS.ProcessEnv }) => {
+  const { certFile, keyFile, caFile } = flags
+  const settings = loadGuestSettings(configInput({ ...flags }, env))
+  return { ...settings, tls: certFile === undefined ? undefined : { certFile, keyFile, caFile } }
+}
+
+export class LocationClient extends AdminClient {
+  readonly #location: string
+  readonly #options: Parameters<typeof Guest.join>[0]
+  #joining: Promise<Guest> | undefined
+  #guest: Guest | undefined
+  readonly #undo: (() => void)[] = []
+
+  /** @param all the clients of the command, including this one */
+  private constructor(location: string, call: LocationCall, all: readonly LocationClient[]) {
+    const { token, tls } = credentialsOf(call.flags, call.env)
+    // The address only tells the clients of a command apart.
+    super(pathToFileURL(`/${all.length}`), token, tls, NAMES)
+    this.#location = location
+    this.#options = {
+      visit: { ...secretsOf(call), location: storeAt(location) },
+      showData: call.flags.showData?.split(',').map((pointer) => pointer.trim()) ?? [],
+      others: () => all.flatMap((client) => client.#guest ?? []),
+      failed: (error) => call.out.aside(`sojourn: ${error instanceof Error ? error.stack : error}`),
+    }
+  }
+
+  /** A client for each location in the flags. @throws INVALID_OPTION */
+  static allOf(call: LocationCall): LocationClient[] {
+    const { location = [], locationFile } = call.flags
+    const inFile =
+      locationFile === undefined ? [] : [readText(locationFile, '--location-file').trim().replace(/\s+/g, ',')]
+    const all: LocationClient[] = []
+    for (const each of [...location, ...inFile]) {
+      if (each.trim() === '') throw refused('--location', each, 'a directory, or the address of a database')
+      all.push(new LocationClient(each, call, all))
+    }
+    return all
+  }
+
+  /** Without the password of a database. */
+  override get name(): string {
+    return isDatabase(this.#location) ? 'the database' : this.#location
+  }
+
+  join(): Promise<Guest> {
+    this.#joining ??= this.#join().catch(nameFlag)
+    return this.#joining
+  }
+
+  async #join(): Promise<Guest> {
+    const { Guest } = await import('@sojourn/server')
+    // The timers and sockets of a region do not keep a process alive.
+    const alive = systemClock.after(FOREVER_MS, () => {})
+    alive.hold()
+    this.#undo.push(alive.cancel)
+    if (!isDatabase(this.#location)) this.#undo.push(await actAsOwner(String(this.#options.visit.location)))
+    this.#guest = await Guest.join(this.#options)
+    return this.#guest
+  }
+
+  override async open<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AsyncIterable<Buffer>> {
+    return bodyOf(await (await this.join()).answer(name, request).catch(nameFlag))
+  }
+
+  /** Leaves the region, and hands its shards back. */
+  override async close(): Promise<void> {
+    try {
+      await (await this.#joining?.catch(() => undefined))?.close()
+    } finally {
+      for (const undo of this.#undo.splice(0)) undo()
+    }
+  }
+}

@@ -1,0 +1,202 @@
+/** `sojourn restore` fills a server's data directory, an app's directory or a database from a backup. */
+import { createReadStream, existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { type Row, refuseOption, SojournError, type StorageEngine, systemRandom } from '@sojourn/core/internal'
+import { checkBackup, decodeBackup, fillRegion, placesIn, syncDirectory, writeWhole } from '@sojourn/server/parts'
+import {
+  IN_MEMORY,
+  type KeyRing,
+  lockDirectory,
+  makePrivateDirectory,
+  restoredNoteOf,
+  SealedEngine,
+  tried,
+} from '@sojourn/store'
+import { actAsCreator } from '../admin/directory-owner.js'
+import { EXIT } from '../exit-codes.js'
+import { isDatabase } from '../flags/location-flags.js'
+import { failed, percent, readCounted } from '../terminal/counted.js'
+import type { Output } from '../terminal/output.js'
+import { type AgeIdentities, openAge } from './age.js'
+
+export interface RestoreTarget {
+  readonly region: string
+  readonly data: string
+  /** A database, or the directory of an app, instead of `data`. */
+  readonly location?: string | readonly string[] | undefined
+  /** Decrypts the backup and encrypts the store. */
+  readonly keys: KeyRing | undefined
+  /** Default: as in the backup. */
+  readonly shards?: number | undefined
+  /** The region of the backup, if it is another one. */
+  readonly fromRegion?: string | undefined
+  /** True if the operator accepts that sessions which ended since the backup are live again. */
+  readonly servesAtOnce?: boolean | undefined
+}
+
+export interface RestoreOptions {
+  /** For a backup with age recipients. */
+  readonly identities?: AgeIdentities | undefined
+  readonly isJson: boolean
+  readonly isQuiet: boolean
+}
+
+/**
+ * Reads the region from a backup's header, which needs no key ring. @throws STORE_FAILED, STORE_CORRUPT,
+ * ENCRYPTION_KEY
+ */
+export const regionOf = async (file: string, identities: AgeIdentities | undefined): Promise<string> => {
+  const stream = createReadStream(file)
+  try {
+    return (await decodeBackup(openAge(stream, identities), 'closed')).header.region
+  } catch (error) {
+    return failed(`${file} cannot be read`)(error as Error)
+  } finally {
+    stream.destroy()
+  }
+}
+
+/**
+ * Creates a data directory from a backup, or fills a database. `sojourn serve` then accepts clients only after every peer has reported
+ * which sessions have ended since.
+ */
+export const restore = async (
+  file: string,
+  target: RestoreTarget,
+  { identities, isJson, isQuiet }: RestoreOptions,
+  out: Output,
+): Promise<number> => {
+  checkTarget(target)
+  const { region, data, location, keys, fromRegion = region } = target
+  const progress = out.progress(isQuiet)
+  // Read now, because the command may act as another user later.
+  const size = tried(() => statSync(file).size) ?? 0
+  const read = (what: string) =>
+    openAge(
+      readCounted(file, (bytes) => progress.report(() => `${file}: ${percent(bytes, size)} ${what}`)),
+      identities,
+    )
+  const { header, rows } = await checkBackup(read('checked'), keys)
+    .catch(failed(`${file} cannot be read`))
+    .finally(progress.end)
+  if (header.region !== fromRegion)
+    throw new SojournError(
+      'INVALID_OPTION',
+      `the backup is of region ${JSON.stringify(header.region)}, and region is ${JSON.stringify(fromRegion)}; ` +
+        'a new region needs no backup, for its peers fill it; to begin it with these sessions all the same, ' +
+        `give --from-region ${header.region}`,
+      { option: 'region' },
+    )
+  const { shards = 1, takenAt } = header
+  const copy = await decodeBackup(read('restored'), keys)
+  const isForeign = fromRegion !== region
+  const place = await fillTarget(target, { isForeign, shards, takenAt }, copy.rows).finally(progress.end)
+  if (isJson) out.json({ ...(location === undefined && { data }), ...header, rows })
+  else out.text(`${place}: ${rows} rows of ${JSON.stringify(region)}, as of ${new Date(takenAt).toISOString()}`)
+  return EXIT.ok
+}
+
+/** The next steps for an app's operator after a restore. */
+export const nextStep = (location: string, servesAtOnce: boolean): string => {
+  const at = isDatabase(location) ? '<address>' : location
+  if (servesAtOnce)
+    return `The app can start. Sessions that ended since are live again; \`sojourn end --all --location ${at}\` logs everybody out`
+  const [serve, accept] = isDatabase(location)
+    ? ['`sojourn serve` with this location', 'restore into an empty location with']
+    : [`\`sojourn serve --data ${at}\``, `remove ${restoredNoteOf(location)}, or restore with`]
+  return (
+    `The app refuses it, for sessions that ended since would be live again. With peers, run ${serve} and those peers until it is ready. ` +
+    `Without peers, accept that: ${accept} --dangerously-serve-at-once`
+  )
+}
+
+/** Fills the directory or the database, and returns its name. */
+export const fillTarget = async (
+  { region, data, location, keys, shards: newShards, servesAtOnce }: RestoreTarget,
+  copy: { readonly isForeign: boolean; readonly shards: number; readonly takenAt: number },
+  rows: AsyncIterable<readonly Row[]>,
+): Promise<string> => {
+  const around = (engine: StorageEngine) => new SealedEngine(engine, { encryption: keys, random: systemRandom })
+  const fill = async (into: string | readonly string[]) =>
+    void (await fillRegion(into, rows, {
+      ...copy,
+      newShards,
+      region,
+      around,
+      isNoted: location !== undefined,
+      servesAtOnce,
+    }))
+  const directory = isDatabase(`${location}`) ? undefined : `${location ?? data}`
+  const restoreUser = directory === undefined ? undefined : await actAsCreator(directory)
+  const takenAt = servesAtOnce ? undefined : copy.takenAt
+  await (location === undefined ? intoDirectory(data, takenAt, fill) : fill(location)).finally(restoreUser)
+  // The address of a database contains a password.
+  return directory ?? 'the database'
+}
+
+/** @throws INVALID_OPTION if it cannot be restored */
+export const checkTarget = ({ data, location }: RestoreTarget): void => {
+  if (location === undefined) checkData(data)
+  else checkLocation(`${location}`)
+}
+
+const checkData = (data: string): void => {
+  const { restored, store } = placesIn(data)
+  if (restored === undefined)
+    throw new SojournError('INVALID_OPTION', 'data is :memory:, which keeps nothing. Give a directory', {
+      option: 'data',
+    })
+  if (existsSync(store))
+    throw new SojournError('INVALID_OPTION', `${store} exists already. Move it away first`, { option: 'data' })
+}
+
+/** A directory is filled in place, because it may be a volume. A database is checked when it is filled. */
+const checkLocation = (location: string): void => {
+  if (location.trim() === '' || location === IN_MEMORY)
+    refuseOption('location', 'keeps nothing. Give a directory, or the address of a database')
+  if (isDatabase(location) || !existsSync(location)) return
+  try {
+    if (readdirSync(location).every((name) => name === 'lost+found')) return
+  } catch (cause) {
+    failed(`${location} cannot be read as a directory`)(cause as Error)
+  }
+  refuseOption('location', `${location} is not empty. Stop the app, and move it away first`)
+}
+
+/** @param takenAt undefined for no note */
+const intoDirectory = async (
+  data: string,
+  takenAt: number | undefined,
+  fill: (draft: string) => Promise<void>,
+): Promise<void> => {
+  const { restored, store } = placesIn(data)
+  makeData(data)
+  // Concurrent restores would use the same draft.
+  const lock = lockDirectory(data)
+  try {
+    await lock.secure()
+    lock.confirm()
+    const draft = join(data, 'store.restoring')
+    rmSync(draft, { recursive: true, force: true })
+    await fill(draft)
+    // The note comes first, so that the store never exists without it.
+    if (takenAt === undefined) rmSync(restored!, { force: true })
+    else writeWhole(restored!, `${JSON.stringify({ takenAt })}\n`)
+    try {
+      renameSync(draft, store)
+    } catch (cause) {
+      failed(`${store} was created by another process meanwhile`)(cause as Error)
+    }
+    syncDirectory(data)
+  } finally {
+    await lock.release()
+  }
+}
+
+const makeData = (data: string): void => {
+  try {
+    makePrivateDirectory(data)
+  } catch (cause) {
+    failed(`data is ${JSON.stringify(data)}, which cannot be written`)(cause as Error)
+  }
+}

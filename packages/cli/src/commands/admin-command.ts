@@ -1,0 +1,54 @@
+/** Declares the commands that ask servers, or join a region with `--location`. */
+import { type AdminClient, adminClients } from '../admin/admin-client.js'
+import { nameUser } from '../admin/directory-owner.js'
+import type { LocationCall, LocationClient } from '../admin/location-client.js'
+import { exitOfSignal } from '../exit-codes.js'
+import { ADMIN_FLAGS } from '../flags/admin-flags.js'
+import { LOCATION_FLAGS } from '../flags/location-flags.js'
+import { type Call, type Command, command, type Flags } from './command.js'
+
+const FLAGS = { ...ADMIN_FLAGS, ...LOCATION_FLAGS }
+const SIGNALS = ['SIGINT', 'SIGTERM'] as const
+
+/** Runs a command with the regions in its flags, and leaves them afterwards, also after a signal. */
+export const atLocations = async <T>(
+  call: LocationCall,
+  run: (clients: LocationClient[]) => Promise<T>,
+): Promise<T> => {
+  const { LocationClient } = await import('../admin/location-client.js')
+  const clients = LocationClient.allOf(call)
+  const leave = () => Promise.all(clients.map((client) => client.close()))
+  let interrupted: Promise<never> | undefined
+  const interrupt = (signal: (typeof SIGNALS)[number]) => {
+    const exit = () => process.exit(exitOfSignal(signal))
+    interrupted = interrupted ? exit() : leave().then(exit, exit)
+  }
+  for (const signal of SIGNALS) process.on(signal, interrupt)
+  try {
+    return await run(clients).catch(nameUser)
+  } finally {
+    // The calls that leaving has broken off are no errors.
+    await (interrupted ?? leave())
+    for (const signal of SIGNALS) process.off(signal, interrupt)
+  }
+}
+
+type Clients = readonly [AdminClient, ...AdminClient[]]
+
+/** Like `command`, with the flags that name regions. It runs with a client for each, locations first. */
+export const adminCommand = <const F extends Flags>(
+  declared: Omit<Parameters<typeof command>[0], 'flags' | 'run'> & {
+    readonly flags: F
+    run(call: Call<F & typeof FLAGS>, clients: Clients): Promise<number>
+  },
+): Command =>
+  command({
+    ...declared,
+    flags: { ...FLAGS, ...declared.flags } as typeof FLAGS,
+    run(call) {
+      const { flags, env } = call
+      const run = (clients: readonly AdminClient[]) => declared.run(call as never, clients as Clients)
+      if (flags.location === undefined && flags.locationFile === undefined) return run(adminClients(flags, env))
+      return atLocations(call, (clients) => run([...clients, ...(flags.admin ? adminClients(flags, env) : [])]))
+    },
+  })

@@ -1,0 +1,62 @@
+/** The table of commands. Each loads its code when it runs. */
+
+import { EXIT } from '../exit-codes.js'
+import { archive } from './archive-commands.js'
+import { backup, restoring } from './backup-commands.js'
+import { command, type Entry } from './command.js'
+import { completionScript, SHELLS, type Shell } from './completion.js'
+import { activity, history, inspect, webConsole } from './console-commands.js'
+import { events } from './event-commands.js'
+import { importing } from './import-commands.js'
+import { keygen, rekeying } from './key-commands.js'
+import { move } from './move-commands.js'
+import { region, status, top, verifying } from './region-commands.js'
+import { configCheck, dev, serve, settings } from './server-commands.js'
+import { end, get, sessions, touch } from './session-commands.js'
+
+const completion = command({
+  name: 'completion',
+  about: 'Write a completion script for a shell',
+  arguments: [{ name: 'shell', about: `One of ${SHELLS.join(', ')}`, choices: SHELLS }],
+  flags: {},
+  example: {
+    line: 'source <(sojourn completion bash)',
+    does: 'This bash completes sojourn; put the line into ~/.bashrc to keep it',
+  },
+  more: `
+  zsh:   put \`source <(sojourn completion zsh)\` after compinit in ~/.zshrc
+  fish:  sojourn completion fish > ~/.config/fish/completions/sojourn.fish`,
+  async run({ args, out }) {
+    out.text(completionScript(args[0] as Shell, COMMANDS))
+    return EXIT.ok
+  },
+})
+
+/** In the order of the help. */
+export const COMMANDS: readonly Entry[] = [
+  serve,
+  dev,
+  status,
+  top,
+  activity,
+  history,
+  webConsole,
+  get,
+  touch,
+  sessions,
+  inspect,
+  end,
+  events,
+  verifying,
+  backup,
+  restoring,
+  importing,
+  archive,
+  keygen,
+  rekeying,
+  region,
+  move,
+  { name: 'config', about: 'Look at the settings of a server without starting it', commands: [configCheck] },
+  settings,
+  completion,
+]

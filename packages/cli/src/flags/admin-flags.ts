@@ -1,0 +1,23 @@
+/** The flags of every command that asks running regions. */
+import { systemClock, systemPause } from '@sojourn/core/internal'
+import { adminClients, DEFAULT_ADMIN_URL } from '../admin/admin-client.js'
+import type { Call } from '../commands/command.js'
+import { file, JSON_FLAG, texts } from './flags.js'
+
+export const ADMIN_FLAGS = {
+  ...JSON_FLAG,
+  admin: texts(
+    {
+      about: `The address of an admin listener, which can be given several times [SOJOURN_ADMIN_URL] (default: ${DEFAULT_ADMIN_URL})`,
+    },
+    '<url>',
+  ),
+  tokenFile: file({ about: 'A file with the token [SOJOURN_TOKEN: the token itself]' }),
+  caFile: file({ about: 'PEM certificates of the authorities to trust' }),
+  certFile: file({ about: 'The PEM certificate to show' }),
+  keyFile: file({ about: 'The PEM private key of that certificate' }),
+} as const
+
+/** Clients for the named regions, in the given order. @throws INVALID_OPTION */
+export const clientsOf = ({ flags, env }: Pick<Call<typeof ADMIN_FLAGS>, 'flags' | 'env'>) => adminClients(flags, env)
+export const REAL_TIME = { clock: systemClock, pause: systemPause }

@@ -1,0 +1,49 @@
+/** `sojourn region add` and `remove`. */
+import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
+import type { AdminRequest, Notice } from '@sojourn/wire'
+import type { AdminClient } from '../admin/admin-client.js'
+import { EXIT } from '../exit-codes.js'
+import type { Output } from '../terminal/output.js'
+import { table } from '../terminal/table.js'
+
+const MEANING: { readonly [notice in Notice]: string } = {
+  notified: 'knows',
+  unreachable: 'cannot be reached, and learns of the change as soon as it is linked',
+  refused: 'refused the change, and its log says why',
+  'dials this region': 'dials this region, and learns of the change then',
+}
+
+const START_FIRST =
+  'Start the new region first, or add it with --force: from then on it counts in majorities, also while it is down'
+
+export const changeRegions = async (
+  client: AdminClient,
+  call: AdminRequest<'members'>,
+  isJson: boolean,
+  out: Output,
+): Promise<number> => {
+  const answer = await client.ask('members', call).catch((error: unknown) => {
+    // The server names its own option, but none if it is unavailable.
+    if (isSojournError(error, 'UNAVAILABLE') && error.option === 'url')
+      throw new SojournError('UNAVAILABLE', `${messageOf(error)}. ${START_FIRST}`, { cause: error })
+    // Servers of earlier versions have no checks.
+    if (call.call !== 'add' || !call.check || !isSojournError(error, 'INVALID_OPTION') || error.option) throw error
+    const { check: _, ...unchecked } = call
+    return client.ask('members', unchecked)
+  })
+  if (isJson) out.json(answer)
+  else {
+    if (!answer.changed) out.text(`${JSON.stringify(call.region)} is not a region here`)
+    out.text(
+      table(
+        ['REGION', 'ADDRESS', 'NEWS'],
+        answer.members.map(({ region, url }) => [
+          region,
+          url ?? undefined,
+          answer.notified[region] && MEANING[answer.notified[region]],
+        ]),
+      ),
+    )
+  }
+  return answer.changed ? EXIT.ok : EXIT.no
+}

@@ -1,6 +1,0 @@
-/** Commands that ask running regions. They load no server code, which halves their start time. */
-import type { Entry } from './command.js'
-import { region, status, top, verifying } from './commands/region-commands.js'
-import { end, get, sessions, touch } from './commands/session-commands.js'
-
-export const QUICK_COMMANDS: readonly Entry[] = [status, top, get, touch, sessions, end, verifying, region]

@@ -1,0 +1,155 @@
+/** `sojourn config check` lists errors in a server's settings, or the effective settings with their sources. */
+import {
+  isSojournError,
+  messageOf,
+  nearestName,
+  type SojournError,
+  shortPeriod,
+  shortTimeout,
+  withoutPassword,
+} from '@sojourn/core/internal'
+import {
+  type Config,
+  type ConfigInput,
+  certificatesOf,
+  checkKeyFiles,
+  loadConfig,
+  SETTINGS,
+  type Setting,
+  shownDestination,
+  strangeVariables,
+  warnOf,
+} from '@sojourn/server/parts'
+import { EXIT } from '../exit-codes.js'
+import { OTHER_VARIABLES } from '../flags/settings-flags.js'
+import type { Output } from '../terminal/output.js'
+import { table } from '../terminal/table.js'
+
+export interface CheckOptions {
+  readonly isJson: boolean
+  /** Omits defaults. */
+  readonly isGivenOnly: boolean
+}
+
+/** An effective setting. */
+interface InForce {
+  readonly path: string
+  /** A description instead of a secret. */
+  readonly value: unknown
+  /** A file, variable, flag or `default`; undefined if the setting has no value. */
+  readonly from: string | undefined
+}
+
+const valueAt = (settings: object, path: string): unknown =>
+  path.split('.').reduce<unknown>((at, name) => (at as Record<string, unknown> | undefined)?.[name], settings)
+
+/** Addresses may contain a proxy's password. */
+const withoutPasswords = (value: unknown): unknown => {
+  if (typeof value === 'string') return withoutPassword(value)
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, withoutPasswords(each)]))
+}
+
+const UNITS = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['m', 60_000],
+  ['s', 1_000],
+] as const
+
+/** Formats a duration as in the settings, such as `90s`. */
+const durationText = (ms: number): string => {
+  const [unit, size] = UNITS.find(([, size]) => ms >= size && ms % size === 0) ?? ['ms', 1]
+  return ms === 0 ? '0' : `${ms / size}${unit}`
+}
+
+const inForce = ({ settings, from }: Config, { path, secret, kind }: Setting): InForce => {
+  const value = valueAt(settings, path)
+  if (value === undefined) return { path, value, from: undefined }
+  const source = from.get(path) ?? 'default'
+  if (path === 'events.sinks') return { path, value: settings.events.sinks.map(shownDestination), from: source }
+  if (path === 'archive.to') return { path, value: shownDestination(value), from: source }
+  if (secret || (path === 'movedFrom' && String(value).includes('://')))
+    return { path, value: 'set, and not shown', from: source }
+  return { path, value: kind === 'duration' ? durationText(value as number) : withoutPasswords(value), from: source }
+}
+
+const WARNING = 'no setting has this variable'
+
+const warningsOf = (env: NodeJS.ProcessEnv): string[] =>
+  strangeVariables(env, OTHER_VARIABLES).map((name) => {
+    const near = nearestName(
+      name,
+      SETTINGS.map((setting) => setting.env),
+    )
+    return `${name}: ${WARNING}${near === undefined ? '' : `; did you mean ${near}?`}`
+  })
+
+const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'] as const
+
+/** The warnings that a server logs when it starts. */
+const startWarnings = (config: Config): string[] => {
+  const warnings: string[] = []
+  const warn = (about: object | string, message?: unknown): void => {
+    warnings.push(typeof about === 'string' ? about : `${Object.values(about).join()} ${message}`)
+  }
+  warnOf(config, { info: () => {}, warn })
+  const short = shortTimeout(config.settings.session)
+  if (short !== undefined) warnings.push(`session.${short}`)
+  const period = shortPeriod(config.settings)
+  if (period !== undefined) warnings.push(period)
+  return [...warnings, ...LISTENERS.flatMap((name) => certificatesOf(config.settings, name).warning ?? [])]
+}
+
+/** Checks of the files that settings name. */
+const checksOf = (settings: Config['settings']): (() => unknown)[] => [
+  ...LISTENERS.map((name) => () => certificatesOf(settings, name)),
+  () => checkKeyFiles(settings),
+]
+
+/** Errors about settings have one line for each. */
+const faultsOf = (error: SojournError): string[] =>
+  messageOf(error)
+    .trim()
+    .split('\n')
+    .map((line) => line.trim())
+
+const shown = (value: unknown): string => {
+  if (value === undefined) return '–'
+  if (typeof value === 'string') return value
+  if (Array.isArray(value)) return value.join(', ') || '–'
+  if (typeof value !== 'object' || value === null) return String(value)
+  return (
+    Object.entries(value)
+      .map(([name, each]) => `${name}=${each}`)
+      .join(', ') || '–'
+  )
+}
+
+/**
+ * Exits with 2 if there are errors. Unknown variables cause a warning only, because other programs may use the
+ * prefix.
+ */
+export const checkConfig = (input: ConfigInput, { isJson, isGivenOnly }: CheckOptions, out: Output): number => {
+  const warnings = warningsOf(input.env)
+  let config: Config
+  try {
+    config = loadConfig({ ...input, checks: checksOf })
+  } catch (error) {
+    if (!isJson || !isSojournError(error, 'INVALID_OPTION')) throw error
+    out.json({ valid: false, faults: faultsOf(error), warnings })
+    return EXIT.usage
+  }
+  warnings.push(...startWarnings(config))
+  const all = SETTINGS.map((setting) => inForce(config, setting))
+  const rows = all.filter(({ path }) => !isGivenOnly || config.from.has(path))
+  if (isJson) {
+    const settings = Object.fromEntries(rows.map(({ path, value, from }) => [path, { value, from }]))
+    out.json({ valid: true, settings, warnings })
+  } else {
+    const cells = rows.map(({ path, value, from }) => [path, shown(value), from])
+    out.text(table(['SETTING', 'VALUE', 'FROM'], cells, out.paint))
+    for (const warning of warnings) out.aside(out.paintAside('yellow', `sojourn: ${warning}`))
+  }
+  return EXIT.ok
+}

@@ -1,0 +1,96 @@
+/** `sojourn end` for a subject, a handle or all sessions. */
+import { SojournError } from '@sojourn/core/internal'
+import { type AdminReceipt, type AdminRequest, fillReceipt } from '@sojourn/wire'
+import type { AdminClient } from '../admin/admin-client.js'
+import { EXIT } from '../exit-codes.js'
+import type { Output } from '../terminal/output.js'
+
+/** The session may still be visible in regions that do not know of the end yet. */
+const exitOf = ({ regions }: AdminReceipt): number => (Object.values(regions).includes('pending') ? EXIT.no : EXIT.ok)
+
+const regionsWith = ({ regions }: AdminReceipt, state: 'held' | 'pending'): string =>
+  Object.keys(regions)
+    .filter((region) => regions[region] === state)
+    .sort()
+    .join(', ')
+
+const showReceipt = (receipt: AdminReceipt, out: Output): void => {
+  const pending = regionsWith(receipt, 'pending')
+  const rows = [
+    `ended    ${receipt.ended}`,
+    `held by  ${regionsWith(receipt, 'held')}`,
+    ...(pending === '' ? [] : [out.paint('yellow', `pending  ${pending}: they get it as soon as they are linked`)]),
+  ]
+  out.text(rows.join('\n'))
+}
+
+interface ReceiptOptions {
+  readonly isJson: boolean
+  readonly isQuiet: boolean
+  /** How long to wait for pending regions. */
+  readonly waitMs: number | undefined
+}
+
+const showEnd = async (
+  client: AdminClient,
+  first: AdminReceipt,
+  { isJson, isQuiet, waitMs }: ReceiptOptions,
+  out: Output,
+): Promise<number> => {
+  let receipt = first
+  const progress = out.progress(isQuiet)
+  try {
+    if (waitMs !== undefined && exitOf(first) !== EXIT.ok)
+      for await (const line of client.lines('receipt', { waitMs })) {
+        receipt = fillReceipt(receipt, line)
+        if (exitOf(receipt) === EXIT.ok) break
+        progress.report(() => `waiting for ${regionsWith(receipt, 'pending')}`)
+      }
+  } finally {
+    progress.end()
+  }
+  if (isJson) out.json(receipt)
+  else showReceipt(receipt, out)
+  return exitOf(receipt)
+}
+
+/** Ends the sessions of a subject, including those that have not arrived in this region. */
+export const endSubject = async (
+  client: AdminClient,
+  request: Omit<Extract<AdminRequest<'end'>, { readonly call: 'subject' }>, 'call'>,
+  options: ReceiptOptions,
+  out: Output,
+): Promise<number> => showEnd(client, await client.ask('end', { call: 'subject', ...request }), options, out)
+
+/** Ends one session. If there is none, the exit code says so. */
+export const endHandle = async (
+  client: AdminClient,
+  request: Omit<Extract<AdminRequest<'end'>, { readonly call: 'handle' }>, 'call'>,
+  options: ReceiptOptions,
+  out: Output,
+): Promise<number> => {
+  const receipt = await client.ask('end', { call: 'handle', ...request })
+  const code = await showEnd(client, receipt, options, out)
+  return receipt.ended === 0 ? EXIT.no : code
+}
+
+export const endAll = async (
+  client: AdminClient,
+  request: AdminRequest<'endAll'>,
+  options: ReceiptOptions,
+  out: Output,
+): Promise<number> => {
+  const progress = out.progress(options.isQuiet)
+  let receipt: AdminReceipt | undefined
+  try {
+    for await (const line of client.lines('endAll', request)) {
+      if ('left' in line) progress.report(() => `${line.left} sessions are left`)
+      else receipt = line
+    }
+  } finally {
+    progress.end()
+  }
+  if (receipt === undefined)
+    throw new SojournError('UNAVAILABLE', `${client.name} did not report the result. Run the command again`)
+  return showEnd(client, receipt, options, out)
+}

@@ -1,0 +1,45 @@
+/** `sojourn activity` and `sojourn history`: the console's charts as tables. */
+import { type Activity, type AdminAnswer, callRates } from '@sojourn/wire'
+import { dateText } from '../sessions/subject-sessions.js'
+import type { Paint } from '../terminal/colour.js'
+import { megabytes } from '../terminal/counted.js'
+import { table, time } from '../terminal/table.js'
+
+/** One minute. */
+const SAMPLES = 60
+
+const bound = (ms: number | undefined) => (ms === Number.POSITIVE_INFINITY ? 'over 5 s' : time(ms))
+
+export const activityText = ({ samples, servers }: Activity, paint: Paint): string => {
+  const calls = callRates(samples.slice(-SAMPLES)).map(({ call, perSecond, errorsPerSecond, p50Ms, p99Ms }) => [
+    call,
+    Number(perSecond.toFixed(2)),
+    Number(errorsPerSecond.toFixed(2)),
+    bound(p50Ms),
+    bound(p99Ms),
+  ])
+  const resources = servers.map(({ host, memory, disk }) => [
+    host,
+    `${megabytes(memory.bytes)} of ${megabytes(memory.limitBytes)}`,
+    disk && `${megabytes(disk.bytes)}, ${megabytes(disk.freeBytes)} free`,
+  ])
+  return [
+    calls.length > 0
+      ? table(['CALL', 'CALLS/S', 'ERRORS/S', 'P50', 'P99'], calls, paint)
+      : `no calls in the last ${samples.length > 0 && samples.length < SAMPLES ? `${samples.length} s` : 'minute'}`,
+    table(['SERVER', 'MEMORY', 'DISK'], resources, paint),
+  ].join('\n\n')
+}
+
+const FIGURES = ['live', 'created', 'ended', 'expired'] as const
+
+export const historyText = ({ steps, stepMs }: AdminAnswer<'history'>, paint: Paint): string => {
+  const rows = steps
+    .filter(({ figures }) => figures !== undefined)
+    .map(({ at, figures, lastWeek }) => [
+      dateText(at),
+      ...FIGURES.flatMap((name) => [figures![name], lastWeek && `${lastWeek.low[name]}-${lastWeek.high[name]}`]),
+    ])
+  if (rows.length === 0) return `no history yet: the server records a step every ${time(stepMs)}`
+  return table(['UNTIL', ...FIGURES.flatMap((name) => [name.toUpperCase(), 'LAST WEEK'])], rows, paint)
+}

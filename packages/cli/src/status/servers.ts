@@ -1,0 +1,52 @@
+/** The servers of a region, for `sojourn status` and `top`. */
+import { type AdminStatus, connectionsOf, rangesOf } from '@sojourn/wire'
+import type { RegionReport } from '../admin/regions.js'
+import type { Paint } from '../terminal/colour.js'
+import { table, time } from '../terminal/table.js'
+
+/** The servers and the shards that they run. Undefined if every region has one server. */
+export const serverTable = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
+  const rows = asked.flatMap(({ region, status }) =>
+    (status?.servers ?? []).map(({ host, role, ready, reasons, shards, sessions, clients, uptimeSeconds }) => [
+      `${region} ${host}${role ? ` ${role}` : ''}`,
+      ready
+        ? ({ text: 'ready', style: 'green' } as const)
+        : ({ text: `not ready: ${reasons.join('; ')}`, style: 'yellow' } as const),
+      rangesOf(shards) || undefined,
+      sessions,
+      clients,
+      time(uptimeSeconds * 1_000),
+    ]),
+  )
+  return rows.length === 0 ? undefined : table(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], rows, paint)
+}
+
+/** Names shards that no server runs; undefined if there are none. */
+export const freeShardText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
+  const lines = asked.flatMap(({ region, status }) => {
+    const { shards = 1, servers } = status ?? {}
+    const taken = new Set(servers?.flatMap((server) => server.shards))
+    const free = Array.from({ length: shards }, (_, shard) => shard).filter((shard) => !taken.has(shard))
+    return servers && free.length > 0 ? [paint('yellow', `${region}: no server runs the shards ${rangesOf(free)}`)] : []
+  })
+  return lines.length > 0 ? lines.join('\n') : undefined
+}
+
+/** The connected clients of all servers of a region. */
+export const clientsOf = (status: AdminStatus): number | undefined =>
+  status.servers?.some(({ role }) => !role)
+    ? status.servers.reduce((sum, server) => sum + (server.clients ?? 0), 0)
+    : connectionsOf(status)
+
+/** The calls of all servers of a region between two answers. */
+export const callsBetween = (now: AdminStatus, before: AdminStatus): AdminStatus['calls'] => {
+  const serversOf = ({ servers, calls }: AdminStatus) => servers ?? [{ id: undefined, calls }]
+  const sum = { requests: 0, errors: 0, seconds: 0 }
+  for (const { id, calls } of serversOf(now)) {
+    const old = serversOf(before).find((server) => server.id === id)?.calls
+    sum.requests += calls.requests - (old?.requests ?? 0)
+    sum.errors += calls.errors - (old?.errors ?? 0)
+    sum.seconds += calls.seconds - (old?.seconds ?? 0)
+  }
+  return sum
+}

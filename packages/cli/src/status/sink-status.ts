@@ -1,0 +1,42 @@
+/** The lines of `sojourn status` about sinks and the archive. */
+
+import type { RegionReport } from '../admin/regions.js'
+import type { Paint } from '../terminal/colour.js'
+import { printable } from '../terminal/output.js'
+import { type Cell, table, time } from '../terminal/table.js'
+
+const stateOf = (lastError: string | undefined): Cell =>
+  lastError === undefined ? { text: 'ok', style: 'green' } : { text: printable(lastError), style: 'red' }
+
+/** Undefined if no region has a sink. */
+export const sinkText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
+  const rows = asked.flatMap(({ region, status }) =>
+    Object.entries(status?.replica.events?.sinks ?? {}).map(([name, sink]) => [
+      `${region} → ${name}`,
+      sink.delivered,
+      sink.behind,
+      time(sink.lagMs),
+      sink.failures,
+      sink.deadLetters,
+      sink.gaps,
+      stateOf(sink.lastError),
+    ]),
+  )
+  if (rows.length === 0) return undefined
+  const lines = [
+    table(['SINK', 'DELIVERED', 'BEHIND', 'LAG', 'FAILURES', 'DEAD LETTERS', 'GAPS', 'STATE'], rows, paint),
+  ]
+  for (const { region, status } of asked) {
+    const { purgeDelayMs, maxPurgeDelayMs, purgedUnarchived } = status?.replica.events?.archive ?? {}
+    if (purgeDelayMs)
+      lines.push(
+        paint(
+          'yellow',
+          `${region}: the purge has waited ${time(purgeDelayMs)} of at most ${time(maxPurgeDelayMs)} for the archive`,
+        ),
+      )
+    if (purgedUnarchived)
+      lines.push(paint('red', `${region}: ${purgedUnarchived} sessions were purged before they were archived`))
+  }
+  return lines.join('\n')
+}

@@ -1,0 +1,53 @@
+/** `sojourn verify` compares the records of regions. */
+import { type CompareOptions, compareRegions, differingText, verdictOf } from '@sojourn/server/parts'
+import type { AdminAnswer } from '@sojourn/wire'
+import type { AdminClient } from '../admin/admin-client.js'
+import { askRegions, type RegionReport } from '../admin/regions.js'
+import { EXIT } from '../exit-codes.js'
+import type { Output } from '../terminal/output.js'
+import { table } from '../terminal/table.js'
+import { nameUnasked } from './status.js'
+
+export interface VerifyOptions extends CompareOptions {
+  readonly isJson: boolean
+  readonly isQuiet: boolean
+}
+
+/** Further keys are only counted. */
+const MAX_SHOWN_KEYS = 20
+
+const show = (
+  asked: readonly RegionReport[],
+  { differ, moving, records }: AdminAnswer<'verify'>,
+  out: Output,
+): void => {
+  const names = Object.keys(records)
+  out.text(
+    table(
+      ['REGION', 'RECORDS'],
+      asked.map(({ region, why }) => [region, records[region] ?? why]),
+    ),
+  )
+  for (const { key, versions } of differ.slice(0, MAX_SHOWN_KEYS))
+    out.text(`${key}: ${names.map((region) => `${region} ${versions[region]?.slice(0, 8) ?? 'none'}`).join(', ')}`)
+  if (differ.length > MAX_SHOWN_KEYS) out.text(`… and ${differ.length - MAX_SHOWN_KEYS} more`)
+  if (moving > 0) out.text(`${moving} records differ because writes are in flight`)
+  if (differ.length > 0) out.text(out.paint('red', differingText(differ.length)))
+  else {
+    const others = asked.length > names.length ? '. The other regions did not answer' : ''
+    const same = `${names.map((name) => JSON.stringify(name)).join(', ')} hold the same records`
+    out.text(out.paint('green', `${names.length > 1 ? same : 'There was no other region to compare with'}${others}`))
+  }
+}
+
+export const verify = async (clients: readonly AdminClient[], options: VerifyOptions, out: Output): Promise<number> => {
+  const asked = await askRegions(clients)
+  if (!options.isJson) nameUnasked(asked, out)
+  const regions = asked.flatMap(({ region, client, status }) => (client && status ? [{ region, client }] : []))
+  const progress = out.progress(options.isQuiet)
+  const verdict = verdictOf(await compareRegions(regions, options, progress).finally(progress.end), asked)
+  if (options.isJson) out.json(verdict)
+  else show(asked, verdict, out)
+  if (!verdict.agree) return EXIT.no
+  return verdict.complete ? EXIT.ok : EXIT.unreachable
+}

@@ -1,0 +1,37 @@
+/** Reads one line from standard input, which keeps secrets out of process lists and shell history. */
+import { SojournError } from '@sojourn/core/internal'
+import { STANDARD_INPUT } from '../flags/flags.js'
+
+/** The most bytes of one UTF-8 character. */
+const BYTES_A_CHAR = 4
+
+export interface LineWords {
+  /** Names the value in errors, such as `session id`. */
+  readonly what: string
+  /** The option that the error names. */
+  readonly option: string
+  readonly maxChars: number
+}
+
+/**
+ * Returns the argument, or for `-` the first line of standard input.
+ * @throws INVALID_OPTION, without the value
+ */
+export const givenOrRead = async (
+  given: string,
+  input: AsyncIterable<Uint8Array>,
+  { what, option, maxChars }: LineWords,
+): Promise<string> => {
+  if (given !== STANDARD_INPUT) return given
+  const chunks: Uint8Array[] = []
+  let bytes = 0
+  for await (const chunk of input) {
+    chunks.push(chunk)
+    bytes += chunk.length
+    if (bytes > maxChars * BYTES_A_CHAR || chunk.includes(10)) break
+  }
+  const line = Buffer.concat(chunks).toString('utf8').split(/\r?\n/)[0]!
+  if (line.trim() === '' || line.length > maxChars)
+    throw new SojournError('INVALID_OPTION', `standard input holds no ${what} in its first line`, { option })
+  return line
+}

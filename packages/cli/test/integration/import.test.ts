@@ -1,0 +1,163 @@
+/** `sojourn import` with sessions in JSON lines, which need no database. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import { SojournStore } from '@sojourn/express'
+import { openReplica } from '@sojourn/replica'
+import { ObjectId } from 'mongodb'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { steppedClock } from '../../../../test/support/regions/region.js'
+import { importSessions } from '../../src/import/import-sessions.js'
+import { openJsonLines } from '../../src/import/json-lines.js'
+import { NO_PROGRESS } from '../../src/terminal/progress.js'
+
+const MINUTE_MS = 60_000
+const clock = steppedClock()
+const now = clock.now()
+const inMinutes = (minutes: number) => now + minutes * MINUTE_MS
+const secret = 'sixteen characters'
+
+let directory: string
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'sojourn-import-'))
+})
+afterAll(() => rm(directory, { recursive: true }))
+
+/** Runs the command on lines of a file. */
+const importing = async (
+  lines: string | Uint8Array,
+  sessions?: Parameters<typeof importSessions>[1],
+  subject?: string,
+) => {
+  const file = join(directory, 'sessions.jsonl')
+  await writeFile(file, lines)
+  const printed: unknown[] = []
+  const out = { json: (value: unknown) => void printed.push(value), aside() {}, progress: () => NO_PROGRESS }
+  const options = { subject, isJson: true, isQuiet: true, clock }
+  const source = await openJsonLines(file, process.stdin)
+  const code = await importSessions(source, sessions, options, out as never).finally(source.close)
+  return { code, ...(printed[0] as object) }
+}
+
+describe('[CLI-10] import', () => {
+  it('keeps id, data, user and remaining lifetime, and lets the next use renew the session', async () => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', secret, ports: { clock } })
+    const cookie = { originalMaxAge: 30 * MINUTE_MS, expires: '2020-01-01T00:00:00Z', path: '/' }
+    const data = { cookie, passport: { user: 7 } }
+    const line = JSON.stringify({ id: 'a', data, expiresAt: inMinutes(10) })
+    expect(await importing(line, eu, '/passport/user')).toMatchObject({ code: 0, imported: 1, failed: 0 })
+    const session = (await eu.get('a'))!
+    expect(session).toMatchObject({ subject: '7', data: { passport: { user: 7 } } })
+    expect(Math.abs(session.expiresAt - inMinutes(10))).toBeLessThan(MINUTE_MS)
+    const store = new SojournStore({ sessions: eu, clock })
+    await store.touch('a', (await store.get('a'))!)
+    expect((await eu.get('a'))!.expiresAt).toBeGreaterThan(inMinutes(29))
+  })
+
+  it('leaves alone what Sojourn has, and what has ended there: it can run again', async () => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
+    const lines = ['a', 'b', 'c']
+      .map((id) => JSON.stringify({ id, data: { n: 1 }, expiresAt: inMinutes(10) }))
+      .join('\n')
+    expect(await importing(lines, eu)).toMatchObject({ code: 0, imported: 3 })
+    await eu.update('a', { n: 2 })
+    await eu.end('b')
+    expect(await importing(lines, eu)).toMatchObject({ code: 0, imported: 0, existing: 2, ended: 1 })
+    expect((await eu.get('a'))!.data).toEqual({ n: 2 })
+    expect(await eu.get('b')).toBeUndefined()
+  })
+
+  it('imports values of a database as their JSON, and dates as such', async () => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
+    const found = async function* () {
+      yield {
+        id: 'a',
+        data: { owner: new ObjectId('0123456789abcdef01234567'), at: new Date(now) },
+        expiresAt: undefined,
+      }
+    }
+    const source = { sessions: found(), close: async () => {} }
+    const options = { subject: undefined, isJson: true, isQuiet: true, clock }
+    expect(await importSessions(source, eu, options, { json() {}, progress: () => NO_PROGRESS } as never)).toBe(0)
+    expect((await eu.get('a'))!.data).toEqual({ owner: '0123456789abcdef01234567', at: new Date(now) })
+  })
+
+  it('imports no session of a user who has logged out everywhere since', async () => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', secret, ports: { clock } })
+    const lines = ['ada', 'bob'].map((user) => JSON.stringify({ id: user, data: { user } })).join('\n')
+    await eu.endSubject('ada')
+    expect(await importing(lines, eu, '/user')).toMatchObject({ code: 0, imported: 1, ended: 1 })
+    expect(await eu.get('ada')).toBeUndefined()
+    const { auth } = (await eu.get('bob'))!
+    expect(auth).toEqual({ time: 0 })
+  })
+
+  it.each([
+    ['its own names', { id: 'a', data: { n: 1 }, expiresAt: inMinutes(10) }],
+    ['those of connect-pg-simple, in seconds', { sid: 'a', sess: { n: 1 }, expire: inMinutes(10) / 1_000 }],
+    ['those of connect-mongo', { _id: 'a', session: '{"n":1}', expires: new Date(inMinutes(10)) }],
+    ['those of mongoexport', { _id: 'a', session: { n: 1 }, expires: { $date: { $numberLong: `${inMinutes(10)}` } } }],
+  ])('reads %s', async (_, line) => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
+    expect(await importing(JSON.stringify(line), eu)).toMatchObject({ imported: 1 })
+    const session = (await eu.get('a'))!
+    expect(session.data).toEqual({ n: 1 })
+    expect(Math.abs(session.expiresAt - inMinutes(10))).toBeLessThan(MINUTE_MS)
+  })
+
+  it('reads gzip, UTF-16, a byte-order mark, and any line ends', async () => {
+    const text = 'é'.repeat(15_000) // characters that lie across the chunks of a file
+    const line = (id: number) => JSON.stringify({ id: `${id}`, data: { text } })
+    const lines = `\ufeff${[1, 2, 3, 4, 5].map(line).join('\r\n\r\n')}\r\n`
+    for (const bytes of [lines, gzipSync(lines), Buffer.from(lines, 'utf16le'), lines.replaceAll('\n', '')]) {
+      await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
+      expect(await importing(bytes, eu)).toMatchObject({ code: 0, imported: 5 })
+      for await (const { data } of eu.sessions()) expect(data.text === text).toBe(true)
+    }
+  })
+
+  it('refuses text in another encoding instead of storing it damaged', async () => {
+    const line = Buffer.from(JSON.stringify({ id: 'a', data: { user: 'Zoë' } }), 'latin1')
+    await expect(importing(line)).rejects.toThrow(/cannot be read after line 0 .*utf-8/)
+  })
+
+  it.each([
+    ['{"id":"a","data":{}},', 'not a complete JSON object'],
+    ['[{"id":"a","data":{}}]', "jq -c '.[]'"],
+    ['{"data":{}}', 'no id'],
+    ['{"id":7,"data":{}}', 'id is not a string'],
+    ['{"id":"a","data":{},"expiresAt":"01/02/2099"}', 'expiry is not a time'],
+    ['{"id":"a","data":{},"expiresAt":true}', 'expiry is not a time'],
+  ])('names the fault of %s', async (line, fault) => {
+    expect(await importing(line)).toMatchObject({ code: 1, problems: [expect.stringContaining(fault)] })
+  })
+
+  it.each(['', '2099-01-02 10:00:00+01', 'Fri, 02 Jan 2099 10:00:00 GMT'])(
+    'takes the expiry "%s"',
+    async (expiresAt) => {
+      expect(await importing(JSON.stringify({ id: 'a', data: {}, expiresAt }))).toMatchObject({ code: 0, imported: 1 })
+    },
+  )
+
+  it('counts and names what it cannot import, without ids and data, and a dry run writes nothing', async () => {
+    await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
+    const lines = [
+      { id: 'secret-1', data: { n: 1 } },
+      { id: 'secret-2', data: { n: 1 }, expiresAt: inMinutes(-1) },
+      { id: 'secret-3', data: 'secret-4' },
+      { id: 'secret-5', data: { big: 'secret'.repeat(20_000) } },
+      { id: 'secret-6', data: { user: ['secret'] } },
+      { id: 'secret-7', data: {}, expiresAt: 'secret' },
+      { data: { n: 'secret' } },
+    ].map((line) => JSON.stringify(line))
+    const text = [...lines, '{"id":"secret-8', ''].join('\n')
+    const dry = await importing(text, undefined, '/user')
+    expect(dry).toMatchObject({ code: 1, dryRun: true, imported: 1, expired: 1, failed: 6 })
+    expect(await eu.count()).toBe(0)
+    const real = await importing(text, eu, '/user')
+    expect(real).toMatchObject({ code: 1, dryRun: false, imported: 1, expired: 1, failed: 6 })
+    expect(await eu.count()).toBe(1)
+    expect(JSON.stringify([dry, real])).not.toContain('secret')
+  })
+})

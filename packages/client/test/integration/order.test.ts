@@ -1,0 +1,79 @@
+import { afterEach, describe, expect, it } from 'vitest'
+import { Gate, Opened } from '../../../../test/support/regions/serve.js'
+import { until } from '../../../../test/support/until.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+describe('calls about a session that are asked of another server', () => {
+  it('keep their order, also where the first was asked before', async () => {
+    const gate = new Gate()
+    const first = await opened.serve({ around: gate.around })
+    const second = await opened.serve({ region: { region: 'us' } })
+    for (const { replica } of [first, second]) await replica.create({ user: 'ada' }, { id: 'shared' })
+    const client = await opened.connect({ urls: [first.url, second.url], whenUnavailable: 'wait' })
+    gate.shut()
+    const end = client.end('shared')
+    await until(() => gate.held === 1, 'the end to be asked')
+    first.proxy.cut()
+    await until(() => client.status().region !== 'eu', 'the client to notice')
+    const read = client.get('shared')
+    gate.open()
+    expect(await read).toBeUndefined()
+    expect(await end).toBe(true)
+  })
+
+  it('keep their order, also where the session has moved while a write was on its way', async () => {
+    const first = await opened.serve()
+    const second = await opened.serve({ on: first.replica })
+    const client = await opened.connect({ url: first.url })
+    const { id } = await client.create({ n: 0 })
+    const flow = first.proxy.spoil('there', { kind: 'stall' })
+    const early = client.update(id, { n: 1 })
+    first.listener.showOwners({ urls: [second.url], owners: [1] })
+    await until(() => client.status().direct[0]?.isOpen, 'the new owner to be connected')
+    const late = client.update(id, { n: 2 })
+    // Answered after any earlier request on the same connection.
+    await client.create({}, { id: 'another' })
+    expect(second.listener.status().totals.requests).toBe(1)
+    flow()
+    await Promise.all([early, late])
+    expect((await first.replica.get(id))!.data).toEqual({ n: 2 })
+  })
+})
+
+it('[NET-16] calls that wait for a connection are not overtaken by a later change by a function', async () => {
+  const { url, proxy } = await opened.serve()
+  const client = await opened.connect({ url, whenUnavailable: 'wait' })
+  const { id } = await client.create({ n: 0 })
+  proxy.cut()
+  await until(() => client.status().url === undefined, 'the client to notice')
+  const answers = Promise.all([
+    client.update(id, { n: 1 }),
+    client.update<{ n: number }>(id, (data) => {
+      data.n *= 10
+    }),
+    client.get(id),
+  ])
+  proxy.heal()
+  expect((await answers).map((session) => session?.data)).toEqual([{ n: 1 }, { n: 10 }, { n: 10 }])
+})
+
+it('[NET-16] calls that wait for a change by a function are made before a later end of all', async () => {
+  const { url } = await opened.serve()
+  const client = await opened.connect({ url })
+  const { id } = await client.create({ n: 0 })
+  const count = (data: { n: number }) => {
+    data.n++
+  }
+  const answers = await Promise.all([
+    client.update<{ n: number }>(id, count),
+    client.get(id),
+    client.update<{ n: number }>(id, count),
+    client.get(id),
+    client.endAll(),
+    client.get(id),
+  ])
+  const shown = answers.map((answer) => (typeof answer === 'object' ? answer.data : answer))
+  expect(shown).toEqual([{ n: 1 }, { n: 1 }, { n: 2 }, { n: 2 }, 1, undefined])
+})

@@ -1,0 +1,138 @@
+import { afterEach, describe, expect, it } from 'vitest'
+import { Gate, Opened, type Served, type ServeOptions } from '../../../../test/support/regions/serve.js'
+import { until } from '../../../../test/support/until.js'
+import { mayDial, tlsFor } from '../../src/direct-address.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+/** Two servers of one region, of which the second runs all sessions. */
+const openPair = async (options: ServeOptions = {}) => {
+  const first = await opened.serve()
+  const second = await opened.serve({ on: first.replica, ...options })
+  const move = (...owners: readonly number[]) => first.listener.showOwners({ urls: [second.url], owners })
+  move(1)
+  return { first, second, move }
+}
+
+const requestsTo = ({ listener }: Served): number => listener.status().totals.requests
+
+describe('a client of a region with several servers', () => {
+  it('[NET-17] calls the owner of a session directly, and its own server for the others', async () => {
+    const { first, second, move } = await openPair()
+    const client = await opened.connect({ url: first.url, nearCache: true })
+    const { id } = await client.create({ n: 0 })
+    const isOpen = () => client.status().direct[0]?.isOpen
+    await until(isOpen, 'the owner to be connected')
+    const before = requestsTo(first)
+    for (let n = 0; n < 5; n++) await client.increment(id, '/n')
+    expect((await client.get(id))!.data).toEqual({ n: 5 })
+    expect((await client.get(id))!.data).toEqual({ n: 5 })
+    expect(client.status().nearCache!.hits).toBe(1)
+    expect([requestsTo(first) - before, requestsTo(second)]).toEqual([0, 6])
+    await first.replica.increment(id, '/n')
+    await until(async () => (await client.get(id))!.data.n === 6, 'the owner to report the change')
+    move(0)
+    await until(() => client.status().direct.length === 0, 'the move to be known')
+    await until(() => second.listener.status().connections === 0, 'the former owner to be left')
+    expect((await client.get(id))!.data).toEqual({ n: 6 })
+    expect(requestsTo(first)).toBeGreaterThan(before)
+  })
+
+  it('[NET-17] goes on through its own server while the owner is out of reach, and tries again', async () => {
+    const { first, second } = await openPair()
+    second.proxy.cut()
+    const client = await opened.connect({ url: first.url })
+    const { id } = await client.create({ n: 0 })
+    for (let n = 0; n < 20; n++) await client.increment(id, '/n')
+    expect(requestsTo(second)).toBe(0)
+    second.proxy.heal()
+    await until(() => client.status().direct[0]?.isOpen, 'the owner to be connected')
+    await client.increment(id, '/n')
+    second.proxy.cut()
+    await until(() => client.status().direct[0]?.isOpen === false, 'the loss to be noticed')
+    expect((await client.increment(id, '/n')).data).toEqual({ n: 22 })
+  })
+
+  it('[NET-3] a write whose direct connection breaks is repeated at the owner, which applies it once', async () => {
+    const gate = new Gate()
+    const { first, second } = await openPair({ around: gate.around })
+    const client = await opened.connect({ url: first.url })
+    const { id } = await client.create({ n: 0 })
+    await until(() => client.status().direct[0]?.isOpen, 'the owner to be connected')
+    gate.shut()
+    const write = client.increment(id, '/n')
+    await until(() => gate.held === 1, 'the write to be made')
+    second.proxy.cut()
+    second.proxy.heal()
+    // It is about the same session, and must not overtake the write.
+    const read = client.get(id)
+    await until(() => client.status().totals.repeated > 0, 'the write to be repeated')
+    gate.open()
+    expect((await write).data).toEqual({ n: 1 })
+    expect((await read)!.data).toEqual({ n: 1 })
+  })
+
+  it('[NET-3] a write whose owner is gone fails with CONNECTION_LOST, and a read is repeated', async () => {
+    const gate = new Gate()
+    const { first, second } = await openPair({ around: gate.around })
+    const client = await opened.connect({ url: first.url })
+    const ids = await Promise.all([0, 1].map(async (n) => (await client.create({ n })).id))
+    await until(() => client.status().direct[0]?.isOpen, 'the owner to be connected')
+    gate.shut()
+    const write = client.increment(ids[0]!, '/n')
+    const read = client.get(ids[1]!)
+    await until(() => gate.held === 2, 'the calls to be made')
+    second.proxy.cut()
+    await expect(write).rejects.toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
+    expect((await read)!.data).toEqual({ n: 1 })
+  })
+
+  it.each([
+    ['is switched off', { direct: false }, {}],
+    ['has a client of an older version', { connection: { maxVersion: 5 } }, {}],
+    ['has a server of an older version', {}, { maxVersion: 5 }],
+  ])('[NET-17] uses one connection if it %s', async (_why, options, older) => {
+    const first = await opened.serve(older)
+    const second = await opened.serve({ on: first.replica })
+    first.listener.showOwners({ urls: [second.url], owners: [1] })
+    const client = await opened.connect({ url: first.url, ...options })
+    const { id } = await client.create({ n: 0 })
+    await client.increment(id, '/n')
+    expect(client.status().direct).toEqual([])
+  })
+
+  it('[NET-17] leaves a server that is full to clients that know no other one', async () => {
+    const { first, second } = await openPair({ limits: { maxConnections: 1 } })
+    const client = await opened.connect({ url: first.url })
+    const { id } = await client.create({ n: 0 })
+    await until(() => client.status().direct[0]?.isOpen, 'the owner to be connected')
+    const other = await opened.connect({ url: second.url })
+    await until(() => client.status().direct[0]?.isOpen === false, 'the direct connection to give way')
+    await Promise.all([client, other].map((each) => each.increment(id, '/n')))
+    expect((await client.get(id))!.data).toEqual({ n: 2 })
+    expect(other.status().totals.connections).toBe(1)
+  })
+})
+
+describe('[NET-17] the address of an owner', () => {
+  it.each([
+    ['wss://10.0.0.2:7401', 'wss://eu.example.net', true],
+    ['wss://10.0.0.2:7401', 'ws://10.0.0.1:7401', true],
+    ['ws://10.0.0.2:7401', 'wss://eu.example.net', false],
+    ['ws://127.0.0.1:7401', 'ws://eu.example.net', false],
+    ['ws://[::1]:7401', 'ws://eu.example.net', false],
+    ['ws://127.0.0.1:7401', 'ws://localhost:7402', true],
+    ['http://10.0.0.2', 'ws://10.0.0.1', false],
+  ])('%s that %s has told is dialed: %s', (url, toldBy, isDialed) => {
+    expect(mayDial(url, toldBy)).toBe(isDialed)
+  })
+
+  it('decides which name its certificate must have', () => {
+    const known = 'wss://eu.example.net'
+    expect(tlsFor('wss://eu-2.example.net', known, {})).toEqual({})
+    expect(tlsFor('wss://10.0.0.2:7401', known, {})).toEqual({ servername: 'eu.example.net' })
+    expect(tlsFor('wss://10.0.0.2:7401', known, { servername: 'sojourn' })).toEqual({ servername: 'sojourn' })
+    expect(tlsFor('wss://10.0.0.2:7401', 'wss://10.0.0.1:7401', {})).toEqual({})
+  })
+})

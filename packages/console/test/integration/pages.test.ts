@@ -1,0 +1,48 @@
+import { buffer } from 'node:stream/consumers'
+import { pageAnswer } from '@sojourn/console'
+import { describe, expect, it } from 'vitest'
+import { servePages } from '../../../../test/support/pages/page-server.js'
+
+describe.each(['demo', 'console'])('the files of the %s', (page) => {
+  it('[DEMO-9] have less than 135 kB with Brotli, and no inline code', async () => {
+    const { text, headers } = pageAnswer(`/${page}/`) as { text: string; headers: Record<string, string> }
+    expect(headers['content-security-policy']).toMatch(/^default-src 'none'(; [a-z-]+ '(self|none)')+$/)
+    expect(text).not.toMatch(/<style|<script[^>]*>[^<]|\/\//)
+    const names = [...text.matchAll(/(?:src|href)="\.\/(.+?)"/g)].map(([, name]) => name)
+    expect(names.length).toBeGreaterThan(2)
+    let bytes = 0
+    for (const name of ['', ...names])
+      bytes += (await buffer((pageAnswer(`/${page}/${name}`, 'br') as { stream: AsyncIterable<Buffer> }).stream)).length
+    expect(bytes).toBeLessThan(135_000)
+  })
+
+  it.each([
+    ['gzip, deflate, br, zstd', 'br'],
+    ['GZIP; q=0.5, br;q=0', 'gzip'],
+    ['identity', null],
+  ])('[DEMO-9] are sent to a client that accepts %s as %s', async (accepted, encoding) => {
+    const origin = await servePages()
+    const answer = await fetch(`${origin}/${page}?seed=7`, { headers: { 'accept-encoding': accepted } })
+    expect([answer.url, answer.headers.get('content-encoding')]).toEqual([`${origin}/${page}/?seed=7`, encoding])
+    expect(await answer.text()).toMatch(/^<!doctype html>/)
+  })
+
+  it('[DEMO-9] are the only ones that a path can name', () => {
+    for (const rest of ['/..', '/../../index.js', '/%2e%2e/index.js', '/index.html.br', '/constructor', '/no.js', 's/'])
+      expect(pageAnswer(`/${page}${rest}`, 'br'), rest).toBeUndefined()
+  })
+})
+
+it('[DEMO-5] the manual is served beside the demo, and its links lead to pages and headings', () => {
+  const read = (name: string) => (pageAnswer(`/demo/${name}`) as { text: string } | undefined)?.text ?? ''
+  const names = new Set(['manual.html'])
+  const dead: string[] = []
+  for (const name of names)
+    for (const [link, file, anchor] of read(name).matchAll(/ href="(?!https?:|\.\/)([^"#]*)#?([^"]*)"/g)) {
+      if (!read(file || name).includes(anchor ? ` id="${anchor}"` : '<') && !file!.endsWith('.css'))
+        dead.push(name + link)
+      if (file!.endsWith('.html')) names.add(file!)
+    }
+  expect(dead).toEqual([])
+  expect([...names]).toEqual(expect.arrayContaining(['manual-console.html', 'manual-demo.html']))
+})

@@ -1,0 +1,101 @@
+import {
+  type Click,
+  LINKS,
+  MAX_CART_LINES,
+  QUIET_MS,
+  REPAIRS,
+  type Script,
+  type ShopAction,
+  ShopWorld,
+} from '@sojourn/sim/shop'
+import { describe, expect, it } from 'vitest'
+import { Ledger } from '../../../sim/src/shop/ledger.js'
+import { TOUR } from '../../web/demo/tour.js'
+
+const played = async (script: Script, seed = 1): Promise<ShopWorld> => {
+  const world = await ShopWorld.open(seed)
+  await world.play(script)
+  return world
+}
+
+describe('the world of the demo page', () => {
+  it.each([1, 2, 4711])('[DEMO-7] ends each step of the tour with its totals, with seed %i', async (seed) => {
+    const world = await played([], seed)
+    const totals = []
+    for (const { script } of TOUR) {
+      await world.play(script)
+      totals.push(`${world.writes.length} ${world.sojourn.lost} ${world.blob.lost} ${world.sojourn.agrees}`)
+    }
+    expect(totals).toEqual(['3 0 1 true', '5 0 2 true', '7 0 2 false', '7 0 3 true'])
+  })
+
+  it('[DEMO-6] sends the same frames again from its seed and script, and others from another seed', async () => {
+    const world = await played([])
+    for (let click = 0; click < 40; click++) {
+      await world.clickAtRandom()
+      await world.play([1, 16])
+    }
+    await world.play([QUIET_MS, QUIET_MS])
+    const script = [...world.script, QUIET_MS]
+    expect((await played(script)).fingerprint).toBe(world.fingerprint)
+    expect((await played(script, 2)).fingerprint).not.toBe(world.fingerprint)
+  })
+
+  it('[DEMO-8] is fair: without concurrent writes the blob loses nothing, despite cuts and stops', async () => {
+    const { blob } = await played([
+      'eu-ap.cut',
+      'eu.login',
+      3_000,
+      'eu.stop',
+      'ap.tea',
+      500,
+      'eu.start',
+      3_000,
+      'eu.honey',
+      500,
+    ])
+    expect([blob.lost, blob.agrees, blob.shownIn('ap').cart]).toEqual([
+      0,
+      true,
+      [
+        { order: 2, product: 'tea' },
+        { order: 3, product: 'honey' },
+      ],
+    ])
+  })
+
+  it('[DEMO-8] merges a full cart over the slowest links before time stands still', async () => {
+    const apart = LINKS.flatMap((link): Click[] => [`${link}.400`, `${link}.cut`])
+    const orders = Array<Click>(MAX_CART_LINES + 5).fill('eu.tea')
+    const { sojourn } = await played([
+      ...apart,
+      'eu.login',
+      'ap.login',
+      ...orders,
+      'ap.honey',
+      QUIET_MS,
+      ...REPAIRS,
+      QUIET_MS,
+    ])
+    expect(sojourn.shownIn('us').cart!.length).toBe(MAX_CART_LINES + 1)
+    expect(sojourn.agrees).toBe(true)
+  })
+})
+
+describe('the ledger', () => {
+  const TEA = [{ order: 1, product: 'tea' }] as const
+  it.each([
+    ['an order that stays', ['tea'], [TEA], 0],
+    ['an order that disappears', ['tea'], [TEA, []], 1],
+    ['an order that comes back', ['tea'], [[], TEA], 0],
+    ['a session that disappears without a logout', ['login', 'tea'], [undefined], 2],
+    ['a cart that a logout ends', ['tea', 'logout'], [undefined], 0],
+    ['a logout that is undone for a while', ['logout'], [undefined, [], undefined], 1],
+  ] as const)('[DEMO-8] judges %s', (_name, actions: readonly ShopAction[], reads, lost) => {
+    const ledger = new Ledger()
+    for (const [at, action] of actions.entries())
+      ledger.acknowledged({ number: at + 1, session: 1, region: 'eu', action, at })
+    for (const copy of reads) ledger.read('eu', 1, copy, 10)
+    expect(ledger.lost).toBe(lost)
+  })
+})

@@ -1,0 +1,83 @@
+/** The console's verdict about a cluster, and the figures behind its charts. */
+
+import { joinActivities } from '@sojourn/region/admin'
+import { type AdminStatus, callRate, fillReceipt } from '@sojourn/wire'
+import { describe, expect, it } from 'vitest'
+import { findingsOf, type Region } from '../../web/console/health.js'
+
+const LIVE = { state: 'live', lag: 0 }
+const DOWN = { state: 'down', lag: 0 }
+
+const region = (name: 'eu' | 'us', { link = LIVE as object, replica = {}, status = {}, ...rest } = {}): Region => {
+  const links = { [name === 'eu' ? 'us' : 'eu']: link }
+  const all: unknown = { ready: true, reasons: [], certificates: {}, replica: { links, ...replica }, ...status }
+  return { name, samples: [], servers: [], status: all as AdminStatus, ...rest }
+}
+const sample = (at: number, count: number, errors = 0, lag = 0, bound = '0.001') => ({
+  at,
+  calls: { get: { count, errors, seconds: { [bound]: count } } },
+  lag: { us: lag },
+  created: 1,
+  ended: 0,
+  expired: 0,
+})
+const sink = (kafka: object, archive?: object) => ({ replica: { events: { sinks: { kafka }, archive } } })
+const titles = (...regions: Region[]) => findingsOf(regions, 1_000).map(({ tone, title }) => `${tone}: ${title}`)
+
+describe('[CON-7] the verdict', () => {
+  it.each<[string, object]>([
+    ['good: Both regions are healthy', { link: { ...LIVE, lag: 1_500 }, samples: [sample(0, 100, 5)] }],
+    ['bad: The link between eu and us is down', { link: DOWN }],
+    ['warn: The link between eu and us is behind', { link: { ...LIVE, lag: 5_000 } }],
+    ['warn: eu and us have different settings', { link: { ...LIVE, differingOptions: ['reuse'] } }],
+    ['warn: eu is not ready', { status: { ready: false, reasons: ['the clock jumped'] } }],
+    ['bad: eu has lost data', { replica: { losses: ['3 commits'] } }],
+    ['bad: eu has shards without a server', { status: { shards: 2, servers: [{ shards: [1], reasons: [] }] } }],
+    ['bad: The links certificate of eu has expired', { status: { certificates: { links: 999 } } }],
+    ['warn: The links certificate of eu expires soon', { status: { certificates: { links: 9_999 } } }],
+    ['warn: The disk of eu is almost full', { servers: [{ memory: {}, disk: { freeBytes: 9, totalBytes: 100 } }] }],
+    ['warn: eu is short of memory', { servers: [{ memory: { bytes: 91, limitBytes: 100 } }] }],
+    ['warn: Calls are failing in eu', { samples: [sample(0, 100, 10)] }],
+    ['warn: The sink kafka of eu is failing', sink({ lastError: 'refused' })],
+    ['warn: The sink kafka of eu is behind', sink({ lagMs: 60_000 })],
+    ['warn: The sink kafka of eu has missed events', sink({ gaps: 1, deadLetters: 0 })],
+    ['warn: The archive of eu is incomplete', sink({}, { purgedUnarchived: 1 })],
+  ])('is %s', (title, fault) => {
+    expect(titles(region('eu', fault), region('us'))).toEqual([title])
+  })
+
+  it('[FORMAT-1] notes a format that is held back, which is no fault', () => {
+    const eu = region('eu', { replica: { format: { current: 4, reasons: ['maxFormat is 4'] } } })
+    expect(titles(eu, region('us'))).toEqual(['good: Both regions are healthy', 'muted: eu keeps format 4'])
+  })
+
+  it('tells a region that is gone from one whose admin address is missing', () => {
+    const us = { name: 'us', samples: [], servers: [], why: 'no answer' }
+    const missing = 'us is linked, but its figures are missing'
+    expect(titles(region('eu'), us)).toEqual(['good: Both regions are linked', `muted: ${missing}`])
+    expect(titles(region('eu'), { ...us, samples: [sample(0, 1)] })).toEqual([`warn: ${missing}`])
+    expect(findingsOf([region('eu', { link: DOWN }), us], 0)).toEqual([
+      { tone: 'bad', title: 'us is unreachable', detail: expect.stringContaining('need a majority fail') },
+    ])
+    expect(findingsOf([{ ...us, why: 'the region has moved' }], 0)[0]!.detail).toBe('The region has moved.')
+  })
+})
+
+it('[CON-3] a second is reported once every server has sampled it, with all calls and the worst lag', () => {
+  const servers = [[sample(1_000, 2, 0, 30), sample(2_000, 9)], [sample(1_000, 3, 1, 20)]]
+  const { samples } = joinActivities(servers.map((samples) => ({ samples, servers: [] })))
+  expect(samples).toEqual([{ ...sample(1_000, 5, 1, 30), created: 2 }])
+})
+
+it('[CON-3] a rate counts seconds without a sample, and quantiles are bounds of buckets', () => {
+  const samples = [sample(1_000, 2, 2, 0, '5'), sample(4_000, 98)]
+  expect(callRate(samples)).toEqual({ perSecond: 25, errorsPerSecond: 0.5, p50Ms: 1, p99Ms: 5_000 })
+})
+
+it('[CON-6] a confirmed region stays confirmed while later commits are on their way', () => {
+  const filled = fillReceipt(
+    { ended: 1, regions: { us: 'held', ap: 'pending' } },
+    { regions: { us: 'pending', ap: 'held' } },
+  )
+  expect(filled.regions).toEqual({ us: 'held', ap: 'held' })
+})

@@ -1,0 +1,226 @@
+/** Declares the options of the session API's calls. */
+
+import {
+  MAX_ACR_BYTES,
+  MAX_AMR_BYTES,
+  MAX_DEVICE_BYTES,
+  MAX_SID_CHARS,
+  MAX_SUBJECT_CHARS,
+} from '../logins/login-limits.js'
+import {
+  choiceRule,
+  DURATION_OR_ZERO_RULE,
+  DURATION_RULE,
+  FLAG_RULE,
+  LEVEL_RULE,
+  listRule,
+  pointersRule,
+  secretOption,
+  textRule,
+  typedOption,
+  wholeRule,
+} from '../options/option-rules.js'
+import { defaultsOf, option, optional, optionalGroup, required } from '../options/option-table.js'
+import { END_REASONS, type EndReason } from '../record/lifetime.js'
+import { HANDLE_RULE, ID_RULE } from './session-id.js'
+import { WRITTEN_RULE } from './write-position.js'
+
+const TIMEOUT = {
+  timeout: optional(DURATION_RULE, 'How long to wait for other regions', '`consistency.timeout`'),
+}
+const WRITE = {
+  write: optional(LEVEL_RULE, 'How many regions must hold the write', '`consistency.write`'),
+  ...TIMEOUT,
+}
+const DATA = {
+  atomic: optional(
+    pointersRule('/user', true),
+    "JSON pointers of objects and arrays that are one value; `''` for the whole session. Added to those of the store",
+    'none',
+  ),
+  merge: optional(
+    pointersRule('/cart', true),
+    'JSON pointers of arrays and objects that always merge, also when they are assigned. Added to those of the store',
+    'none',
+  ),
+}
+const RENEWED = {
+  idleTimeout: optional(DURATION_RULE, 'A new idle timeout, if the call renews the session', 'unchanged'),
+}
+const UPDATE = {
+  ...WRITE,
+  touch: option(FLAG_RULE, true, 'Also renew the idle deadline'),
+  ...RENEWED,
+  ...DATA,
+}
+const END = {
+  ...WRITE,
+  reason: option(
+    typedOption<EndReason>('EndReason', choiceRule(END_REASONS)),
+    'logout',
+    'Why the session ends, such as `revoked`',
+  ),
+}
+
+const SUBJECT = textRule(
+  `a string of 1 to ${MAX_SUBJECT_CHARS} characters`,
+  // All lone surrogates would have the same hash.
+  (subject) => subject !== '' && subject.length <= MAX_SUBJECT_CHARS && subject.isWellFormed(),
+)
+/** A subject may be an e-mail address, so errors never show it. */
+export const SUBJECT_RULE = secretOption(SUBJECT)
+
+/** Cuts longer labels, and ignores empty ones, so that no User-Agent can make a login fail. */
+const labelRule = (maxBytes: number) => textRule(`a string, of which ${maxBytes} bytes are kept`, () => true)
+/** `headers.get('user-agent')` returns null if there is no such header. */
+const nullableLabelRule = (maxBytes: number) =>
+  typedOption<string | null>('string | null', {
+    allowed: labelRule(maxBytes).allowed,
+    takes: (value) => value === null || typeof value === 'string',
+  })
+
+/** Stored as a hash only, and never shown. */
+const SID_RULE = secretOption(
+  textRule(`a string of at most ${MAX_SID_CHARS} characters`, (sid) => sid.length <= MAX_SID_CHARS),
+)
+
+const TIME_RULE = typedOption<number>('number', {
+  allowed: 'milliseconds since the epoch. Up to `maxClockSkew` later than now counts as now',
+  kind: 'integer',
+  takes: (value) => Number.isSafeInteger(value) && (value as number) >= 0,
+})
+const AUTH = {
+  time: optional(TIME_RULE, 'When the user authenticated, in milliseconds since the epoch', 'now'),
+  acr: optional(nullableLabelRule(MAX_ACR_BYTES), 'The authentication context class (OpenID Connect)', 'none'),
+  amr: optional(
+    listRule<string>(labelRule(MAX_AMR_BYTES), {
+      allowed: "an array of authentication methods, such as ['pwd', 'otp']",
+      allowedText: 'authentication methods, separated by commas',
+    }),
+    'The authentication methods (RFC 8176), at most 16',
+    'none',
+  ),
+  sid: optional(
+    SID_RULE,
+    "The `sid` of the provider's ID token, stored hashed. A back-channel logout with this `sid` ends only this session",
+    'none',
+  ),
+}
+const LOGIN = {
+  device: optional(nullableLabelRule(MAX_DEVICE_BYTES), 'A device label for lists of sessions', 'none'),
+  auth: optionalGroup(AUTH, 'How the user was authenticated', 'authenticated now'),
+}
+const LIFETIMES = {
+  idleTimeout: optional(DURATION_RULE, 'The session expires when unused for this long', '`session.idleTimeout`'),
+  maxLifetime: optional(
+    DURATION_RULE,
+    'The session expires after this, even if in use. At most `session.maxLifetime`',
+    '`session.maxLifetime`',
+  ),
+}
+
+export const TURN_STEPS = ['take', 'keep', 'leave'] as const
+/** Shorter than the lease of a ticket. */
+const MAX_TURN_WAIT_MS = 1_000
+
+/** The default reason for ending a session. */
+export const DEFAULT_END_REASON = defaultsOf(END).reason
+
+/** By the name of their type. */
+export const CALL_OPTIONS = {
+  ReadOptions: {
+    read: optional(LEVEL_RULE, 'How many regions are asked', '`consistency.read`'),
+    after: optional(WRITTEN_RULE, 'Wait until the region has this write: the `written` of a session', 'none'),
+    ...TIMEOUT,
+  },
+  WriteOptions: WRITE,
+  DataOptions: DATA,
+  CreateOptions: {
+    ...WRITE,
+    id: optional(ID_RULE, 'An id that middleware chose', '256 random bits'),
+    subject: optional(SUBJECT_RULE, 'The id of the user whose session it is', 'nobody'),
+    ...LOGIN,
+    loggedInAt: optional(
+      TIME_RULE,
+      'When the user logged in, for a session from another store; 0 if unknown. If the user has logged out everywhere since, the call fails with `SESSION_EXISTS`',
+      'now',
+    ),
+    ...LIFETIMES,
+    ...DATA,
+  },
+  ElevateOptions: {
+    ...WRITE,
+    subject: required(SUBJECT_RULE, 'The id of the user who logged in'),
+    ...LOGIN,
+    idleTimeout: optional(DURATION_RULE, 'A new idle timeout', 'unchanged'),
+    maxLifetime: LIFETIMES.maxLifetime,
+  },
+  RotateOptions: {
+    ...WRITE,
+    grace: option(
+      DURATION_OR_ZERO_RULE,
+      0,
+      'How long the old id keeps working. An id that middleware chose ends at once',
+    ),
+  },
+  EndHandleOptions: END,
+  EndSubjectOptions: {
+    ...END,
+    except: option(
+      listRule<string>(HANDLE_RULE, {
+        allowed: 'an array of handles of sessions that live on',
+        allowedText: 'handles of sessions that live on, separated by commas',
+      }),
+      [],
+      'Handles of sessions to keep, at most 256',
+    ),
+    sid: optional(
+      SID_RULE,
+      'End only sessions with this `auth.sid`. If no region knows it, all of the subject end',
+      'all sessions of the subject',
+    ),
+  },
+  UpdateOptions: UPDATE,
+  ReplaceOptions: {
+    ...UPDATE,
+    base: optional(
+      typedOption<object>('object', {
+        allowed: 'the data that was read',
+        takes: (value) => typeof value === 'object' && value !== null,
+      }),
+      'The data that you read: only differences from it are written. Without it, writes since then are undone',
+      'the current data',
+    ),
+    counters: optional(
+      pointersRule('/views'),
+      'JSON pointers of integers whose change is written as an increment',
+      'none',
+    ),
+    assigned: optional(
+      pointersRule('/user'),
+      'JSON pointers of objects that were assigned, not changed in place. Concurrent edits of the old object are lost',
+      'none',
+    ),
+  },
+  TouchOptions: { ...WRITE, ...RENEWED },
+  EndOptions: END,
+  TurnOptions: {
+    step: required(choiceRule(TURN_STEPS), 'Asks for the turn, renews it, or gives it up'),
+    ticket: required(
+      textRule('32 lower-case hex digits', (ticket) => /^[0-9a-f]{32}$/.test(ticket)),
+      'The random name of the request',
+    ),
+    place: optional(wholeRule(1), 'The answer to the previous `take`', 'the end of the queue'),
+    pollMs: optional(wholeRule(0, MAX_TURN_WAIT_MS), 'Milliseconds that `take` may wait', 'none'),
+  },
+  RecentEndsOptions: {
+    since: optional(
+      listRule(
+        textRule('a position', () => true),
+        { allowed: 'an array of positions' },
+      ),
+      'The `positions` of the previous answer',
+      'none',
+    ),
+  },
+}

@@ -1,0 +1,74 @@
+/** Computes the number of regions that a call needs, and counts the answers. */
+import { SojournError } from '../errors/errors.js'
+import { quotedList, shownValue } from '../errors/wording.js'
+
+/** The number of regions that must hold a write, or that a read asks, including this one. */
+export type Level = 'local' | 'majority' | 'all' | number
+
+/** The number of regions for a level. @throws INVALID_OPTION */
+export const regionsNeeded = (level: Level, members: number, option: string): number => {
+  if (level === 'local') return 1
+  if (level === 'majority') return Math.floor(members / 2) + 1
+  if (level === 'all') return members
+  if (Number.isInteger(level) && level >= 1 && level <= members) return level
+  throw new SojournError(
+    'INVALID_OPTION',
+    `${option} is ${shownValue(level)}; give 'local', 'majority', 'all', or a number of regions from 1 to ${members}`,
+    { option },
+  )
+}
+
+/** The state of a quorum call, as an immutable value. */
+export interface Tally {
+  readonly need: number
+  /** The regions that answered, without duplicates, starting with this one. */
+  readonly answered: readonly string[]
+  /** The regions that can no longer answer. */
+  readonly failed: readonly string[]
+  readonly members: number
+}
+
+/** `open`: wait. `met`: enough regions answered. `unmet`: enough answers are impossible. */
+export type Verdict = 'open' | 'met' | 'unmet'
+
+/** @param isCorrupt true if this region's record cannot be read, so that only others count */
+export const startTally = (need: number, members: number, self: string, isCorrupt = false): Tally => ({
+  need,
+  members,
+  answered: isCorrupt ? [] : [self],
+  failed: isCorrupt ? [self] : [],
+})
+
+/** Counts the answer of a region. Further answers change nothing. */
+export const answer = (tally: Tally, region: string): Tally =>
+  tally.answered.includes(region)
+    ? tally
+    : { ...tally, answered: [...tally.answered, region], failed: tally.failed.filter((r) => r !== region) }
+
+/** Marks a region as unable to answer. */
+export const fail = (tally: Tally, region: string): Tally =>
+  tally.answered.includes(region) || tally.failed.includes(region)
+    ? tally
+    : { ...tally, failed: [...tally.failed, region] }
+
+export const verdict = (tally: Tally): Verdict =>
+  tally.answered.length >= tally.need ? 'met' : tally.members - tally.failed.length < tally.need ? 'unmet' : 'open'
+
+/**
+ * @param write true for a write, which is durable here in spite of the error
+ * @param made the result of the write; a session is attached to the error
+ */
+export const quorumUnmet = (tally: Tally, write: boolean, made?: unknown): SojournError =>
+  new SojournError(
+    'QUORUM_UNMET',
+    `${tally.answered.length} of the ${tally.need} regions needed answered in time (${quotedList(tally.answered)})${
+      write ? '. The write is durable here and will spread' : ''
+    }`,
+    {
+      need: tally.need,
+      got: tally.answered.length,
+      regions: tally.answered,
+      mayHaveApplied: write,
+      session: typeof made === 'object' ? made : undefined,
+    },
+  )

@@ -1,0 +1,27 @@
+/** The call by which a process learns of the ends of sessions, whoever runs them (ADR 66). */
+
+import type { RecentEndsOptions } from '../options/options.generated.js'
+import type { SessionKey } from './session-id.js'
+
+/** The most handles that a shard remembers, and that one answer has. */
+export const MAX_RECENT_ENDS = 8_192
+
+export interface RecentEnds {
+  /** For the option `since` of the next call, one for each shard. */
+  readonly positions: readonly string[]
+  /** The sessions that have ended or expired since the given positions. Undefined if these are unknown or too old. */
+  readonly handles?: readonly SessionKey[] | undefined
+}
+
+/** For adapters, not for applications. */
+export interface RecentEndsCall {
+  /** @throws LINK_VERSION if a shard is run by a version without this call */
+  recentEnds(options?: RecentEndsOptions): Promise<RecentEnds>
+}
+
+/** Combines the answers of shards, in their order. */
+export const joinRecentEnds = (answers: readonly RecentEnds[]): RecentEnds => {
+  const handles = answers.flatMap((answer) => answer.handles ?? [])
+  const isComplete = handles.length <= MAX_RECENT_ENDS && answers.every((answer) => answer.handles)
+  return { positions: answers.flatMap(({ positions }) => positions), handles: isComplete ? handles : undefined }
+}

@@ -1,0 +1,266 @@
+/** The session API. */
+import type { Data } from '../document/value.js'
+import type {
+  CreateOptions,
+  ElevateOptions,
+  EndHandleOptions,
+  EndOptions,
+  EndSubjectOptions,
+  ReadOptions,
+  ReplaceOptions,
+  RotateOptions,
+  TouchOptions,
+  UpdateOptions,
+} from '../options/options.generated.js'
+import type { SessionKey } from './session-id.js'
+
+/** Data without a declared type. */
+// biome-ignore lint/suspicious/noExplicitAny: only the caller knows what it put in; `unknown` would make every read a cast.
+export type AnyData = any
+
+/** An immutable snapshot of a session. */
+export interface Session<T extends object = Data> {
+  /** The bearer secret that opens the session. */
+  readonly id: string
+  /**
+   * The public name of the session: 32 hex digits, which never change and are safe for logs and tokens. See
+   * `sessionKey`.
+   */
+  readonly handle: SessionKey
+  /** Deep-frozen, with sorted keys, and the same in every region. */
+  readonly data: Readonly<T>
+  /** Milliseconds since the epoch. */
+  readonly createdAt: number
+  /** The first millisecond at which the session is expired, unless it is renewed. */
+  readonly expiresAt: number
+  /**
+   * The time of the last recorded use, milliseconds since the epoch. Uses within `session.touchGranularity` are not
+   * recorded.
+   */
+  readonly lastUsedAt: number
+  /** The user who logged in, if any. */
+  readonly subject?: string
+  /** The device of the login. */
+  readonly device?: string
+  /** The time and method of the login. */
+  readonly auth?: Authenticated
+  /**
+   * The position of the last commit, for the option `after` of `get` in another region. It can be stored in a cookie.
+   */
+  readonly written?: string | undefined
+  /**
+   * Milliseconds until `expiresAt` by the store's clock, which may differ from this machine's. Use it as the life of a
+   * cookie. Undefined if the store does not report it.
+   */
+  readonly livesForMs?: number | undefined
+}
+
+/** The time and method of a login. */
+export interface Authenticated {
+  /** Milliseconds since the epoch. */
+  readonly time: number
+  /** The authentication context class, as in OpenID Connect. */
+  readonly acr?: string
+  /** The authentication methods, as in RFC 8176. */
+  readonly amr?: readonly string[]
+}
+
+/** A session as shown to the user's other devices, without id and data. */
+export interface SubjectSession {
+  readonly handle: SessionKey
+  readonly device?: string
+  readonly createdAt: number
+  readonly lastUsedAt: number
+  readonly expiresAt: number
+  readonly auth?: Authenticated
+  /** The time of the login, milliseconds since the epoch. Undefined if an older server does not report it. */
+  readonly loggedInAt?: number
+  /** The region of the login. */
+  readonly region?: string
+}
+
+/** The result of ending other sessions. */
+export interface EndReceipt {
+  /** Live sessions in this region that were ended. */
+  readonly ended: number
+  /** The regions that hold the end, and those that receive it later, for example after a partition. */
+  readonly regions: { readonly [region: string]: 'held' | 'pending' }
+}
+
+/** A session without its id, which is not stored. */
+export interface StoredSession {
+  readonly key: SessionKey
+  readonly data: Data
+  readonly createdAt: number
+  readonly expiresAt: number
+}
+
+/** The defaults for new sessions. */
+export interface Lifetimes {
+  /** `session.atomic`: JSON pointers of objects that are written as a whole. Default: none. */
+  readonly atomic?: readonly string[]
+  /** `session.idleTimeout`, in milliseconds. */
+  readonly idleTimeoutMs: number
+  /** `session.maxLifetime`, in milliseconds, which only a login extends. */
+  readonly maxLifetimeMs: number
+}
+
+/** A function that changes a draft or returns the new data, or a JSON merge patch (RFC 7396). */
+// biome-ignore lint/suspicious/noConfusingVoidType: a draft function without a return statement is the usual case.
+export type Update<T extends object> = ((draft: T) => T | undefined | void) | { readonly [key: string]: unknown }
+
+/**
+ * The interface for applications and adapters. Embedded replicas and network clients both implement it.
+ *
+ * All methods reject with a SojournError. Common codes are REPLICA_CLOSED, INVALID_OPTION, QUORUM_UNMET (for levels
+ * above `local`), OVERLOADED and STORE_FAILED; for a client also CLIENT_CLOSED, UNAVAILABLE, CONNECTION_LOST, TIMEOUT,
+ * TOKEN_REFUSED, SCOPE_REFUSED, LINK_VERSION and FRAME_UNEXPECTED.
+ */
+export interface SessionApi {
+  /**
+   * The time limit, in milliseconds, of calls without their own `timeout`. Callers with a separate timeout should wait
+   * longer, to receive the original error. It does not apply to `sessions` and `endAll`. Undefined if unknown.
+   */
+  readonly answersWithinMs?: number | undefined
+  /**
+   * The time by the clock that ends sessions, milliseconds since the epoch. A client returns its server's time, or
+   * undefined before it is known.
+   * @example
+   * sessions.now() // 1798070400000
+   */
+  now?(): number | undefined
+  /**
+   * @throws SESSION_EXISTS, INVALID_DATA, SESSION_TOO_LARGE
+   * @example
+   * const { id } = await sessions.create({ user: 'ada', cart: {} }, { idleTimeout: '30m' })
+   */
+  create<T extends object = Data>(data: T, options?: CreateOptions): Promise<Session<T>>
+  /**
+   * @throws STORE_CORRUPT if the record is corrupt and no peer has it
+   * @example
+   * const session = await sessions.get(id, { read: 'majority' })
+   * session?.data.user
+   */
+  get<T extends object = AnyData>(id: string, options?: ReadOptions): Promise<Session<T> | undefined>
+  /**
+   * @throws SESSION_NOT_FOUND, INVALID_DATA, SESSION_TOO_LARGE
+   * @example
+   * await sessions.update(id, (draft) => { draft.cart.tea = 1 })
+   * await sessions.update(id, { theme: 'dark', hint: null }) // a merge patch: null deletes
+   */
+  update<T extends object = AnyData>(id: string, update: Update<T>, options?: UpdateOptions): Promise<Session<T>>
+  /**
+   * Writes the differences between `base` and `next`. Without `base`, the session becomes `next`, and changes that
+   * others made since the caller's read are lost.
+   * @example
+   * const { data } = await sessions.get(id)
+   * await sessions.replace(id, { ...data, theme: 'dark' }, { base: data })
+   * @throws as `update`
+   */
+  replace<T extends object = AnyData>(id: string, next: T, options?: ReplaceOptions): Promise<Session<T>>
+  /**
+   * Adds to a counter, and creates it if necessary. Concurrent increments in all regions add up. The largest visible
+   * value is 2^53 - 1.
+   *
+   * @example await sessions.increment(id, '/views')
+   * @param path a JSON pointer, such as `/views`
+   * @throws as `update`; INVALID_DATA if the value is not an integer, if a value around it is not an object, or beyond
+   * 2^53 (with `limit`)
+   */
+  increment<T extends object = AnyData>(
+    id: string,
+    path: string,
+    by?: number,
+    options?: UpdateOptions,
+  ): Promise<Session<T>>
+  /**
+   * Renews the idle timeout. Returns undefined if there is no live session.
+   * @example
+   * await sessions.touch(id)
+   */
+  touch<T extends object = AnyData>(id: string, options?: TouchOptions): Promise<Session<T> | undefined>
+  /**
+   * Ends a session in every region, even if it has not arrived here yet. Returns true if it was live here.
+   * @example
+   * await sessions.end(id, { reason: 'logout', write: 'majority' })
+   */
+  end(id: string, options?: EndOptions): Promise<boolean>
+  /**
+   * Logs a user in: gives the session a subject, a new id and a new absolute lifetime in one commit. The old id becomes
+   * invalid at once, even if another region rotates it at the same time. The data moves to a new session with another
+   * handle if middleware chose the id, if another user was logged in, or if the new limit is more than
+   * `session.maxLifetime` later than the one set at creation.
+   * @example
+   * const { id: newId } = await sessions.elevate(id, { subject: 'ada', device: 'Firefox on Linux', auth: { amr: ['pwd'] } })
+   * @throws SESSION_NOT_FOUND, SUBJECT_LIMIT, INVALID_OPTION without a key for subjects
+   */
+  elevate<T extends object = AnyData>(id: string, options: ElevateOptions): Promise<Session<T>>
+  /**
+   * Gives a session a new id. The old one stays valid for `grace`. If middleware chose the id, the data moves to a new
+   * session with another handle, and the old one ends.
+   * @example
+   * const { id: newId } = await sessions.rotate(id, { grace: '10s' })
+   * @throws SESSION_NOT_FOUND
+   */
+  rotate<T extends object = AnyData>(id: string, options?: RotateOptions): Promise<Session<T>>
+  /**
+   * Lists the live sessions of a subject in this region, oldest login first, without ids.
+   * @example
+   * for await (const { handle, device, lastUsedAt } of sessions.sessionsOf('ada')) console.log(handle, device, lastUsedAt)
+   */
+  sessionsOf(subject: string | number): AsyncIterable<SubjectSession>
+  /**
+   * True if a session with this handle is live in this region. No other region is asked. Use it to check tokens for
+   * revocation.
+   * @example
+   * await sessions.isLive(claims.sid)
+   */
+  isLive(handle: SessionKey): Promise<boolean>
+  /**
+   * Ends a session by its handle, like `end`.
+   * @example
+   * await sessions.endHandle(handle, { reason: 'revoked' })
+   */
+  endHandle(handle: SessionKey, options?: EndHandleOptions): Promise<EndReceipt>
+  /**
+   * Ends all other sessions of the same subject, including those that have not arrived from other regions.
+   * @example
+   * const { ended } = await sessions.endOthers(id, { reason: 'revoked' })
+   * @throws SESSION_NOT_FOUND, INVALID_OPTION if nobody is logged in to the session
+   */
+  endOthers(id: string, options?: EndHandleOptions): Promise<EndReceipt>
+  /**
+   * Ends all sessions of a subject that were authenticated until now, in every region, including those that have not
+   * arrived here. With `sid`, it performs a back-channel logout: see `logoutTokens`.
+   * @example
+   * const { ended, regions } = await sessions.endSubject('ada', { reason: 'revoked', write: 'majority' })
+   * await sessions.endSubject(claims.sub, { sid: claims.sid }) // the claims of a logout token
+   */
+  endSubject(subject: string | number | undefined, options?: EndSubjectOptions): Promise<EndReceipt>
+  /**
+   * Lists all live sessions in this region, ordered by key.
+   * @example
+   * for await (const { key, expiresAt } of sessions.sessions()) console.log(key, new Date(expiresAt))
+   */
+  sessions(): AsyncIterable<StoredSession>
+  /**
+   * The store's defaults. A client returns those that its server reported at the connection.
+   * @example
+   * sessions.lifetimes().idleTimeoutMs // 1800000
+   */
+  lifetimes(): Lifetimes
+  /**
+   * The number of live sessions in this region.
+   * @example
+   * await sessions.count()
+   */
+  count(): Promise<number>
+  /**
+   * Ends all sessions in this region, many at a time, without a time limit as long as it makes progress. Returns the
+   * number of live sessions that it ended.
+   * @example
+   * await sessions.endAll({ reason: 'revoked' })
+   * @throws TIMEOUT if no session could be ended for a while; sessions that were already ended stay ended
+   */
+  endAll(options?: EndOptions): Promise<number>
+}

@@ -1,0 +1,70 @@
+/**
+ * An array is one value until its first edit. Then a change that is the same in every region puts a list beside it:
+ * its conversion. The array's operation stays, without its content, and decides if the list is visible. So whatever
+ * overwrites or deletes the array takes the list along, even if it has not seen it.
+ */
+import { sha256Of } from '../../ports/platform.js'
+import type { ActorId, OpId } from '../automerge/op.js'
+import { isList, type LiveMap, type LiveOp, liveOp, nameOf, type Register, scalarHash } from '../live.js'
+import { convertedScalar, isArrayScalar, isConverted } from '../value.js'
+
+/** Other actors begin with 8 random bytes, or are hashes. */
+const PREFIX = '6c6973740000'
+
+/** The last result, because a write asks for it at each look at its array. */
+let last = { counter: 0, actor: '', converter: '' }
+
+/** The author of an array's conversion. */
+export const converterOf = ({ counter, actor }: OpId): ActorId => {
+  if (counter !== last.counter || actor !== last.actor) {
+    const hash = sha256Of(`sojourn list\0${nameOf({ counter, actor })}`)
+    last = { counter, actor, converter: PREFIX + hash.slice(PREFIX.length, 32) }
+  }
+  return last.converter
+}
+
+/** True for the operations of conversions. */
+export const isConversion = ({ actor }: { readonly actor: ActorId }): boolean => actor.startsWith(PREFIX)
+
+/** True for the list that a conversion made. It does not compete with the other operations of its key. */
+export const isConvertedList = (op: LiveOp): op is LiveMap => isConversion(op) && isList(op)
+
+const converts = (list: OpId, array: LiveOp): boolean =>
+  list.counter === array.counter + 1 && list.actor === converterOf(array)
+
+/** The list of a converted array. */
+export const listOf = (array: LiveOp, register: Register): LiveMap | undefined =>
+  register.find((op): op is LiveMap => isConvertedList(op) && converts(op, array))
+
+const emptied = (array: LiveOp): LiveOp =>
+  isArrayScalar(array.value)
+    ? liveOp(array.counter, array.actor, convertedScalar(scalarHash(array.value)), undefined, array.time)
+    : array
+
+const isArray = ({ value }: LiveOp): boolean => isArrayScalar(value) || isConverted(value)
+
+/** The register with the content of a list's array removed. Undefined if the array is gone. */
+export const withConverted = (register: Register, list: OpId): Register | undefined => {
+  const at = register.findIndex((op) => isArray(op) && converts(list, op))
+  return at < 0 ? undefined : register.with(at, emptied(register[at]!))
+}
+
+/** Removes the lists whose arrays are gone, and the content of the arrays that have a list. */
+export const settled = (register: Register): Register => {
+  if (!register.some(isConvertedList)) return register
+  const orphans = new Set(register.filter(isConvertedList).map(nameOf))
+  const hasList = (op: LiveOp) => orphans.delete(nameOf({ counter: op.counter + 1, actor: converterOf(op) }))
+  return register.map((op) => (isArray(op) && hasList(op) ? emptied(op) : op)).filter((op) => !orphans.has(nameOf(op)))
+}
+
+/**
+ * A document names the author of each conversion for ever. After this many, it gets new arrays as lists, so that it
+ * stops growing.
+ */
+export const MAX_CONVERSIONS = 8
+
+export const hasConvertedEnough = (actors: Iterable<ActorId>): boolean => {
+  let count = 0
+  for (const actor of actors) if (actor.startsWith(PREFIX)) count++
+  return count >= MAX_CONVERSIONS
+}

@@ -1,0 +1,125 @@
+/**
+ * A list is a map with a mark under the empty key. Each element is a map under its id, with a position and a value.
+ * Removing an element deletes its key, so a list keeps no tombstones, and a concurrent move or edit goes with it.
+ */
+
+import type { Change, Op, OpId } from '../automerge/op.js'
+import { elementIdsOf } from '../identity.js'
+import { isMap, type LiveMap, type LiveOp, MARK, type Registers } from '../live.js'
+import { keysOf, type Pointer } from '../pointer.js'
+import { shownAt } from '../shown.js'
+import { type Content, contentOf, isContentMap, isPlainObject, lengthFault, listMark } from '../value.js'
+import { converterOf } from './conversion.js'
+import { firstPosition } from './position.js'
+
+/** The keys of an element's map. */
+export const POSITION = 'p'
+export const VALUE = 'v'
+
+export interface Element {
+  readonly id: string
+  readonly position: string
+  readonly maps: readonly LiveMap[]
+  /** Its place among the visible elements. */
+  index: number
+}
+
+/** The visible elements in order. @param lists the lists that are shown as one */
+export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
+  const objects = registersOf(lists)
+  const elements: Element[] = []
+  const add = (id: string, maps: readonly LiveMap[] | undefined): void => {
+    const position = maps && positionOf(maps)
+    if (typeof position === 'string') elements.push({ id, position, maps: maps!, index: elements.length })
+  }
+  objects.forEach((registers, at) => {
+    registers.forEach((register, id) => {
+      if (id === MARK || (at > 0 && objects.findIndex((other) => other.has(id)) < at)) return
+      const isAlone = objects.length === 1 && register.length === 1 && isMap(register[0]!)
+      add(id, isAlone ? (register as readonly LiveMap[]) : shownAt(objects, id)?.maps)
+    })
+  })
+  if (elements.every((element, at) => at === 0 || inOrder(elements[at - 1]!, element) < 0)) return elements
+  for (const [index, element] of elements.sort(inOrder).entries()) element.index = index
+  return elements
+}
+
+const inOrder = (a: Element, b: Element): number =>
+  a.position < b.position || (a.position === b.position && a.id < b.id) ? -1 : 1
+
+const positionOf = (maps: readonly LiveMap[]): unknown => {
+  const known = maps.length === 1 ? maps[0]!.value.position : undefined
+  if (known !== undefined) return known
+  const fields = registersOf(maps)
+  return shownAt(fields, VALUE) && shownAt(fields, POSITION)?.top.value
+}
+
+/** Returns a search for the index of an id. It needs no table while the ids are asked for in their order. */
+export const searchIn = (ids: readonly string[]): ((id: string) => number) => {
+  let next = 0
+  let indexes: Map<string, number> | undefined
+  return (id) => {
+    if (ids[next] === id) return next++
+    indexes ??= new Map(ids.map((one, index) => [one, index]))
+    next = (indexes.get(id) ?? -1) + 1
+    return next - 1
+  }
+}
+
+export const keysIn = (objects: readonly Registers[]): Iterable<string> =>
+  objects.length === 1 ? objects[0]!.keys() : new Set(objects.flatMap((registers) => [...registers.keys()]))
+
+export const registersOf = (maps: readonly LiveMap[]): Registers[] => maps.map((map) => map.value.registers)
+
+/** The id that an element gets when its array becomes a list. */
+const firstId = (index: number): string => (index + 1).toString(16)
+
+/** The id of each element of an array that was read. */
+export const idsOf = (array: readonly unknown[]): readonly string[] =>
+  elementIdsOf(array) ?? array.map((_, index) => firstId(index))
+
+/** Larger arrays stay one value, because each write to a list reads all of its operations. */
+const MAX_ELEMENTS = 2_048
+const MAX_VALUES = 8_192
+/** A list takes two levels of maps, so this stays below their limit. */
+const MAX_DEPTH = 64
+
+/** True if an array can be a list. Its values need not be valid. */
+export const fitsList = (array: readonly unknown[], path: Pointer, maxKeyBytes = Number.POSITIVE_INFINITY): boolean => {
+  let left = MAX_VALUES
+  const fits = (value: unknown, depth: number): boolean => {
+    if (--left < 0 || depth > MAX_DEPTH) return false
+    if (typeof value !== 'object') return true
+    if (Array.isArray(value)) return value.every((item) => fits(item, depth + 1))
+    if (!isPlainObject(value)) return true
+    for (const key in value) if (lengthFault(key, maxKeyBytes) || !fits(value[key], depth + 1)) return false
+    return true
+  }
+  return array.length <= MAX_ELEMENTS && fits(array, keysOf(path).length)
+}
+
+/** The maps and scalars of an element of a stored array. */
+export const contentOfElement = (value: unknown): Content => contentOf(value, '', { maxDepth: MAX_DEPTH })
+
+/** The change that converts an array. It depends only on the array's operation, so all regions make the same. */
+export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, values: readonly unknown[]): Change => {
+  const [actor, startOp] = [converterOf(array), array.counter + 1]
+  const ops: Op[] = []
+  const put = (obj: OpId | undefined, key: string, content: Content): void => {
+    const id = { counter: startOp + ops.length, actor }
+    if (!isContentMap(content)) return void ops.push({ action: 'set', obj, key, value: content, pred: [] })
+    ops.push({ action: 'make', obj, key, pred: [] })
+    for (const [name, value] of content) put(id, name, value)
+  }
+  const list = new Map<string, Content>([[MARK, listMark('')]])
+  for (const [index, value] of values.entries())
+    list.set(firstId(index), elementContent(firstPosition(index), contentOfElement(value)))
+  put(obj, key, list)
+  return { actor, seq: 1, startOp, deps: [], ops }
+}
+
+export const elementContent = (position: string, value: Content): Content =>
+  new Map([
+    [POSITION, position],
+    [VALUE, value],
+  ])

@@ -1,0 +1,188 @@
+/** Encodes the operations of a change chunk, column by column. */
+import { ByteWriter } from '../../encoding/bytes.js'
+import { SojournError } from '../../errors/errors.js'
+import { writeDeltas, writeNullableUints, writeTexts, writeUints } from './columns.js'
+import { type ActorId, type Change, compareOpIds, isInteger, type Op, type OpId, type Scalar } from './op.js'
+import {
+  ACTION,
+  BYTES,
+  COLUMNS,
+  COUNTER,
+  DEL,
+  F64,
+  FALSE,
+  INC,
+  INSERT,
+  INT,
+  KEY,
+  MAKE_MAP,
+  NULL,
+  OBJECT_ACTOR,
+  OBJECT_COUNTER,
+  PRED_ACTOR,
+  PRED_COUNT,
+  PRED_COUNTER,
+  SET,
+  STR,
+  TIMESTAMP,
+  TRUE,
+  VALUE_META,
+  VALUE_RAW,
+} from './operation-columns.js'
+
+// Shared by all calls, because encoding is synchronous.
+const values = new ByteWriter()
+
+/** Writes an integer. It checks for NaN, the time of an invalid date, on which the LEB128 loop would never end. */
+const writeInteger = (value: number): void => {
+  if (!Number.isSafeInteger(value)) throw new SojournError('CHANGE_INVALID', `${value} is not a safe integer`)
+  values.int(value)
+}
+
+/** Writes a value and returns its type. */
+const writeScalar = (value: Scalar): number => {
+  if (typeof value === 'string') {
+    values.rawText(value)
+    return STR
+  }
+  if (typeof value === 'number') {
+    if (isInteger(value)) {
+      values.int(value)
+      return COUNTER
+    }
+    values.f64(value)
+    return F64
+  }
+  if (value === null) return NULL
+  if (typeof value === 'boolean') return value ? TRUE : FALSE
+  if (value instanceof Uint8Array) {
+    values.raw(value)
+    return BYTES
+  }
+  writeInteger(value.getTime())
+  return TIMESTAMP
+}
+
+/** Writes the operation's value and returns its metadata. */
+const writeValue = (op: Op): number => {
+  if (op.action === 'del' || op.action === 'make') return NULL
+  const before = values.length
+  if (op.action === 'inc') writeInteger(op.value)
+  const type = op.action === 'inc' ? INT : writeScalar(op.value)
+  return (values.length - before) * 16 + type
+}
+
+const NO_ACTORS: readonly ActorId[] = Object.freeze([])
+
+/** The actors that operations name, except the author, sorted. The author has index 0, and these follow. */
+export const otherActors = (change: Change): readonly ActorId[] => {
+  let others: ActorId[] | undefined
+  for (const { obj, pred } of change.ops) {
+    others = withOther(others, obj, change.actor)
+    for (const one of pred) others = withOther(others, one, change.actor)
+  }
+  return others === undefined ? NO_ACTORS : others.sort()
+}
+
+const withOther = (others: ActorId[] | undefined, named: OpId | undefined, author: ActorId): ActorId[] | undefined => {
+  if (named === undefined || named.actor === author || others?.includes(named.actor)) return others
+  if (others === undefined) return [named.actor]
+  others.push(named.actor)
+  return others
+}
+
+const ACTIONS: { readonly [action in Op['action']]: number } = { make: MAKE_MAP, set: SET, del: DEL, inc: INC }
+
+/** Each column as a list; undefined if it is empty. The values go to `values`. */
+const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
+  const count = ops.length
+  const keys = new Array<string>(count)
+  const actions = new Array<number>(count)
+  const metas = new Array<number>(count)
+  const predCounts = new Array<number>(count)
+  let objectActors: (number | null)[] | undefined
+  let objectCounters: (number | null)[] | undefined
+  let predActors: number[] | undefined
+  let predCounters: number[] | undefined
+  // Most changes name only their author.
+  const indexes = others.length === 0 ? undefined : new Map(others.map((other, index) => [other, index + 1]))
+  for (let index = 0; index < count; index++) {
+    const op = ops[index]!
+    const { obj, pred } = op
+    if (obj) {
+      objectActors ??= new Array<number | null>(count).fill(null)
+      objectCounters ??= new Array<number | null>(count).fill(null)
+      objectActors[index] = indexes?.get(obj.actor) ?? 0
+      objectCounters[index] = obj.counter
+    }
+    keys[index] = op.key
+    actions[index] = ACTIONS[op.action]
+    metas[index] = writeValue(op)
+    predCounts[index] = pred.length
+    if (pred.length === 0) continue
+    predActors ??= []
+    predCounters ??= []
+    for (const one of pred.length > 1 ? pred.toSorted(compareOpIds) : pred) {
+      predActors.push(indexes?.get(one.actor) ?? 0)
+      predCounters.push(one.counter)
+    }
+  }
+  return { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters }
+}
+
+/**
+ * Writes the number, specifications and lengths of the columns to `header`, and their content to `columns`, which must
+ * be empty. As in Automerge, empty columns are left out.
+ */
+export const writeOps = (
+  header: ByteWriter,
+  columns: ByteWriter,
+  { ops }: Change,
+  others: readonly ActorId[],
+): void => {
+  if (ops.length === 0) {
+    header.u8(0)
+    return
+  }
+  // A failed encoding may have left a part of its output.
+  values.clear()
+  const { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters } = columnsOf(
+    ops,
+    others,
+  )
+  const hasValues = values.length > 0
+  header.uint(COLUMNS.length - (objectActors ? 0 : 2) - (hasValues ? 0 : 1) - (predActors ? 0 : 2))
+
+  let start = 0
+  const close = (column: number): void => {
+    header.u8(column).uint(columns.length - start)
+    start = columns.length
+  }
+  if (objectActors && objectCounters) {
+    writeNullableUints(columns, objectActors)
+    close(OBJECT_ACTOR)
+    writeNullableUints(columns, objectCounters)
+    close(OBJECT_COUNTER)
+  }
+  writeTexts(columns, keys)
+  close(KEY)
+  // A boolean column alternates counts of false and true; here, all values are false.
+  columns.uint(keys.length)
+  close(INSERT)
+  writeUints(columns, actions)
+  close(ACTION)
+  writeUints(columns, metas)
+  close(VALUE_META)
+  if (hasValues) {
+    columns.append(values)
+    close(VALUE_RAW)
+  }
+  writeUints(columns, predCounts)
+  close(PRED_COUNT)
+  if (predActors && predCounters) {
+    writeUints(columns, predActors)
+    close(PRED_ACTOR)
+    writeDeltas(columns, predCounters)
+    close(PRED_COUNTER)
+  }
+}

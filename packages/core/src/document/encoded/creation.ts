@@ -1,0 +1,94 @@
+/** Encodes the document of a new session, and the hash of its only change, directly from the data. */
+import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
+import { Allowance } from '../allowance.js'
+import { encodeChange } from '../automerge/change.js'
+import { type ActorId, isInteger, type Op, type OpId } from '../automerge/op.js'
+import { type DiffOptions, editsFor } from '../diff.js'
+import { EMPTY_FOLD } from '../fold.js'
+import { mutate } from '../mutate.js'
+import type { PointerSet } from '../pointer.js'
+import { type ContentMap, checkTop, contentOf, isContentMap } from '../value.js'
+import { writeDocument, writeScalar } from './codec.js'
+import { SCALAR, TIMED } from './layout.js'
+
+export type CreationOptions = Pick<DiffOptions, 'maxDepth' | 'maxBytes' | 'maxKeyBytes' | 'atomic' | 'merge'>
+
+const out = new ByteWriter(BLOCK_BYTES)
+
+/**
+ * Returns a document with a single change by `actor` that sets the data, identical to the result of `mutate`.
+ * @param time makes it a document of format 2, for a session that another region may create at the same time
+ * @throws INVALID_DATA, SESSION_TOO_LARGE
+ */
+export const createDocument = (data: unknown, actor: ActorId, options: CreationOptions, time?: number): Uint8Array => {
+  if (time && options.merge) return withLists(data, actor, options, time)
+  const { maxDepth, maxBytes, maxKeyBytes, atomic } = options
+  const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => 0)
+  const content = contentOf(checkTop(data), '', {
+    maxDepth,
+    maxKeyBytes,
+    atomic: notRoot(atomic),
+    allowance,
+  }) as ContentMap
+  // A failed encoding may have left a part of its output.
+  out.clear()
+  // Without a change, there are no actors and heads.
+  if (content.size === 0) return out.u8(0).u8(0).u8(0).take()
+  const ops = opsFor(content, undefined, actor, [])
+  const { hash } = encodeChange({ actor, seq: 1, startOp: 1, deps: [], time, ops })
+  out.u8(1).hex(actor).u8(1).uint(ops.length)
+  out.u8(1).u8(0).u8(1).hex(hash)
+  writeFields(content, 0, ops.length, time)
+  return out.take()
+}
+
+/** A new session is written by field, even if it is atomic as a whole. */
+const notRoot = (atomic: PointerSet | undefined): PointerSet | undefined =>
+  atomic?.has('') ? { has: (path) => path !== '' && atomic.has(path) } : atomic
+
+const NO_PREDS: readonly OpId[] = []
+
+/** Each map comes before its fields. */
+const opsFor = (map: ContentMap, obj: OpId | undefined, actor: ActorId, ops: Op[]): Op[] => {
+  for (const [key, value] of map) {
+    if (!isContentMap(value)) ops.push({ action: 'set', obj, key, value, pred: NO_PREDS })
+    else opsFor(value, { counter: ops.push({ action: 'make', obj, key, pred: NO_PREDS }), actor }, actor, ops)
+  }
+  return ops
+}
+
+/** Writes the arrays in `merge` as lists, which join those of a concurrent creation. */
+const withLists = (data: unknown, actor: ActorId, options: CreationOptions, time: number): Uint8Array => {
+  const writing = { timeAfter: () => time, maxKeyBytes: options.maxKeyBytes }
+  const fold = mutate(EMPTY_FOLD, actor, editsFor(data, options), writing)?.fold ?? EMPTY_FOLD
+  out.clear()
+  writeDocument(out, fold)
+  return out.take()
+}
+
+/**
+ * Writes each field with its only operation, by the only actor, in the order of {@link opsFor}.
+ * @returns the last operation that it has written
+ */
+const writeFields = (map: ContentMap, after: number, end: number, time?: number): number => {
+  let counter = after
+  out.uint(map.size)
+  for (const [key, value] of map) {
+    out.text(key).u8(1).u8(0).uint(++counter)
+    if (time) out.u8(TIMED).uint(time)
+    if (isContentMap(value)) {
+      // A fresh map, of which nothing is overwritten.
+      out
+        .u8(SCALAR.map)
+        .u8(1)
+        .uint(end - counter)
+        .u8(0)
+      counter = writeFields(value, counter, end)
+    } else {
+      writeScalar(out, value)
+      // No additions.
+      if (isInteger(value)) out.u8(0)
+    }
+  }
+  return counter
+}

@@ -1,0 +1,216 @@
+/** Finds actors, heads and fields in an encoded document without decoding it. */
+
+import { hexAt } from '../../encoding/hex.js'
+import { TAG_LIST, TAG_WHOLE } from '../value.js'
+import { LOST_BYTES, SCALAR, TIMED } from './layout.js'
+
+/** A map on the path to a field. */
+export interface MapPlace {
+  readonly counter: number
+  /** The index of its actor in the table. */
+  readonly actor: number
+  /** The last operation of the change that made it. */
+  readonly end: number
+  readonly parent: MapPlace | undefined
+  /** The position and length of the key that holds it. */
+  readonly keyAt: number
+  readonly keyLength: number
+  /** True if it and all maps around it are the only values under their keys. */
+  readonly isAlone: boolean
+  readonly depth: number
+  /** Known once its fields have been visited. */
+  isList: boolean
+}
+
+/** The position of a map's fields. */
+export interface FieldsPlace {
+  readonly map: MapPlace | undefined
+  /** The position of their count. */
+  readonly countAt: number
+  readonly count: number
+  readonly firstAt: number
+  endAt: number
+}
+
+/** The operations of a field, with details of the last one. */
+export interface FieldPlace {
+  readonly keyAt: number
+  readonly keyLength: number
+  readonly count: number
+  readonly opsAt: number
+  readonly endAt: number
+  readonly actor: number
+  readonly counter: number
+  readonly type: number
+}
+
+export interface FieldVisitor {
+  /** Returns true if the visitor needs this field. */
+  wants: (keyAt: number, keyLength: number, map: MapPlace | undefined) => boolean
+  field: (place: FieldPlace, map: MapPlace | undefined) => void
+  /** Called after the last field of a map. */
+  fields: (place: FieldsPlace) => void
+}
+
+/** The document must have been checked before. */
+export class DocumentCursor {
+  readonly bytes: Uint8Array
+  at = 0
+  /** The latest time of the visited operations. */
+  latestTime = 0
+  /** True if a visited field holds all data of the session. */
+  isWhole = false
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes
+  }
+
+  uint(): number {
+    const byte = this.bytes[this.at++]!
+    if (byte < 0x80) return byte
+    let value = byte & 0x7f
+    for (let scale = 0x80; ; scale *= 0x80) {
+      const next = this.bytes[this.at++]!
+      value += (next & 0x7f) * scale
+      if (next < 0x80) return value
+    }
+  }
+
+  int(): number {
+    let value = 0
+    for (let scale = 1; ; scale *= 0x80) {
+      const byte = this.bytes[this.at++]!
+      const low = byte & 0x7f
+      if (byte < 0x80) return value + (low & 0x40 ? low - 0x80 : low) * scale
+      value += low * scale
+    }
+  }
+
+  /** Reads the type of a value, and the time before it. */
+  type(): number {
+    const type = this.bytes[this.at++]!
+    if (type !== TIMED) return type
+    this.latestTime = Math.max(this.latestTime, this.uint())
+    return this.bytes[this.at++]!
+  }
+
+  #skipInt(): void {
+    while (this.bytes[this.at++]! >= 0x80);
+  }
+
+  #skipBytes(): void {
+    const length = this.uint()
+    this.at += length
+  }
+
+  hex(count: number): string {
+    this.at += count
+    return hexAt(this.bytes, this.at - count, count)
+  }
+
+  /** Visits the fields of a map and of the maps in it, starting at their count. It skips the elements of lists. */
+  visit(visitor: FieldVisitor, map?: MapPlace): void {
+    const countAt = this.at
+    const count = this.uint()
+    const fields: FieldsPlace = { map, countAt, count, firstAt: this.at, endAt: 0 }
+    for (let left = count; left > 0; left--) this.#visitField(visitor, map)
+    fields.endAt = this.at
+    visitor.fields(fields)
+  }
+
+  #visitField(visitor: FieldVisitor, map: MapPlace | undefined): void {
+    const keyLength = this.uint()
+    const keyAt = this.at
+    this.at += keyLength
+    const count = this.uint()
+    const opsAt = this.at
+    let actor = 0
+    let counter = 0
+    let type = 0
+    for (let left = count; left > 0; left--) {
+      actor = this.uint()
+      counter = this.uint()
+      type = this.type()
+      if (type === SCALAR.bytes) this.#skipTagged(map)
+      else if (type !== SCALAR.map) this.#skipScalar(type)
+      else {
+        // Skips the flag for fresh maps.
+        this.at++
+        const end = counter + this.uint()
+        this.#skipLost()
+        const isAlone = count === 1 && map?.isAlone !== false
+        const depth = (map?.depth ?? 0) + 1
+        if (map?.isList) this.skipFields()
+        else this.visit(visitor, { counter, actor, end, parent: map, keyAt, keyLength, isAlone, depth, isList: false })
+      }
+    }
+    if (visitor.wants(keyAt, keyLength, map))
+      visitor.field({ keyAt, keyLength, count, opsAt, endAt: this.at, actor, counter, type }, map)
+  }
+
+  /** True if the next field has this key of one letter, and one operation. */
+  isSingleAt(key: string): boolean {
+    const { bytes, at } = this
+    return bytes[at] === 1 && bytes[at + 1] === key.charCodeAt(0) && bytes[at + 2] === 1
+  }
+
+  /** Goes to the first value of the next field, and returns its type. */
+  skipToValue(): number {
+    this.#skipBytes()
+    // The count of operations, the actor and the counter.
+    for (let left = 3; left > 0; left--) this.#skipInt()
+    return this.type()
+  }
+
+  /** Skips fields. By default, all of a map, starting at their count. */
+  skipFields(count = this.uint()): void {
+    for (let fields = count; fields > 0; fields--) {
+      this.#skipBytes()
+      for (let ops = this.uint(); ops > 0; ops--) {
+        // Actor and counter.
+        this.#skipInt()
+        this.#skipInt()
+        const type = this.type()
+        if (type === SCALAR.bytes) this.#skipBytes()
+        else if (type !== SCALAR.map) this.#skipScalar(type)
+        else {
+          this.at++
+          this.#skipInt()
+          this.#skipLost()
+          this.skipFields()
+        }
+      }
+    }
+  }
+
+  #skipTagged(map: MapPlace | undefined): void {
+    const length = this.uint()
+    const tag = this.bytes[this.at]
+    if (tag === TAG_LIST && map) map.isList = true
+    this.isWhole ||= tag === TAG_WHOLE
+    this.at += length
+  }
+
+  #skipScalar(type: number): void {
+    if (type === SCALAR.text) this.#skipBytes()
+    else if (type === SCALAR.date) this.#skipInt()
+    else if (type === SCALAR.float) this.at += FLOAT_BYTES
+    else if (type === SCALAR.integer) {
+      this.#skipInt()
+      for (let count = this.uint(); count > 0; count--) {
+        this.#skipInt()
+        this.#skipInt()
+      }
+    }
+  }
+
+  #skipLost(): void {
+    for (let count = this.uint(); count > 0; count--) {
+      this.#skipBytes()
+      if (this.bytes[this.at++] === 0) this.at += LOST_BYTES
+      else this.#skipLost()
+    }
+  }
+}
+
+const FLOAT_BYTES = 8

@@ -1,0 +1,284 @@
+/** Applies common changes directly to an encoded document: setting a scalar, and adding to a counter. */
+import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
+import { hasConvertedEnough, isConversion } from '../arrays/conversion.js'
+import { encodeChange } from '../automerge/change.js'
+import type { ActorId, Change, ChangeHash, OpId, Scalar } from '../automerge/op.js'
+import { isInteger } from '../automerge/op.js'
+import { MAX_COUNTER } from '../automerge/operation-columns.js'
+import type { Edit } from '../edit.js'
+import type { Context, Head } from '../fold.js'
+import type { ChangeDelta, Writing } from '../mutate.js'
+import { keysOf } from '../pointer.js'
+import { isArrayScalar, isContentMap, isStructural } from '../value.js'
+import type { FieldSet } from '../view.js'
+import { writeScalar } from './codec.js'
+import { DocumentCursor } from './cursor.js'
+import { ACTOR_BYTES, HASH_BYTES, TIMED } from './layout.js'
+import {
+  type Counter,
+  countAfter,
+  counterAt,
+  findTargets,
+  isAscii,
+  isOnPath,
+  pathOf,
+  type Target,
+  targetOf,
+  type UsualOp,
+} from './targets.js'
+
+/**
+ * The document after a change, in shared memory, so copy it to keep it. It is identical, byte for byte, to the result
+ * of mutate.ts and fold.ts.
+ */
+export interface Spliced {
+  readonly document: Uint8Array
+  readonly sets: readonly FieldSet[]
+}
+
+export interface SplicedEdits extends Spliced {
+  readonly change: ChangeDelta
+}
+
+/** Larger changes take the general path, because each field of the document is compared with each operation. */
+const MAX_USUAL_OPS = 4
+
+/** An entry of the actor table. */
+interface ActorRow {
+  readonly id: ActorId
+  readonly at: number
+  readonly seq: number
+  readonly maxOp: number
+}
+
+/** The parts of the document before the fields. */
+interface Preamble {
+  readonly cursor: DocumentCursor
+  readonly actors: readonly ActorRow[]
+  /** The positions of the first actor and of the end of the last one. */
+  readonly actorsAt: number
+  readonly actorsEnd: number
+  readonly heads: readonly Head[]
+  readonly fieldsAt: number
+}
+
+const preambleOf = (document: Uint8Array): Preamble => {
+  const cursor = new DocumentCursor(document)
+  // Created with its final length, because a growing array reserves 17 places at its first item.
+  const actors = new Array<ActorRow>(cursor.uint())
+  const actorsAt = cursor.at
+  for (let index = 0; index < actors.length; index++) {
+    const at = cursor.at
+    actors[index] = { id: cursor.hex(ACTOR_BYTES), at, seq: cursor.uint(), maxOp: cursor.uint() }
+  }
+  const actorsEnd = cursor.at
+  const heads = new Array<Head>(cursor.uint())
+  for (let index = 0; index < heads.length; index++)
+    heads[index] = { actor: actors[cursor.uint()]!.id, seq: cursor.uint(), hash: cursor.hex(HASH_BYTES) }
+  return { cursor, actors, actorsAt, actorsEnd, heads, fieldsAt: cursor.at }
+}
+
+const maxOpOf = (actors: readonly ActorRow[]): number => {
+  let maxOp = 0
+  for (const actor of actors) maxOp = Math.max(maxOp, actor.maxOp)
+  return maxOp
+}
+
+/** The new visible value of each field; undefined if the change needs the general path. */
+const setsOf = ({ cursor }: Preamble, targets: readonly Target[], ops: readonly UsualOp[]): FieldSet[] | undefined => {
+  const sets = new Array<FieldSet>(targets.length)
+  for (let index = 0; index < targets.length; index++) {
+    const { found, fields, key } = targets[index]!
+    const { action, value } = ops[index]!
+    const shown = action === 'set' ? value : countAfter(counterAt(cursor, found!), value)
+    if (shown === undefined) return undefined
+    const { map } = fields!
+    sets[index] = { path: map ? [...pathOf(cursor.bytes, map), key] : [key], value: shown }
+  }
+  return sets
+}
+
+/** Adds the identities of arrays. */
+const identified = (sets: FieldSet[], { actor, startOp }: Change): FieldSet[] => {
+  for (let index = 0; index < sets.length; index++)
+    if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
+  return sets
+}
+
+const NO_PREDS: readonly OpId[] = []
+
+/**
+ * Applies edits to an encoded document, and returns the change.
+ * @param actorFor returns the actor of the change, given those of the document
+ * @returns undefined if the edits or their fields need the general path, `mutate`
+ */
+export const spliceEdits = (
+  document: Uint8Array,
+  actorFor: (actors: readonly ActorId[]) => ActorId,
+  edits: readonly Edit[],
+  timeAfter?: Writing['timeAfter'],
+): SplicedEdits | undefined => {
+  if (edits.length === 0 || edits.length > MAX_USUAL_OPS) return undefined
+  const preamble = preambleOf(document)
+  const { cursor, actors, heads } = preamble
+  const targets = new Array<Target>(edits.length)
+  for (let index = 0; index < edits.length; index++) {
+    const edit = edits[index]!
+    const isUsualEdit = edit.kind === 'set' ? !isContentMap(edit.value) : edit.kind === 'increment' && edit.by !== 0
+    const path = keysOf(edit.path)
+    if (!isUsualEdit || !path.every(isAscii)) return undefined
+    const isArray = edit.kind === 'set' && isArrayScalar(edit.value)
+    if (isArray && timeAfter && hasConvertedEnough(actors.map(({ id }) => id))) return undefined
+    const action = edit.kind === 'set' ? 'set' : 'inc'
+    targets[index] = targetOf(action, path[path.length - 1]!, (map) => isOnPath(cursor.bytes, map, path))
+  }
+  const startOp = maxOpOf(actors) + 1
+  if (!findTargets(cursor, targets) || startOp + edits.length > MAX_COUNTER) return undefined
+  const ops = new Array<UsualOp>(edits.length)
+  for (let index = 0; index < edits.length; index++) {
+    const op = opOf(targets[index]!, edits[index]!, actors)
+    if (op === undefined) return undefined
+    ops[index] = op
+  }
+  const sets = setsOf(preamble, targets, ops)
+  if (sets === undefined) return undefined
+  const actor = actorFor(actors.map(({ id }) => id))
+  const seq = (actors.find(({ id }) => id === actor)?.seq ?? 0) + 1
+  const change = { actor, seq, startOp, deps: heads.map(({ hash }) => hash), time: timeAfter?.(cursor.latestTime), ops }
+  const { bytes, hash } = encodeChange(change)
+  const context = heads.map(({ actor: by, seq: last }) => ({ actor: by, seq: last }))
+  return {
+    document: splice(preamble, targets, change, hash),
+    sets: identified(sets, change),
+    change: { bytes, context },
+  }
+}
+
+/** Undefined if the edit was made on an object that has been replaced since. */
+const opOf = ({ action, key, found, fields }: Target, edit: Edit, actors: readonly ActorRow[]): UsualOp | undefined => {
+  const map = fields!.map
+  const obj = map && { counter: map.counter, actor: actors[map.actor]!.id }
+  if (edit.within && !(obj && edit.within(obj))) return undefined
+  const pred = found ? [{ counter: found.counter, actor: actors[found.actor]!.id }] : NO_PREDS
+  if (edit.kind === 'increment') return { action: 'inc', obj, key, value: edit.by, pred }
+  return edit.kind === 'set' && action === 'set' ? { action, obj, key, value: edit.value as Scalar, pred } : undefined
+}
+
+/**
+ * Applies a peer's change to an encoded document.
+ * @param change decoded, with valid values
+ * @returns undefined if it needs the general path in fold.ts
+ */
+export const spliceChange = (
+  document: Uint8Array,
+  change: Change,
+  hash: ChangeHash,
+  context: Context,
+): Spliced | undefined => {
+  const { ops } = change
+  if (ops.length === 0 || ops.length > MAX_USUAL_OPS || isConversion(change)) return undefined
+  const preamble = preambleOf(document)
+  const { cursor, actors } = preamble
+  if (!isNext(preamble, change, context)) return undefined
+  const targets: Target[] = []
+  for (const op of ops) {
+    const { action, key, obj } = op
+    if ((action !== 'set' && action !== 'inc') || !isAscii(key) || isStructural(op.value)) return undefined
+    const actor = obj && actors.findIndex(({ id }) => id === obj.actor)
+    targets.push(targetOf(action, key, (map) => map?.counter === obj?.counter && map?.actor === actor))
+  }
+  if (!findTargets(cursor, targets)) return undefined
+  for (const [index, { found }] of targets.entries()) {
+    const { pred } = ops[index]!
+    if (pred.length !== (found ? 1 : 0)) return undefined
+    if (found && (pred[0]!.counter !== found.counter || pred[0]!.actor !== actors[found.actor]!.id)) return undefined
+  }
+  const sets = setsOf(preamble, targets, ops as readonly UsualOp[])
+  return sets && { document: splice(preamble, targets, change, hash), sets: identified(sets, change) }
+}
+
+/** True if the change directly follows everything that the document has seen. */
+const isNext = ({ actors, heads }: Preamble, change: Change, context: Context): boolean =>
+  change.seq === (actors.find(({ id }) => id === change.actor)?.seq ?? 0) + 1 &&
+  change.startOp === maxOpOf(actors) + 1 &&
+  change.deps.length === heads.length &&
+  change.deps.every((dep, index) => dep === heads[index]!.hash) &&
+  context.every((dep) => (actors.find(({ id }) => id === dep.actor)?.seq ?? 0) >= dep.seq)
+
+const out = new ByteWriter(BLOCK_BYTES)
+const patch = new ByteWriter(256)
+
+/** The replacement of a range by another one in `patch`. */
+interface Patch {
+  readonly from: number
+  readonly to: number
+  readonly start: number
+  readonly end: number
+}
+
+/** Builds the document after a change that sets the targets in order and has seen all heads. */
+const splice = (preamble: Preamble, targets: readonly Target[], change: Change, hash: ChangeHash): Uint8Array => {
+  // A failed encoding may have left a part of its output.
+  out.clear()
+  patch.clear()
+  const { cursor, actors, actorsAt, actorsEnd } = preamble
+  const { bytes } = cursor
+  const maxOp = change.startOp + change.ops.length - 1
+  const known = actors.findIndex(({ id }) => id === change.actor)
+  const place = known < 0 ? actors.length : known
+  out.uint(known < 0 ? actors.length + 1 : actors.length)
+  out
+    .copy(bytes, actorsAt, actors[place]?.at ?? actorsEnd)
+    .hex(change.actor)
+    .uint(change.seq)
+    .uint(maxOp)
+  if (known >= 0) out.copy(bytes, actors[place + 1]?.at ?? actorsEnd, actorsEnd)
+  out.uint(1).uint(place).uint(change.seq).hex(hash)
+  const patches = patchesOf(cursor, targets, change, place)
+  let from = preamble.fieldsAt
+  for (const { from: until, to, start, end } of patches) {
+    out.copy(bytes, from, until).part(patch, start, end)
+    from = to
+  }
+  return out.copy(bytes, from, bytes.length).take()
+}
+
+/** In order of position. @param place the author's index in the table of actors */
+const patchesOf = (
+  cursor: DocumentCursor,
+  targets: readonly Target[],
+  { startOp, time, ops }: Change,
+  place: number,
+): Patch[] => {
+  const patches: Patch[] = []
+  for (let index = 0; index < targets.length; index++) {
+    const { key, found, fields } = targets[index]!
+    const { action, value } = ops[index] as UsualOp
+    const { countAt, firstAt, count, endAt } = fields!
+    let start = patch.length
+    let from = found?.opsAt ?? endAt
+    if (action === 'inc') from = patchAdded(counterAt(cursor, found!), place, value)
+    else {
+      if (!found) {
+        patch.uint(count + 1)
+        patches.push({ from: countAt, to: firstAt, start, end: patch.length })
+        start = patch.length
+        patch.text(key).uint(1)
+      }
+      patch.uint(place).uint(startOp + index)
+      if (time) patch.u8(TIMED).uint(time)
+      writeScalar(patch, value)
+      if (isInteger(value)) patch.uint(0)
+    }
+    patches.push({ from, to: found?.endAt ?? endAt, start, end: patch.length })
+  }
+  return patches.length < 2 ? patches : patches.sort((a, b) => a.from - b.from)
+}
+
+/** Writes a counter's additions including a new one. Returns the position from which they replace the old ones. */
+const patchAdded = ({ added, addedAt }: Counter, place: number, by: number): number => {
+  added.set(place, (added.get(place) ?? 0) + by)
+  patch.uint(added.size)
+  for (const [actor, sum] of added) patch.uint(actor).int(sum)
+  return addedAt
+}

@@ -1,0 +1,143 @@
+/** Finds the fields that a change sets or increments in an encoded document. */
+import type { Op } from '../automerge/op.js'
+import type { DocumentCursor, FieldPlace, FieldsPlace, FieldVisitor, MapPlace } from './cursor.js'
+import { SCALAR } from './layout.js'
+
+/** The operations that can be applied to an encoded document. */
+export type UsualOp = Op & { action: 'set' | 'inc' }
+
+/** A field to change. `found` has its position if it has a value; `fields` has the position of the map's fields. */
+export interface Target {
+  readonly action: UsualOp['action']
+  readonly key: string
+  /** Returns true for the map that contains it. */
+  readonly isIn: (map: MapPlace | undefined) => boolean
+  found: FieldPlace | undefined
+  fields: FieldsPlace | undefined
+}
+
+export const targetOf = (action: Target['action'], key: string, isIn: Target['isIn']): Target => ({
+  action,
+  key,
+  isIn,
+  found: undefined,
+  fields: undefined,
+})
+
+/** Finds the fields of all targets in one pass. */
+class Finder implements FieldVisitor {
+  readonly #bytes: Uint8Array
+  readonly #targets: readonly Target[]
+
+  constructor(bytes: Uint8Array, targets: readonly Target[]) {
+    this.#bytes = bytes
+    this.#targets = targets
+  }
+
+  wants(keyAt: number, keyLength: number, map: MapPlace | undefined): boolean {
+    for (const { key, isIn } of this.#targets) if (isKey(this.#bytes, keyAt, keyLength, key) && isIn(map)) return true
+    return false
+  }
+
+  field(place: FieldPlace, map: MapPlace | undefined): void {
+    for (const target of this.#targets)
+      if (isKey(this.#bytes, place.keyAt, place.keyLength, target.key) && target.isIn(map)) target.found = place
+  }
+
+  fields(place: FieldsPlace): void {
+    for (const target of this.#targets) if (target.isIn(place.map)) target.fields = place
+  }
+}
+
+/** Compares a key with an ASCII string. */
+const isKey = (bytes: Uint8Array, keyAt: number, keyLength: number, key: string): boolean => {
+  if (keyLength !== key.length) return false
+  for (let index = 0; index < keyLength; index++) if (bytes[keyAt + index] !== key.charCodeAt(index)) return false
+  return true
+}
+
+export const isAscii = (text: string): boolean => {
+  for (let index = 0; index < text.length; index++) if (text.charCodeAt(index) >= 0x80) return false
+  return true
+}
+
+/**
+ * True if the field can be changed in place: it has at most one value, which is not a map, and setting it does not
+ * affect the content that its map was created with. For an increment, it must be an integer.
+ */
+const isUsual = (target: Target): boolean => {
+  const { action, found, fields } = target
+  if (fields === undefined) return false
+  const { map } = fields
+  if (map && !map.isAlone) return false
+  for (let around = map; around; around = around.parent) if (around.isList) return false
+  if (found === undefined) return action === 'set'
+  if (found.count !== 1 || found.type === SCALAR.map) return false
+  if (action === 'inc') return found.type === SCALAR.integer
+  const isOfMaking = map && map.actor === found.actor && found.counter > map.counter && found.counter <= map.end
+  return !isOfMaking
+}
+
+/** At most one new field, so that the field count changes once. */
+const areUsual = (targets: readonly Target[]): boolean =>
+  targets.every(isUsual) &&
+  (targets.length === 1 || (targets.filter(({ found }) => !found).length <= 1 && areDistinct(targets)))
+
+/** True if all targets are different fields, as in every valid change. */
+const areDistinct = (targets: readonly Target[]): boolean =>
+  targets.every(({ key, fields }, index) =>
+    targets.every((other, at) => at >= index || other.key !== key || other.fields !== fields),
+  )
+
+/** An integer in an encoded document. */
+export interface Counter {
+  /** The value that was set. */
+  readonly value: number
+  /** The position of the additions. */
+  readonly addedAt: number
+  /** By the actor's index in the table. */
+  readonly added: Map<number, number>
+}
+
+export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPlace): Counter => {
+  cursor.at = opsAt
+  // Actor and counter.
+  cursor.uint()
+  cursor.uint()
+  cursor.type()
+  const value = cursor.int()
+  const addedAt = cursor.at
+  const added = new Map<number, number>()
+  for (let count = cursor.uint(); count > 0; count--) added.set(cursor.uint(), cursor.int())
+  return { value, addedAt, added }
+}
+
+/** The value of a counter after an addition; undefined if an intermediate sum may not be exact. */
+export const countAfter = ({ value, added }: Counter, by: number): number | undefined => {
+  let [count, reach] = [value + by, Math.abs(value) + Math.abs(by)]
+  for (const sum of added.values()) {
+    count += sum
+    reach += Math.abs(sum)
+  }
+  return reach <= Number.MAX_SAFE_INTEGER ? count : undefined
+}
+
+/** True if the map contains the field with this path. */
+export const isOnPath = (bytes: Uint8Array, map: MapPlace | undefined, path: readonly string[]): boolean => {
+  if ((map?.depth ?? 0) !== path.length - 1) return false
+  for (let at = map; at; at = at.parent) if (!isKey(bytes, at.keyAt, at.keyLength, path[at.depth - 1]!)) return false
+  return true
+}
+
+export const pathOf = (bytes: Uint8Array, map: MapPlace | undefined): string[] => {
+  const path: string[] = []
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  for (let at = map; at; at = at.parent) path.unshift(text.toString('utf8', at.keyAt, at.keyAt + at.keyLength))
+  return path
+}
+
+/** Finds the fields of the targets. Returns true if all of them can be changed in place. */
+export const findTargets = (cursor: DocumentCursor, targets: readonly Target[]): boolean => {
+  cursor.visit(new Finder(cursor.bytes, targets))
+  return !cursor.isWhole && areUsual(targets)
+}

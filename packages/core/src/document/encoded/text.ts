@@ -1,0 +1,233 @@
+/**
+ * Replaces the text of a top-level field in an encoded document, as every `SET` of the Redis port does. The change and
+ * the document are written side by side in one pass, and are identical to those of document-splice.ts.
+ */
+import { hash } from 'node:crypto'
+import { BLOCK_BYTES } from '../../encoding/bytes.js'
+import { nibble } from '../../encoding/hex.js'
+import { HEAD, UNHASHED } from '../automerge/change.js'
+import { type ActorId, NO_TIME } from '../automerge/op.js'
+import {
+  ACTION,
+  COLUMNS,
+  INSERT,
+  KEY,
+  MAX_COUNTER,
+  ONE_VALUE,
+  PRED_ACTOR,
+  PRED_COUNT,
+  PRED_COUNTER,
+  SET,
+  STR,
+  VALUE_META,
+  VALUE_RAW,
+} from '../automerge/operation-columns.js'
+import type { Edit } from '../edit.js'
+import type { Writing } from '../mutate.js'
+import { keysOf } from '../pointer.js'
+import { DocumentCursor, type FieldPlace, type MapPlace } from './cursor.js'
+import { ACTOR_BYTES, HASH_BYTES, SCALAR, TIMED } from './layout.js'
+import type { SplicedEdits } from './splice.js'
+import { findTargets, isAscii, targetOf } from './targets.js'
+
+/** The most that a change and a document need besides the key, the text and the previous document. */
+const FRAME_BYTES = 384
+/** More would waste much of a block. */
+const MAX_BYTES = BLOCK_BYTES / 2
+/** Up to this length, a loop is faster than a native call. */
+const FEW_BYTES = 48
+
+/** Results share a block, which is replaced when it is full. */
+let memory = new ArrayBuffer(0)
+let block = new Uint8Array(memory)
+let texts = Buffer.from(memory)
+let used = 0
+
+const reserve = (count: number): void => {
+  if (used + count <= block.length) return
+  memory = new ArrayBuffer(BLOCK_BYTES)
+  block = new Uint8Array(memory)
+  texts = Buffer.from(memory)
+  used = 0
+}
+
+// Each of these writes at a position, and returns the next one.
+
+/** LEB128 of a safe integer that is not negative. @param bound 0x40 for the signed form */
+const putInteger = (out: Uint8Array, start: number, value: number, bound = 0x80): number => {
+  let at = start
+  let rest = value
+  for (; rest >= bound; rest = Math.floor(rest / 0x80)) out[at++] = rest | 0x80
+  out[at] = rest
+  return at + 1
+}
+
+const putPair = (out: Uint8Array, at: number, first: number, second: number): number => {
+  out[at] = first
+  out[at + 1] = second
+  return at + 2
+}
+
+const putPart = (out: Uint8Array, at: number, bytes: Uint8Array, from: number, until: number): number => {
+  if (until - from > 4 * FEW_BYTES) out.set(bytes.subarray(from, until), at)
+  else for (let index = from; index < until; index++) out[at + index - from] = bytes[index]!
+  return at + until - from
+}
+
+const putHex = (out: Uint8Array, at: number, hex: string): number => {
+  for (let digit = 0; digit < hex.length; digit += 2)
+    out[at + (digit >> 1)] = (nibble(hex.charCodeAt(digit)) << 4) | nibble(hex.charCodeAt(digit + 1))
+  return at + (hex.length >> 1)
+}
+
+/** @param size its bytes in UTF-8 */
+const putText = (out: Uint8Array, at: number, text: string, size: number): number => {
+  if (size !== text.length || size > FEW_BYTES) texts.write(text, at, size, size === text.length ? 'latin1' : 'utf8')
+  else for (let index = 0; index < size; index++) out[at + index] = text.charCodeAt(index)
+  return at + size
+}
+
+const sizeOf = (value: number, bound = 0x80): number => {
+  let size = 1
+  for (let rest = value; rest >= bound; rest = Math.floor(rest / 0x80)) size++
+  return size
+}
+
+/** The operation, and the positions in the document that it needs. */
+interface Assignment {
+  readonly document: Uint8Array
+  readonly found: FieldPlace
+  readonly text: string
+  readonly size: number
+  readonly actors: readonly ActorId[]
+  /** The position of each actor in the table, and of the table's end. */
+  readonly rows: readonly number[]
+  /** The end of the only head. */
+  readonly fieldsAt: number
+  readonly actor: ActorId
+  /** The author's index in the table; its length for a new actor. */
+  readonly place: number
+  readonly seq: number
+  readonly counter: number
+  readonly time: number
+}
+
+const isTop = (map: MapPlace | undefined): boolean => map === undefined
+
+/** Like `spliceEdits`. Undefined unless the edit overwrites a top-level scalar with a text, after a single head. */
+export const spliceText = (
+  document: Uint8Array,
+  actorFor: (actors: readonly ActorId[]) => ActorId,
+  edit: Edit,
+  timeAfter?: Writing['timeAfter'],
+): SplicedEdits | undefined => {
+  if (edit.kind !== 'set' || typeof edit.value !== 'string' || edit.within) return undefined
+  const { value: text } = edit
+  const path = keysOf(edit.path)
+  if (path.length !== 1 || !isAscii(path[0]!)) return undefined
+  const size = text.length <= FEW_BYTES && isAscii(text) ? text.length : Buffer.byteLength(text)
+  const needed = FRAME_BYTES + path[0]!.length + 2 * size + document.length
+  if (needed > MAX_BYTES) return undefined
+  const cursor = new DocumentCursor(document)
+  const actors = new Array<ActorId>(cursor.uint())
+  const rows = new Array<number>(actors.length + 1)
+  let counter = 1
+  for (let index = 0; index < actors.length; index++) {
+    rows[index] = cursor.at
+    actors[index] = cursor.hex(ACTOR_BYTES)
+    cursor.uint()
+    counter = Math.max(counter, cursor.uint() + 1)
+  }
+  rows[actors.length] = cursor.at
+  if (cursor.uint() !== 1 || counter >= MAX_COUNTER) return undefined
+  const head = { actor: actors[cursor.uint()]!, seq: cursor.uint() }
+  const fieldsAt = cursor.at + HASH_BYTES
+  cursor.at = fieldsAt
+  const target = targetOf('set', path[0]!, isTop)
+  if (!findTargets(cursor, [target]) || target.found === undefined) return undefined
+  const actor = actorFor(actors)
+  const known = actors.indexOf(actor)
+  const place = known < 0 ? actors.length : known
+  cursor.at = rows[place]! + ACTOR_BYTES
+  const seq = known < 0 ? 1 : cursor.uint() + 1
+  const time = timeAfter?.(cursor.latestTime) ?? NO_TIME
+  const { found } = target
+  const assignment = { document, found, text, size, actors, rows, fieldsAt, actor, place, seq, counter, time }
+  reserve(needed)
+  const { bytes, digest } = sealed(writeChange(assignment))
+  return {
+    document: writeDocument(assignment, digest),
+    sets: [{ path, value: text }],
+    change: { bytes, context: [head] },
+  }
+}
+
+/** The room before the content of a chunk: its head, and a length of up to three bytes. */
+const CONTENT_AT = HEAD.length + 3
+
+/** Writes the content of the chunk as change.ts and operations.ts do, and returns its end. */
+const writeChange = (assignment: Assignment): number => {
+  const { document, found, text, size, rows, fieldsAt, actor, place, seq, counter, time } = assignment
+  const out = block
+  const others = found.actor === place ? 0 : 1
+  const meta = size * 16 + STR
+  let at = putInteger(out, used + CONTENT_AT, 1)
+  at = putPart(out, at, document, fieldsAt - HASH_BYTES, fieldsAt)
+  at = putHex(out, putInteger(out, at, ACTOR_BYTES), actor)
+  at = putInteger(out, putInteger(out, at, seq), counter)
+  // The message is empty.
+  at = putPair(out, putInteger(out, at, time, 0x40), 0, others)
+  const other = rows[found.actor]!
+  if (others > 0) at = putPart(out, putInteger(out, at, ACTOR_BYTES), document, other, other + ACTOR_BYTES)
+
+  // The columns and their lengths. A top-level field has none for its object.
+  at = putPair(out, at, COLUMNS.length - (size > 0 ? 2 : 3), KEY)
+  at = putInteger(out, at, 1 + sizeOf(found.keyLength) + found.keyLength)
+  at = putPair(out, putPair(out, at, INSERT, 1), ACTION, 2)
+  at = putPair(out, at, VALUE_META, 1 + sizeOf(meta))
+  if (size > 0) at = putInteger(out, putInteger(out, at, VALUE_RAW), size)
+  at = putPair(out, putPair(out, at, PRED_COUNT, 2), PRED_ACTOR, 2)
+  at = putPair(out, at, PRED_COUNTER, 1 + sizeOf(found.counter, 0x40))
+
+  at = putInteger(out, putInteger(out, at, ONE_VALUE), found.keyLength)
+  at = putPart(out, at, document, found.keyAt, found.keyAt + found.keyLength)
+  at = putPair(out, putInteger(out, at, 1), ONE_VALUE, SET)
+  at = putInteger(out, putInteger(out, at, ONE_VALUE), meta)
+  at = putText(out, at, text, size)
+  at = putPair(out, putPair(out, at, ONE_VALUE, 1), ONE_VALUE, others)
+  return putInteger(out, putInteger(out, at, ONE_VALUE), found.counter, 0x40)
+}
+
+/** Puts the head and the checksum before the content of the chunk. */
+const sealed = (end: number): { readonly bytes: Uint8Array; readonly digest: string } => {
+  const out = block
+  const length = end - used - CONTENT_AT
+  const start = used + CONTENT_AT - sizeOf(length) - HEAD.length
+  putInteger(out, putPart(out, start, HEAD, 0, HEAD.length), length)
+  const digest = hash('sha256', new Uint8Array(memory, start + UNHASHED, end - start - UNHASHED), 'hex')
+  putHex(out, start + UNHASHED / 2, digest.slice(0, UNHASHED))
+  used = end
+  return { bytes: new Uint8Array(memory, start, end - start), digest }
+}
+
+const writeDocument = (assignment: Assignment, digest: string): Uint8Array => {
+  const { document, found, text, size, actors, rows, fieldsAt, actor, place, seq, counter, time } = assignment
+  const out = block
+  const start = used
+  let at = putInteger(out, start, Math.max(actors.length, place + 1))
+  at = putHex(out, putPart(out, at, document, rows[0]!, rows[place]!), actor)
+  at = putInteger(out, putInteger(out, at, seq), counter)
+  if (place < actors.length) at = putPart(out, at, document, rows[place + 1]!, rows[actors.length]!)
+  at = putInteger(out, putInteger(out, at, 1), place)
+  at = putHex(out, putInteger(out, at, seq), digest)
+  at = putPart(out, at, document, fieldsAt, found.opsAt)
+  at = putInteger(out, putInteger(out, at, place), counter)
+  if (time > 0) {
+    out[at] = TIMED
+    at = putInteger(out, at + 1, time)
+  }
+  at = putInteger(out, putInteger(out, at, SCALAR.text), size)
+  at = putText(out, at, text, size)
+  used = putPart(out, at, document, found.endAt, document.length)
+  return new Uint8Array(memory, start, used - start)
+}

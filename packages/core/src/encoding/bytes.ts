@@ -1,0 +1,399 @@
+/** Reads and writes byte strings. */
+import type { ErrorCode } from '../errors/errors.js'
+import { SojournError } from '../errors/errors.js'
+import { nibble } from './hex.js'
+
+/**
+ * The format has LEB128 integers (as in DWARF and WebAssembly), length-prefixed bytes, and UTF-8. The reader checks
+ * each length against the rest of the input and the caller's limit before it copies anything, and accepts only the
+ * shortest encoding of an integer.
+ */
+
+/** Up to this length, reading as ASCII is tried first, because it is faster than the UTF-8 decoder. */
+const SHORT_TEXT = 48
+
+/** A growing buffer. It can be reused after {@link finish}, {@link borrow} or {@link take}. */
+export class ByteWriter {
+  readonly #initialBytes: number
+  #buffer: ArrayBuffer
+  #bytes: Buffer
+  /** The same memory as a plain Uint8Array, whose `slice` copies in one call. */
+  #memory: Uint8Array
+  /** The bounds of the content. The memory before it belongs to the results of {@link take}. */
+  #start = 0
+  #end = 0
+
+  constructor(initialBytes = 512) {
+    this.#initialBytes = initialBytes
+    this.#buffer = new ArrayBuffer(initialBytes)
+    this.#bytes = Buffer.from(this.#buffer)
+    this.#memory = new Uint8Array(this.#buffer)
+  }
+
+  get length(): number {
+    return this.#end - this.#start
+  }
+
+  #reserve(count: number): number {
+    if (this.#end + count > this.#memory.length) this.#grow(count)
+    const at = this.#end
+    this.#end = at + count
+    return at
+  }
+
+  #grow(count: number): void {
+    const content = this.#memory.subarray(this.#start, this.#end)
+    const usual = this.#start === 0 ? 2 * this.#memory.length : this.#initialBytes
+    this.#buffer = new ArrayBuffer(Math.max(content.length + count, usual))
+    this.#bytes = Buffer.from(this.#buffer)
+    this.#memory = new Uint8Array(this.#buffer)
+    this.#memory.set(content)
+    this.#start = 0
+    this.#end = content.length
+  }
+
+  u8(value: number): this {
+    const at = this.#reserve(1)
+    this.#memory[at] = value
+    return this
+  }
+
+  /** Unsigned LEB128 of a non-negative safe integer. */
+  uint(value: number): this {
+    return value < 0x80 ? this.u8(value) : this.#long(value, 0x80)
+  }
+
+  /** Signed LEB128 of a safe integer. */
+  int(value: number): this {
+    return this.#long(value, 0x40)
+  }
+
+  /** Writes seven bits at a time, until the rest is within `bound`. A mask is exact for all safe integers, and far faster than `%`. */
+  #long(value: number, bound: number): this {
+    let at = this.#reserve(MAX_INTEGER_BYTES)
+    const memory = this.#memory
+    let rest = value
+    for (; rest >= bound || rest < -bound; rest = Math.floor(rest / 0x80)) memory[at++] = rest | 0x80
+    memory[at] = rest & 0x7f
+    this.#end = at + 1
+    return this
+  }
+
+  /** IEEE 754 double, little endian. */
+  f64(value: number): this {
+    const at = this.#reserve(8)
+    this.#bytes.writeDoubleLE(value, at)
+    return this
+  }
+
+  /** Bytes without a length. */
+  raw(bytes: Uint8Array): this {
+    const { length } = bytes
+    if (length <= FEW_WHOLE_BYTES) return this.copy(bytes, 0, length)
+    const at = this.#reserve(length)
+    this.#memory.set(bytes, at)
+    return this
+  }
+
+  /** A part of a byte string. */
+  copy(bytes: Uint8Array, from: number, until: number): this {
+    let at = this.#reserve(until - from)
+    const memory = this.#memory
+    if (until - from > FEW_BYTES) memory.set(bytes.subarray(from, until), at)
+    else for (let index = from; index < until; index++) memory[at++] = bytes[index]!
+    return this
+  }
+
+  /** A part of another writer's content, which stays there. */
+  part(inner: ByteWriter, from: number, until: number): this {
+    if (until - from <= FEW_BYTES) return this.copy(inner.#memory, inner.#start + from, inner.#start + until)
+    return this.raw(new Uint8Array(inner.#buffer, inner.#start + from, until - from))
+  }
+
+  /** Removes the content. */
+  clear(): void {
+    this.#end = this.#start
+  }
+
+  /** Moves another writer's content here. */
+  append(inner: ByteWriter): this {
+    this.part(inner, 0, inner.length)
+    inner.clear()
+    return this
+  }
+
+  /** Length-prefixed bytes. */
+  bytes(bytes: Uint8Array): this {
+    return this.uint(bytes.length).raw(bytes)
+  }
+
+  /** Moves another writer's content here, with its length. */
+  nested(inner: ByteWriter): this {
+    return this.uint(inner.length).append(inner)
+  }
+
+  /** A string as length-prefixed UTF-8. */
+  text(value: string): this {
+    if (value.length <= SHORT_TEXT) {
+      if (this.u8(value.length).#ascii(value)) return this
+      this.#end--
+    }
+    const size = Buffer.byteLength(value)
+    return this.uint(size).#utf8(value, size)
+  }
+
+  /** A string as UTF-8, without a length. */
+  rawText(value: string): this {
+    return value.length <= SHORT_TEXT && this.#ascii(value) ? this : this.#utf8(value, Buffer.byteLength(value))
+  }
+
+  #utf8(value: string, size: number): this {
+    const at = this.#reserve(size)
+    // The bytes of ASCII need no encoder. A lone surrogate has three bytes, so it is never taken for ASCII.
+    this.#bytes.write(value, at, size, size === value.length ? 'latin1' : 'utf8')
+    return this
+  }
+
+  /** Writes a short string if it is ASCII. */
+  #ascii(value: string): boolean {
+    const at = this.#reserve(value.length)
+    const memory = this.#memory
+    for (let index = 0; index < value.length; index++) {
+      const code = value.charCodeAt(index)
+      if (code >= 0x80) {
+        this.#end = at
+        return false
+      }
+      memory[at + index] = code
+    }
+    return true
+  }
+
+  /** Lower-case hex digits as bytes, without a length. */
+  hex(value: string): this {
+    const { length } = value
+    let at = this.#reserve(length >> 1)
+    const memory = this.#memory
+    for (let digit = 0; digit < length; digit += 2)
+      memory[at++] = (nibble(value.charCodeAt(digit)) << 4) | nibble(value.charCodeAt(digit + 1))
+    return this
+  }
+
+  /** A copy in its own memory. Clears the writer. */
+  finish(): Uint8Array {
+    const out = this.#memory.slice(this.#start, this.#end)
+    this.clear()
+    return out
+  }
+
+  /** Moves the content into other memory, and returns a view of it there. */
+  moveTo(target: Uint8Array, at: number): Uint8Array {
+    const { length } = this
+    if (length > FEW_BYTES) this.#bytes.copy(target, at, this.#start, this.#end)
+    else for (let index = 0; index < length; index++) target[at + index] = this.#memory[this.#start + index]!
+    this.clear()
+    return target.subarray(at, at + length)
+  }
+
+  /**
+   * A copy in pooled memory, which is cheaper, for short use only: keeping it would keep the whole pool. Clears the
+   * writer.
+   */
+  borrow(): Uint8Array {
+    const out = Buffer.allocUnsafe(this.length)
+    this.#bytes.copy(out, 0, this.#start, this.#end)
+    this.clear()
+    return out
+  }
+
+  /**
+   * The content without a copy; the writer continues behind it. Consecutive results share blocks of the initial size, so
+   * they should be dropped in their order. Content that would waste much of a block gets its own memory.
+   */
+  take(): Uint8Array {
+    if (this.length * MIN_TAKES_A_BLOCK > this.#initialBytes) return this.finish()
+    const out = new Uint8Array(this.#buffer, this.#start, this.length)
+    this.#start = this.#end
+    return out
+  }
+}
+
+/** The size of a block for {@link ByteWriter.take}. */
+export const BLOCK_BYTES = 32 * 1024
+const MIN_TAKES_A_BLOCK = 8
+
+const MAX_INTEGER_BYTES = 10
+
+/** Up to this length, a loop is faster than creating a view to copy. */
+const FEW_BYTES = 96
+
+/** The same for a whole byte string, which needs no view. */
+const FEW_WHOLE_BYTES = 16
+
+/** Reads an integer written by {@link ByteWriter.uint} from checked bytes. */
+export const uintAt = (bytes: Uint8Array, at: number): number => {
+  let value = 0
+  for (let index = at, scale = 1; ; index++, scale *= 0x80) {
+    const byte = bytes[index]!
+    value += (byte & 0x7f) * scale
+    if (byte < 0x80) return value
+  }
+}
+
+/** The end of such an integer. */
+export const afterUint = (bytes: Uint8Array, at: number): number => {
+  let end = at
+  while (bytes[end++]! >= 0x80);
+  return end
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
+/** Up to this length, a text is read without a call into C++. */
+const TINY_TEXT = 12
+
+// biome-ignore format: one argument for each byte
+const tinyText = (b: Uint8Array, at: number): string =>
+  String.fromCharCode(b[at]!, b[at + 1]!, b[at + 2]!, b[at + 3]!, b[at + 4]!, b[at + 5]!, b[at + 6]!, b[at + 7]!, b[at + 8]!, b[at + 9]!, b[at + 10]!, b[at + 11]!)
+
+/** Reads the output of {@link ByteWriter} from untrusted bytes. */
+export class ByteReader {
+  readonly #buffer: Buffer
+  readonly #code: ErrorCode
+  #at = 0
+
+  /** @param code the code of all errors */
+  constructor(bytes: Uint8Array, code: ErrorCode) {
+    this.#buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+    this.#code = code
+  }
+
+  get offset(): number {
+    return this.#at
+  }
+
+  get left(): number {
+    return this.#buffer.length - this.#at
+  }
+
+  fail(what: string): never {
+    throw new SojournError(this.#code, `${what} (at byte ${this.#at} of ${this.#buffer.length})`)
+  }
+
+  u8(): number {
+    if (this.#at >= this.#buffer.length) this.fail('the bytes end too soon')
+    return this.#buffer[this.#at++]!
+  }
+
+  /** A byte that must be 0 or 1. */
+  flag(): boolean {
+    const flag = this.u8()
+    if (flag > 1) this.fail('a flag is neither 0 nor 1')
+    return flag === 1
+  }
+
+  /** Unsigned LEB128 up to `max`, in its shortest form. */
+  uint(max = Number.MAX_SAFE_INTEGER): number {
+    let value = 0
+    let scale = 1
+    for (let count = 1; ; count++) {
+      const byte = this.u8()
+      value += (byte & 0x7f) * scale
+      if (byte < 0x80) {
+        if (byte === 0 && count > 1) this.fail('an integer is not in its shortest form')
+        if (value > max) this.fail(`an integer is above ${max}`)
+        return value
+      }
+      if (count === 8) this.fail('an integer is too long')
+      scale *= 0x80
+    }
+  }
+
+  /** Signed LEB128 of a safe integer, in its shortest form. */
+  int(): number {
+    let value = 0
+    let scale = 1
+    let previous = 0
+    for (let count = 1; ; count++) {
+      const byte = this.u8()
+      const low = byte & 0x7f
+      if (byte < 0x80) {
+        if (count > 1 && ((low === 0 && (previous & 0x40) === 0) || (low === 0x7f && (previous & 0x40) !== 0)))
+          this.fail('an integer is not in its shortest form')
+        // The sign is applied together with the last seven bits. Applied later, the sum could already be beyond 2^53
+        // and rounded.
+        value += (low & 0x40 ? low - 0x80 : low) * scale
+        if (!Number.isSafeInteger(value)) this.fail('an integer is beyond 2^53')
+        return value
+      }
+      if (count === 8) this.fail('an integer is too long')
+      value += low * scale
+      scale *= 0x80
+      previous = byte
+    }
+  }
+
+  f64(): number {
+    if (this.left < 8) this.fail('the bytes end too soon')
+    const value = this.#buffer.readDoubleLE(this.#at)
+    this.#at += 8
+    return value
+  }
+
+  /** `count` bytes as a view of the input. */
+  raw(count: number): Uint8Array {
+    const at = this.#at
+    this.skip(count)
+    return this.#buffer.subarray(at, this.#at)
+  }
+
+  /** Skips `count` bytes. */
+  skip(count: number): void {
+    if (count > this.left) this.fail(`${count} bytes are announced, ${this.left} are left`)
+    this.#at += count
+  }
+
+  /** Length-prefixed bytes, at most `max`, as a view of the input. */
+  bytes(max: number): Uint8Array {
+    return this.raw(this.uint(max))
+  }
+
+  /** Length-prefixed valid UTF-8 of at most `max` bytes. */
+  text(max: number): string {
+    const size = this.uint(max)
+    if (size <= SHORT_TEXT && size <= this.left) {
+      const ascii = this.#ascii(size)
+      if (ascii !== undefined) return ascii
+    }
+    const bytes = this.raw(size)
+    try {
+      return utf8.decode(bytes)
+    } catch {
+      return this.fail('a text is not well-formed UTF-8')
+    }
+  }
+
+  /** The next bytes as text, if they are ASCII. */
+  #ascii(size: number): string | undefined {
+    const end = this.#at + size
+    for (let at = this.#at; at < end; at++) if (this.#buffer[at]! >= 0x80) return undefined
+    const text =
+      size <= TINY_TEXT && this.left >= TINY_TEXT
+        ? tinyText(this.#buffer, this.#at).slice(0, size)
+        : this.#buffer.toString('latin1', this.#at, end)
+    this.#at = end
+    return text
+  }
+
+  /** `count` bytes as lower-case hex. */
+  hex(count: number): string {
+    const at = this.#at
+    this.skip(count)
+    return this.#buffer.toString('hex', at, this.#at)
+  }
+
+  /** Fails if there are bytes left. */
+  end(): void {
+    if (this.left !== 0) this.fail(`${this.left} bytes are left over`)
+  }
+}

@@ -1,0 +1,23 @@
+/** Warnings for developers, which Node.js prints by default. */
+import { node } from '../ports/platform.js'
+
+const given = new Set<string>()
+
+/**
+ * Prints a warning once per process.
+ * @param code identifies the warning: `SOJOURN_…`
+ */
+export const warnOnce = (code: string, message: string, type = 'SojournWarning'): void => {
+  if (given.has(code)) return
+  given.add(code)
+  // Cloudflare's workers have a `process` without this function.
+  if (node?.emitWarning === undefined) console.warn(`${type}: ${message}`)
+  else node.emitWarning(message, { type, code })
+}
+
+/**
+ * Warns once about a former name. `node --no-deprecation` hides it.
+ * @example warnDeprecated('replica.readLevel', 'replica.levels.read')
+ */
+export const warnDeprecated = (former: string, instead: string): void =>
+  warnOnce(`SOJOURN_DEPRECATED: ${former}`, `${former} is deprecated. Use ${instead}`, 'DeprecationWarning')

@@ -1,0 +1,283 @@
+/** The hashed secrets that open a session. Each is valid until it is superseded, and for a grace after that. */
+
+import { KEY_BYTES, type SecretHash } from '../api/session-id.js'
+import { ByteWriter } from '../encoding/bytes.js'
+import { nibble } from '../encoding/hex.js'
+
+/**
+ * For each secret: 16 bytes of hash, the time when it was added, and the time until which it is valid (0: not
+ * superseded), as doubles, little endian. Sorted by time, then by hash. Kept as bytes, because most sessions have one
+ * secret, which is read far more often than changed.
+ */
+export type Credentials = Uint8Array
+
+const ADDED = KEY_BYTES
+const UNTIL = ADDED + 8
+const UNTIL_BYTES = 8
+const ENTRY_BYTES = UNTIL + UNTIL_BYTES
+
+/**
+ * The number of secrets, including the floor, that a rotation usually keeps. Superseded ones are dropped first, the oldest
+ * before the others. A dropped secret is refused like an unknown one, and not reported as reused.
+ */
+const MAX_CREDENTIALS = 32
+/** Tabs that rotate at the same time get a secret each. Up to this number, none is dropped before its caller could use it. */
+export const MAX_FRESH_SECRETS = 128
+const FRESH_MS = 60_000
+/** The limit for secrets merged from separated regions, until the next rotation. */
+const MAX_JOINED = 1_024
+
+/**
+ * The floor states that no secrets added before its time are valid, except the listed ones. So a dropped secret cannot
+ * return from a region that has not heard of it. It is stored as an entry with a zero hash. Its end decreases as the
+ * floor rises, because earlier versions, which do not know floors, keep the entry that ends first.
+ */
+const FLOOR = '0'.repeat(2 * KEY_BYTES)
+const floorEntry = (floor: number): Credential => ({ secret: FLOOR, added: 0, until: Number.MAX_SAFE_INTEGER - floor })
+const floorOf = (all: readonly Credential[]): number => {
+  const entry = all.find(({ secret }) => secret === FLOOR)
+  return entry === undefined ? -1 : Number.MAX_SAFE_INTEGER - entry.until
+}
+
+interface Credential {
+  readonly secret: SecretHash
+  /** Milliseconds since the epoch. */
+  readonly added: number
+  /** Milliseconds since the epoch; 0: not superseded. */
+  readonly until: number
+}
+
+const compareCredentials = (a: Credential, b: Credential): number =>
+  a.added - b.added || (a.secret < b.secret ? -1 : a.secret > b.secret ? 1 : 0)
+
+const decode = (credentials: Credentials): Credential[] => {
+  const from = Buffer.from(credentials.buffer, credentials.byteOffset, credentials.byteLength)
+  const out: Credential[] = []
+  for (let at = 0; at < from.length; at += ENTRY_BYTES)
+    out.push({
+      secret: from.toString('hex', at, at + KEY_BYTES),
+      added: from.readDoubleLE(at + ADDED),
+      until: from.readDoubleLE(at + UNTIL),
+    })
+  return out
+}
+
+/** Copied into their own memory. */
+const encode = (all: readonly Credential[]): Credentials => {
+  const kept = [...all].sort(compareCredentials).slice(-MAX_JOINED)
+  for (const { secret, added, until } of kept) writer.hex(secret).f64(added).f64(until)
+  return writer.finish()
+}
+
+const writer = new ByteWriter(ENTRY_BYTES)
+
+/**
+ * Returns the fault in untrusted credentials. It works on the bytes, because every record from a peer or disk is
+ * checked.
+ */
+export const credentialsFault = (bytes: Uint8Array): string | undefined => {
+  const count = bytes.length / ENTRY_BYTES
+  if (!Number.isInteger(count) || count === 0 || count > MAX_JOINED) return 'credentials have a wrong length'
+  const from = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  for (let at = 0; at < from.length; at += ENTRY_BYTES) {
+    const added = from.readDoubleLE(at + ADDED)
+    if (!isTime(added) || !isTime(from.readDoubleLE(at + UNTIL))) return 'a credential has a wrong time'
+    for (let other = 0; other < at; other += ENTRY_BYTES)
+      if (compareHashes(from, other, at) === 0) return 'a credential appears twice'
+    if (at === 0) continue
+    // The order must be exact, so that equal states have equal bytes.
+    const before = at - ENTRY_BYTES
+    const order = from.readDoubleLE(before + ADDED) - added || compareHashes(from, before, at)
+    if (order >= 0) return 'credentials are not in order'
+  }
+  return undefined
+}
+
+/** -0 compares equal to 0, but has other bytes. */
+const isTime = (time: number): boolean => Number.isSafeInteger(time) && time >= 0 && !Object.is(time, -0)
+
+const compareHashes = (bytes: Buffer, a: number, b: number): number =>
+  bytes.compare(bytes, b, b + KEY_BYTES, a, a + KEY_BYTES)
+
+/**
+ * Splits credentials into two parts of a record: the latest, as many as earlier versions accept, and the rest, which
+ * only exist after a merge of separated regions.
+ */
+export const partsOfCredentials = (
+  credentials: Credentials,
+): { readonly latest: Credentials; readonly earlier: Credentials | undefined } => {
+  const at = credentials.length - MAX_CREDENTIALS * ENTRY_BYTES
+  return at <= 0
+    ? { latest: credentials, earlier: undefined }
+    : { latest: credentials.subarray(at), earlier: credentials.subarray(0, at) }
+}
+
+/** Combines the two parts of a record. An earlier version may have merged each of them separately. */
+export const wholeCredentials = (latest: Credentials, earlier: Credentials): Credentials => {
+  const all = new Map(decode(earlier).map((each) => [each.secret, each]))
+  for (const each of decode(latest)) {
+    const until = sooner(each.until, all.get(each.secret)?.until ?? 0)
+    all.set(each.secret, { ...each, until })
+  }
+  return encode([...all.values()])
+}
+
+export const newCredentials = (secret: SecretHash, now: number): Credentials =>
+  writer.hex(secret).f64(now).f64(0).finish()
+
+/** The secrets that were added between two states. */
+export const newSecrets = (after: Credentials | undefined, before: Credentials | undefined): SecretHash[] => {
+  if (after === undefined || before === undefined || sameBytes(after, before)) return []
+  const known = new Set([FLOOR, ...decode(before).map(({ secret }) => secret)])
+  return decode(after).flatMap(({ secret }) => (known.has(secret) ? [] : secret))
+}
+
+/** For a few bytes, a loop is faster than a call of `Buffer.compare`. */
+const sameBytes = (a: Uint8Array, b: Uint8Array): boolean => {
+  if (a.length !== b.length) return false
+  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false
+  return true
+}
+
+/** `reused`: the secret was superseded, and its grace is over. */
+export type Opening = 'open' | 'unknown' | 'reused'
+
+/**
+ * Checks if a secret opens a session at `now`. All hashes are compared, in constant time.
+ * @param secret undefined for an id without one
+ */
+export const opening = (credentials: Credentials | undefined, secret: SecretHash | undefined, now: number): Opening => {
+  if (credentials === undefined || secret === undefined) return credentials === secret ? 'open' : 'unknown'
+  for (let byte = 0; byte < KEY_BYTES; byte++)
+    SHOWN[byte] = (nibble(secret.charCodeAt(2 * byte)) << 4) | nibble(secret.charCodeAt(2 * byte + 1))
+  let found = -1
+  for (let at = 0; at < credentials.length; at += ENTRY_BYTES) if (differenceAt(credentials, at) === 0) found = at
+  if (found < 0) return 'unknown'
+  for (let byte = 0; byte < UNTIL_BYTES; byte++) SHOWN[byte] = credentials[found + UNTIL + byte]!
+  const until = SHOWN_UNTIL.getFloat64(0, true)
+  return until === 0 || now < until ? 'open' : 'reused'
+}
+
+/** Shared, so that reading a session allocates nothing. */
+const SHOWN = new Uint8Array(KEY_BYTES)
+const SHOWN_UNTIL = new DataView(SHOWN.buffer)
+
+/** Returns 0 if the hash at this position equals the presented one. Takes constant time. */
+const differenceAt = (credentials: Credentials, at: number): number => {
+  let difference = 0
+  for (let byte = 0; byte < KEY_BYTES; byte++) difference |= credentials[at + byte]! ^ SHOWN[byte]!
+  return difference
+}
+
+/**
+ * The time from which a valid secret no longer opens the session, milliseconds since the epoch; undefined if it is not
+ * superseded.
+ * @param secretOf called only if a secret of the session was superseded, which is rare
+ */
+export const opensUntil = (
+  credentials: Credentials | undefined,
+  secretOf: () => SecretHash | undefined,
+): number | undefined => {
+  if (credentials === undefined || !someSuperseded(credentials)) return undefined
+  const secret = secretOf()
+  const found = decode(credentials).find((each) => each.secret === secret)
+  return found === undefined || found.until === 0 ? undefined : found.until
+}
+
+const someSuperseded = (credentials: Credentials): boolean => {
+  for (let at = UNTIL; at < credentials.length; at += ENTRY_BYTES)
+    for (let byte = at; byte < at + UNTIL_BYTES; byte++) if (credentials[byte] !== 0) return true
+  return false
+}
+
+const isJustIssued = ({ added, until }: Credential, now: number): boolean => until === 0 && added > now - FRESH_MS
+
+/** True if the session has as many fresh secrets as it may have, so that another rotation must wait. */
+export const isCrowded = (credentials: Credentials, now: number): boolean =>
+  credentials.length >= MAX_FRESH_SECRETS * ENTRY_BYTES &&
+  decode(credentials).filter((each) => isJustIssued(each, now)).length >= MAX_FRESH_SECRETS
+
+/** Rotations that are closer together may be parallel requests of one client, whatever their grace. */
+const PARALLEL_MS = 1_000
+
+/**
+ * True if the session has two holders, because another secret was issued more than a grace after `shown`. A single
+ * client goes on with one of the latest secrets, even after parallel requests and lost answers.
+ */
+export const isForked = (credentials: Credentials, shown: SecretHash, graceMs: number): boolean => {
+  const all = decode(credentials)
+  const own = all.find(({ secret }) => secret === shown)
+  // The secrets after a superseded one may be its own successors.
+  return own?.until === 0 && all.some(({ added }) => added > own.added + Math.max(graceMs, PARALLEL_MS))
+}
+
+/** Supersedes the secret `shown` by `next`. The old one stays valid for `graceMs`, but not longer than before. */
+export const supersede = (
+  credentials: Credentials,
+  shown: SecretHash,
+  next: SecretHash,
+  now: number,
+  graceMs: number,
+): Credentials => {
+  // Without a grace, it is over by every clock, also one that is behind. 0 would mean that it is not superseded.
+  const until = graceMs === 0 ? 1 : now + graceMs
+  const before = decode(credentials)
+  const latest = before.reduce((time, { added }) => Math.max(time, added), 0)
+  const all = [
+    ...before.map((each) => (each.secret === shown ? { ...each, until: sooner(each.until, until) } : each)),
+    // Later than the secrets before it, even if the clock is behind, so that older ones are dropped first.
+    { secret: next, added: Math.max(now, latest + 1), until: 0 },
+  ]
+  if (all.length <= MAX_CREDENTIALS) return encode(all)
+  const isFresh = (each: Credential) => isJustIssued(each, now) || (each.secret === shown && each.until > now)
+  return encode(pruned(all, now, isFresh))
+}
+
+/** Drops expired secrets first, then those in their grace, then the others, each in order of age. Keeps fresh ones. */
+const pruned = (
+  all: readonly Credential[],
+  now: number,
+  isFresh: (credential: Credential) => boolean,
+): Credential[] => {
+  const worth = (each: Credential) => (isFresh(each) ? 3 : each.until === 0 ? 2 : now < each.until ? 1 : 0)
+  const secrets = all
+    .filter(({ secret }) => secret !== FLOOR)
+    .sort((a, b) => worth(b) - worth(a) || compareCredentials(b, a))
+  const dropped = secrets.splice(Math.max(MAX_CREDENTIALS - 1, secrets.filter(isFresh).length))
+  return [...secrets, floorEntry(dropped.reduce((floor, { added }) => Math.max(floor, added), floorOf(all)))]
+}
+
+/** The earlier of two ends; 0 means none. */
+const sooner = (a: number, b: number): number => (a === 0 ? b : b === 0 ? a : Math.min(a, b))
+
+/**
+ * Merges credentials: the union without secrets that one side has dropped. A secret that one side has superseded is
+ * superseded. The merge is associative, commutative and idempotent, because a secret only moves from unknown to present
+ * to dropped, and the later state wins.
+ */
+export const joinCredentials = (a: Credentials | undefined, b: Credentials | undefined): Credentials | undefined => {
+  if (a === undefined || b === undefined) return a ?? b
+  if (Buffer.compare(a, b) === 0) return a
+  const [mine, others] = [decode(a), decode(b)]
+  const [floor, theirFloor] = [floorOf(mine), floorOf(others)]
+  const known = new Set(others.map(({ secret }) => secret))
+  const joined = new Map<SecretHash, Credential>()
+  for (const each of mine)
+    if (each.secret === FLOOR || each.added > theirFloor || known.has(each.secret)) joined.set(each.secret, each)
+  for (const theirs of others) {
+    const ours = joined.get(theirs.secret)
+    if (ours === undefined && theirs.secret !== FLOOR && theirs.added <= floor) continue
+    joined.set(
+      theirs.secret,
+      ours
+        ? {
+            secret: ours.secret,
+            added: Math.min(ours.added, theirs.added),
+            until: sooner(ours.until, theirs.until),
+          }
+        : theirs,
+    )
+  }
+  const out = encode([...joined.values()])
+  return Buffer.compare(out, a) === 0 ? a : out
+}

@@ -1,0 +1,167 @@
+/** Cutoffs end all sessions of a subject that were authenticated up to a stamp, with exceptions. */
+import { hash } from 'node:crypto'
+import { KEY_BYTES, type SessionKey } from '../api/session-id.js'
+import type { ByteReader, ByteWriter } from '../encoding/bytes.js'
+import { END_REASONS, type EndReason } from '../record/lifetime.js'
+import { compareStamps, type Stamp, stampText } from '../record/stamp.js'
+import type { Identity, SubjectHash } from './identity.js'
+
+/** A session that a cutoff does not end. */
+export interface Exception {
+  readonly key: SessionKey
+  /**
+   * The last authentication that the creator of the cutoff knew. Earlier cutoffs do not apply to it. Undefined if the
+   * session was unknown there.
+   */
+  readonly since: Stamp | undefined
+}
+
+export interface CutoffEntry {
+  readonly stamp: Stamp
+  readonly reason: EndReason
+  /** Ordered by key. */
+  readonly except: readonly Exception[]
+  /** All sessions that it can end have expired by then, milliseconds since the epoch. */
+  readonly horizon: number
+}
+
+/**
+ * The cutoffs of a subject, stored in a tombstone with its own key, so that they are replicated, compared and purged
+ * like other ends. No entry covers another. Ordered by stamp.
+ */
+export interface Cutoff {
+  readonly subject: SubjectHash
+  readonly entries: readonly CutoffEntry[]
+}
+
+/**
+ * The limit for entries of all regions. There are more than a few only if each has exceptions that the others did not
+ * know.
+ */
+const MAX_CUTOFF_ENTRIES = 1_024
+/** The limit for entries that a region adds. */
+export const MAX_OWN_ENTRIES = 64
+/** The limit of exceptions in one cutoff. */
+export const MAX_EXCEPT = 256
+
+/**
+ * The key of the record with a subject's cutoffs. It cannot be a session's key, because it is not the hash of an id.
+ */
+export const cutoffKey = (subject: SubjectHash): SessionKey =>
+  hash('sha256', `sojourn cutoff of ${subject}`, 'hex').slice(0, 2 * KEY_BYTES)
+
+/** True if `by` ends every session that the entry ends. Transitive, so the order of merging does not matter. */
+const isCovered = (entry: CutoffEntry, by: CutoffEntry): boolean =>
+  entry.horizon <= by.horizon &&
+  compareStamps(entry.stamp, by.stamp) <= 0 &&
+  by.except.every((exception) => isSparedBy(entry, exception))
+
+/** True if the entry does not end this session either, because it was authenticated later or is an exception. */
+const isSparedBy = ({ stamp, except }: CutoffEntry, { key, since }: Exception): boolean => {
+  if (since && compareStamps(since, stamp) > 0) return true
+  const own = except.find((each) => each.key === key)
+  return own !== undefined && (own.since === undefined || (since !== undefined && compareStamps(since, own.since) >= 0))
+}
+
+/** Removes entries that another one covers, and those whose sessions had expired when the latest one was made. */
+const reduced = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
+  const distinct = new Map(entries.map((entry) => [textOf(entry), entry]))
+  const all = [...distinct.values()].sort((a, b) => compareStamps(a.stamp, b.stamp) || compareText(a, b))
+  const latest = Math.max(0, ...all.map(({ stamp }) => stamp.time))
+  return all.filter(
+    (entry, index) =>
+      entry.horizon >= latest &&
+      !all.some((by, place) => by !== entry && isCovered(entry, by) && (!isCovered(by, entry) || place > index)),
+  )
+}
+
+const textOf = ({ stamp, reason, except, horizon }: CutoffEntry): string =>
+  `${stampText(stamp)} ${reason} ${horizon} ${except.map(({ key, since }) => key + (since ? `@${stampText(since)}` : '')).join(',')}`
+
+const compareText = (a: CutoffEntry, b: CutoffEntry): number => {
+  const [x, y] = [textOf(a), textOf(b)]
+  return x < y ? -1 : x > y ? 1 : 0
+}
+
+/** Merges cutoffs. Returns `a` itself if `b` adds nothing. */
+export const joinCutoffs = (a: Cutoff | undefined, b: Cutoff | undefined): Cutoff | undefined => {
+  if (a === undefined || b === undefined || a === b) return a ?? b
+  // Two subjects under one key are invalid, but all regions must keep the same one.
+  if (a.subject !== b.subject) return a.subject > b.subject ? a : b
+  const joined: Cutoff = { subject: a.subject, entries: reduced([...a.entries, ...b.entries]) }
+  return sameCutoff(joined, a) ? a : joined
+}
+
+export const sameCutoff = (a: Cutoff | undefined, b: Cutoff | undefined): boolean => cutoffText(a) === cutoffText(b)
+
+/** A part of the name of a state; empty without a cutoff. */
+export const cutoffText = (cutoff: Cutoff | undefined): string =>
+  cutoff === undefined ? '' : ` cutoff ${cutoff.subject} ${cutoff.entries.map(textOf).join(' ')}`
+
+/** The first entry that ends a session, if there is one. */
+export const cutBy = (
+  cutoff: Cutoff | undefined,
+  key: SessionKey,
+  { identity }: { readonly identity?: Identity },
+): CutoffEntry | undefined => {
+  const { authentication } = identity ?? {}
+  return cutoff === undefined || authentication?.subject !== cutoff.subject
+    ? undefined
+    : cutByEntry(cutoff.entries, key, authentication)
+}
+
+/** The same for a login whose subject is known to match. */
+export const cutByEntry = (
+  entries: readonly CutoffEntry[],
+  key: SessionKey,
+  authentication: { readonly stamp: Stamp },
+): CutoffEntry | undefined =>
+  entries.find(
+    ({ stamp, except }) => compareStamps(authentication.stamp, stamp) <= 0 && !except.some((each) => each.key === key),
+  )
+
+/** @param writeStamp writes a stamp as the record's codec does */
+export const writeCutoff = (
+  out: ByteWriter,
+  { subject, entries }: Cutoff,
+  writeStamp: (out: ByteWriter, stamp: Stamp) => ByteWriter,
+): void => {
+  out.hex(subject).uint(entries.length)
+  for (const { stamp, reason, except, horizon } of entries) {
+    writeStamp(out, stamp).u8(END_REASONS.indexOf(reason)).uint(horizon).uint(except.length)
+    for (const { key, since } of except) {
+      out.hex(key).u8(since ? 1 : 0)
+      if (since) writeStamp(out, since)
+    }
+  }
+}
+
+export const readCutoff = (from: ByteReader, readStamp: (from: ByteReader) => Stamp): Cutoff => {
+  const subject = from.hex(KEY_BYTES)
+  const entries: CutoffEntry[] = []
+  for (let count = from.uint(MAX_CUTOFF_ENTRIES); count > 0; count--) {
+    const stamp = readStamp(from)
+    const reason = END_REASONS[from.u8()] ?? from.fail('an end has an unknown reason')
+    const horizon = from.uint()
+    const except: Exception[] = []
+    for (let left = from.uint(MAX_EXCEPT); left > 0; left--) except.push(readException(from, readStamp))
+    if (except.some(({ key }, index) => index > 0 && except[index - 1]!.key >= key))
+      from.fail('exceptions are not in order')
+    entries.push({ stamp, reason, except, horizon })
+  }
+  // Entries that change when merged with themselves would never be equal between regions.
+  if (entries.length === 0 || cutoffText({ subject, entries }) !== cutoffText({ subject, entries: reduced(entries) }))
+    from.fail('cutoffs cover each other, or are not in order')
+  return { subject, entries }
+}
+
+const readException = (from: ByteReader, readStamp: (from: ByteReader) => Stamp): Exception => {
+  const key = from.hex(KEY_BYTES)
+  return { key, since: from.flag() ? readStamp(from) : undefined }
+}
+
+/** Adds an entry to the cutoffs of a subject. */
+export const withCutoff = (before: Cutoff | undefined, subject: SubjectHash, entry: CutoffEntry): Cutoff => ({
+  subject,
+  entries: reduced([...(before?.entries ?? []), entry]),
+})

@@ -1,0 +1,134 @@
+/** Decisions about logins, rotations and cutoffs, as pure functions like those in `decide.ts`. */
+
+import type { SecretHash, SessionKey } from '../api/session-id.js'
+import type { ActorId } from '../document/automerge/op.js'
+import { SojournError } from '../errors/errors.js'
+import { type Decided, type Decision, notFound } from '../record/decide.js'
+import { type End, joinEnds, openLease, type Renewal, renewLease, timeOfUse } from '../record/lifetime.js'
+import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from '../record/record.js'
+import { type Parts, RestingRecord, withParts } from '../record/resting-record.js'
+import { isCrowded, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
+import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
+import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
+import { fromProvider } from './provider-session.js'
+
+/** Logs a user in: a new secret, a subject and a new limit in one commit. All previous secrets become invalid. */
+export const elevateSession = (
+  current: SessionRecord | undefined,
+  now: number,
+  request: {
+    readonly identity: NewIdentity
+    readonly lifetimeMs: number
+    readonly renewal: Renewal
+    readonly stamps: ActorId
+  },
+): Decided => {
+  if (current === undefined || !isVisible(current, now)) return notFound()
+  const { identity, lifetimeMs, renewal, stamps } = request
+  const { createdAt, horizon } = current.limit
+  const deadline = timeOfUse(current.lease, now, renewal) + lifetimeMs
+  const elevated = withParts(current, {
+    lease: renewLease(current.lease, now, stamps, renewal),
+    limit: { createdAt, deadline, horizon: Math.max(horizon, deadline) },
+    identity: newIdentity(identity, current.identity?.authentication?.stamp, now, stamps),
+    others: current.others,
+  })
+  const next = fromProvider(elevated, identity.providerSession)
+  return { next, item: undefined, event: { name: 'elevated' } }
+}
+
+/** Gives a session a new secret and renews it. The presented one stays valid for a grace. */
+export const rotateSecret = (
+  current: SessionRecord | undefined,
+  now: number,
+  request: {
+    readonly shown: SecretHash
+    readonly next: SecretHash
+    readonly graceMs: number
+    readonly renewal: Renewal
+    readonly stamps: ActorId
+  },
+): Decided & { readonly isForked?: boolean } => {
+  if (current === undefined || !isVisible(current, now) || !current.identity?.credentials) return notFound()
+  const { shown, next, graceMs, renewal, stamps } = request
+  const { authentication, credentials } = current.identity
+  if (isCrowded(credentials, now)) {
+    const why = `the session got ${MAX_FRESH_SECRETS} ids within a minute, which all still work. Use one of them, or rotate later`
+    return { refusal: new SojournError('OVERLOADED', why, { limit: MAX_FRESH_SECRETS }) }
+  }
+  const identity = { authentication, credentials: supersede(credentials, shown, next, now, graceMs) }
+  return {
+    next: withParts(current, { ...partsOf(current), lease: renewLease(current.lease, now, stamps, renewal), identity }),
+    item: undefined,
+    event: { name: 'rotated' },
+    isForked: isForked(credentials, shown, graceMs),
+  }
+}
+
+const partsOf = ({ lease, limit, identity, others }: LiveRecord): Parts => ({ lease, limit, identity, others })
+
+/** The tombstone of a session that a cutoff ends. It is the same in every region. */
+const cutRecord = (record: LiveRecord, { reason, stamp }: CutoffEntry): EndedRecord => ({
+  kind: 'ended',
+  end: { reason, stamp, horizon: record.limit.horizon },
+})
+
+/** Ends a session to which a cutoff applies. */
+export const cutSession = (key: SessionKey, record: LiveRecord, entry: CutoffEntry): Decision => {
+  const next = cutRecord(record, entry)
+  return { next, item: { type: 'end', key, end: next.end }, event: { name: 'ended', reason: entry.reason } }
+}
+
+/** Adds a cutoff to those of a subject. */
+export const cutOff = (current: SessionRecord | undefined, subject: SubjectHash, entry: CutoffEntry): Decided => {
+  const before = current?.kind === 'ended' ? current : undefined
+  const cutoff = withCutoff(before?.cutoff, subject, entry)
+  // Entries of other regions must be accepted, and so must an entry that replaces others.
+  if (cutoff.entries.length > Math.max(MAX_OWN_ENTRIES, before?.cutoff?.entries.length ?? 0)) {
+    const why = `${MAX_OWN_ENTRIES} cutoffs of this subject have exceptions that were not known. End the subject without exceptions`
+    return { refusal: new SojournError('OVERLOADED', why, { limit: MAX_OWN_ENTRIES }) }
+  }
+  const end = before ? joinEnds(before.end, endOf(entry)) : endOf(entry)
+  const next: EndedRecord = { kind: 'ended', end, cutoff, ...(before?.others && { others: before.others }) }
+  return { next, item: undefined, event: undefined }
+}
+
+const endOf = ({ reason, stamp, horizon }: CutoffEntry): End => ({ reason, stamp, horizon })
+
+/** Creates the session that continues another one under a new id. The old one must be ended with it. */
+export const succeedSession = (
+  current: SessionRecord | undefined,
+  now: number,
+  request: {
+    /** Encodes the data of the session: see `createDocument`. */
+    readonly document: () => Uint8Array
+    readonly stamps: ActorId
+    /** The secret of the new id. */
+    readonly secret: SecretHash
+    /** Set for a login; otherwise the existing one is kept. */
+    readonly login?: {
+      readonly identity: NewIdentity
+      readonly lifetimeMs: number
+      readonly prolongedMs: number
+      /** Default: the current idle timeout. */
+      readonly idleTimeoutMs?: number | undefined
+    }
+  },
+): Decided => {
+  if (current === undefined || !isVisible(current, now)) return notFound()
+  const { document, stamps, secret, login } = request
+  const { authentication } = current.identity ?? {}
+  const deadline = now + (login?.lifetimeMs ?? 0)
+  const next = new RestingRecord(document(), {
+    lease: openLease(login?.idleTimeoutMs ?? current.lease.idleTimeoutMs, now, stamps),
+    limit: login
+      ? { createdAt: current.limit.createdAt, deadline, horizon: deadline + login.prolongedMs }
+      : current.limit,
+    identity: (login && newIdentity(login.identity, authentication?.stamp, now, stamps)) ?? {
+      authentication,
+      credentials: newCredentials(secret, now),
+    },
+    others: current.others,
+  })
+  return { next: fromProvider(next, login?.identity.providerSession), item: undefined, event: { name: 'created' } }
+}

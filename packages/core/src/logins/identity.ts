@@ -1,0 +1,203 @@
+/** The login and the credentials of a session, as parts of its record. */
+
+import { KEY_BYTES, type SecretHash } from '../api/session-id.js'
+import type { ActorId } from '../document/automerge/op.js'
+import { afterUint, ByteReader, ByteWriter, uintAt } from '../encoding/bytes.js'
+import { isFarAhead } from '../record/lifetime.js'
+import type { Stamp } from '../record/stamp.js'
+import { compareStamps, nextStamp, stampText } from '../record/stamp.js'
+import { type Credentials, joinCredentials, newCredentials } from './credentials.js'
+import { MAX_ACR_BYTES, MAX_AMR, MAX_AMR_BYTES, MAX_DEVICE_BYTES } from './login-limits.js'
+
+/** The first 16 bytes of an HMAC of the subject under a key of the cluster, as 32 hex digits. */
+export type SubjectHash = string
+
+/** The user, time and method of a login. The later stamp wins as a whole, with its absolute limit and credentials. */
+export interface Authentication {
+  readonly stamp: Stamp
+  /** Undefined if nobody logged in, and only the device was named. */
+  readonly subject: SubjectHash | undefined
+  /** The encoded {@link Details}, because few callers need them. */
+  readonly details: Uint8Array
+}
+
+/** The visible details of a login. */
+export interface Details {
+  /** The subject, encrypted under a key of the cluster. */
+  readonly sealedSubject: Uint8Array | undefined
+  readonly device: string | undefined
+  /** The time of the login, milliseconds since the epoch. */
+  readonly time: number
+  /** Authentication context class and methods, as in OpenID Connect and RFC 8176. */
+  readonly acr: string | undefined
+  readonly amr: readonly string[]
+  /** The region of the login. */
+  readonly region: string
+}
+
+export interface Identity {
+  readonly authentication: Authentication | undefined
+  /** Undefined if middleware chose the id. */
+  readonly credentials: Credentials | undefined
+}
+
+const MAX_SEALED_BYTES = 1_024
+const MAX_REGION_BYTES = 256
+const MAX_DETAILS_BYTES = 4_096
+
+/** Cuts a descriptive text, such as a User-Agent, to whole characters within the limit. Undefined if it is empty. */
+const labelOf = (text: string | null | undefined, maxBytes: number): string | undefined => {
+  // A UTF-16 code unit takes at least one byte, so no more than this can fit.
+  const bytes = Buffer.from(text?.slice(0, maxBytes).toWellFormed() ?? '')
+  let end = Math.min(bytes.length, maxBytes)
+  while (end < bytes.length && (bytes[end]! & 0xc0) === 0x80) end--
+  return end === 0 ? undefined : bytes.toString('utf8', 0, end)
+}
+
+/** The descriptive texts of a login. */
+export interface LoginLabels {
+  readonly device?: string | null | undefined
+  readonly auth?: { readonly acr?: string | null | undefined; readonly amr?: readonly string[] | undefined } | undefined
+}
+
+interface KeptLabels {
+  readonly device?: string | undefined
+  readonly auth?: { readonly acr?: string | undefined } | undefined
+}
+
+/** A login with its labels cut to their limits. */
+export const withLabels = <L extends LoginLabels>(login: L): L & KeptLabels => {
+  const { device, auth } = login
+  if (device === undefined && auth === undefined) return login as L & KeptLabels
+  const amr = auth?.amr?.map((method) => labelOf(method, MAX_AMR_BYTES)).filter((method) => method !== undefined)
+  return {
+    ...login,
+    device: labelOf(device, MAX_DEVICE_BYTES),
+    auth: auth && { ...auth, acr: labelOf(auth.acr, MAX_ACR_BYTES), amr },
+  }
+}
+
+const writer = new ByteWriter(512)
+
+export const encodeDetails = ({ sealedSubject, device, time, acr, amr, region }: Details): Uint8Array => {
+  writer
+    .bytes(sealedSubject ?? NOTHING)
+    .text(device ?? '')
+    .uint(time)
+    .text(acr ?? '')
+    .uint(amr.length)
+  for (const method of amr) writer.text(method)
+  return writer.text(region).finish()
+}
+
+const NOTHING = new Uint8Array(0)
+
+/** @throws RECORD_INVALID */
+export const decodeDetails = (bytes: Uint8Array): Details => {
+  const from = new ByteReader(bytes, 'RECORD_INVALID')
+  const sealed = from.bytes(MAX_SEALED_BYTES)
+  const device = from.text(MAX_DEVICE_BYTES)
+  const time = from.uint()
+  const acr = from.text(MAX_ACR_BYTES)
+  const amr: string[] = []
+  for (let count = from.uint(MAX_AMR); count > 0; count--) amr.push(from.text(MAX_AMR_BYTES))
+  const region = from.text(MAX_REGION_BYTES)
+  from.end()
+  return {
+    sealedSubject: sealed.length > 0 ? sealed : undefined,
+    device: device === '' ? undefined : device,
+    time,
+    acr: acr === '' ? undefined : acr,
+    amr,
+    region,
+  }
+}
+
+/** The encrypted subject in checked details, without decoding the rest. */
+export const sealedSubjectIn = (details: Uint8Array): Uint8Array => {
+  const start = afterUint(details, 0)
+  return details.subarray(start, start + uintAt(details, 0))
+}
+
+/** The stamp precedes it, written by the record's codec. */
+export const writeAuthentication = (out: ByteWriter, { subject, details }: Authentication): ByteWriter => {
+  out.u8(subject === undefined ? 0 : 1)
+  if (subject !== undefined) out.hex(subject)
+  return out.bytes(details)
+}
+
+export const readAuthentication = (from: ByteReader, stamp: Stamp): Authentication => {
+  const subject = from.flag() ? from.hex(KEY_BYTES) : undefined
+  // Copied, so that it does not keep the whole frame in memory.
+  const details = new Uint8Array(from.bytes(MAX_DETAILS_BYTES))
+  decodeDetails(details)
+  return { stamp, subject, details }
+}
+
+/** Compares by stamp. Equal stamps mean the same login; if one is forged, the larger bytes win in every region. */
+export const compareAuthentications = (a: Authentication | undefined, b: Authentication | undefined): number => {
+  if (a === undefined || b === undefined) return Number(a !== undefined) - Number(b !== undefined)
+  if (a === b) return 0
+  return compareStamps(a.stamp, b.stamp) || compareText(a.subject, b.subject) || Buffer.compare(a.details, b.details)
+}
+
+const compareText = (a = '', b = ''): number => (a < b ? -1 : a > b ? 1 : 0)
+
+/**
+ * Takes the later login with its credentials, or merges the credentials of the same login. So a secret from before a
+ * login never opens the session after it, whatever region created it.
+ */
+export const joinIdentities = (a: Identity | undefined, b: Identity | undefined): Identity | undefined => {
+  if (a === b) return a
+  const order = compareAuthentications(a?.authentication, b?.authentication)
+  if (order !== 0) return order > 0 ? a : b
+  const credentials = joinCredentials(a?.credentials, b?.credentials)
+  if (a && credentials === a.credentials) return a
+  if (b && credentials === b.credentials) return b
+  return { authentication: a?.authentication, credentials }
+}
+
+export const sameIdentity = (a: Identity | undefined, b: Identity | undefined): boolean =>
+  a === b ||
+  (compareAuthentications(a?.authentication, b?.authentication) === 0 &&
+    Buffer.compare(a?.credentials ?? NOTHING, b?.credentials ?? NOTHING) === 0)
+
+const hex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? NOTHING).toString('hex')
+
+/** A part of the name of a state; empty without an identity. */
+export const identityText = (identity: Identity | undefined): string => {
+  if (identity === undefined) return ''
+  const { authentication, credentials } = identity
+  const { stamp, subject = '', details } = authentication ?? {}
+  const named = stamp ? `${stampText(stamp)} ${subject} ${hex(details)}` : ''
+  return ` identity ${named} ${hex(credentials)}`
+}
+
+/** The identity of a new login or session. */
+export interface NewIdentity {
+  /** Undefined for an id without a secret. */
+  readonly secret: SecretHash | undefined
+  /** Undefined if there is no login and no device. */
+  readonly authentication: Authentication | undefined
+  /** The identity provider's session of the login: see `provider-session.ts`. */
+  readonly providerSession?: SubjectHash | undefined
+}
+
+/**
+ * @param before the stamp of the last login, to which the next one must be later, even if the last one arrived
+ * meanwhile. A stamp from a wrong clock does not count, because no other region accepts it
+ */
+export const newIdentity = (
+  { secret, authentication }: NewIdentity,
+  before: Stamp | undefined,
+  now: number,
+  actor: ActorId,
+): Identity | undefined => {
+  if (secret === undefined && authentication === undefined) return undefined
+  const overtaken =
+    authentication && before && compareStamps(before, authentication.stamp) >= 0 && !isFarAhead({ stamp: before }, now)
+  return {
+    authentication: overtaken ? { ...authentication, stamp: nextStamp(before, now, actor) } : authentication,
+    credentials: secret === undefined ? undefined : newCredentials(secret, now),
+  }
+}

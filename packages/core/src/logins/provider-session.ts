@@ -1,0 +1,86 @@
+/**
+ * Stores the identity provider's session (`sid`) of a login, which back-channel logouts name. Earlier versions keep
+ * these parts of a record without knowing them, and take the larger bytes in a merge.
+ */
+
+import { KEY_BYTES } from '../api/session-id.js'
+import type { EndedRecord, LiveRecord, OtherParts, SessionRecord } from '../record/record.js'
+import { withParts } from '../record/resting-record.js'
+import type { Stamp } from '../record/stamp.js'
+import type { Identity, SubjectHash } from './identity.js'
+
+/**
+ * An option of `endSubject` with `sid`, between the processes of a region. If no session of the provider's session is
+ * known, the call fails with SESSION_NOT_FOUND instead of ending all sessions of the subject.
+ */
+export const IF_KNOWN: unique symbol = Symbol('sojourn.if-known')
+
+export const isIfKnown = (options: object): boolean => (options as { readonly [IF_KNOWN]?: boolean })[IF_KNOWN] === true
+
+/** The `sid` of a provider, hashed like a subject, but under its own key. */
+export type ProviderSession = SubjectHash
+
+/** The part of a session: the stamp of the login, which decides merges, followed by the provider's session. */
+const LOGIN = 8
+/**
+ * The part of a provider session's tombstone: the subject to which it belongs. The index finds the sessions of the
+ * subject.
+ */
+const HOLDER = 9
+
+const COUNT_AT = 8
+const ACTOR_AT = COUNT_AT + 4
+const SESSION_AT = ACTOR_AT + KEY_BYTES
+
+const loginPart = ({ time, count, actor }: Stamp, session: ProviderSession): Uint8Array => {
+  const bytes = Buffer.from(new ArrayBuffer(SESSION_AT + KEY_BYTES))
+  bytes.writeBigUInt64BE(BigInt(time))
+  bytes.writeUInt32BE(count, COUNT_AT)
+  bytes.write(actor, ACTOR_AT, 'hex')
+  bytes.write(session, SESSION_AT, 'hex')
+  return new Uint8Array(bytes.buffer)
+}
+
+const withPart = (others: OtherParts | undefined, tag: number, bytes: Uint8Array): OtherParts =>
+  new Map([...(others ?? []), [tag, bytes] as const].sort(([a], [b]) => a - b))
+
+/** Adds the provider's session of the login to a record. */
+export const fromProvider = (record: LiveRecord, session: ProviderSession | undefined): LiveRecord => {
+  const { lease, limit, identity, others } = record
+  const { authentication } = identity ?? {}
+  if (session === undefined || authentication === undefined) return record
+  return withParts(record, {
+    lease,
+    limit,
+    identity,
+    others: withPart(others, LOGIN, loginPart(authentication.stamp, session)),
+  })
+}
+
+/** The provider's session of the last login. */
+export const providerSessionOf = ({
+  identity,
+  others,
+}: {
+  readonly identity?: Identity
+  readonly others?: OtherParts
+}): ProviderSession | undefined => {
+  const part = others?.get(LOGIN)
+  const { authentication } = identity ?? {}
+  if (part?.length !== SESSION_AT + KEY_BYTES || authentication === undefined) return undefined
+  const session = Buffer.from(part.buffer, part.byteOffset + SESSION_AT, KEY_BYTES).toString('hex')
+  return Buffer.compare(loginPart(authentication.stamp, session), part) === 0 ? session : undefined
+}
+
+/** The subject of a provider's session, from the record under its key. */
+export const holderOf = (record: SessionRecord): SubjectHash | undefined => {
+  const part = record.kind === 'ended' ? record.others?.get(HOLDER) : undefined
+  return part?.length === KEY_BYTES ? Buffer.from(part).toString('hex') : undefined
+}
+
+/** The tombstone that stores the subject of a provider's session. Every region with the login creates the same one. */
+export const holderRecord = (holder: SubjectHash, stamp: Stamp, horizon: number): EndedRecord => ({
+  kind: 'ended',
+  end: { reason: 'logout', stamp, horizon },
+  others: withPart(undefined, HOLDER, new Uint8Array(Buffer.from(holder, 'hex'))),
+})

@@ -1,0 +1,111 @@
+/** Parses durations. */
+import { SojournError } from '../errors/errors.js'
+import { warnOnce } from '../errors/warning.js'
+import { shownValue } from '../errors/wording.js'
+
+const SECOND = 1_000
+const MINUTE = 60 * SECOND
+const HOUR = 60 * MINUTE
+const DAY = 24 * HOUR
+const WEEK = 7 * DAY
+
+const UNIT_MS = {
+  ...{ ms: 1, msec: 1, msecs: 1, millisecond: 1, milliseconds: 1 },
+  ...{ s: SECOND, sec: SECOND, secs: SECOND, second: SECOND, seconds: SECOND },
+  ...{ m: MINUTE, min: MINUTE, mins: MINUTE, minute: MINUTE, minutes: MINUTE },
+  ...{ h: HOUR, hr: HOUR, hrs: HOUR, hour: HOUR, hours: HOUR },
+  ...{ d: DAY, day: DAY, days: DAY },
+  ...{ w: WEEK, week: WEEK, weeks: WEEK },
+} as const
+
+type Unit = keyof typeof UNIT_MS
+
+/**
+ * Milliseconds, or a number with a unit: `'500ms'`, `'90s'`, `'30m'`, `'30 min'`, `'1.5h'`, `'7 days'`, `'2w'`. The
+ * compiler refuses other strings, such as `'5 fortnights'`. Strings from run time need a cast, and are checked on use.
+ */
+export type Duration = number | `${number}${Unit}` | `${number} ${Unit}`
+
+/** The longest accepted duration: 100 years. */
+const MAX_MS = 100 * 365 * DAY
+
+/** Completes a sentence that begins with "give". */
+export const DURATION_ALLOWED =
+  "milliseconds (1 or more) or a number with a unit, such as '90s', '30m', '1.5h', '7 days'"
+
+/** One or more numbers with units: `1h 30m`. */
+const PARTS = /(\d+(?:\.\d+)?)\s*([a-z]+)\s*/giy
+const MAX_CHARS = 100
+
+const msOf = (text: string): number | undefined => {
+  const trimmed = text.trim()
+  if (trimmed.length > MAX_CHARS) return undefined
+  let [ms, end] = [0, 0]
+  for (const [part, count, unit] of trimmed.matchAll(PARTS)) {
+    // In other notations, a capital M means a month.
+    const name = unit === 'M' ? '' : unit!.toLowerCase()
+    if (!Object.hasOwn(UNIT_MS, name)) return undefined
+    ms += Number(count) * UNIT_MS[name as Unit]
+    end += part.length
+  }
+  return end === trimmed.length ? ms : undefined
+}
+
+/** The duration in whole milliseconds, at least 1; undefined if it is invalid. */
+export const durationMs = (value: unknown): number | undefined => {
+  const ms = typeof value === 'string' ? msOf(value) : value
+  return typeof ms === 'number' && ms >= 1 && ms <= MAX_MS ? Math.round(ms) : undefined
+}
+
+/**
+ * The duration in whole milliseconds, at least 1.
+ * @param option the option's path, for the error
+ * @throws INVALID_OPTION
+ */
+export const parseDuration = (value: unknown, option: string): number => {
+  const ms = durationMs(value)
+  if (ms === undefined)
+    throw new SojournError('INVALID_OPTION', `${option} is ${shownValue(value)}; give ${DURATION_ALLOWED}`, { option })
+  return ms
+}
+
+/** Like {@link parseDuration}, for an optional value. @throws INVALID_OPTION */
+export const optionalDuration = (value: unknown, option: string): number | undefined =>
+  value === undefined ? undefined : parseDuration(value, option)
+
+/** A lower number was most likely meant as seconds or minutes. */
+const SHORT_MS = 1_000
+
+interface Timeouts {
+  readonly idleTimeout?: unknown
+  readonly maxLifetime?: unknown
+}
+
+/** Warns of a timeout of a few milliseconds, which would log everybody out at once, without an error. */
+export const shortTimeout = ({ idleTimeout, maxLifetime }: Timeouts): string | undefined => {
+  if (isShort(idleTimeout)) return shortText('idleTimeout', idleTimeout)
+  return isShort(maxLifetime) ? shortText('maxLifetime', maxLifetime) : undefined
+}
+
+interface Periods {
+  readonly events?: unknown
+  readonly erasureInterval?: unknown
+}
+
+/** Like {@link shortTimeout}, for the options of a region that would drop events or rewrite files all the time. */
+export const shortPeriod = ({ events, erasureInterval }: Periods): string | undefined => {
+  const { retainFor, takeoverAfter } = Object(events)
+  const periods = { erasureInterval, 'events.retainFor': retainFor, 'events.takeoverAfter': takeoverAfter }
+  const short = Object.entries(periods).find(([, value]) => isShort(value))
+  return short && shortText(...short)
+}
+
+/** Prints the warning of {@link shortTimeout} or {@link shortPeriod} once per process. */
+export const warnOfShort = (warning: string | undefined): void => {
+  if (warning !== undefined) warnOnce('SOJOURN_SHORT_TIMEOUT', warning)
+}
+
+const isShort = (value: unknown): value is number => typeof value === 'number' && value < SHORT_MS
+
+const shortText = (option: string, value: number): string =>
+  `${option}: ${value} is ${value} milliseconds; for ${value} minutes write '${value}m'`

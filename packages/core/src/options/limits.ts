@@ -1,0 +1,82 @@
+/** The limits of a replica, with their defaults. */
+import { MAX_MAP_DEPTH } from '../document/fold.js'
+import { defaultsOf, limit, shared } from './option-table.js'
+import type { Limits } from './options.generated.js'
+import type { OptionFault } from './options.js'
+
+export type { Limits } from './options.generated.js'
+
+const KB = 1024
+const MB = 1024 * KB
+
+export const LIMITS = {
+  maxSessionBytes: shared(limit(64 * KB, 'Encoded bytes of a session after a local write')),
+  maxRecordBytes: shared(
+    limit(MB, 'Encoded bytes of a session from a peer. Merged edits can be larger than each edit'),
+  ),
+  maxKeyBytes: shared(limit(KB, 'Bytes of an object key')),
+  maxDepth: shared(limit(32, 'Nesting of objects and arrays in a session', MAX_MAP_DEPTH)),
+  maxFrameBytes: limit(4 * MB, 'Bytes of one frame on a link'),
+  targetFrameBytes: limit(64 * KB, 'Bytes after which a sender begins the next frame'),
+  maxBufferedBytes: limit(MB, "Bytes waiting in a link's socket before the sender pauses"),
+  maxUnackedBytes: limit(4 * MB, 'Bytes sent on a link but not acknowledged. Each item counts 2,048 bytes extra'),
+  maxPendingCommits: limit(20_000, 'Commits waiting for the disk. Beyond it: `OVERLOADED`'),
+  maxPendingBytes: limit(8 * MB, 'Bytes of those commits. Beyond it: `OVERLOADED`'),
+  checkpointBytes: limit(16 * MB, 'Bytes of new journal entries that start a checkpoint'),
+  checkpointRows: limit(512, 'Records in one batch of a checkpoint; under load, eight times as many'),
+  maxUncheckpointedBytes: limit(64 * MB, 'Bytes of changed records waiting for a checkpoint. Beyond it: `OVERLOADED`'),
+  maxWriteBufferBytes: limit(
+    160 * MB,
+    "Bytes of LevelDB's write buffer, which grows with the rows to save disk writes",
+  ),
+  maxHeldJournalBytes: limit(
+    256 * MB,
+    'Bytes of the journal kept for its named readers. Beyond it, the slowest reader misses entries',
+  ),
+  maxPendingQuorums: limit(20_000, 'Calls waiting for other regions. Beyond it: `OVERLOADED`'),
+  maxPendingQuorumBytes: limit(
+    8 * MB,
+    'Encoded bytes of sessions whose writes wait for other regions. Beyond it: `OVERLOADED`',
+  ),
+  maxTurns: limit(20_000, 'Requests that have or await a turn (`lock`). Beyond it: `OVERLOADED`'),
+  maxTurnsPerSession: limit(256, 'Requests of one session that await their turn. Beyond it: `OVERLOADED`', 4_096),
+  maxTimeoutMs: limit(60_000, 'Milliseconds: the longest `timeout` that a call may give'),
+  maxPendingFrames: limit(1_024, 'Received frames of one link that are not yet committed'),
+  maxRecentCommits: limit(
+    8_192,
+    'Recent commits kept in memory for links. A link that lags further gets whole records',
+  ),
+  maxRecentBytes: limit(8 * MB, 'Bytes of those commits'),
+  maxCacheEntries: limit(50_000, 'Sessions cached in memory'),
+  maxCacheBytes: limit(24 * MB, 'Encoded bytes of those sessions'),
+  maxConflictPointers: limit(64, 'Fields whose lost edits are counted in the status. A new one replaces the rarest'),
+  maxVectorFeeds: limit(64, 'Feeds whose progress is remembered. Forgetting one costs a longer catch-up'),
+  maxHandshakes: limit(256, 'Unauthenticated connections of peers. A new one closes the one that was silent longest'),
+  maxHandshakesPerAddress: limit(64, 'Unauthenticated connections from one address (IPv6: one /64 network)'),
+}
+
+export const DEFAULT_LIMITS: Limits = defaultsOf(LIMITS)
+
+/** The bytes of a frame in addition to its record. */
+const FRAME_OVERHEAD = 1_024
+/** The smallest frame in which regions can compare all their records. */
+const MIN_FRAME_BYTES = 32 * KB
+
+/** A region must be able to store its sessions, and the others must be able to receive them. */
+export const limitsFault = ({
+  maxSessionBytes,
+  maxRecordBytes,
+  maxFrameBytes,
+}: Pick<Limits, 'maxSessionBytes' | 'maxRecordBytes' | 'maxFrameBytes'>): OptionFault | undefined => {
+  if (maxRecordBytes < 2 * maxSessionBytes)
+    return {
+      option: 'limits.maxRecordBytes',
+      what: `is ${maxRecordBytes}. The edits of several regions add up: give at least twice limits.maxSessionBytes, ${2 * maxSessionBytes}, in all regions`,
+    }
+  const least = Math.max(MIN_FRAME_BYTES, maxRecordBytes + FRAME_OVERHEAD)
+  if (maxFrameBytes >= least) return undefined
+  return {
+    option: 'limits.maxFrameBytes',
+    what: `is ${maxFrameBytes}. A record must fit, with ${FRAME_OVERHEAD} bytes beside it: give at least ${least} in all regions`,
+  }
+}

@@ -1,0 +1,150 @@
+/** Checks options by tables of rules, and reports unknown names and invalid values. */
+import { SojournError } from '../errors/errors.js'
+import { maskedValue, nearestName, shownValue, strangeValue } from '../errors/wording.js'
+
+/**
+ * Refuses a valid value that contradicts another one.
+ * @example refuseOption('tls', 'the transport in ports.transport does not use it. Give one of them')
+ * @throws INVALID_OPTION
+ */
+export const refuseOption = (option: string, what: string): never => {
+  throw new SojournError('INVALID_OPTION', `${option}: ${what}`, { option })
+}
+
+/** The reason for refusing a valid value. `option` and `what` form a sentence. */
+export interface OptionFault {
+  readonly option: string
+  readonly what: string
+}
+
+/** @throws INVALID_OPTION for the first fault */
+export const refuseFaults = ([fault]: readonly OptionFault[]): void => {
+  if (fault === undefined) return
+  throw new SojournError('INVALID_OPTION', `${fault.option} ${fault.what}`, { option: fault.option })
+}
+
+/** The format of an option in environment variables and flags. */
+export type TextKind = 'text' | 'integer' | 'boolean' | 'duration' | 'level' | 'map' | 'list'
+
+/** The rule of an option. `Given` is the caller's type, `Set` that of the setting. */
+export interface OptionRule<in Given = never, out Set = unknown> {
+  /** Completes a sentence that begins with "give". */
+  readonly allowed: string
+  /** The same for variables and flags, if it differs. */
+  readonly allowedText?: string
+  /** Default: text. */
+  readonly kind?: TextKind
+  /** The TypeScript type of the value, for generated declarations. */
+  readonly type?: string
+  /**
+   * Returns true for a valid value. For invalid parts of a value, a rule throws its own error, which names the part.
+   * @param option the option's path, for errors
+   */
+  readonly takes: (value: unknown, option: string, owner: string) => boolean
+  readonly isRequired?: boolean
+  /** Set for secrets and ids, whose values are never shown. */
+  readonly isSecret?: boolean
+  /** The valid words, for suggestions. */
+  readonly words?: readonly string[]
+  /** The options of a group. */
+  readonly inside?: OptionTable
+  /** Converts the value to a setting. Default: unchanged. */
+  read?(given: Given): Set
+}
+
+/** The valid options of one object, by name. */
+export interface OptionTable {
+  readonly rules: ReadonlyMap<string, OptionRule>
+  readonly required: readonly string[]
+  /** Advice for names that callers know from other products. */
+  readonly elsewhere: ReadonlyMap<string, string>
+}
+
+/** A mapped type, so that the compiler reports missing rules. */
+export type RulesOf<T> = { readonly [K in keyof Required<T>]: OptionRule }
+
+export const optionTable = <T extends object>(
+  rules: RulesOf<T>,
+  elsewhere: { readonly [name: string]: string } = {},
+): OptionTable => {
+  const entries = Object.entries<OptionRule>(rules)
+  return {
+    rules: new Map(entries),
+    required: entries.filter(([, rule]) => rule.isRequired).map(([name]) => name),
+    elsewhere: new Map(Object.entries(elsewhere)),
+  }
+}
+
+/**
+ * Checks options by their table. It is almost free without options, because frequent calls use it.
+ *
+ * @example checkOptions({ wirte: 'all' }, table, 'update') // wirte is no option of update: it is "all". Did you mean write? …
+ * @param owner the function that receives the options
+ * @param at the path of a group, if not all options are checked
+ * @throws INVALID_OPTION, with the name, the value, the allowed values, and a suggestion for a misspelt name
+ */
+export const checkOptions = (given: unknown, table: OptionTable, owner: string, at = ''): void => {
+  if (typeof given !== 'object' || given === null || Array.isArray(given)) throw notOptions(given, table, owner)
+  const options = given as { readonly [name: string]: unknown }
+  for (const name in options) {
+    const rule = table.rules.get(name)
+    if (rule === undefined) throw unknownName(name, options[name], table, owner, at)
+    const value = options[name]
+    if (value !== undefined) checkOption(value, at === '' ? name : `${at}.${name}`, rule, owner)
+  }
+  if (table.required.length > 0) checkRequired(options, table, at)
+}
+
+const checkRequired = (options: { readonly [name: string]: unknown }, table: OptionTable, at: string): void => {
+  const name = table.required.find((each) => options[each] === undefined)
+  if (name === undefined) return
+  const option = at === '' ? name : `${at}.${name}`
+  throw new SojournError('INVALID_OPTION', `${option} is not set; give ${table.rules.get(name)!.allowed}`, { option })
+}
+
+/** Checks one value. @throws INVALID_OPTION */
+export const checkOption = (value: unknown, option: string, rule: OptionRule, owner = option): void => {
+  if (rule.takes(value, option, owner)) return
+  const shown = rule.isSecret ? maskedValue(value) : shownValue(value)
+  const near = typeof value === 'string' && rule.words ? nearestName(value, rule.words) : undefined
+  throw new SojournError(
+    'INVALID_OPTION',
+    `${option} is ${shown}${near === undefined ? '' : ` (did you mean ${JSON.stringify(near)}?)`}; give ${rule.allowed}`,
+    { option },
+  )
+}
+
+const notOptions = (given: unknown, { rules }: OptionTable, owner: string): SojournError =>
+  new SojournError(
+    'INVALID_OPTION',
+    `the options of ${owner} are ${maskedValue(given)}; give an object with any of ${[...rules.keys()].join(', ')}`,
+    { option: 'options' },
+  )
+
+/** Names under which other libraries take secrets. */
+const SECRET_NAME = /secret|pass(word|wd|phrase|$)|token|keys?$/i
+
+const unknownName = (name: string, value: unknown, table: OptionTable, owner: string, at: string): SojournError => {
+  const prefix = at === '' ? '' : `${at}.`
+  const names = [...table.rules.keys()]
+  const hint = table.elsewhere.get(name)
+  const near = hint === undefined ? (nearestName(name, names) ?? nameBelow(name, table)) : undefined
+  const isSecret = SECRET_NAME.test(name) || (near !== undefined && table.rules.get(near)?.isSecret)
+  const option = `${prefix}${name}`
+  return new SojournError(
+    'INVALID_OPTION',
+    `${option} is not an option of ${owner}. It is ${isSecret ? maskedValue(value) : strangeValue(value)}. ${
+      hint === undefined ? (near === undefined ? '' : `Did you mean ${prefix}${near}? `) : `${hint}. `
+    }${at === '' ? 'There are' : `In ${at} there are`} ${names.join(', ')}`,
+    { option },
+  )
+}
+
+/** Finds the group of an option that was given outside of it: `idleTimeout` → `session.idleTimeout`. */
+const nameBelow = (name: string, { rules }: OptionTable): string | undefined => {
+  for (const [group, { inside }] of rules) {
+    const near = inside && nearestName(name, inside.rules.keys())
+    if (near !== undefined) return `${group}.${near}`
+  }
+  return undefined
+}

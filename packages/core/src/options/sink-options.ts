@@ -1,0 +1,70 @@
+/** The options that every sink has, and those of the archive. Replicas check them, and `@sojourn/events` uses them. */
+import { EVENT_KINDS, type EventKind, type EventSink } from '../ports/event-sink.js'
+import {
+  choiceRule,
+  listRule,
+  longDurationRule,
+  pointersRule,
+  portRule,
+  secretOption,
+  textRule,
+  typedOption,
+} from './option-rules.js'
+import { option, optional, required } from './option-table.js'
+import type { OptionRule } from './options.js'
+
+export const RETENTION_RULE = longDurationRule(1_000, '90d')
+
+const POINTERS = pointersRule('/user')
+const DATA_RULE = typedOption<NonNullable<EventSink['data']>>("readonly string[] | 'all' | 'none'", {
+  allowed: `'all', 'none', or ${POINTERS.allowed}`,
+  allowedText: `all, none, or ${POINTERS.allowedText}`,
+  kind: 'list',
+  words: ['all', 'none'],
+  takes: (value, ...place) => value === 'all' || value === 'none' || POINTERS.takes(value, ...place),
+})
+
+const NAME = textRule('1 to 40 letters, digits, "_" or "-"', (name) => /^[\w-]{1,40}$/.test(name))
+const TYPES = listRule(choiceRule(EVENT_KINDS), { allowed: "an array such as ['ended', 'expired']", min: 1 })
+
+/** Errors do not show a URL, because it may contain a password. */
+export const urlRule = (example: string, begins: RegExp): OptionRule<string, string> =>
+  secretOption(textRule(`a URL such as ${example}`, (url) => begins.test(url)))
+
+export const SINK_OPTIONS = {
+  name: optional(
+    NAME,
+    'Names the sink in metrics and in the journal. Two sinks of one kind need different names',
+    'its kind, such as `kafka`',
+  ),
+  types: optional(
+    typedOption<readonly EventKind[]>('readonly EventKind[]', TYPES),
+    'The types of events to deliver',
+    'all transitions',
+  ),
+  data: option(DATA_RULE, 'none', 'JSON pointers to the session data that events contain'),
+  deadLetters: optional(
+    secretOption(typedOption<EventSink>('EventSink', portRule('open', 'send', 'close'))),
+    'Another sink, for the events that this one rejects',
+    'they are counted and dropped',
+  ),
+}
+
+const ARCHIVE_URL = urlRule(
+  'postgres://user@host/database, mongodb://host/database or file:./archive',
+  /^((postgres(ql)?|mongodb(\+srv)?):\/\/|file:)./,
+)
+
+export const ARCHIVE_OPTIONS = {
+  to: required(
+    typedOption<string | (() => string | Promise<string>)>('string | (() => string | Promise<string>)', {
+      ...ARCHIVE_URL,
+      takes: (value, ...place) => typeof value === 'function' || ARCHIVE_URL.takes(value, ...place),
+    }),
+    'The database or directory of the archive',
+  ),
+  keep: optional(RETENTION_RULE, 'How long after its end a session is deleted from the archive', 'for ever'),
+  data: option(DATA_RULE, 'none', 'JSON pointers to the session data to archive'),
+}
+
+export const ARCHIVED_TYPES = ['ended', 'expired', 'revived'] as const

@@ -1,0 +1,48 @@
+/** The parts of Node.js that clients use, with replacements for edge runtimes, whose bundles cannot import `node:` modules. */
+import { sha256 } from '../encoding/sha256.js'
+
+/** The `process` of Node.js. That of edge functions in Next.js has functions, too, but they throw. */
+export const node: NodeJS.Process | undefined =
+  globalThis.process?.versions?.node === undefined ? undefined : globalThis.process
+
+const hash = node?.getBuiltinModule?.('node:crypto')?.hash
+const types = node?.getBuiltinModule?.('node:util')?.types
+const { Buffer } = globalThis
+
+const tagOf = Object.getOwnPropertyDescriptor(Object.getPrototypeOf(Uint8Array.prototype), Symbol.toStringTag)!.get!
+
+const hasTime = (value: unknown): boolean => {
+  try {
+    Date.prototype.getTime.call(value)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** True for a `Date` of any realm. */
+export const isDate = (types?.isDate ?? hasTime) as (value: unknown) => value is Date
+
+/** True for a `Uint8Array` of any realm, and so for a `Buffer`. */
+export const isBytes = (types?.isUint8Array ?? ((value) => tagOf.call(value) === 'Uint8Array')) as (
+  value: unknown,
+) => value is Uint8Array
+
+/** The UTF-8 bytes of a text. */
+export const utf8 = (text: string): Uint8Array => {
+  if (Buffer === undefined) return new TextEncoder().encode(text)
+  const { buffer, byteOffset, length } = Buffer.from(text)
+  return new Uint8Array(buffer, byteOffset, length)
+}
+
+export const utf8Length = (text: string): number => Buffer?.byteLength(text) ?? utf8(text).length
+
+/** SHA-256 of a text, as hex digits. */
+export const sha256Of = (text: string): string => hash?.('sha256', text, 'hex') ?? sha256(utf8(text))
+
+/** Bytes in Base64 (RFC 4648). */
+export const base64 = (bytes: Uint8Array): string =>
+  Buffer?.from(bytes).toString('base64') ?? btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
+
+export const fromBase64 = (text: string): Uint8Array =>
+  new Uint8Array(Buffer?.from(text, 'base64') ?? Uint8Array.from(atob(text), (char) => char.charCodeAt(0)))

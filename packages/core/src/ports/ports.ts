@@ -1,0 +1,215 @@
+/** The four ports: clock, randomness, storage and transport. */
+import type { ErrorCode } from '../errors/errors.js'
+
+/**
+ * All effects of Sojourn go through the ports, so a simulator that implements them controls the order of all events.
+ * The real clock and randomness are in `system.ts`, the storage in @sojourn/store (`engines/`), and the transport in
+ * @sojourn/replica (`websocket.ts`).
+ */
+
+export interface Timer {
+  cancel(): void
+  /**
+   * Keeps the process alive until the timer fires, is cancelled, or is released. Otherwise, a process with nothing else
+   * open could exit during an `await`.
+   */
+  hold(): void
+  /** No longer keeps the process alive. */
+  release(): void
+}
+
+export interface Clock {
+  /** Wall-clock time, milliseconds since the Unix epoch. It may jump forwards and back. */
+  now(): number
+  /** Milliseconds since an arbitrary start, which never decrease. May have a fraction. */
+  monotonic(): number
+  /**
+   * Milliseconds since the machine started, including time in suspension, which `monotonic` may not count. Undefined or
+   * missing if unknown.
+   */
+  uptime?(): number | undefined
+  /** Calls once after `delayMs`. The process may exit before, unless {@link Timer.hold} is called. */
+  after(delayMs: number, callback: () => void): Timer
+  /** Calls once on a later turn of the event loop, after pending I/O. */
+  soon(callback: () => void): void
+  /** Calls once after the current code, before I/O. Used to combine the messages of one turn. */
+  endOfTurn(callback: () => void): void
+}
+
+export interface Random {
+  /** Unpredictable bytes, for ids and nonces. */
+  bytes(count: number): Uint8Array
+}
+
+/** A journal entry, which may be corrupt. */
+export interface JournalEntry {
+  /** Numbers start at 1 and have no gaps. */
+  readonly number: number
+  /** Undefined if the entry is corrupt. */
+  readonly bytes: Uint8Array | undefined
+}
+
+/** An append-only log of commits, whose beginning can be dropped. */
+export interface Journal {
+  /** The number of the last entry; 0 if there never was one. */
+  readonly head: number
+  /** The size of the entries that are not dropped. */
+  readonly bytes: number
+  /**
+   * Appends an entry atomically. `after` must be the head, which detects a second writer.
+   * @returns undefined if the entry is written, or a promise if that takes longer. A written entry survives the end of
+   * the process
+   * @throws STORE_FENCED if `after` is not the head; STORE_FAILED, with `mayHaveApplied` if the entry may have been
+   * written
+   */
+  append(after: number, bytes: Uint8Array): Promise<void> | undefined
+  /** Resolves when all earlier entries survive a power failure. @throws STORE_FAILED */
+  sync(): Promise<void>
+  /**
+   * Yields the entries after a number in order, in chunks. Only valid before the first append, unless {@link
+   * readsAnytime} is set.
+   */
+  read(after: number): AsyncIterable<readonly JournalEntry[]>
+  /** True if entries can be read during appends, so that others can follow the journal. Default: false. */
+  readonly readsAnytime?: boolean
+  /** Drops entries up to a number. Some may be kept until a later entry is dropped. */
+  drop(through: number): Promise<void>
+}
+
+export type RowWrite =
+  | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
+  | { readonly type: 'del'; readonly key: Uint8Array }
+
+export type Row = readonly [key: Uint8Array, value: Uint8Array]
+
+/** An ordered map of byte strings. */
+export interface Rows {
+  /** The latest written value, directly or as a promise. @throws STORE_FAILED */
+  get(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined>
+  /**
+   * The values of several keys, in order. Implement it if each read needs the network: the store then combines the
+   * reads of one turn, and never calls {@link get}.
+   */
+  getMany?(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]>
+  /**
+   * Writes atomically, in the order of the calls.
+   * @param sync wait until this and all earlier writes survive a power failure
+   * @throws STORE_FENCED if another owner has opened the storage since, or if earlier writes were lost in a failover;
+   * STORE_FAILED, STORE_CORRUPT, after which a later write may succeed
+   */
+  write(writes: readonly RowWrite[], sync: boolean): Promise<void>
+  /** Yields all rows in the order of their keys' bytes, in chunks. Only valid before the first write: see ADR 13. */
+  scan(): AsyncIterable<readonly Row[]>
+  /**
+   * Removes replaced and deleted data from the files while reads and writes continue. Ends early if the storage is
+   * closed. An engine that never keeps such data may omit it.
+   * @throws STORE_FAILED
+   */
+  compact?(): Promise<void>
+  /** Tells an engine that collects writes in memory how many bytes it may collect: `limits.maxWriteBufferBytes`. */
+  limitBuffer?(maxBytes: number): void
+}
+
+/**
+ * The storage of a replica: a journal for commits, and rows that are written in the background. Byte strings must not
+ * be modified after they were passed in or returned. A location has one owner: a second one is refused with
+ * STORE_LOCKED, or takes over, after which the former one cannot write. `@sojourn/store/contract` tests an engine.
+ */
+export interface Storage {
+  readonly journal: Journal
+  readonly rows: Rows
+  /** Identifies the files; a copy has another value. Undefined if the engine does not know. */
+  readonly place?: string | undefined
+  /** True if the location contained a store whose files are gone. Undefined if the engine does not know. */
+  readonly isEmptied?: boolean | undefined
+  close(): Promise<void>
+}
+
+export interface StorageEngine {
+  /**
+   * @param region the owner, recorded at the first opening; undefined accepts any
+   * @throws STORE_LOCKED, STORE_FOREIGN if it belongs to another region, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED
+   */
+  open(location: string, region?: string): Promise<Storage>
+}
+
+/** The reason of a failed connection without an error code. */
+export type ConnectionFault =
+  | 'refused'
+  | 'unknown-host'
+  | 'unreachable'
+  | 'reset'
+  | 'timeout'
+  | 'not-websocket'
+  | 'http-status'
+  | 'tls'
+  | 'other'
+
+/** The events of a connection. `closed` is called exactly once, as the last one. */
+export interface ConnectionHandler {
+  /** The connection is ready for `send`. */
+  opened(): void
+  received(frame: Uint8Array): void
+  /** Some buffered data was sent. */
+  drained(): void
+  /**
+   * @param why a text for people, from the other side or the system
+   * @param code the fault that this side found in the connection
+   * @param fault the reason if the connection was not closed regularly
+   */
+  closed(why: string, code?: ErrorCode, fault?: ConnectionFault): void
+}
+
+/** An ordered stream of frames to a peer. */
+export interface Connection {
+  send(frame: Uint8Array): void
+  /** Bytes passed to `send` that are still in this process. */
+  readonly bufferedBytes: number
+  /** Closes the connection and sends the reason, at most 100 characters. `closed` follows within a limited time. */
+  close(why: string): void
+  /**
+   * The path and query that the other side dialed, on accepted connections. A region of several shards needs it, and a
+   * transport for replicas only may omit it.
+   */
+  readonly url?: string | undefined
+  /** Reads nothing until `resume`. Transports without flow control omit both. */
+  pause?(): void
+  resume?(): void
+  /**
+   * Called when the other side is authenticated. Before that, a transport may limit its data, and close it to make room
+   * for others. Transports without unauthenticated connections omit it.
+   */
+  authenticated?(): void
+  /**
+   * The reason why the other side must not speak for this region, for example because of its certificate. It may begin
+   * with an error code. Undefined if the other side may speak for it. Transports without such information omit it.
+   */
+  refusalOf?(region: string): string | undefined
+}
+
+export interface Listener {
+  readonly address: { readonly host: string; readonly port: number }
+  /** Unauthenticated connections, and those closed to make room for newer ones. */
+  readonly unauthenticated?: { readonly connections: number; readonly evicted: number }
+  close(): Promise<void>
+}
+
+export interface TransportOptions {
+  readonly maxFrameBytes: number
+  /** The time limit for establishing a connection. */
+  readonly connectTimeoutMs: number
+  /** The limit of unauthenticated connections to a listener. */
+  readonly maxHandshakes: number
+  /** The limit of unauthenticated connections from one address. */
+  readonly maxHandshakesPerAddress: number
+}
+
+export interface Transport {
+  dial(url: string, handler: ConnectionHandler, options: TransportOptions): Connection
+  /** @param accept called with each new, open connection; returns its handler */
+  listen(
+    at: { readonly host: string; readonly port: number },
+    accept: (connection: Connection) => ConnectionHandler,
+    options: TransportOptions,
+  ): Promise<Listener>
+}

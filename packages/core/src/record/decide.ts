@@ -1,0 +1,282 @@
+/** Decides how calls and received items change a record. Pure functions; the store commits the result. */
+
+import type { SessionKey } from '../api/session-id.js'
+import type { ActorId } from '../document/automerge/op.js'
+import { type Conflict, Conflicts } from '../document/conflict.js'
+import { asOneValue, type Edit } from '../document/edit.js'
+import { spliceEdits } from '../document/encoded/splice.js'
+import { spliceText } from '../document/encoded/text.js'
+import { type ChangeDelta, mutate, type Writing } from '../document/mutate.js'
+import { ROOT } from '../document/place.js'
+import type { Data } from '../document/value.js'
+import type { FieldSet } from '../document/view.js'
+import { SojournError } from '../errors/errors.js'
+import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from '../logins/identity.js'
+import { fromProvider, holderOf } from '../logins/provider-session.js'
+import { encodeRecord } from './codec.js'
+import type { Item } from './item.js'
+import { changeTime, type EndReason, longestLifeMs, openLease, type Renewal, renewLease } from './lifetime.js'
+import { type Merge, type MergeContext, mergeItem, mergeRecord } from './merge.js'
+import { type DocumentFormat, frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads } from './record.js'
+import { RestingRecord, sharesDocument, withLease } from './resting-record.js'
+import { nextStamp } from './stamp.js'
+
+/** The change of a session, for listeners. */
+export type Transition =
+  | { readonly name: 'created' }
+  | { readonly name: 'elevated' }
+  | { readonly name: 'updated' }
+  | { readonly name: 'rotated' }
+  | { readonly name: 'ended'; readonly reason: EndReason }
+
+export interface Decision {
+  /** The new record; undefined if nothing changes. */
+  readonly next: SessionRecord | undefined
+  /** The delta from the previous record; undefined to send the whole record. */
+  readonly item: Item | undefined
+  readonly event: Transition | undefined
+  /** The bytes of `next`, if they are known. */
+  readonly encoded?: Uint8Array | undefined
+  /** The only visible changes, if the next view can be derived from them. */
+  readonly sets?: readonly FieldSet[] | undefined
+  /** For `end`: true if the session was live. */
+  readonly wasVisible?: boolean
+  /** For a delta from a peer: it builds on missing changes, so the whole record must be requested. */
+  readonly isMissing?: boolean
+  /** For an item from a peer: it is invalid and ignored. */
+  readonly isRefused?: boolean
+  /** A session that had expired here is live again, so the whole record must be sent to every region (ADR 7). */
+  readonly isRevived?: boolean
+  /** The edits that were lost, each pointer once. There may be some even if nothing changes. */
+  readonly conflicts?: readonly Conflict[] | undefined
+}
+
+/** Nothing is committed, and the caller receives the error. */
+export interface Refusal {
+  readonly refusal: SojournError
+}
+
+export type Decided = Decision | Refusal
+
+/** The actors of the writing region. */
+export interface Writer {
+  /** The latest format that it may write. Default: 1. */
+  readonly format?: DocumentFormat
+  /** The actor for stamps of leases and ends. */
+  readonly stamps: ActorId
+  /** Returns the actor for the next change of a document that names these. */
+  readonly actorFor: (actors: Iterable<ActorId>) => ActorId
+}
+
+export const UNCHANGED: Decision = { next: undefined, item: undefined, event: undefined }
+
+/** The session does not exist, which is an answer and not an error. */
+export const GONE: Decision = { ...UNCHANGED, wasVisible: false }
+
+export const notFound = (): Refusal => ({
+  refusal: new SojournError('SESSION_NOT_FOUND', 'no live session has this id here'),
+})
+
+export const createSession = (
+  current: SessionRecord | undefined,
+  now: number,
+  request: {
+    /** See `createDocument`. */
+    readonly document: Uint8Array
+    readonly idleTimeoutMs: number
+    readonly lifetimeMs: number
+    /** The longest extension by a login that may not be known here. */
+    readonly prolongedMs?: number
+    readonly identity?: NewIdentity
+    readonly stamps: ActorId
+  },
+): Decided => {
+  if (current !== undefined) {
+    const state = current.kind === 'ended' ? 'ended' : isVisible(current, now) ? 'live' : 'expired'
+    const why =
+      state === 'live'
+        ? 'a session lives under this id. Read it, or give another id'
+        : `the session of this id has ${state}, and no session can use its id again. Give a new id`
+    return { refusal: new SojournError('SESSION_EXISTS', why, { state }) }
+  }
+  const { document, idleTimeoutMs, lifetimeMs, prolongedMs = 0, identity, stamps } = request
+  const deadline = now + lifetimeMs
+  const next = new RestingRecord(document, {
+    lease: openLease(idleTimeoutMs, now, stamps),
+    limit: { createdAt: now, deadline, horizon: deadline + prolongedMs },
+    identity: identity && newIdentity(identity, undefined, now, stamps),
+  })
+  return { next: fromProvider(next, identity?.providerSession), item: undefined, event: { name: 'created' } }
+}
+
+/**
+ * Changes the data of a session, for updates, replacements and increments. Renews the lease unless `touch` is false.
+ */
+export const changeSession = (
+  current: SessionRecord | undefined,
+  now: number,
+  request: {
+    readonly key: SessionKey
+    /** @param data the current data of the session */
+    readonly edit: (data: Data) => readonly Edit[]
+    /** The current data of the record. */
+    readonly view: () => Data
+    readonly touch: boolean
+    readonly renewal: Renewal
+    readonly writer: Writer
+    /** An array with a longer key in an element stays one value. */
+    readonly maxKeyBytes?: number
+    /** Arrays stay one value if their lists would take the record beyond half of this. */
+    readonly maxRecordBytes?: number
+  },
+): Decided => {
+  if (current === undefined || !isVisible(current, now)) return notFound()
+  const { key, edit, view, touch, renewal, writer, maxKeyBytes, maxRecordBytes = Number.POSITIVE_INFINITY } = request
+  const data = view()
+  const timeAfter = writer.format === 2 ? (latest: number) => changeTime(latest, now) : undefined
+  const edits = timeAfter ? edit(data) : edit(data).map(inFormat1)
+  const lost = new Conflicts()
+  lost.ofEdits(edits, data, ROOT)
+  let edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: lost })
+  if (edited && isCrowded(edited, maxRecordBytes))
+    edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: lost, isCrowded: true })
+  const conflicts = lost.list
+  const lease = touch ? renewLease(current.lease, now, writer.stamps, renewal) : current.lease
+  const renewed = lease === current.lease ? undefined : lease
+  if (edited) {
+    const { record, changes, sets } = edited
+    const item: Item = { type: 'changes', key, changes, lease: renewed }
+    return { next: withLease(record, lease), item, event: { name: 'updated' }, sets, conflicts }
+  }
+  if (renewed === undefined) return conflicts ? { ...UNCHANGED, conflicts } : UNCHANGED
+  return { next: withLease(current, lease), item: { type: 'lease', key, lease }, event: undefined, conflicts }
+}
+
+const inFormat1 = (edit: Edit): Edit => {
+  if (edit.kind === 'list') return asOneValue(edit)
+  return edit.kind === 'set' && edit.joins ? { ...edit, joins: undefined } : edit
+}
+
+interface Edited {
+  readonly record: LiveRecord
+  readonly changes: readonly ChangeDelta[]
+  readonly sets?: readonly FieldSet[]
+}
+
+/** Smaller changes make no list of a size that matters. */
+const LARGE_CHANGE_BYTES = 1_024
+
+/** Merged edits need room below the limit of peers. */
+const isCrowded = ({ record, changes, sets }: Edited, maxRecordBytes: number): boolean =>
+  sets === undefined &&
+  changes.some(({ bytes }) => bytes.length > LARGE_CHANGE_BYTES) &&
+  encodeRecord(record).length > maxRecordBytes / 2
+
+/** Edits the encoded document if possible, and otherwise the decoded one. Undefined if the edits change nothing. */
+const editRecord = (
+  current: LiveRecord,
+  { actorFor }: Writer,
+  edits: readonly Edit[],
+  writing: Writing,
+): Edited | undefined => {
+  const { timeAfter } = writing
+  const spliced =
+    current instanceof RestingRecord &&
+    ((edits.length === 1 && spliceText(current.bytes, actorFor, edits[0]!, timeAfter)) ||
+      spliceEdits(current.bytes, actorFor, edits, timeAfter))
+  if (spliced) {
+    const { document, change, sets } = spliced
+    return { record: new RestingRecord(document, current), changes: [change], sets }
+  }
+  const { document } = current
+  const mutation = edits.length === 0 ? undefined : mutate(document, actorFor(document.seen.keys()), edits, writing)
+  return mutation && { record: { ...current, document: mutation.fold }, changes: mutation.changes }
+}
+
+export const touchSession = (
+  current: SessionRecord | undefined,
+  now: number,
+  request: { readonly key: SessionKey; readonly renewal: Renewal; readonly stamps: ActorId },
+): Decided => {
+  if (current === undefined || !isVisible(current, now)) return notFound()
+  const lease = renewLease(current.lease, now, request.stamps, request.renewal)
+  if (lease === current.lease) return UNCHANGED
+  return { next: withLease(current, lease), item: { type: 'lease', key: request.key, lease }, event: undefined }
+}
+
+/** Ends a session, even if it is unknown here, because it may exist elsewhere. The end is final in every region. */
+export const endSession = (
+  current: SessionRecord | undefined,
+  now: number,
+  request: {
+    readonly key: SessionKey
+    readonly reason: EndReason
+    readonly stamps: ActorId
+    /** The longest life of any session, milliseconds. */
+    readonly maxLifetimeMs: number
+  },
+): Decision => {
+  if (current?.kind === 'ended') return { ...UNCHANGED, wasVisible: false }
+  const { key, reason, stamps, maxLifetimeMs } = request
+  const horizon = current?.limit.horizon ?? now + longestLifeMs(maxLifetimeMs)
+  const end = { reason, stamp: nextStamp(undefined, now, stamps), horizon }
+  return {
+    next: { kind: 'ended', end },
+    item: { type: 'end', key, end },
+    event: { name: 'ended', reason },
+    wasVisible: current !== undefined && isVisible(current, now),
+  }
+}
+
+/**
+ * Applies an item from a peer or from the journal. @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID for an invalid
+ * item
+ */
+export const takeItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): Decision => {
+  const merge = mergeItem(current, item, context)
+  if (merge.kind === 'missing') return { ...UNCHANGED, isMissing: true }
+  if (merge.kind === 'refused') return { ...UNCHANGED, isRefused: true }
+  if (merge.kind === 'known') return UNCHANGED
+  return taken(current, merge, context.now, item)
+}
+
+/** Applies a peer's record that was sent outside its feed. @throws FRAME_INVALID */
+export const takeRecord = (
+  current: SessionRecord | undefined,
+  theirs: SessionRecord,
+  context: MergeContext,
+): Decision => {
+  const merge = mergeRecord(current, theirs, context)
+  if (merge.kind === 'refused') return { ...UNCHANGED, isRefused: true }
+  return merge.kind === 'merged' ? taken(current, merge, context.now, undefined) : UNCHANGED
+}
+
+const taken = (
+  current: SessionRecord | undefined,
+  { record: next, encoded, sets, conflicts }: Merge & { readonly kind: 'merged' },
+  now: number,
+  item: Item | undefined,
+): Decision => {
+  const isRevived = current?.kind === 'live' && !isVisible(current, now) && isVisible(next, now)
+  return {
+    next,
+    item: isRevived ? undefined : item,
+    event: isRevived || sets ? { name: 'updated' } : transition(current, next),
+    encoded,
+    sets,
+    isRevived,
+    conflicts,
+  }
+}
+
+const transition = (before: SessionRecord | undefined, after: SessionRecord): Transition | undefined => {
+  if (after.kind === 'ended')
+    return before?.kind === 'ended' || after.cutoff || holderOf(after)
+      ? undefined
+      : { name: 'ended', reason: after.end.reason }
+  if (before?.kind !== 'live') return { name: 'created' }
+  const [was, is] = [before.identity, after.identity]
+  if (compareAuthentications(was?.authentication, is?.authentication) !== 0) return { name: 'elevated' }
+  if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return { name: 'updated' }
+  return sameIdentity(was, is) ? undefined : { name: 'rotated' }
+}

@@ -1,0 +1,107 @@
+/** Encodes commits for links and the journal, as a delta or as a whole record. */
+
+import type { SessionKey } from '../api/session-id.js'
+import { KEY_BYTES } from '../api/session-id.js'
+import type { ChangeDelta } from '../document/mutate.js'
+import { ByteReader, ByteWriter } from '../encoding/bytes.js'
+import { readEnd, readLease, writeEnd, writeLease, writeRecord } from './codec.js'
+import type { End, Lease } from './lifetime.js'
+import type { SessionRecord } from './record.js'
+
+/** Each change has its context, so that a receiver can detect missing changes. */
+export type Item =
+  | { readonly type: 'record'; readonly key: SessionKey; readonly record: Uint8Array }
+  | {
+      readonly type: 'changes'
+      readonly key: SessionKey
+      readonly changes: readonly ChangeDelta[]
+      readonly lease: Lease | undefined
+    }
+  | { readonly type: 'lease'; readonly key: SessionKey; readonly lease: Lease }
+  | { readonly type: 'end'; readonly key: SessionKey; readonly end: End }
+
+const TYPES = ['record', 'changes', 'lease', 'end'] as const
+const ACTOR_BYTES = 16
+const MAX_CHANGES = 64
+const MAX_CONTEXT = 1_024
+
+/** A smaller change is always within a receiver's limits for operations, predecessors and dependencies. */
+const FEW_CHANGE_BYTES = 16_384
+
+/**
+ * True if receivers accept the item. Otherwise, the whole record is sent.
+ * @param isTaken returns true if a receiver accepts the encoded change
+ */
+export const fitsReceiver = (item: Item, isTaken: (change: Uint8Array) => boolean): boolean =>
+  item.type !== 'changes' ||
+  (item.changes.length <= MAX_CHANGES &&
+    item.changes.every(
+      ({ bytes, context }) => context.length <= MAX_CONTEXT && (bytes.length < FEW_CHANGE_BYTES || isTaken(bytes)),
+    ))
+
+const writer = new ByteWriter(1024)
+
+/** Encodes an item into its own memory. */
+export const encodeItem = (item: Item): Uint8Array => writeItem(writer, item).finish()
+
+/** Replaces the content of a writer with an item. */
+export const writeItem = (out: ByteWriter, item: Item): ByteWriter => {
+  // A failed encoding may have left a part of its output.
+  out.clear()
+  out.u8(TYPES.indexOf(item.type)).hex(item.key)
+  if (item.type === 'record') return out.bytes(item.record)
+  if (item.type === 'lease') return writeLease(out, item.lease)
+  if (item.type === 'end') return writeEnd(out, item.end)
+  out.uint(item.changes.length)
+  for (const { bytes, context } of item.changes) {
+    out.bytes(bytes).uint(context.length)
+    for (const { actor, seq } of context) out.hex(actor).uint(seq)
+  }
+  return item.lease ? writeLease(out.u8(1), item.lease) : out.u8(0)
+}
+
+/**
+ * Encodes a whole record as an item. The result also has the record's own bytes, which are a part of the item.
+ * @param document see `encodeRecord`
+ */
+export const encodeRecordItem = (
+  key: SessionKey,
+  record: SessionRecord,
+  document: Uint8Array | undefined,
+): { readonly item: Uint8Array; readonly encoded: Uint8Array } => {
+  writer.clear()
+  const length = writeRecord(writer.u8(TYPES.indexOf('record')).hex(key), record, document)
+  const item = writer.finish()
+  return { item, encoded: item.subarray(item.length - length) }
+}
+
+/** The key of an encoded item, without decoding the rest. */
+export const keyOfItem = (bytes: Uint8Array): SessionKey =>
+  Buffer.from(bytes.buffer, bytes.byteOffset + 1, KEY_BYTES).toString('hex')
+
+/** Byte strings in the item are views of `bytes`. @throws FRAME_INVALID */
+export const decodeItem = (bytes: Uint8Array): Item => {
+  const from = new ByteReader(bytes, 'FRAME_INVALID')
+  const type = TYPES[from.u8()] ?? from.fail('an unknown type')
+  const key = from.hex(KEY_BYTES)
+  const item = readBody(from, type, key)
+  from.end()
+  return item
+}
+
+const readBody = (from: ByteReader, type: Item['type'], key: SessionKey): Item => {
+  if (type === 'record') return { type, key, record: from.bytes(from.left) }
+  if (type === 'lease') return { type, key, lease: readLease(from) }
+  if (type === 'end') return { type, key, end: readEnd(from) }
+  const changes: ChangeDelta[] = []
+  for (let count = from.uint(Math.min(MAX_CHANGES, from.left)); count > 0; count--) changes.push(readChange(from))
+  return { type, key, changes, lease: from.flag() ? readLease(from) : undefined }
+}
+
+const readChange = (from: ByteReader): ChangeDelta => {
+  const bytes = from.bytes(from.left)
+  const context: { actor: string; seq: number }[] = []
+  for (let count = from.uint(Math.min(MAX_CONTEXT, from.left)); count > 0; count--)
+    context.push({ actor: from.hex(ACTOR_BYTES), seq: from.uint() })
+  return { bytes, context }
+}

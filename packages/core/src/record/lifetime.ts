@@ -1,0 +1,176 @@
+/** Leases, limits and ends of sessions, and the rules for merging them. */
+import type { ActorId } from '../document/automerge/op.js'
+import type { Stamp } from './stamp.js'
+import { compareStamps, MAX_STAMP_COUNT, nextStamp } from './stamp.js'
+
+/** The idle timeout and its deadline. Each use renews it; in a merge, the later stamp wins. */
+export interface Lease {
+  /** The time of the last use. Its count tells when the idle timeout was chosen: see {@link chosenAt}. */
+  readonly stamp: Stamp
+  /** The time from a use to the deadline, in milliseconds. */
+  readonly idleTimeoutMs: number
+  /** The session is expired from this millisecond on, unless it is renewed. */
+  readonly deadline: number
+  /**
+   * The latest deadline of this lease and all earlier ones. If the idle timeout was shortened, a region that does not
+   * know it yet shows the session until then, so the record must be kept. In a merge, the larger value wins.
+   */
+  readonly horizon: number
+}
+
+/**
+ * The absolute lifetime, set at creation and at each login. If two regions created the same id, the stricter values
+ * count.
+ */
+export interface Limit {
+  /** Milliseconds since the epoch. In a merge, the smaller value wins. */
+  readonly createdAt: number
+  /**
+   * The absolute deadline, which only a login extends. In a merge, that of the later login wins, otherwise the smaller
+   * one.
+   */
+  readonly deadline: number
+  /**
+   * The time after which no region can have a live copy, including copies that an unknown login has extended. A
+   * tombstone is kept until then. In a merge, the larger value wins.
+   */
+  readonly horizon: number
+}
+
+export const END_REASONS = ['logout', 'revoked', 'rotated', 'displaced', 'reused'] as const
+export type EndReason = (typeof END_REASONS)[number]
+
+/** The reason and time of a session's end. In a merge, the earlier stamp gives the reason. */
+export interface End {
+  readonly reason: EndReason
+  readonly stamp: Stamp
+  /** See {@link Limit.horizon}. In a merge, the larger value wins. */
+  readonly horizon: number
+}
+
+/** The default touch granularity, as a fraction of the idle timeout. */
+export const TOUCH_GRANULARITY = 1 / 20
+
+/**
+ * Stamps that are further ahead of a region's clock are refused, because they would override every renewal. One day,
+ * milliseconds.
+ */
+const MAX_STAMP_AHEAD_MS = 86_400_000
+
+/**
+ * The longest remaining life of a session that is unknown here, milliseconds: it may have been created just now in
+ * another region, and a login may extend it once.
+ */
+export const longestLifeMs = (maxLifetimeMs: number): number => 2 * maxLifetimeMs
+
+/**
+ * The time of a change by the hybrid clock: not before the changes that its author has seen, unless their clock was
+ * wrong.
+ */
+export const changeTime = (latest: number, now: number): number =>
+  Math.floor(latest > now + MAX_STAMP_AHEAD_MS ? now : Math.max(now, latest))
+
+/** True if the stamp is from a wrong clock. */
+export const isFarAhead = ({ stamp }: { readonly stamp: Stamp }, now: number): boolean =>
+  stamp.time > now + MAX_STAMP_AHEAD_MS
+
+export const openLease = (idleTimeoutMs: number, now: number, actor: ActorId): Lease => ({
+  stamp: nextStamp(undefined, now, actor),
+  idleTimeoutMs,
+  deadline: now + idleTimeoutMs,
+  horizon: now + idleTimeoutMs,
+})
+
+/** The options for renewing a lease. */
+export interface Renewal {
+  /** A new idle timeout in milliseconds. Default: the current one. */
+  readonly idleTimeoutMs?: number | undefined
+  /**
+   * The touch granularity in milliseconds: smaller renewals are not written. Limited by the idle timeout. 0: exact.
+   * Default: {@link TOUCH_GRANULARITY} of the idle timeout.
+   */
+  readonly granularityMs?: number | undefined
+  /**
+   * True if other regions confirm the clock. An unconfirmed clock may be behind, so it must not shorten a deadline.
+   * Default true.
+   */
+  readonly isClockVerified?: boolean | undefined
+}
+
+/** The time of a use. If the clock may be behind, it is at least the time of the current lease. */
+export const timeOfUse = (lease: Lease, now: number, { isClockVerified = true }: Renewal): number =>
+  isClockVerified ? now : Math.max(now, lease.stamp.time)
+
+/** Older choices count as this old: 12 days, in milliseconds. */
+const MAX_CHOICE_AGE_MS = MAX_STAMP_COUNT / 2
+
+/**
+ * When the idle timeout was chosen. A stamp with a new time is free to have any count, so a renewal that keeps the timeout
+ * has the highest one less the age of the choice. Low counts belong to choices, and to all renewals of earlier versions.
+ */
+const chosenAt = ({ stamp: { time, count } }: Lease): number =>
+  count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_STAMP_COUNT - count)
+
+/** The stamp of a later use that keeps the idle timeout of `lease`. */
+const keeping = (lease: Lease, time: number, actor: ActorId): Stamp => ({
+  time,
+  count: MAX_STAMP_COUNT - Math.min(time - chosenAt(lease), MAX_CHOICE_AGE_MS),
+  actor,
+})
+
+/**
+ * Renews a lease at `now`. Returns the same lease if the renewal is too small. A new lease is longer by the
+ * granularity, so that a session lives for its whole idle timeout even if later renewals are skipped.
+ *
+ * A lease from a wrong clock, which other regions refuse, is replaced by a valid one, unless this clock may be the
+ * wrong one.
+ */
+export const renewLease = (lease: Lease, now: number, actor: ActorId, renewal: Renewal = {}): Lease => {
+  const { idleTimeoutMs = lease.idleTimeoutMs, granularityMs = Math.floor(idleTimeoutMs * TOUCH_GRANULARITY) } = renewal
+  const usedAt = timeOfUse(lease, now, renewal)
+  if (isFarAhead(lease, usedAt)) return openLease(idleTimeoutMs, now, actor)
+  if (idleTimeoutMs === lease.idleTimeoutMs && lease.deadline >= usedAt + idleTimeoutMs) return lease
+  const deadline = usedAt + idleTimeoutMs + Math.min(granularityMs, idleTimeoutMs)
+  const isKept = idleTimeoutMs === lease.idleTimeoutMs && now > lease.stamp.time
+  return {
+    stamp: isKept ? keeping(lease, now, actor) : nextStamp(lease.stamp, now, actor),
+    idleTimeoutMs,
+    deadline,
+    horizon: Math.max(lease.horizon, deadline),
+  }
+}
+
+/** Returns `a` itself if `b` adds nothing. */
+export const joinLeases = (a: Lease, b: Lease): Lease => {
+  const later = compareStamps(a.stamp, b.stamp) >= 0 ? a : b
+  const horizon = Math.max(a.horizon, b.horizon)
+  if (later.horizon === horizon) return later
+  const { stamp, idleTimeoutMs, deadline } = later
+  return { stamp, idleTimeoutMs, deadline, horizon }
+}
+
+/**
+ * The lease that restores a chosen idle timeout, after a merge has replaced it by a renewal that did not know of the choice.
+ * Undefined otherwise. It is a write of its own, so that the merge stays the same for every version (ADR 5).
+ */
+export const restoreChoice = (before: Lease, merged: Lease, actor: ActorId): Lease | undefined => {
+  const { idleTimeoutMs } = before
+  if (idleTimeoutMs === merged.idleTimeoutMs || chosenAt(before) <= chosenAt(merged)) return undefined
+  const { time } = merged.stamp
+  // Not beyond both deadlines, which would revive a session.
+  const deadline = Math.max(before.deadline, Math.min(merged.deadline, time + idleTimeoutMs))
+  return { stamp: keeping(before, time + 1, actor), idleTimeoutMs, deadline, horizon: merged.horizon }
+}
+
+export const joinLimits = (a: Limit, b: Limit): Limit => ({
+  createdAt: Math.min(a.createdAt, b.createdAt),
+  deadline: Math.min(a.deadline, b.deadline),
+  horizon: Math.max(a.horizon, b.horizon),
+})
+
+export const joinEnds = (a: End, b: End): End => ({
+  ...(compareStamps(a.stamp, b.stamp) <= 0
+    ? { reason: a.reason, stamp: a.stamp }
+    : { reason: b.reason, stamp: b.stamp }),
+  horizon: Math.max(a.horizon, b.horizon),
+})

@@ -1,0 +1,171 @@
+/** Merges items and records from peers or the journal into existing records. */
+import { decodeChange } from '../document/automerge/change.js'
+import type { Change, ChangeLimits, Op } from '../document/automerge/op.js'
+import { type Conflict, Conflicts } from '../document/conflict.js'
+import { spliceChange } from '../document/encoded/splice.js'
+import { applyChange, changeFault, covers, readiness } from '../document/fold.js'
+import type { ChangeDelta } from '../document/mutate.js'
+import { segmentFault } from '../document/pointer.js'
+import { scalarFault } from '../document/value.js'
+import type { FieldSet } from '../document/view.js'
+import { isSojournError, SojournError } from '../errors/errors.js'
+import { decodeRecord, type RecordLimits } from './codec.js'
+import type { Item } from './item.js'
+import { joinRecords } from './join.js'
+import { isFarAhead, joinLeases } from './lifetime.js'
+import { frontierOf, type LiveRecord, type SessionRecord, sameRecord } from './record.js'
+import { RestingRecord, withLease } from './resting-record.js'
+import type { Stamp } from './stamp.js'
+
+/**
+ * `known`: nothing new. `merged`: a new record. `missing`: it builds on changes that are not here. `refused`: it is
+ * invalid.
+ */
+export type Merge =
+  | { readonly kind: 'known' }
+  | {
+      readonly kind: 'merged'
+      readonly record: SessionRecord
+      /** The bytes of the record, if they were received. */
+      readonly encoded?: Uint8Array
+      /** The fields that the only change has set, if it was applied to the encoded document. */
+      readonly sets?: readonly FieldSet[] | undefined
+      readonly conflicts?: readonly Conflict[] | undefined
+    }
+  | { readonly kind: 'missing' }
+  | { readonly kind: 'refused' }
+
+export interface MergeContext {
+  readonly limits: RecordLimits
+  /** Wall-clock time, milliseconds. */
+  readonly now: number
+}
+
+const KNOWN: Merge = { kind: 'known' }
+const MISSING: Merge = { kind: 'missing' }
+/** The item is from a wrong clock, or exceeds the limits of this region. */
+const REFUSED: Merge = { kind: 'refused' }
+
+/** Limits for one change. Changes that fit into a record are below them. */
+const MAX_OPS = 16_384
+const MAX_DEPS = 1_024
+
+/**
+ * Merges an item into a record.
+ * @throws CHANGE_INVALID, RECORD_INVALID for an invalid item; the record is unchanged then
+ */
+export const mergeItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): Merge => {
+  if (item.type === 'record') {
+    if (item.record.length > context.limits.maxRecordBytes) return REFUSED
+    const theirs = decodeRecord(item.record, context.limits)
+    const merge = mergeRecord(current, theirs, context)
+    return merge.kind === 'merged' && merge.record === theirs ? { ...merge, encoded: item.record } : merge
+  }
+  if (item.type === 'end') return mergeRecord(current, { kind: 'ended', end: item.end }, context)
+  if (item.lease && isFarAhead(item.lease, context.now)) return REFUSED
+  if (current === undefined) return MISSING
+  if (current.kind === 'ended') return KNOWN
+  const merged = item.type === 'changes' ? mergeChanges(current, item.changes, context.limits) : { record: current }
+  if (merged === undefined) return MISSING
+  const { record } = merged
+  const lease = item.lease ? joinLeases(record.lease, item.lease) : record.lease
+  if (record === current && lease === record.lease) return KNOWN
+  return { kind: 'merged', record: withLease(record, lease), sets: merged.sets, conflicts: merged.conflicts }
+}
+
+/** Merges a whole record into an existing one. */
+export const mergeRecord = (
+  current: SessionRecord | undefined,
+  theirs: SessionRecord,
+  { now }: MergeContext,
+): Merge => {
+  if (stampsOf(theirs).some((stamped) => isFarAhead(stamped, now))) return REFUSED
+  // Expired records are accepted, too: if this region claimed the feed without them, peers would never send them again.
+  // The reaper purges them soon.
+  if (current === undefined) return { kind: 'merged', record: theirs }
+  const record = joinRecords(current, theirs)
+  return sameRecord(record, current) ? KNOWN : { kind: 'merged', record, conflicts: lostIn(current, theirs, record) }
+}
+
+const lostIn = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecord): readonly Conflict[] | undefined => {
+  if (ours.kind === 'ended' || theirs.kind === 'ended' || joined.kind === 'ended') return undefined
+  const [a, b] = [frontierOf(ours), frontierOf(theirs)]
+  if (covers(a, b) || covers(b, a)) return undefined
+  const lost = new Conflicts()
+  lost.ofJoin(ours.document, theirs.document, joined.document)
+  return lost.list
+}
+
+/**
+ * All stamps of a record. One far ahead in a lease would override every renewal, in a login every cutoff, and in a
+ * cutoff every login.
+ */
+const stampsOf = (record: SessionRecord): readonly { readonly stamp: Stamp }[] => {
+  if (record.kind === 'ended') return record.cutoff?.entries ?? []
+  const { authentication } = record.identity ?? {}
+  return authentication ? [record.lease, authentication] : [record.lease]
+}
+
+interface Changed {
+  readonly record: LiveRecord
+  readonly sets?: readonly FieldSet[]
+  readonly conflicts?: readonly Conflict[] | undefined
+}
+
+/** The record after the changes: the same one if all are known, or undefined if one builds on missing changes. */
+const mergeChanges = (
+  current: LiveRecord,
+  changes: readonly ChangeDelta[],
+  limits: RecordLimits,
+): Changed | undefined => {
+  const decoded = changes.map(({ bytes }) => decodeChange(bytes, changeLimits(limits)))
+  const [only] = decoded
+  if (current instanceof RestingRecord && only && decoded.length === 1 && !faultIn(only.change)) {
+    const spliced = spliceChange(current.bytes, only.change, only.hash, changes[0]!.context)
+    if (spliced) return { record: new RestingRecord(spliced.document, current), sets: spliced.sets }
+  }
+  const before = current.document
+  let document = before
+  const lost = new Conflicts()
+  for (const [index, { change, hash }] of decoded.entries()) {
+    const state = readiness(document, change, changes[index]!.context)
+    if (state === 'missing') return undefined
+    if (state === 'known') continue
+    const fault = changeFault(document, change) ?? faultIn(change)
+    if (fault) throw new SojournError('CHANGE_INVALID', fault)
+    const after = applyChange(document, change, hash)
+    lost.ofChange(document, after, change)
+    document = after
+  }
+  return { record: document === before ? current : { ...current, document }, conflicts: lost.list }
+}
+
+/** True if a receiver with these limits accepts the encoded change. */
+export const isTaken = (change: Uint8Array, limits: RecordLimits): boolean => {
+  try {
+    return faultIn(decodeChange(change, changeLimits(limits)).change) === undefined
+  } catch (error) {
+    if (isSojournError(error, 'CHANGE_INVALID')) return false
+    throw error
+  }
+}
+
+const changeLimits = ({ maxRecordBytes, maxKeyBytes }: RecordLimits): ChangeLimits => ({
+  maxChangeBytes: maxRecordBytes,
+  maxOps: MAX_OPS,
+  maxPreds: MAX_OPS,
+  maxDeps: MAX_DEPS,
+  maxKeyBytes,
+})
+
+/** The fault in the keys and values of a change, if there is one. */
+const faultIn = ({ ops }: Change): string | undefined => {
+  for (const op of ops) {
+    const fault = opFault(op)
+    if (fault) return fault
+  }
+  return undefined
+}
+
+const opFault = (op: Op): string | undefined =>
+  segmentFault(op.key) ?? (op.action === 'set' ? scalarFault(op.value) : undefined)

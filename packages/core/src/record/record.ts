@@ -1,0 +1,134 @@
+/** Records of sessions: their types, visibility and comparison. */
+import { hash } from 'node:crypto'
+import type { Fold } from '../document/fold.js'
+import { isMap, type Registers } from '../document/live.js'
+import { isStructural } from '../document/value.js'
+import { type Cutoff, cutoffText, sameCutoff } from '../logins/cutoff.js'
+import { type Identity, identityText, sameIdentity } from '../logins/identity.js'
+import type { End, Lease, Limit } from './lifetime.js'
+import { compareStamps, stampText } from './stamp.js'
+
+/** Parts that a newer version wrote, by tag, in order. They are kept; in a merge, the larger bytes win. */
+export type OtherParts = ReadonlyMap<number, Uint8Array>
+
+/** The changes that a document has seen. */
+export type Frontier = Pick<Fold, 'seen' | 'heads'>
+
+/** A session that was not ended. It may be expired. */
+export interface LiveRecord {
+  readonly kind: 'live'
+  readonly others?: OtherParts
+  /** In a {@link RestingRecord}, decoded on access and not copied by a spread: see `withParts`. */
+  readonly document: Fold
+  /** Set if it is cheaper to read than the document. */
+  readonly frontier?: Frontier
+  readonly lease: Lease
+  readonly limit: Limit
+  /** Undefined if middleware chose the id and nobody logged in. */
+  readonly identity?: Identity
+}
+
+/** A tombstone, without data. Later changes to the session are dropped. */
+export interface EndedRecord {
+  readonly kind: 'ended'
+  readonly others?: OtherParts
+  readonly end: End
+  /** Set in tombstones that hold a subject's cutoffs: see {@link Cutoff}. */
+  readonly cutoff?: Cutoff
+}
+
+export type SessionRecord = LiveRecord | EndedRecord
+
+export const sameOthers = (a: OtherParts | undefined, b: OtherParts | undefined): boolean =>
+  a === b || (a?.size === b?.size && [...(a ?? [])].every(([tag, bytes]) => equals(bytes, b?.get(tag))))
+
+const equals = (a: Uint8Array, b: Uint8Array | undefined): boolean => b !== undefined && Buffer.compare(a, b) === 0
+
+/** A part of the name of a state; empty without such parts. */
+export const othersText = (others: OtherParts | undefined): string =>
+  [...(others ?? [])].map(([tag, bytes]) => ` ${tag}:${Buffer.from(bytes).toString('hex')}`).join('')
+
+export const sameLimit = (a: Limit, b: Limit): boolean =>
+  a.createdAt === b.createdAt && a.deadline === b.deadline && a.horizon === b.horizon
+
+/** The first millisecond at which the session is expired. */
+export const expiresAt = ({ lease, limit }: Pick<LiveRecord, 'lease' | 'limit'>): number =>
+  Math.min(lease.deadline, limit.deadline)
+
+/** True if the session is live: not ended, and before both deadlines. */
+export const isVisible = (record: SessionRecord, now: number): record is LiveRecord =>
+  record.kind === 'live' && now < expiresAt(record)
+
+/**
+ * The time from which no region can show the session, even without the latest changes. Its store then purges the record
+ * after a grace. For most sessions, this is when they expire.
+ */
+export const dueAt = (record: SessionRecord): number =>
+  record.kind === 'live'
+    ? Math.max(expiresAt(record), Math.min(record.lease.horizon, record.limit.horizon))
+    : record.end.horizon
+
+/**
+ * Identifies the state of a record: 32 hex digits that are equal in two regions if and only if the records are. The
+ * heads identify all changes, so the data is not hashed.
+ */
+export const recordVersion = (record: SessionRecord): string => {
+  const text =
+    record.kind === 'ended'
+      ? `ended ${record.end.reason} ${stampText(record.end.stamp)} ${record.end.horizon}${cutoffText(record.cutoff)}`
+      : [
+          'live',
+          ...frontierOf(record).heads.map((head) => head.hash),
+          stampText(record.lease.stamp),
+          record.lease.idleTimeoutMs,
+          record.lease.deadline,
+          record.lease.horizon,
+          record.limit.createdAt,
+          record.limit.deadline,
+          record.limit.horizon,
+        ].join(' ') + identityText(record.identity)
+  return hash('sha256', text + othersText(record.others), 'hex').slice(0, 32)
+}
+
+/** Compares two records like {@link recordVersion}, but without hashing. */
+export const sameRecord = (a: SessionRecord, b: SessionRecord): boolean => {
+  if (!sameOthers(a.others, b.others)) return false
+  if (a.kind === 'ended')
+    return (
+      b.kind === 'ended' &&
+      a.end.horizon === b.end.horizon &&
+      a.end.reason === b.end.reason &&
+      sameStamp(a.end, b.end) &&
+      sameCutoff(a.cutoff, b.cutoff)
+    )
+  return (
+    b.kind === 'live' &&
+    sameHeads(frontierOf(a), frontierOf(b)) &&
+    sameStamp(a.lease, b.lease) &&
+    a.lease.idleTimeoutMs === b.lease.idleTimeoutMs &&
+    a.lease.deadline === b.lease.deadline &&
+    a.lease.horizon === b.lease.horizon &&
+    sameLimit(a.limit, b.limit) &&
+    sameIdentity(a.identity, b.identity)
+  )
+}
+
+/** Format 2 adds lists, the times of changes, and sessions that are one value. Both formats are always read. */
+export type DocumentFormat = 1 | 2
+
+/** The earliest format that can hold a record. */
+export const documentFormatOf = (record: SessionRecord): DocumentFormat =>
+  record.kind === 'live' && needsFormat2(record.document.registers) ? 2 : 1
+
+const needsFormat2 = (registers: Registers): boolean =>
+  [...registers.values()].some((register) =>
+    register.some((op) => op.time > 0 || isStructural(op.value) || (isMap(op) && needsFormat2(op.value.registers))),
+  )
+
+export const frontierOf = (record: LiveRecord): Frontier => record.frontier ?? record.document
+
+/** True if two documents have seen the same changes, which their sorted heads identify. */
+export const sameHeads = (a: Frontier, b: Frontier): boolean =>
+  a.heads.length === b.heads.length && a.heads.every((head, index) => head.hash === b.heads[index]!.hash)
+
+const sameStamp = (a: Lease | End, b: Lease | End): boolean => compareStamps(a.stamp, b.stamp) === 0

@@ -1,0 +1,112 @@
+/** Live records that keep their document encoded until it is needed. In a cache, this takes an eighth of the memory. */
+
+import { decodeDocument, eachHeadWord, frontierIn } from '../document/encoded/codec.js'
+import type { Fold } from '../document/fold.js'
+import type { Identity } from '../logins/identity.js'
+import { restIn } from './codec.js'
+import type { Lease, Limit } from './lifetime.js'
+import type { Frontier, LiveRecord, OtherParts, SessionRecord } from './record.js'
+
+/** The last decoded document, because a transaction reads it several times. */
+let last: { readonly bytes: Uint8Array; readonly document: Fold } | undefined
+
+/** The parts of a record besides its document. */
+export interface Parts {
+  readonly lease: Lease
+  readonly limit: Limit
+  readonly identity?: Identity | undefined
+  readonly others?: OtherParts | undefined
+}
+
+export class RestingRecord implements LiveRecord {
+  readonly kind = 'live'
+  readonly lease: Lease
+  readonly limit: Limit
+  declare readonly identity?: Identity
+  declare readonly others?: OtherParts
+  /** The encoded document, which was checked before. */
+  readonly bytes: Uint8Array
+
+  constructor(bytes: Uint8Array, { lease, limit, identity, others }: Parts) {
+    this.bytes = bytes
+    this.lease = lease
+    this.limit = limit
+    if (identity) this.identity = identity
+    if (others) this.others = others
+  }
+
+  /** Read anew at each access. */
+  get frontier(): Frontier {
+    return frontierIn(this.bytes)
+  }
+
+  /** Decoded at each access, except for the last one. */
+  get document(): Fold {
+    if (last?.bytes !== this.bytes) last = { bytes: this.bytes, document: decodeDocument(this.bytes) }
+    return last.document
+  }
+}
+
+/** The compact form of a record for caches. @param encoded the record's bytes, which it keeps */
+export const resting = (record: SessionRecord, encoded: Uint8Array): SessionRecord => {
+  if (record.kind === 'ended') return record
+  const { document: bytes, credentials } = restIn(encoded)
+  if (!(record instanceof RestingRecord)) last = { bytes, document: record.document }
+  else if (last?.bytes === record.bytes) last = { bytes, document: last.document }
+  const { lease, limit, others } = record
+  // A view of the record's bytes, because separate memory would take more than the credentials themselves.
+  const isWhole = credentials !== undefined && credentials.length === record.identity?.credentials?.length
+  const identity = isWhole ? { authentication: record.identity?.authentication, credentials } : record.identity
+  return new RestingRecord(bytes, { lease, limit, identity, others })
+}
+
+export const liveRecord = (document: Fold, { lease, limit, identity, others }: Parts): LiveRecord => ({
+  kind: 'live',
+  document,
+  lease,
+  limit,
+  ...(identity && { identity }),
+  ...(others && { others }),
+})
+
+/** The same document with other parts. */
+export const withParts = (record: LiveRecord, parts: Parts): LiveRecord =>
+  record instanceof RestingRecord ? new RestingRecord(record.bytes, parts) : liveRecord(record.document, parts)
+
+/** The same record with another lease. */
+export const withLease = (record: LiveRecord, lease: Lease): LiveRecord =>
+  record.lease === lease
+    ? record
+    : withParts(record, { lease, limit: record.limit, identity: record.identity, others: record.others })
+
+/** True if two records have the same document object, which needs no comparison of content. */
+export const sharesDocument = (a: LiveRecord, b: LiveRecord): boolean =>
+  a instanceof RestingRecord && b instanceof RestingRecord ? a.bytes === b.bytes : a.document === b.document
+
+const HEAD_DIGITS = 16
+const headBytes = Buffer.alloc(HEAD_DIGITS / 2)
+
+/** Two words of 32 bits for each head of a document. */
+const headWords = (record: LiveRecord): number[] => {
+  if (!(record instanceof RestingRecord))
+    return record.document.heads.flatMap(({ hash }) =>
+      [0, 8].map((at) => Number.parseInt(hash.slice(at, at + 8), 16) | 0),
+    )
+  const words: number[] = []
+  eachHeadWord(record.bytes, (word) => words.push(word))
+  return words
+}
+
+/** The latest changes of a document that are not the latest of an earlier state, each as 16 digits of its hash. */
+export const newHeads = (after: LiveRecord, before: LiveRecord): string[] => {
+  const [words, known] = [headWords(after), headWords(before)]
+  const heads: string[] = []
+  for (let at = 0; at < words.length; at += 2) {
+    const found = known.indexOf(words[at]!)
+    if (found >= 0 && known[found + 1] === words[at + 1]) continue
+    headBytes.writeInt32BE(words[at]!, 0)
+    headBytes.writeInt32BE(words[at + 1]!, 4)
+    heads.push(headBytes.toString('hex'))
+  }
+  return heads
+}

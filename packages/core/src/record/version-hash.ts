@@ -1,0 +1,87 @@
+/** The hash of a record's version, whose sums regions compare. */
+import { hash } from 'node:crypto'
+import type { SessionKey } from '../api/session-id.js'
+import { eachHeadWord } from '../document/encoded/codec.js'
+import { WORD_DIGITS, wordOf } from '../encoding/hex.js'
+import { cutoffText } from '../logins/cutoff.js'
+import type { Identity } from '../logins/identity.js'
+import { END_REASONS } from './lifetime.js'
+import { othersText, type SessionRecord } from './record.js'
+import { RestingRecord } from './resting-record.js'
+
+/**
+ * Hashes a key and the version of its record, in two halves of 32 bits. It is fast, because it runs at every commit. It
+ * detects accidental differences, not attacks, because peers are authenticated.
+ */
+export const versionHash = (
+  key: SessionKey,
+  record: SessionRecord,
+): { readonly high: number; readonly low: number } => {
+  high = 0x9e3779b1
+  low = 0x85ebca6b
+  for (let at = 0; at < key.length; at += WORD_DIGITS) mix(wordOf(key, at))
+  const stamped = record.kind === 'ended' ? record.end : record.lease
+  const { time, count, actor } = stamped.stamp
+  for (let at = 0; at < actor.length; at += WORD_DIGITS) mix(wordOf(actor, at))
+  mix(count)
+  mixNumber(time)
+  mixNumber(stamped.horizon)
+  if (record.kind === 'ended') mix(END_REASONS.indexOf(record.end.reason))
+  else {
+    const { lease, limit } = record
+    // Reads the encoded document without decoding it, because most uses change only the lease.
+    if (record instanceof RestingRecord) eachHeadWord(record.bytes, mix)
+    else
+      for (const { hash: head } of record.document.heads) {
+        mix(wordOf(head, 0))
+        mix(wordOf(head, WORD_DIGITS))
+      }
+    mixNumber(lease.idleTimeoutMs)
+    mixNumber(lease.deadline)
+    mixNumber(limit.createdAt)
+    mixNumber(limit.deadline)
+    mixNumber(limit.horizon)
+    if (record.identity) mixIdentity(record.identity)
+  }
+  if (record.kind === 'ended' && record.cutoff) mix(wordOf(hash('sha256', cutoffText(record.cutoff), 'hex'), 0))
+  if (record.others) mix(wordOf(hash('sha256', othersText(record.others), 'hex'), 0))
+  return { high: finished(high), low: finished(low) }
+}
+
+/** A login is identified by its stamp. */
+const mixIdentity = ({ authentication, credentials }: Identity): void => {
+  if (authentication) {
+    const { time, count, actor } = authentication.stamp
+    for (let at = 0; at < actor.length; at += WORD_DIGITS) mix(wordOf(actor, at))
+    mix(count)
+    mixNumber(time)
+  }
+  if (credentials)
+    for (let at = 0; at < credentials.length; at += 4)
+      mix((credentials[at]! << 24) | (credentials[at + 1]! << 16) | (credentials[at + 2]! << 8) | credentials[at + 3]!)
+}
+
+// MurmurHash3 for 32 bits (Appleby, 2011), twice with different seeds. The state is global, so that a hash allocates
+// nothing.
+let high = 0
+let low = 0
+
+const mix = (word: number): void => {
+  const scrambled = Math.imul(word, 0xcc9e2d51)
+  const mixed = Math.imul((scrambled << 15) | (scrambled >>> 17), 0x1b873593)
+  high ^= mixed
+  high = (Math.imul((high << 13) | (high >>> 19), 5) + 0xe6546b64) | 0
+  low ^= mixed
+  low = (Math.imul((low << 13) | (low >>> 19), 5) + 0x38b34ae5) | 0
+}
+
+const mixNumber = (value: number): void => {
+  mix(value | 0)
+  mix(Math.floor(value / 2 ** 32))
+}
+
+const finished = (state: number): number => {
+  let hash = Math.imul(state ^ (state >>> 16), 0x85ebca6b)
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
+  return (hash ^ (hash >>> 16)) >>> 0
+}

@@ -1,0 +1,85 @@
+/**
+ * A document written directly from data equals the one that edits of an empty document give: the same bytes, the same
+ * refusals.
+ */
+import { createDocument, type DiffOptions, EMPTY_FOLD, editsFor, encodeRecord, mutate } from '@sojourn/core/internal'
+import fc from 'fast-check'
+import { describe, expect, test } from 'vitest'
+import { newRecordOf } from '../../../../test/support/documents/records.js'
+import { awkwardKey, dataTrees, MAX_DEPTH, pathsOf, pointerTo } from '../../../../test/support/documents/worlds.js'
+import { runs } from '../../../../test/support/runs.js'
+import { restIn } from '../../src/record/codec.js'
+
+const ACTOR = '0a'.repeat(16)
+
+/** With the code that changes documents. */
+const plainly = (data: unknown, options: DiffOptions, time?: number): Uint8Array => {
+  const fold =
+    mutate(EMPTY_FOLD, ACTOR, editsFor(data, options), { timeAfter: time ? () => time : undefined })?.fold ?? EMPTY_FOLD
+  return restIn(encodeRecord(newRecordOf(fold, ACTOR))).document
+}
+
+const outcome = (make: () => Uint8Array): unknown => {
+  try {
+    return Buffer.from(make()).toString('hex')
+  } catch (error) {
+    const { name, message, ...rest } = error as Error
+    return { name, message, ...rest }
+  }
+}
+
+const expectSame = (data: unknown, options: DiffOptions): void => {
+  for (const time of [undefined, 1_800_000_000_000])
+    expect(outcome(() => createDocument(data, ACTOR, options, time))).toEqual(
+      outcome(() => plainly(data, options, time)),
+    )
+}
+
+const tree = dataTrees(awkwardKey, 6)
+
+describe('a new document', () => {
+  test('[REC-2] has the bytes that edits of an empty one lead to, whatever is one register', () => {
+    fc.assert(
+      fc.property(tree, fc.array(fc.nat(99), { maxLength: 3 }), (data, picks) => {
+        const paths = pathsOf(data).map(pointerTo)
+        const atomic = new Set(picks.flatMap((pick) => paths[pick % paths.length] ?? []))
+        expectSame(data, { maxDepth: MAX_DEPTH, atomic })
+      }),
+      { numRuns: runs(600) },
+    )
+  })
+
+  test('[REC-2] of many fields, of long texts, and of equal neighbours', () => {
+    const many = Object.fromEntries(Array.from({ length: 300 }, (_, index) => [`field ${index}`, index % 3]))
+    const long = { a: 'x'.repeat(300), b: 'é'.repeat(300), c: { c: { c: 'x'.repeat(5_000) } }, d: [many] }
+    for (const data of [many, long, { many, long }, {}, { a: {} }, { a: { a: {} }, b: 1 }])
+      expectSame(data, { maxDepth: MAX_DEPTH })
+  })
+
+  test('[DATA-1] is refused for what a session cannot hold, and beyond each limit, in the same words', () => {
+    const wrong = fc.constantFrom<unknown>(
+      undefined,
+      Number.NaN,
+      '\ud800',
+      new Map(),
+      () => 1,
+      new Array(3),
+      new Date(Number.NaN),
+    )
+    fc.assert(
+      fc.property(
+        tree,
+        wrong,
+        fc.integer({ min: 1, max: 6 }),
+        fc.nat(12),
+        fc.nat(60),
+        (data, value, maxDepth, maxKeyBytes, maxBytes) => {
+          expectSame(data, { maxDepth, maxKeyBytes, maxBytes })
+          expectSame({ ...data, last: { value } }, { maxDepth: MAX_DEPTH, maxBytes: 10 * maxBytes })
+          expectSame(value, { maxDepth: MAX_DEPTH })
+        },
+      ),
+      { numRuns: runs(300) },
+    )
+  })
+})

@@ -1,0 +1,85 @@
+import { describe, expect, test } from 'vitest'
+import { type Change, type Draft, listRegions } from '../../../../test/support/documents/list-world.js'
+import { EVERYTHING } from '../../../../test/support/runs.js'
+import { seeded } from '../../../../test/support/seeded.js'
+
+const lines = (count: number) => Array.from({ length: count }, (_, id) => ({ id, quantity: 1 }))
+
+describe('[LIST-5] a list of ten', () => {
+  const { below } = seeded(1)
+  let id = 10
+  const line = () => ({ id: id++, quantity: 1 })
+  const CHANGES: Record<string, Change> = {
+    'as a queue': ({ cart }) => cart.push(line()) && cart.shift(),
+    'always in the same gap': ({ cart }) => cart.splice(5, 0, line()) && cart.splice(id % 2 ? 4 : 6, 1),
+    'in every way, also by assignment': (draft) =>
+      [
+        () => draft.cart.splice(below(10), 1) && draft.cart.splice(below(10), 0, line()),
+        () => draft.cart[below(10)].quantity++,
+        () => draft.cart.sort(() => below(3) - 1),
+        () => draft.cart.reverse(),
+        () => Object.assign(draft, { cart: Array.from({ length: 10 }, line) }),
+      ][below(5)]!(),
+  }
+
+  test.each(Object.keys(CHANGES))('keeps its size when it is changed %s', (name) => {
+    const [region] = listRegions({ cart: lines(10) })
+    let largest = 0
+    const many = name.startsWith('in every way') ? 100_000 : 10_000
+    for (let count = EVERYTHING ? many : 250; count > 0; count--) {
+      const meant = region.write(CHANGES[name]!, { merge: ['/cart'] })
+      if (count % 50 === 0) expect(region.data).toEqual(meant)
+      region.items.length = 0
+      largest = Math.max(largest, region.bytes.length)
+    }
+    expect(largest).toBeLessThan(2_048)
+  })
+})
+
+test.each<[string, Change]>([
+  ['added', ({ cart }) => cart.push({ id: -1 })],
+  ['removed', ({ cart }) => cart.pop()],
+  ['changed', ({ cart }) => cart[99].quantity++],
+])('[LIST-5] the other lines stay the same objects when one is %s', (_, change) => {
+  const [region, peer] = listRegions({ cart: lines(99) })
+  region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
+  peer.take(region)
+  const before = [region.data.cart, peer.data.cart]
+  const meant = region.write(change)
+  peer.take(region)
+  for (const [at, { data }] of [region, peer].entries()) {
+    expect(data).toEqual(meant)
+    expect(data.cart.filter((line: object) => before[at].includes(line))).toHaveLength(
+      99 + Number(data.cart.length > 100),
+    )
+  }
+})
+
+test('[LIST-5] an array that is never edited has the bytes of format 1', () => {
+  const [now, before] = listRegions({ roles: ['admin'], cart: lines(100) })
+  before.format = 1
+  for (const region of [now, before]) region.write((draft) => Object.assign(draft, { more: lines(100) }))
+  // The time of the one operation.
+  expect(now.bytes.length - before.bytes.length).toBe(7)
+})
+
+test.each<[string, Change]>([
+  ['pushed to', ({ cart }) => cart.push({ id: -cart.length })],
+  ['reversed', ({ cart }) => cart.reverse()],
+  ['edited in every element', ({ cart }) => cart.map((line: Draft) => line.quantity++)],
+  ['copied in reverse', (draft) => Object.assign(draft, { cart: structuredClone(draft.cart).reverse() })],
+])('[LIST-5] work grows no faster than the length of an array that is %s', (_, change) => {
+  const cpuOf = (length: number) => {
+    const [region, peer] = listRegions({ cart: lines(length) })
+    const before = process.cpuUsage()
+    const meant = region.write(change, { merge: ['/cart'] })
+    peer.take(region)
+    const { user, system } = process.cpuUsage(before)
+    expect(peer.data).toEqual(meant)
+    return user + system
+  }
+  const least = (length: number) => Math.min(cpuOf(length), cpuOf(length))
+  const long = least(1_000)
+  // Quadratic work would take 100 times as long.
+  expect(long).toBeLessThan(40 * Math.max(least(100), 1_000))
+})

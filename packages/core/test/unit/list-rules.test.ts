@@ -1,0 +1,359 @@
+import { describe, expect, test } from 'vitest'
+import {
+  type Change,
+  type Declared,
+  type Draft,
+  listRegions,
+  meet,
+} from '../../../../test/support/documents/list-world.js'
+
+const set =
+  (fields: object): Change =>
+  (draft) =>
+    Object.assign(draft, structuredClone(fields))
+const push =
+  (...items: unknown[]): Change =>
+  (draft) =>
+    draft.cart.push(...items)
+const both =
+  (...changes: Change[]): Change =>
+  (draft) =>
+    changes.map((change) => change(draft))
+
+/** Two writes on the same read, the second one later: in one region, and in two. */
+const outcomes = (data: object, first: Change, second: Change, declared?: Declared) => {
+  const [one] = listRegions(data)
+  const base = one.data
+  const [eu, us] = listRegions(data)
+  for (const region of [one, eu]) region.write(first, declared)
+  us.now = ++one.now
+  one.write(second, declared, base)
+  us.write(second, declared)
+  meet([eu, us])
+  expect(us.data).toEqual(eu.data)
+  const lost = (regions: (typeof eu)[]) =>
+    [...new Set(regions.flatMap(({ conflicts }) => conflicts.map(({ kind, pointer }) => `${kind} ${pointer}`)))].sort()
+  return [
+    { data: one.data, lost: lost([one]) },
+    { data: eu.data, lost: lost([eu, us]) },
+  ]
+}
+
+const TEA = { id: 'tea', quantity: 1 }
+const POT = { id: 'pot', quantity: 1 }
+const more: Change = (draft) => draft.cart[0].quantity++
+const inAnyOrder = (...items: unknown[]) => expect.toBeOneOf([items, items.toReversed()])
+const MERGED = { merge: ['/cart'] }
+const COUNTED = { counters: ['/cart/*/quantity'] }
+
+type Row = [name: string, data: object, first: Change, second: Change, after: object, lost: string[], Declared?]
+
+const ROWS: Row[] = [
+  [
+    '[LIST-4] assigned arrays do not mix',
+    { cart: [0] },
+    set({ cart: [1, 2] }),
+    set({ cart: [3, 4] }),
+    { cart: [3, 4] },
+    ['overwritten /cart'],
+  ],
+  [
+    '[LIST-4] an array beside a changed total is written whole',
+    { cart: [], total: 0 },
+    both(push(4), set({ total: 4 })),
+    both(push(8), set({ total: 8 })),
+    { cart: [8], total: 8 },
+    ['overwritten /cart', 'overwritten /total'],
+  ],
+  [
+    '[LIST-4] a counter or a cookie beside an array does not keep it from merging',
+    { cart: [], views: 0 },
+    both(push(4), set({ views: 1, cookie: { at: 1 } })),
+    both(push(8), set({ views: 1, cookie: { at: 2 } })),
+    { cart: inAnyOrder(4, 8), views: 2, cookie: { at: 2 } },
+    [],
+    { counters: ['/views'] },
+  ],
+  [
+    '[LIST-4] an assignment to an index shifts nothing',
+    { cart: [0, 0, 0] },
+    (draft) => draft.cart.fill(5, 0, 2),
+    (draft) => draft.cart.fill(7, 1, 2),
+    { cart: [5, 7, 0] },
+    ['overwritten /cart/*'],
+    MERGED,
+  ],
+  [
+    '[LIST-1] a double click adds once',
+    { cart: [TEA] },
+    push(POT),
+    push({ quantity: 1, id: 'pot' }),
+    { cart: [TEA, POT] },
+    [],
+  ],
+  ['[LIST-1] a value that was read can be added again', { cart: [1] }, push(1, 1), push(1), { cart: [1, 1, 1] }, []],
+  ['[LIST-6] in merge, equal values count twice', { cart: [] }, push(1), push(1), { cart: [1, 1] }, [], MERGED],
+  [
+    '[LIST-7] two requests that check before they add different values both add',
+    { cart: [] },
+    ({ cart }) => cart.length === 0 && cart.push(1),
+    ({ cart }) => cart.length === 0 && cart.push(2),
+    { cart: inAnyOrder(1, 2) },
+    [],
+  ],
+  [
+    '[LIST-7] a later request overwrites one of two fields',
+    { cart: [], total: 0 },
+    both(push(4), set({ total: 4 })),
+    set({ total: 1 }),
+    { cart: [4], total: 1 },
+    ['overwritten /total'],
+  ],
+  [
+    '[LIST-4] a pair that is changed in both places stays a pair',
+    { cart: [10, 20] },
+    ({ cart }) => cart.splice(0, 2, 20, 30),
+    ({ cart }) => cart.splice(0, 2, 0, 10),
+    { cart: [0, 10] },
+    ['overwritten /cart'],
+  ],
+  [
+    '[LIST-2] a slow push does not bring back a role',
+    { cart: ['admin', 'user'] },
+    (draft) => draft.cart.shift(),
+    push('editor'),
+    { cart: ['user', 'editor'] },
+    [],
+  ],
+  [
+    '[LIST-2] an edit goes with its removed element',
+    { cart: [TEA, POT] },
+    (draft) => draft.cart.shift(),
+    more,
+    { cart: [POT] },
+    ['dropped /cart/*'],
+  ],
+  [
+    '[LIST-6] arrays in elements merge, too',
+    { cart: [{ tags: ['a', 'b'] }, POT] },
+    (draft) => draft.cart.reverse()[1].tags.shift(),
+    (draft) => draft.cart[0].tags.push('c'),
+    { cart: [POT, { tags: ['b', 'c'] }] },
+    [],
+    MERGED,
+  ],
+  [
+    '[LIST-6] merge can name the arrays in elements alone',
+    { cart: [{ tags: [] }, { tags: [] }] },
+    ({ cart }) => cart.map(({ tags }: Draft) => tags.push(1)),
+    ({ cart }) => cart[0].tags.push(2),
+    { cart: [{ tags: inAnyOrder(1, 2) }, { tags: [1] }] },
+    [],
+    { merge: ['/cart/*/tags'] },
+  ],
+  [
+    '[LIST-3] an item is one value',
+    { cart: [{ tags: [], total: 0 }] },
+    ({ cart: [line] }) => line.tags.push(1) && Object.assign(line, { total: 1, gift: true }),
+    ({ cart: [line] }) => line.tags.push(2) && Object.assign(line, { total: 2 }),
+    { cart: [{ tags: [2], total: 2 }] },
+    ['overwritten /cart/*'],
+  ],
+  [
+    '[LIST-3] the other fields of an item stay together while its counter adds up',
+    { cart: [{ quantity: 1, size: 'S', price: 1 }] },
+    both(more, ({ cart }) => Object.assign(cart[0], { size: 'L', price: 2 })),
+    both(more, ({ cart }) => Object.assign(cart[0], { size: 'M' })),
+    { cart: [{ quantity: 3, size: 'M', price: 1 }] },
+    ['overwritten /cart/*/price', 'overwritten /cart/*/size'],
+    COUNTED,
+  ],
+  [
+    '[LIST-4] counters in items are no change',
+    { cart: [TEA, POT], at: 0 },
+    both(more, ({ cart }) => cart[1].quantity++, set({ at: 1 })),
+    both(more, push(1)),
+    { cart: [{ ...TEA, quantity: 3 }, { ...POT, quantity: 2 }, 1], at: 1 },
+    [],
+    COUNTED,
+  ],
+  [
+    '[LIST-3] counters add up in a copy of their item',
+    { cart: [TEA, POT] },
+    more,
+    (draft) => Object.assign(draft, { cart: draft.cart.with(0, { ...TEA, quantity: 2 }) }),
+    { cart: [{ ...TEA, quantity: 3 }, POT] },
+    [],
+    COUNTED,
+  ],
+  [
+    '[DOC-3] two deletions reset a counter',
+    { views: 3, cart: [TEA] },
+    both(
+      (draft) => delete draft.views,
+      ({ cart }) => delete cart[0].quantity,
+    ),
+    both(
+      (draft) => delete draft.views,
+      ({ cart }) => delete cart[0].quantity,
+    ),
+    { cart: [{ id: 'tea' }] },
+    [],
+    { counters: ['/views', '/cart/*/quantity'] },
+  ],
+  [
+    '[LIST-6] an assigned element stays whole in merge',
+    { cart: [{ id: 1, street: 'Oak', city: 'Bonn' }] },
+    set({ cart: [{ id: 1, street: 'Pine', city: 'Ulm' }] }),
+    set({ cart: [{ id: 1, street: 'Elm', city: 'Bonn' }] }),
+    { cart: [{ id: 1, street: 'Elm', city: 'Bonn' }] },
+    ['overwritten /cart/*'],
+    MERGED,
+  ],
+  [
+    '[LIST-6] first carts keep all items, although their other fields differ',
+    {},
+    set({ cart: { items: [TEA], createdAt: 1, owner: { name: 'ada' } } }),
+    set({ cart: { items: [POT], createdAt: 2, owner: { name: 'bob' } } }),
+    { cart: { items: inAnyOrder(TEA, POT), createdAt: 2, owner: { name: 'bob' } } },
+    ['overwritten /cart/createdAt', 'overwritten /cart/owner'],
+    MERGED,
+  ],
+  [
+    '[DOC-6] two users do not mix because their roles merge',
+    {},
+    set({ user: { name: 'ada', roles: ['admin'] } }),
+    set({ user: { name: 'bob', roles: [] } }),
+    { user: { name: 'bob', roles: [] } },
+    ['overwritten /user'],
+    { merge: ['/user/roles'] },
+  ],
+  [
+    '[LIST-6] one field of an element has the later value',
+    { cart: [TEA] },
+    more,
+    (draft) => Object.assign(draft.cart[0], { quantity: 5 }),
+    { cart: [{ ...TEA, quantity: 5 }] },
+    ['overwritten /cart/*/quantity'],
+    MERGED,
+  ],
+  [
+    '[LIST-3] counters in elements add up',
+    { cart: [TEA] },
+    more,
+    more,
+    { cart: [{ ...TEA, quantity: 3 }] },
+    [],
+    COUNTED,
+  ],
+  [
+    '[LIST-6] merge joins first carts',
+    {},
+    set({ cart: [TEA] }),
+    set({ cart: [POT] }),
+    { cart: inAnyOrder(TEA, POT) },
+    [],
+    { merge: ['/cart'] },
+  ],
+  [
+    '[LIST-6] merge joins the arrays of first objects',
+    {},
+    set({ cart: { items: [1] } }),
+    set({ cart: { items: [2] } }),
+    { cart: { items: inAnyOrder(1, 2) } },
+    [],
+    { merge: ['/*/items'] },
+  ],
+  [
+    '[LIST-6] merge takes assignments as edits, also beside a scalar',
+    { cart: [TEA], user: {} },
+    set({ cart: [], user: { a: 1 } }),
+    set({ cart: [TEA, POT], user: { b: 1 }, at: 1 }),
+    { cart: [POT], user: { a: 1, b: 1 }, at: 1 },
+    [],
+    { merge: ['/cart', '/user'] },
+  ],
+  [
+    '[DOC-9] an atomic array is one value',
+    { cart: [] },
+    push(1),
+    push(2),
+    { cart: [2] },
+    ['overwritten /cart'],
+    { atomic: ['/cart'] },
+  ],
+  [
+    '[DOC-9] an atomic session is one value',
+    { a: 0, b: 0 },
+    set({ a: 1, c: 1 }),
+    (draft) => delete draft.b,
+    { a: 0 },
+    ['overwritten '],
+    { atomic: [''] },
+  ],
+  [
+    '[DOC-9] a renewed cookie does not undo a write to an atomic session',
+    { a: 0 },
+    set({ cookie: 1 }),
+    set({ a: 1, cookie: 1 }),
+    { a: 1, cookie: 1 },
+    [],
+    { atomic: [''] },
+  ],
+  [
+    '[DOC-7] the same value twice is no conflict',
+    { a: { b: 0 } },
+    set({ a: { b: 1 }, c: 1 }),
+    set({ a: { b: 1 }, c: 1 }),
+    { a: { b: 1 }, c: 1 },
+    [],
+  ],
+]
+
+describe('two concurrent writes, and the edits that they lose', () => {
+  test.each(ROWS)('%s', (...[, data, first, second, after, lost, declared]) => {
+    for (const outcome of outcomes(data, first, second, declared)) expect(outcome).toEqual({ data: after, lost })
+  })
+})
+
+describe('a later edit of an array that was replaced', () => {
+  const remove: Change = ({ cart }) => cart.shift()
+  const stamped = (change: Change) => both(change, set({ at: 1 }))
+
+  test.each<[string, Change, Change, inOne: unknown, inTwo: unknown]>([
+    ['adds to the empty cart', set({ cart: [] }), push(1), [1], []],
+    ['adds to the deleted cart', (draft) => delete draft.cart, push(1), [1], undefined],
+    ['brings back no paid item', set({ cart: [{ id: 'cup' }] }), more, [{ id: 'cup' }], [{ id: 'cup' }]],
+    ['finds its item by value', stamped(push(1)), remove, [POT, 1], [TEA, POT, 1]],
+    ['wins whole if its item has changed', stamped(more), remove, [POT], [{ ...TEA, quantity: 2 }, POT]],
+  ])('[LIST-2] [CONFLICT-1] %s in one region, and is reported as lost in two', (_, first, second, inOne, inTwo) => {
+    const [one, two] = outcomes({ cart: [TEA, POT] }, first, second)
+    expect(one!.data.cart).toEqual(inOne)
+    expect([two!.data.cart, two!.lost]).toEqual([inTwo, ['dropped /cart']])
+  })
+})
+
+test('[CONFLICT-1] a late creation reports the object that it replaces', () => {
+  const [region] = listRegions({})
+  const base = region.data
+  for (const cart of [{ tea: 1 }, { tea: 1, jam: 1 }]) region.write(set({ cart }))
+  region.write(set({ cart: { oil: 1 } }), {}, base)
+  expect([region.data, region.conflicts]).toEqual([{ cart: { oil: 1 } }, [{ pointer: '/cart', kind: 'overwritten' }]])
+})
+
+test('[CONFLICT-1] a removal is reported as lost, although it looks older than the write that undoes it', () => {
+  const [eu, us] = listRegions({ cart: [1, 2] })
+  eu.write(push(3))
+  meet([eu, us])
+  us.write(({ cart }) => cart.shift())
+  us.write(set({ theme: 'dark' }))
+  for (let at = 0; at < 9; at++) eu.write(set({ at }))
+  eu.write(({ cart }) => cart.reverse())
+  meet([eu, us])
+  expect([us.data.cart, eu.conflicts]).toEqual([[3, 2, 1], [{ pointer: '/*', kind: 'dropped' }]])
+})
+
+test('[LIST-4] an array of more than 2,048 elements stays one value', () => {
+  const cart = Array.from({ length: 2_048 }, () => 0)
+  for (const { data } of outcomes({ cart }, push(1), push(2))) expect(data.cart).toEqual([...cart, 2])
+})

@@ -1,0 +1,15 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+
+it.each([
+  ['Buffer', Buffer.from('ab')],
+  ['Map', new Map([['a', 1]])],
+  ['Set', new Set([1])],
+])('[EXPR-5] a %s, which comes back as another type, causes one warning', async (type, value) => {
+  // A process gives each warning once.
+  vi.resetModules()
+  const { toPlain } = await import('../../../middleware/src/plain.js')
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  for (const data of [{ bytes: Uint8Array.of(1) }, { list: [value] }, { value }]) toPlain(data)
+  expect(warn.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining(`a ${type} in a session`)])
+})

@@ -1,0 +1,62 @@
+import type { PeerCertificate } from 'node:tls'
+import { describe, expect, it } from 'vitest'
+// Internal modules: what the engines read from a URL.
+import { parseLocation as ignite } from '../../src/ignite/location.js'
+import { parseLocation as mongodb } from '../../src/mongodb/location.js'
+import { parseLocation as redis } from '../../src/redis/location.js'
+
+describe('[STORE-1] the location of Redis, MongoDB or Ignite', () => {
+  it.each([
+    [
+      'redis://cache?family=6',
+      redis,
+      { hosts: [{ host: 'cache', port: 6379 }], database: 0, prefix: 'sojourn:', wait: 0 },
+    ],
+    [
+      'REDIS://:p%2Fw@a:1,[::1]/3?prefix=shop:eu:&wait=1\n',
+      redis,
+      {
+        user: undefined,
+        password: 'p/w',
+        hosts: [{ port: 1 }, { host: '::1' }],
+        database: 3,
+        prefix: 'shop:eu:',
+        wait: 1,
+      },
+    ],
+    ['valkey://k+ey=@cache/', redis, { user: undefined, password: 'k+ey=' }],
+    ['mongodb://a,b', mongodb, { database: 'sojourn', prefix: 'sojourn_' }],
+    ['mongodb+srv://app:p@ss@db/shop?prefix=eu_', mongodb, { password: 'p@ss', name: 'MongoDB at db', prefix: 'eu_' }],
+    ['ignite://a,b:1/shop', ignite, { hosts: [{ port: 10_800 }, { port: 1 }], cache: 'shop' }],
+  ])('has the parts of %j', (url, parse, parts) => {
+    expect(parse(url)).toMatchObject(parts)
+  })
+
+  it("accepts the certificate of a listed name or of the node itself from a cluster's other nodes", () => {
+    const { tls } = redis('rediss://cache.test')
+    const isAccepted = (subjectaltname: string) =>
+      tls('10.0.2.7')!.checkServerIdentity!('10.0.2.7', { subjectaltname } as PeerCertificate) === undefined
+    expect(['DNS:cache.test', 'IP Address:10.0.2.7', 'DNS:other.test'].map(isAccepted)).toEqual([true, true, false])
+  })
+
+  it("gives MongoDB's driver the parameters that the engine does not set", () => {
+    const own = 'prefix=eu_&minPoolSize=10&readpreference=secondary&readPreferenceTags=dc:eu&maxStalenessSeconds=90&w=0'
+    const location = mongodb(`mongodb+srv://app:p@ss@db/shop?${own}&appName=shop`)
+    expect(location.urlFor(location)).toBe('mongodb+srv://app:p%40ss@db/shop?appName=shop')
+  })
+
+  it.each([
+    ['redis://:a/secret@cache', redis, /%2F/],
+    ['redis://:a?secret@cache', redis, /%3F/],
+    ['redis://:secret@cache/shop', redis, /is a number/],
+    ['redis://:secret@cache?prefix={eu}', redis, /prefix must be/],
+    ['redis://:secret@cache?wait=all', redis, /number of replicas/],
+    ['redis://:secret@cache?ca=ca.crt', redis, /rediss:/],
+    ['mongodb://app:secret', mongodb, /host:port/],
+    ['mongodb://app:secret@db?prefix=$a', mongodb, /prefix must be/],
+    ['ignite://app:secret@grid?cache=a', ignite, /"cache".*prefix/],
+  ])('of the wrong form is refused without its password: %s', (url, parse, says) => {
+    expect(() => parse(url)).toThrow(says)
+    expect(() => parse(url)).not.toThrow('secret')
+  })
+})

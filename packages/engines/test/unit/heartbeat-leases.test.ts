@@ -1,0 +1,76 @@
+/** Leases by heartbeats in virtual time, with late requests and answers, and a database that loses heartbeats. */
+import type { Clock } from '@sojourn/core/internal'
+import { expect, it } from 'vitest'
+import { Prng } from '../../../sim/src/machine/prng.js'
+import { WorldTime } from '../../../sim/src/machine/time.js'
+// Internal modules: the leases of engines, and the time of the simulator.
+import type { Opening } from '../../src/shared/database.js'
+import { type Heartbeat, HeartbeatLeases, type HeartbeatStore } from '../../src/shared/heartbeats.js'
+import { resolveEngine } from '../../src/shared/options.js'
+
+const LEASE_MS = 100
+const END_MS = 60_000
+
+const storeIn = (time: WorldTime, delay: () => Promise<void>): HeartbeatStore<Opening> => {
+  const heartbeats = new Map<string, Heartbeat>()
+  let [owner, lostAt] = ['', Number.NEGATIVE_INFINITY]
+  const trip = async <T>(execute: () => T): Promise<T> => {
+    await delay()
+    const result = execute()
+    await delay()
+    return result
+  }
+  for (let at = 2_000; at < END_MS; at += 2_000)
+    time.schedule(at, () => {
+      heartbeats.clear()
+      lostAt = time.now
+    })
+  return {
+    post: (own, expired) =>
+      trip(() => {
+        if (own) heartbeats.set(own.term, own)
+        for (const term of expired) heartbeats.delete(term)
+        return { heartbeats: [...heartbeats.values()], mayBeIncomplete: time.now - lostAt < LEASE_MS }
+      }),
+    runOf: () => trip(() => owner),
+    take: (shard, former, run) =>
+      trip(() => {
+        if (owner !== former) return undefined
+        owner = run
+        return { shard, run, head: 0, written: 0, first: 1, bytes: 0, place: undefined }
+      }),
+    ends: async () => [],
+  }
+}
+
+it('[PROC-4] nobody opens a shard while another process relies on its lease', async () => {
+  const [time, random] = [new WorldTime(), new Prng('heartbeats')]
+  const delay = () => {
+    const [chance, ms] = random.bytes(2)
+    return new Promise<void>((resolve) => void time.schedule(chance! < 16 ? ms! : 1 + (ms! % 8), resolve))
+  }
+  const store = storeIn(time, delay)
+  const clock = { monotonic: () => time.now, soon: (call: () => void) => void time.schedule(0, call) } as Clock
+  const heldUntil = new Map<string, number>()
+  let [openings, overlaps] = [0, 0]
+  const member = async (id: string) => {
+    const region = { region: 'eu', member: { id, address: '' }, shards: 1, leaseMs: LEASE_MS, clock, random }
+    const leases = new HeartbeatLeases(store, region, resolveEngine({}, 'test'))
+    while (time.now < END_MS) {
+      const opening = await leases.open(0, `${id} ${time.now}`)
+      if (opening === undefined) continue
+      openings++
+      for (let askedAt = time.now; (await leases.renew([], LEASE_MS)).owners.get(0)?.id === id; askedAt = time.now) {
+        heldUntil.set(id, askedAt + LEASE_MS)
+        if ([...heldUntil.values()].filter((until) => until > time.now).length > 1) overlaps++
+        await new Promise<void>((resolve) => void time.schedule(random.bytes(1)[0]! % LEASE_MS, resolve))
+      }
+      heldUntil.delete(id)
+      await leases.release(opening)
+    }
+  }
+  for (const id of 'abc') void member(id)
+  await time.advance(END_MS)
+  expect(overlaps).toBe(0)
+  expect(openings).toBeGreaterThan(100)
+})

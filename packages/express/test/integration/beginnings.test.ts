@@ -1,0 +1,83 @@
+/** The beginning of a request with `SojournStore`: it renews the session, and a guest's empty session is there. */
+import { SojournStore } from '@sojourn/express'
+import type { RequestHandler } from 'express'
+import { afterEach, describe, expect, it } from 'vitest'
+import { Browser } from '../../../../test/support/adapters/browser.js'
+import {
+  closeOpened,
+  login,
+  MINUTE_MS,
+  pause,
+  regionsOf,
+  serve,
+  show,
+} from '../../../../test/support/adapters/express-app.js'
+import { type Route, underKoa } from '../../../../test/support/adapters/frameworks.js'
+import { steppedClock } from '../../../../test/support/regions/region.js'
+
+afterEach(closeOpened)
+
+describe('[EXPR-6] a session that is about to expire', () => {
+  const maxAge = 10 * MINUTE_MS
+
+  const begin = async () => {
+    const clock = steppedClock()
+    const { eu } = await regionsOf(['eu'], { ports: { clock } })
+    const slow = pause()
+    /** Logs in, and makes a request that begins before the deadline and ends after it. */
+    const upload = async (url: string) => {
+      const browser = new Browser()
+      await browser.json('GET', `${url}/login`)
+      clock.advance(0.9 * maxAge)
+      const answer = browser.json('GET', `${url}/upload`)
+      await slow.arrived
+      clock.advance(0.5 * maxAge)
+      slow.go()
+      await answer
+      return browser.json('GET', `${url}/`)
+    }
+    return { clock, eu, slow, upload }
+  }
+
+  it('outlasts a request of express-session', async () => {
+    const { clock, eu, slow, upload } = await begin()
+    const store: RequestHandler = (req, res) =>
+      slow.wait().then(() => res.json(Object.assign(req.session, { views: 1 })))
+    const routes = { '/': show, '/login': login, '/upload': store }
+    const { url } = await serve(eu, routes, { clock, session: { cookie: { maxAge } } })
+    expect(await upload(url)).toMatchObject({ user: 'ada', views: 1 })
+  })
+
+  it('outlasts a request of koa-session', async () => {
+    const { clock, eu, slow, upload } = await begin()
+    const routes: Record<string, Route> = {
+      '/': ({ fields }) => ({ user: fields.user, views: fields.views }),
+      '/login': ({ fields }) => void Object.assign(fields, { user: 'ada' }),
+      '/upload': ({ fields }) => slow.wait().then(() => void Object.assign(fields, { views: 1 })),
+    }
+    expect(await upload(await underKoa()(eu, routes, { clock, maxAge }))).toEqual({ user: 'ada', views: 1 })
+  })
+
+  it('is not renewed by an app that looks at it', async () => {
+    const { clock, eu } = await begin()
+    const { url } = await serve(eu, { '/login': login }, { clock, session: { cookie: { maxAge } } })
+    const { id } = await new Browser().json('GET', `${url}/login`)
+    const store = new SojournStore({ sessions: eu, clock })
+    clock.advance(0.9 * maxAge)
+    await store.get(id)
+    await new Promise((resolve) => store.load(id, resolve))
+    clock.advance(0.5 * maxAge)
+    expect(await store.get(id)).toBeNull()
+  })
+})
+
+it("[EXPR-4] with `subject` and `saveUninitialized`, a guest's id stays the same until the login", async () => {
+  const { eu } = await regionsOf(['eu'])
+  const options = { subject: ({ user }: { user?: string }) => user, session: { saveUninitialized: true } }
+  const { url } = await serve(eu, { '/': show, '/login': login }, options)
+  const browser = new Browser()
+  const { id } = await browser.json('GET', url)
+  expect(await browser.json('GET', url)).toEqual({ id })
+  await browser.json('GET', `${url}/login`)
+  expect([await eu.get(id), await browser.json('GET', url)]).toMatchObject([undefined, { user: 'ada' }])
+})

@@ -1,0 +1,251 @@
+/** Logins with express-session and Passport; the store finds them by subject. */
+import type { SessionApi } from '@sojourn/core'
+import { SojournStore, type SojournStoreOptions } from '@sojourn/express'
+import type { RequestHandler } from 'express'
+import session, { type SessionData } from 'express-session'
+import { afterEach, describe, expect, it } from 'vitest'
+import { Browser } from '../../../../test/support/adapters/browser.js'
+import { closeOpened, login, pause, regionsOf, serve, show } from '../../../../test/support/adapters/express-app.js'
+import {
+  FRAMEWORKS,
+  fastifyApp,
+  listening,
+  OLDER_FRAMEWORKS,
+  type Route,
+} from '../../../../test/support/adapters/frameworks.js'
+import { until } from '../../../../test/support/until.js'
+
+afterEach(closeOpened)
+
+type Stored = { passport?: { user?: number }; user?: string }
+const subject: SojournStoreOptions['subject'] = (data: Stored) => data.passport?.user ?? data.user
+
+/** Passport as an app uses it. Its types are not installed. */
+const passportOf = async () => {
+  const { Passport } = (await import('passport' as string)).default
+  const passport = new Passport()
+  passport.serializeUser((user: { id: number }, done: (error: null, id: number) => void) => done(null, user.id))
+  passport.deserializeUser((id: number, done: (error: null, user: object) => void) => done(null, { id }))
+  const authenticate: RequestHandler = passport.session()
+  return authenticate
+}
+
+type LoggedIn = Parameters<RequestHandler>[0] & {
+  user?: { id: number }
+  logIn(user: object, done: (error: unknown) => void): void
+  logOut(done: (error: unknown) => void): void
+}
+
+const passportApp = async (sessions: SessionApi, slow = pause()) => {
+  const authenticate = await passportOf()
+  const route =
+    (handle: (req: LoggedIn, done: (error?: unknown) => void) => void): RequestHandler =>
+    (req, res, next) =>
+      authenticate(req, res, (failure?: unknown) => {
+        if (failure) return next(failure)
+        const loggedIn = req as LoggedIn
+        handle(loggedIn, (error) => (error ? next(error) : res.json({ user: loggedIn.user?.id ?? null })))
+      })
+  const routes = {
+    '/guest': route((req, done) => {
+      req.session.views = 1
+      done()
+    }),
+    '/login': route((req, done) => req.logIn({ id: 7 }, done)),
+    '/logout': route((req, done) => req.logOut(done)),
+    '/late': route(async (req, done) => {
+      await slow.wait()
+      req.session.views = 99
+      done()
+    }),
+    '/': route((_req, done) => done()),
+  }
+  return serve(sessions, routes, { subject })
+}
+
+const devicesOf = async (sessions: SessionApi, user: string) => {
+  const found = []
+  for await (const each of sessions.sessionsOf(user)) found.push(each)
+  return found
+}
+
+describe('under Passport', () => {
+  it('[SUBJ-1] a login is listed by its user and its browser, in every region, and a logout is not', async () => {
+    const { eu, us } = await regionsOf(['eu', 'us'])
+    const { url, errors } = await passportApp(eu)
+    const browser = new Browser()
+    await browser.json('GET', `${url}/guest`)
+    expect(await devicesOf(eu, '7')).toEqual([])
+    expect(await browser.json('GET', `${url}/login`)).toEqual({ user: 7 })
+    expect(await devicesOf(eu, '7')).toEqual([expect.objectContaining({ region: 'eu', device: expect.any(String) })])
+    await until(async () => (await devicesOf(us, '7')).length === 1, 'the login in the other region')
+    expect(await browser.json('GET', `${url}/logout`)).toEqual({ user: null })
+    expect(await devicesOf(eu, '7')).toEqual([])
+    expect(errors).toEqual([])
+  })
+
+  it.each([
+    ['Phone', 'Phone'],
+    ['p'.repeat(1_000), 'p'.repeat(256)],
+    ['', undefined],
+    ['[FBCR/Télékom;FBDV/iPhone]', '[FBCR/Télékom;FBDV/iPhone]'],
+    ['é'.repeat(200), 'é'.repeat(128)],
+  ])('[SUBJ-1] a browser of any name can log in: %.8s', async (agent, device) => {
+    const { eu } = await regionsOf(['eu'])
+    const { url } = await passportApp(eu)
+    // As browsers send it: in UTF-8, where `fetch` takes each byte as a character.
+    const headers = { 'user-agent': Buffer.from(agent).toString('latin1') }
+    expect((await fetch(`${url}/login`, { headers })).status).toBe(200)
+    const [listed] = await devicesOf(eu, '7')
+    expect(listed?.device).toBe(device)
+  })
+
+  it('[SUBJ-1] endSubject logs the user out everywhere, and no slow request brings a session back', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const slow = pause()
+    const { url, errors } = await passportApp(eu, slow)
+    const phone = new Browser()
+    await phone.json('GET', `${url}/login`)
+    const late = phone.copy().json('GET', `${url}/late`)
+    await slow.arrived
+    const laptop = new Browser()
+    await laptop.json('GET', `${url}/login`)
+    expect(await eu.endSubject('7')).toMatchObject({ ended: 2 })
+    slow.go()
+    expect(await late).toEqual({ user: 7 })
+    for (const browser of [phone, laptop]) expect(await browser.json('GET', url)).toEqual({ user: null })
+    expect(await devicesOf(eu, '7')).toEqual([])
+    expect(errors).toEqual([])
+  })
+})
+
+/** koa-session before 6.1 does not pass the request. */
+const NAMING = [...FRAMEWORKS, ...OLDER_FRAMEWORKS].filter(([name]) => !/^koa-session (?:5|6\.0)/.test(name))
+
+it.each(NAMING)('[SUBJ-1] a login names its browser under %s', async (_name, framework) => {
+  const { eu } = await regionsOf(['eu'])
+  const logIn: Route = ({ fields }) => {
+    fields.user = 'ada'
+  }
+  const url = await framework(eu, { '/login': logIn }, { subject })
+  expect((await fetch(`${url}/login`, { headers: { 'user-agent': 'Phone' } })).status).toBe(200)
+  expect(await devicesOf(eu, 'ada')).toEqual([expect.objectContaining({ device: 'Phone' })])
+})
+
+describe('[EXPR-13] option subject', () => {
+  const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields }) as unknown as SessionData
+
+  it('refuses a login that keeps the id from before it, and stores a logout under the id', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const store = new SojournStore({ sessions: eu, subject })
+    await store.set('a', dataOf({ cart: {} }))
+    const read = (await store.get('a'))!
+    await expect(store.set('a', { ...read, user: 'ada' })).rejects.toThrow(/^INVALID_DATA: .*regenerate/)
+    await store.set('b', dataOf({ user: 'ada' }))
+    const { user: _, ...loggedOut } = (await store.get('b'))!
+    await store.set('b', loggedOut)
+    expect((await eu.get('b'))?.data).not.toHaveProperty('user')
+  })
+
+  const ANSWERS: [string, RequestHandler][] = [
+    ['at once', (_req, res) => void res.json({})],
+    ['in a stream', (_req, res) => void res.writeHead(200).end('{}')],
+    ['after a save', (req, res) => void req.session.save(() => res.json({}))],
+  ]
+  const set =
+    (fields: object, then: RequestHandler = (req, res) => void res.json(req.session)): RequestHandler =>
+    (req, res, next) => {
+      Object.assign(req.session, fields)
+      then(req, res, next)
+    }
+
+  it.each(ANSWERS)('gives a login without regenerate a new id, if the app answers %s', async (_name, answer) => {
+    const { eu } = await regionsOf(['eu'])
+    const routes = { '/guest': set({ views: 1 }), '/login': set({ user: 'ada' }, answer), '/': set({}) }
+    const { url, errors } = await serve(eu, routes, { subject })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/guest`)
+    const guest = browser.copy()
+    await browser.json('GET', `${url}/login`)
+    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
+    expect(Object.keys(await guest.json('GET', url))).toEqual(['cookie'])
+    expect([(await devicesOf(eu, 'ada')).length, errors]).toEqual([1, []])
+  })
+
+  it.each(ANSWERS)(
+    'ends a login whose user is removed, and keeps the rest, if the app answers %s',
+    async (_name, answer) => {
+      const { eu } = await regionsOf(['eu'])
+      const routes = { '/login': set({ user: 'ada', views: 1 }), '/logout': set({ user: null }, answer), '/': set({}) }
+      const { url, errors } = await serve(eu, routes, { subject })
+      const browser = new Browser()
+      await browser.json('GET', `${url}/login`)
+      const loggedIn = browser.copy()
+      await browser.json('GET', `${url}/logout`)
+      expect(await devicesOf(eu, 'ada')).toEqual([])
+      expect(await browser.json('GET', url)).toMatchObject({ user: null, views: 1 })
+      expect(Object.keys(await loggedIn.json('GET', url))).toEqual(['cookie'])
+      expect(errors).toEqual([])
+    },
+  )
+
+  it('ends a login whose user is removed, if the app destroys the session after the headers', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const destroy: RequestHandler = (req, res) => {
+      res.writeHead(200)
+      req.session.destroy(() => res.end('{}'))
+    }
+    const routes = { '/login': set({ user: 'ada' }), '/logout': set({ user: null }, destroy) }
+    const { url } = await serve(eu, routes, { subject })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    await browser.json('GET', `${url}/logout`)
+    expect(await devicesOf(eu, 'ada')).toEqual([])
+  })
+
+  it('ends a login whose user is removed, even if the rest cannot be stored', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const routes = {
+      '/login': set({ user: 'ada' }),
+      '/logout': set({ user: null, note: 'x'.repeat(100_000) }, ANSWERS[2]![1]),
+    }
+    const { url } = await serve(eu, routes, { subject, onSaveError: () => {} })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    await browser.json('GET', `${url}/logout`)
+    expect(await devicesOf(eu, 'ada')).toEqual([])
+  })
+
+  it('names what the function may return', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const store = new SojournStore({ sessions: eu, subject: (() => ({})) as never })
+    await expect(store.set('a', dataOf({ user: 'ada' }))).rejects.toMatchObject({
+      code: 'INVALID_OPTION',
+      option: 'subject',
+    })
+  })
+
+  it('works under @fastify/session, which stores a session before the app can say whose it is', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const app = await fastifyApp(new SojournStore({ sessions: eu, subject }), { cookie: { secure: false } })
+    app.get('/login', async (request) => {
+      await request.session.regenerate()
+      return Object.assign(request.session, { user: 'ada' }).user
+    })
+    expect((await fetch(`${await listening(app)}/login`)).status).toBe(200)
+    expect(await devicesOf(eu, 'ada')).toHaveLength(1)
+  })
+})
+
+it("serves a session whose data has no cookie, as Sojourn's middleware leaves it, with the app's cookie", async () => {
+  const { eu } = await regionsOf(['eu'])
+  const routes = { '/login': login, '/': show }
+  const cookie = { maxAge: 60_000, sameSite: 'strict' } as const
+  const { url, errors } = await serve(eu, routes, { session: { cookie, rolling: true } })
+  const response = await fetch(`${url}/login`)
+  const { id } = (await response.json()) as { id: string }
+  await eu.replace(id, { user: 'ada' })
+  const next = await fetch(url, { headers: { cookie: response.headers.get('set-cookie')!.split(';')[0]! } })
+  expect([await next.json(), errors]).toEqual([{ user: 'ada', id }, []])
+  expect(next.headers.get('set-cookie')).toMatch(/Expires=.*SameSite=Strict/)
+})

@@ -1,0 +1,84 @@
+/** Warnings of the store about mistakes that express-session ignores. */
+import { type SaveFailure, SojournStore } from '@sojourn/express'
+import { sessionKey } from '@sojourn/replica'
+import type { RequestHandler } from 'express'
+import session, { type SessionData } from 'express-session'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { Browser } from '../../../../test/support/adapters/browser.js'
+import { closeOpened, login, regionsOf, serve, show } from '../../../../test/support/adapters/express-app.js'
+import { until } from '../../../../test/support/until.js'
+
+const warned: string[] = []
+const note = (warning: Error & { code?: string }) => void warned.push(warning.code ?? warning.name)
+beforeEach(() => void process.on('warning', note))
+afterEach(async () => {
+  process.off('warning', note)
+  warned.length = 0
+  await closeOpened()
+})
+
+describe('[EXPR-14] a secure cookie', () => {
+  const cookie = { secure: true }
+
+  it('that an insecure connection drops is warned of, once', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const { url } = await serve(eu, { '/login': login }, { session: { cookie } })
+    for (let times = 0; times < 3; times++) expect((await fetch(`${url}/login`)).headers.getSetCookie()).toEqual([])
+    await until(() => warned.length > 0, 'the warning')
+    expect(warned).toEqual(['SOJOURN_COOKIE_DROPPED'])
+  })
+
+  it('that a trusted proxy secures is sent, without a warning', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const { url } = await serve(eu, { '/login': login }, { session: { cookie, proxy: true } })
+    const response = await fetch(`${url}/login`, { headers: { 'x-forwarded-proto': 'https' } })
+    expect(response.headers.getSetCookie()).toHaveLength(1)
+    await new Promise((resolve) => setImmediate(resolve))
+    expect(warned).toEqual([])
+  })
+})
+
+it('a save over a live session that nobody had read is warned of, once', async () => {
+  const { eu } = await regionsOf(['eu'])
+  const store = new SojournStore({ sessions: eu })
+  const data = () => ({ cookie: new session.Cookie(), user: 'ada' }) as SessionData
+  await store.set('a', data())
+  const read = (await store.get('a'))!
+  await store.set('a', { ...read, views: 1 })
+  await new Promise((resolve) => setImmediate(resolve))
+  expect(warned).toEqual([])
+  await store.set('a', data())
+  await store.set('a', data())
+  await until(() => warned.length > 0, 'the warning')
+  expect(warned).toEqual(['SOJOURN_UNREAD_SAVE'])
+})
+
+describe('[EXPR-14] option onSaveError', () => {
+  it('gets the handle and the error of a save that fails after express-session has answered', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const onSaveError = vi.fn<(failure: SaveFailure) => void>()
+    const big: RequestHandler = (req, res) => {
+      req.session.user = 'x'.repeat(100_000)
+      res.json({ ok: true })
+    }
+    const { url } = await serve(eu, { '/login': login, '/big': big, '/': show }, { onSaveError })
+    const browser = new Browser()
+    const { id } = await browser.json('GET', `${url}/login`)
+    expect((await browser.request('GET', `${url}/big`)).status).toBe(200)
+    await until(() => onSaveError.mock.calls.length > 0, 'the call')
+    expect(onSaveError.mock.calls).toEqual([
+      [{ handle: sessionKey(id), error: expect.objectContaining({ code: 'SESSION_TOO_LARGE' }) }],
+    ])
+    expect(JSON.stringify(onSaveError.mock.calls)).not.toContain(id)
+    expect((await browser.json('GET', url)).user).toBe('ada')
+  })
+
+  it.each(['x'.repeat(600), '', 5 as never])('also under an id that no session can have: %s', async (sid) => {
+    const { eu } = await regionsOf(['eu'])
+    const onSaveError = vi.fn<(failure: SaveFailure) => void>()
+    const store = new SojournStore({ sessions: eu, onSaveError })
+    await expect(store.set(sid, { cookie: new session.Cookie() })).rejects.toMatchObject({ code: 'INVALID_OPTION' })
+    await until(() => onSaveError.mock.calls.length > 0, 'the call')
+    expect(onSaveError.mock.calls[0]![0].handle).toMatch(/^[0-9a-f]{32}$/)
+  })
+})

@@ -1,0 +1,101 @@
+/** `POST /calls` on the port of clients. */
+import { askHttp, readLines } from '@sojourn/net'
+import { parseTokens, Tokens } from '@sojourn/region/clients'
+import { afterEach, describe, expect, it } from 'vitest'
+import { Gate, Opened, type Served, type ServeOptions } from '../../../../test/support/regions/serve.js'
+import { until } from '../../../../test/support/until.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+const TOKENS = new Tokens(parseTokens('shop:read:a-token-that-reads, ops:admin:a-token-for-admins'))
+const serve = (options: ServeOptions = {}) => opened.serve({ tokens: TOKENS, ...options })
+
+/** Each request has its own connection, because the server may close idle ones to make room. */
+const post = async ({ listener }: Served, body: unknown, given: Record<string, string> = {}) => {
+  const answer = await askHttp(new URL(`http://127.0.0.1:${listener.address.port}`), {
+    method: 'POST',
+    path: '/calls',
+    headers: { authorization: 'Bearer a-token-for-admins', ...given },
+    body: typeof body === 'string' ? body : JSON.stringify(body),
+    timeoutMs: 120_000,
+  })
+  const lines: { call?: number; result?: unknown; error?: { code: string } }[] = []
+  for await (const line of readLines(answer)) lines.push(JSON.parse(line))
+  return { status: answer.statusCode, headers: answer.headers, lines }
+}
+
+describe('[EDGE-3] requests with calls', () => {
+  it('need a token, whose scope counts for each call, and come from no web page', async () => {
+    const served = await serve()
+    const calls = [{ call: 'count' }, { call: 'create', data: {} }, { call: 'sessions' }]
+    const reader = { authorization: 'Bearer a-token-that-reads' }
+    const { status, lines } = await post(served, { calls }, reader)
+    expect(status).toBe(200)
+    expect(lines).toContainEqual({ call: 0, result: 0 })
+    for (const call of [1, 2]) expect(lines.find((line) => line.call === call)?.error?.code).toBe('SCOPE_REFUSED')
+    for (const authorization of ['', 'Bearer another-long-token', 'Basic YTpi'])
+      expect(await post(served, { calls }, { authorization })).toMatchObject({
+        status: 401,
+        lines: [{ error: { code: 'TOKEN_REFUSED' } }],
+      })
+    const page = await post(served, { calls }, { origin: 'https://app.test' })
+    expect(page).toMatchObject({ status: 403, lines: [{ error: { code: 'SCOPE_REFUSED' } }] })
+    expect(Object.keys(page.headers).filter((name) => name.startsWith('access-control'))).toEqual([])
+    expect(served.listener.status().totals.refused).toEqual({ TOKEN_REFUSED: 3, SCOPE_REFUSED: 1 })
+  })
+
+  it('are refused if they are invalid, and only the invalid call if others are valid', async () => {
+    const served = await serve()
+    for (const body of ['', 'null', '[]', '{"calls":3}', { calls: [], other: 1 }, { calls: [], name: 'short' }])
+      expect(await post(served, body)).toMatchObject({ status: 400, lines: [{ error: { code: 'FRAME_INVALID' } }] })
+    const invalid = [
+      [null, 'FRAME_INVALID'],
+      [{ call: 'constructor' }, 'LINK_VERSION'],
+      [{ call: 'get', id: 'a', other: 1 }, 'FRAME_INVALID'],
+      [{ call: 'get', id: 7 }, 'INVALID_OPTION'],
+      [{ call: 'get', id: 'a', options: { read: 'some' } }, 'INVALID_OPTION'],
+      [{ call: 'get', id: 'a', options: [] }, 'FRAME_INVALID'],
+      [{ call: 'create' }, 'INVALID_DATA'],
+      [{ call: 'create', data: { at: { $date: 'today' } } }, 'INVALID_DATA'],
+      [{ call: 'replace', id: 'a', next: {}, options: { within: 3 } }, 'FRAME_INVALID'],
+    ] as const
+    const { lines } = await post(served, { calls: [...invalid.map(([call]) => call), { call: 'count' }] })
+    for (const [at, [, code]] of invalid.entries())
+      expect(lines.find(({ call }) => call === at)?.error?.code, `${at}`).toBe(code)
+    expect(lines).toContainEqual({ call: invalid.length, result: 0 })
+  })
+
+  it('have limits: bytes, calls, and requests at a time', async () => {
+    const gate = new Gate()
+    const limits = { maxFrameBytes: 10_000, maxInFlight: 3, maxConnections: 2 }
+    const served = await serve({ limits, around: gate.around })
+    const calls = Array.from({ length: 4 }, () => ({ call: 'count' }))
+    expect(await post(served, { calls: [{ call: 'create', data: { text: 'x'.repeat(10_000) } }] })).toMatchObject({
+      status: 413,
+    })
+    const creates = calls.map(() => ({ call: 'create', data: {} }))
+    expect(await post(served, { calls: creates })).toMatchObject({ status: 503, lines: [{ error: { limit: 3 } }] })
+    expect(served.listener.status().totals.requests).toBe(0)
+    gate.shut()
+    const waiting = [post(served, { calls: [{ call: 'count' }] }), post(served, { calls: [{ call: 'count' }] })]
+    await until(() => gate.held === 2, 'both to be under way')
+    expect(await post(served, { calls: [] })).toMatchObject({ status: 503, lines: [{ error: { code: 'OVERLOADED' } }] })
+    gate.open()
+    for (const { lines } of await Promise.all(waiting)) expect(lines).toContainEqual({ call: 0, result: 0 })
+    await until(() => served.listener.status().connections === 0, 'the requests to end')
+    expect(served.listener.status()).toMatchObject({ inFlight: 0, kept: { requests: 0, answers: 0, frames: 0 } })
+  })
+
+  it('[NET-10] are answered while the server stops, and then refused', async () => {
+    const gate = new Gate()
+    const served = await serve({ around: gate.around })
+    gate.shut()
+    const open = post(served, { calls: [{ call: 'count' }] })
+    await until(() => gate.held === 1, 'it to be under way')
+    const closing = served.listener.close({ drainMs: 60_000 })
+    gate.open()
+    expect((await open).lines).toContainEqual({ call: 0, result: 0 })
+    await closing
+  })
+})

@@ -1,0 +1,46 @@
+/** Merged fields in the text of a JSON object. */
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { runs } from '../../../../test/support/runs.js'
+import { fieldsIn, TEXT_LEAVES, withFields } from '../../src/keyspace/json-fields.js'
+
+const space = fc.constantFrom('', '', ' ', '\n\t')
+const spaced = (text: fc.Arbitrary<string>) => fc.tuple(space, text, space).map((parts) => parts.join(''))
+const name = fc.constantFrom('"a"', '"b"', '"\\u0061"', '"10"', '"2"', '""', '"__proto__"', '"}\\",\\\\"')
+const scalar = fc.constantFrom(
+  '10',
+  '10.0',
+  '1e1',
+  '12345678901234567891',
+  'null',
+  '"/"',
+  '"\\/"',
+  '"é {"',
+  '"\\ud800"',
+)
+
+const { object } = fc.letrec<{ value: string; object: string }>((tie) => ({
+  value: spaced(
+    fc.oneof(
+      { maxDepth: 3 },
+      scalar,
+      tie('object'),
+      fc.array(tie('value'), { maxLength: 2 }).map((items) => `[${items}]`),
+    ),
+  ),
+  object: spaced(
+    fc
+      .tuple(fc.array(fc.tuple(spaced(name), tie('value')), { maxLength: 4 }), space)
+      .map(([members, end]) => `{${members.map((member) => member.join(':'))}${end}}`),
+  ),
+}))
+
+it('[KEYS-2] a text stays as it was written, and shows exactly the fields that a merge gives it', () => {
+  const property = fc.property(object, object, (written, other) => {
+    expect(withFields(written, fieldsIn(written)!, TEXT_LEAVES)).toBe(written)
+    const shown = withFields(written, fieldsIn(other)!, TEXT_LEAVES)
+    expect(JSON.parse(shown)).toEqual(JSON.parse(other))
+    expect(fieldsIn(shown)).toEqual(fieldsIn(other))
+  })
+  fc.assert(property, { numRuns: runs(1_500) })
+})

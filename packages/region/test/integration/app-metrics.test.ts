@@ -1,0 +1,123 @@
+/** The metrics of a region in the registry of an app. */
+import { join } from 'node:path'
+import { AggregatorRegistry, Gauge, Registry } from 'prom-client'
+import { openRegion, type RegionOptions } from 'sojourn'
+import { registerMetrics } from 'sojourn/metrics'
+import { afterEach, describe, expect, it } from 'vitest'
+import { closeOpened, temporary } from '../../../../test/support/regions/replica.js'
+import { Opened } from '../../../../test/support/regions/serve.js'
+import { readSource } from '../../../../test/support/sources.js'
+
+const opened = new Opened()
+afterEach(() => opened.close().then(closeOpened))
+
+const measured = async (options: Partial<RegionOptions> = {}, registry: Registry = new Registry()) => {
+  const sessions = opened.add(await openRegion({ region: 'eu', location: ':memory:', ...options }))
+  registerMetrics(sessions, registry)
+  return { sessions, registry }
+}
+
+const linesOf = async (registry: Registry) => (await registry.metrics()).split('\n')
+
+describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a registry of @prometheus-io/client', () => {
+  it('shows what one of prom-client shows, also for OpenMetrics and for several workers', async () => {
+    const client = await import('@prometheus-io/client')
+    const { sessions, registry: former } = await measured()
+    const [plain, open] = [new client.Registry(), new client.Registry(client.Registry.OPENMETRICS_CONTENT_TYPE)]
+    for (const registry of [plain, open]) registerMetrics(sessions, registry)
+    await sessions.create({})
+    const seriesOf = async (registry: { metrics(): Promise<string> }) =>
+      (await registry.metrics()).replace(/ \S+$/gm, '').split('\n').sort()
+    expect(await seriesOf(plain)).toEqual(await seriesOf(former))
+    expect(await open.metrics()).toContain('sojourn_sessions_created_total{origin="local",region="eu"} 1')
+    const both = client.AggregatorRegistry.aggregate([await plain.getMetricsAsJSON(), await plain.getMetricsAsJSON()])
+    expect(await seriesOf(both)).toEqual(await seriesOf(former))
+    expect((await both.metrics()).split('\n')).toEqual(
+      expect.arrayContaining(['sojourn_sessions{state="live",region="eu"} 2', 'sojourn_ready{region="eu"} 1']),
+    )
+  })
+
+  it('keeps the counts of a worker that has shut down, but not its sessions and shards', async () => {
+    const registry = new (await import('@prometheus-io/client')).Registry()
+    registerMetrics((await measured()).sessions, registry)
+    // The worker's last message to the primary.
+    const kept = await registry.getMetricsAsJSON('sum')
+    expect(new Set(kept.map(({ type }) => type))).toEqual(new Set(['counter', 'histogram']))
+  })
+})
+
+describe('[ADM-9] the metrics of an app', () => {
+  it('count its calls, sessions and writes, and reads still need no promise', async () => {
+    const { sessions, registry } = await measured()
+    const { id } = await sessions.create({})
+    expect(sessions.getNow(id)).toMatchObject({ id })
+    await sessions.update('unknown', {}).catch(() => {})
+    await sessions.get(id, { read: 'chosen by a caller' as never }).catch(() => {})
+    const lines = await linesOf(registry)
+    for (const line of [
+      'sojourn_request_seconds_count{operation="get",level="local",outcome="ok",region="eu"} 1',
+      'sojourn_request_seconds_bucket{le="+Inf",operation="create",level="local",outcome="ok",region="eu"} 1',
+      'sojourn_request_seconds_count{operation="get",level="other",outcome="INVALID_OPTION",region="eu"} 1',
+      'sojourn_errors_total{operation="update",code="SESSION_NOT_FOUND",region="eu"} 1',
+      'sojourn_sessions{state="live",region="eu"} 1',
+      'sojourn_sessions_created_total{origin="local",region="eu"} 1',
+      'sojourn_ready{region="eu"} 1',
+    ])
+      expect(lines).toContain(line)
+    expect(lines).toContainEqual(expect.stringMatching(/^sojourn_storage_write_seconds_count\{what="append".* [1-9]/))
+  })
+
+  it('are those of the dashboard and the alerts, except for the ones that the manual leaves to servers', async () => {
+    const { registry } = await measured()
+    const stated = /Only servers have ([^\n]*?)\. /.exec(readSource('docs/operations.md').text)![1]!
+    const prefixes = [...stated.matchAll(/`(\w+)…`/g)].map(([, prefix]) => `sojourn_${prefix}`)
+    const isStated = (name: string) => prefixes.some((prefix) => name.startsWith(prefix))
+    const files = ['alerts.yml', 'grafana/dashboards/sojourn.json']
+    const used = files.flatMap((file) => readSource(`deploy/observability/${file}`).text.match(/sojourn_\w+/g)!)
+    const names = registry.getMetricsAsArray().map(({ name }) => name)
+    const missing = used.filter((name) => !names.includes(name.replace(/_(bucket|count)$/, '')))
+    expect(used.length).toBeGreaterThan(80)
+    expect(missing.filter((name) => !isStated(name))).toEqual([])
+    expect(names.filter(isStated)).toEqual([])
+  })
+
+  it('of several workers add up, and states do not', async () => {
+    const location = join(await temporary(), 'eu')
+    const workers = [await measured({ location }), await measured({ location })]
+    for (const { sessions } of workers) await sessions.create({})
+    const all = await Promise.all(workers.map(({ registry }) => registry.getMetricsAsJSON()))
+    expect(await linesOf(AggregatorRegistry.aggregate(all))).toEqual(
+      expect.arrayContaining([
+        'sojourn_request_seconds_count{operation="create",level="local",outcome="ok",region="eu"} 2',
+        'sojourn_sessions{state="live",region="eu"} 2',
+        'sojourn_shards{region="eu"} 1',
+        'sojourn_ready{region="eu"} 1',
+        'sojourn_clock_trusted{region="eu"} 1',
+        'sojourn_format{region="eu"} 5',
+      ]),
+    )
+  })
+
+  it('of two regions share a registry, also for OpenMetrics, until they close', async () => {
+    const registry = new Registry()
+    registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never)
+    const eu = await measured({}, registry)
+    await registry.metrics()
+    await measured({ region: 'us' }, registry)
+    const regions = async () =>
+      (await linesOf(registry)).flatMap((line) => /^sojourn_commits_total\{region="(\w+)/.exec(line)?.[1] ?? [])
+    expect(await regions()).toEqual(['eu', 'us'])
+    await eu.sessions.close()
+    expect(await regions()).toEqual(['us'])
+  })
+
+  it('refuse a promise, a module in place of a registry, and a name that is taken', async () => {
+    const { sessions } = await measured()
+    const registry = new Registry()
+    expect(() => registerMetrics(Promise.resolve(sessions) as never, registry)).toThrow('await openRegion')
+    expect(() => registerMetrics(sessions, { register: registry } as never)).toThrow('a Registry of prom-client')
+    new Gauge({ name: 'sojourn_sessions', help: 'mine', registers: [registry] })
+    expect(() => registerMetrics(sessions, registry)).toThrow('another metric named sojourn_sessions')
+    expect(registry.getMetricsAsArray()).toHaveLength(1)
+  })
+})

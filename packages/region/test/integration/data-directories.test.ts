@@ -1,0 +1,91 @@
+/**
+ * One directory, opened by a replica in the application and then by a server, or the reverse: the second finds the
+ * users of the first.
+ */
+import { mkdir, readdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { openRegion } from '@sojourn/region'
+import { openReplica } from '@sojourn/replica'
+import { afterEach, expect, it } from 'vitest'
+import { closeOpened, open, temporary } from '../../../../test/support/regions/replica.js'
+import { startServer, TOKENS } from '../../../../test/support/regions/servers.js'
+
+afterEach(closeOpened)
+
+const isKnown = async (data: string, id: string): Promise<boolean> => {
+  const server = await startServer('eu', data)
+  try {
+    const answer = await server.ask('/session', { token: TOKENS.admin, body: { call: 'get', id } })
+    return ((await answer.json()) as { found: boolean }).found
+  } finally {
+    await server.stop()
+  }
+}
+
+it('a server goes on with the store of a replica, and the replica with that of the server', async () => {
+  const data = await temporary()
+  const replica = await open({ location: data })
+  const { id } = await replica.create({ user: 'ada' })
+  await replica.close()
+  expect(await isKnown(data, id)).toBe(true)
+  const again = await open({ location: data })
+  expect((await again.get(id))?.data).toEqual({ user: 'ada' })
+})
+
+it('a replica is told where a server keeps its store, and makes no empty one beside it', async () => {
+  const data = await temporary()
+  const server = await startServer('eu', data)
+  await server.stop()
+  const refusal = await openReplica({ region: 'eu', location: data }).catch((error: Error) => error.message)
+  expect(refusal).toContain(`which keeps its store in ${JSON.stringify(join(data, 'store'))}. Give that one`)
+  const replica = await open({ location: join(data, 'store') })
+  const { id } = await replica.create({})
+  await replica.close()
+  expect(await isKnown(data, id)).toBe(true)
+})
+
+it('[PROC-3] a server goes on with the shards of an app, and an app is told where those of a server are', async () => {
+  const data = await temporary()
+  const location = join(data, 'store')
+  const region = await openRegion({ region: 'eu', location, shards: 2 })
+  const { id } = await region.create({})
+  await region.close()
+  expect(await isKnown(location, id)).toBe(true)
+  for (const shards of [1, 2])
+    await expect(openRegion({ region: 'eu', location: data, shards })).rejects.toThrow('Give that one')
+  await expect(openReplica({ region: 'eu', location: data })).rejects.toThrow('Give that one')
+  expect(await readdir(data)).not.toContain('shards')
+})
+
+it('a region that was named with the quotes of an env file goes on without them', async () => {
+  const location = await temporary()
+  const quoted = await open({ region: '"eu"', location })
+  const { id } = await quoted.create({ user: 'ada' })
+  await quoted.close()
+  const replica = await open({ region: 'eu', location })
+  expect((await replica.get(id))?.data).toEqual({ user: 'ada' })
+})
+
+it.each([
+  '"postgres://app:hunter2@db.test/shop"',
+  'jdbc:postgresql://db.test/shop?password=hunter2',
+  'REDIS_URL=redis://:hunter2@db.test',
+  'host=db.test password=hunter2',
+])('the address %s becomes no directory', async (address) => {
+  const parent = await temporary()
+  const location = `${parent}/${address}`
+  const options = { region: 'eu', location }
+  for (const start of [() => openRegion(options), () => openReplica(options), () => startServer('eu', location)]) {
+    const refusal = await start().then(String, String)
+    expect(refusal).toContain('looks like the address of a database')
+    expect(refusal).not.toContain('hunter2')
+  }
+  expect(await readdir(parent)).toEqual([])
+})
+
+it('a directory that is named like an address opens if it exists', async () => {
+  const location = `${await temporary()}/host=a user=b`
+  await mkdir(location)
+  await using region = await openRegion({ region: 'eu', location })
+  expect(await region.count()).toBe(0)
+})

@@ -1,0 +1,63 @@
+import { copyFileSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { openRegion, type Region } from '@sojourn/region'
+import { afterAll, afterEach, expect, it } from 'vitest'
+import { closeOpened, temporary } from '../../../../test/support/regions/replica.js'
+import { Opened } from '../../../../test/support/regions/serve.js'
+import { mountSmall } from '../../../../test/support/stores/small-disk.js'
+import { until } from '../../../../test/support/until.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+afterAll(closeOpened)
+const disk = mountSmall(4 * 1024 * 1024)
+
+const enter = async (location: string) => opened.add(await openRegion({ region: 'eu', location }))
+
+const markFiles = (location: string): string[] =>
+  readdirSync(join(location, 'processes')).filter((name) => name.endsWith('.marks'))
+
+/** Each reader gets a copy, and must not show it after a write. */
+const expectFresh = async (writer: Region, readers: readonly Region[]) => {
+  const { id } = await writer.create({ n: [0] })
+  for (const reader of readers)
+    await until(async () => (await reader.get(id)) && !(reader.getNow(id) instanceof Promise), 'a copy')
+  await writer.update(id, { n: [1] })
+  const reads = readers.map((reader) => reader.get(id))
+  for (const read of reads) expect((await read)?.data).toEqual({ n: [1] })
+}
+
+const replaceByCopy = (path: string): void => {
+  copyFileSync(path, `${path}.copy`)
+  renameSync(`${path}.copy`, path)
+}
+
+it.each([
+  ['deleted', rmSync],
+  ['replaced by a copy', replaceByCopy],
+])(
+  '[GUAR-2] copies stay right after the file of marks was %s, also in processes that come later',
+  async (_, change) => {
+    const location = await temporary()
+    const [owner, early] = [await enter(location), await enter(location)]
+    await expectFresh(owner, [early])
+    expect(markFiles(location)).toEqual([`${owner.member.id}.marks`])
+    change(join(location, 'processes', markFiles(location)[0]!))
+    const late = await enter(location)
+    await expectFresh(owner, [early, late])
+    await owner.close()
+    await late.close()
+    await expectFresh(early, [await enter(location)])
+    await opened.close()
+    expect(markFiles(location)).toEqual([])
+  },
+)
+
+it.skipIf(!disk)('[GUAR-2] copies are granted if the disk has no room for marks', async () => {
+  const location = join(disk!.directory, 'eu')
+  const [owner, reader] = [await enter(location), await enter(location)]
+  disk!.fill(16)
+  await expectFresh(owner, [reader])
+  expect(markFiles(location)).toEqual([])
+  disk!.free()
+})

@@ -1,0 +1,44 @@
+import { afterEach, describe, expect, it } from 'vitest'
+import { SECRET } from '../../../../test/support/regions/regions.js'
+import { VirtualProcesses } from '../../../../test/support/simulation/virtual-processes.js'
+
+let world: VirtualProcesses
+afterEach(() => world.close())
+
+/** Two processes of a region whose only peer is down, so that it is behind for five seconds. */
+const openTwo = async (shards: number, earlier: readonly string[] = []) => {
+  world = new VirtualProcesses('behind', { shards, secret: SECRET, peers: { us: null } })
+  for (const name of earlier) world.earlier.add(name)
+  return [await world.open('first'), await world.open('second')] as const
+}
+
+describe('[CATCH-4] a region of several processes that has just started', () => {
+  it.each([
+    ['marks', []],
+    ['grants', ['first', 'second']],
+  ])('gives out no copies by %s before it has caught up, which every process can ask', async (_, earlier) => {
+    const [{ region: owner }, { region }] = await openTwo(1, earlier)
+    const { id } = await owner.create({})
+    const look = async () => {
+      await region.touch(id)
+      await region.get(id)
+      const again = region.getNow(id)
+      await again
+      return { hasCopy: !(again instanceof Promise), isCaughtUp: [await owner.isCaughtUp(), await region.isCaughtUp()] }
+    }
+    expect(await look()).toEqual({ hasCopy: false, isCaughtUp: [false, false] })
+    await world.after(5_000)
+    expect(await look()).toEqual({ hasCopy: true, isCaughtUp: [true, true] })
+  })
+
+  it('stays caught up in a takeover, and does not wait again for a peer that is down', async () => {
+    const [first, { region }] = await openTwo(2)
+    await world.after(10_000)
+    expect([region.replicas.size, await region.isCaughtUp()]).toEqual([1, true])
+    const { id } = await first.region.create({})
+    await first.region.close()
+    const from = world.time.now
+    expect([(await region.get(id))?.id, await region.isCaughtUp()]).toEqual([id, true])
+    expect(world.time.now - from).toBeLessThan(1_500)
+  })
+})

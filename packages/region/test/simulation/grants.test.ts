@@ -1,0 +1,298 @@
+import { isSojournError } from '@sojourn/core/internal'
+import { GRANT_MS } from '@sojourn/wire'
+import { afterEach, describe, expect, it } from 'vitest'
+import { SECRET } from '../../../../test/support/regions/region.js'
+import { runs } from '../../../../test/support/runs.js'
+import { type VirtualProcess, VirtualProcesses } from '../../../../test/support/simulation/virtual-processes.js'
+import { Prng } from '../../../sim/src/machine/prng.js'
+
+interface Counted {
+  readonly n: number
+}
+
+let world: VirtualProcesses
+afterEach(() => world.close())
+
+/** @param earlier the processes that have no marks */
+const openThree = async (seed: string, earlier: readonly string[] = ['owner', 'holder', 'other']) => {
+  world = new VirtualProcesses(seed, { subjectKey: SECRET })
+  for (const name of earlier) world.earlier.add(name)
+  const owner = await world.open('owner')
+  return { owner, holder: await world.open('holder'), other: await world.open('other') }
+}
+
+/** Returns the state at once if the process has a copy. */
+const copyOf = ({ region }: VirtualProcess, id: string): Counted | undefined => {
+  const found = region.getNow<Counted>(id)
+  return found instanceof Promise ? undefined : found?.data
+}
+
+/** How long a call takes in virtual time. */
+const timed = async <T>(call: Promise<T>): Promise<number> => {
+  const start = world.time.now
+  await call
+  return world.time.now - start
+}
+
+describe('[GUAR-2] granted copies of sessions in other processes of a region', () => {
+  it('answer reads without a call until the session changes, and no longer', async () => {
+    const { owner, holder, other } = await openThree('copies')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(5 * GRANT_MS)
+    expect(copyOf(holder, id)).toEqual({ n: 0 })
+    for (const [n, writer] of [owner, other, holder].entries()) {
+      const took = await timed(writer.region.update(id, { n: n + 1 }))
+      expect(took).toBeLessThan(10)
+      // Whoever changes a session also gets a copy of the result.
+      expect(copyOf(holder, id)).toEqual(writer === holder ? { n: n + 1 } : undefined)
+      expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: n + 1 })
+      expect(copyOf(holder, id)).toEqual({ n: n + 1 })
+    }
+  })
+
+  it('are taken back also if the same process tried a wrong id of the session at the same time', async () => {
+    const { owner, holder } = await openThree('wrong id')
+    const { id } = await owner.region.rotate((await owner.region.create<Counted>({ n: 0 })).id)
+    const wrong = `${id.split('.')[0]}.${'x'.repeat(22)}`
+    const found = await Promise.all([wrong, id].map((each) => holder.region.get<Counted>(each)))
+    expect(found.map((session) => session?.data)).toEqual([undefined, { n: 0 }])
+    await world.after(GRANT_MS)
+    expect(copyOf(holder, id)).toEqual({ n: 0 })
+    await owner.region.update(id, { n: 1 })
+    expect(copyOf(holder, id)).toBeUndefined()
+  })
+
+  it('delay the answers about a change while their process is paused, and are not used when it goes on', async () => {
+    const { owner, holder, other } = await openThree('paused')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(GRANT_MS)
+    holder.process.pause()
+    const write = timed(owner.region.update(id, { n: 1 }))
+    await world.after(10)
+    const read = timed(other.region.get(id))
+    for (const took of [await write, await read]) {
+      expect(took).toBeGreaterThan(GRANT_MS / 2)
+      expect(took).toBeLessThanOrEqual(GRANT_MS + 1)
+    }
+    // The process reads before it handles the messages that have arrived.
+    expect(copyOf(holder, id)).toBeUndefined()
+    holder.process.resume()
+    expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: 1 })
+  })
+
+  it('delay a read that sees a change before the journal has it', async () => {
+    const { owner, holder } = await openThree('pending')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(GRANT_MS)
+    expect(copyOf(owner, id)).toEqual({ n: 0 })
+    const write = owner.region.update(id, { n: 1 })
+    // In the same turn as the write, so the owner already has the new state.
+    const read = owner.region.getNow<Counted>(id)
+    expect(read).toBeInstanceOf(Promise)
+    expect((await read)?.data).toEqual({ n: 1 })
+    expect(copyOf(holder, id)).toBeUndefined()
+    await write
+  })
+
+  it('delay them also if the connection ends before the confirmation arrives', async () => {
+    const { owner, holder } = await openThree('lost')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(GRANT_MS)
+    world.part('owner', 'holder')
+    const write = timed(owner.region.update(id, { n: 1 }))
+    await world.after(1)
+    world.reset('owner', 'holder')
+    expect(await write).toBeGreaterThan(GRANT_MS / 2)
+    expect(copyOf(holder, id)).toBeUndefined()
+    world.join('owner', 'holder')
+  })
+
+  it('keep the copies of a former owner from being shown after the next one has answered a change', async () => {
+    const { owner, holder, other } = await openThree('taken over')
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    await holder.region.get(id)
+    await world.after(GRANT_MS)
+    holder.process.pause()
+    owner.process.kill(true)
+    const killedAt = world.time.now
+    await other.region.update(id, { n: 1 })
+    expect(world.owner).toBe('other')
+    expect(world.time.now - killedAt).toBeGreaterThan(GRANT_MS / 2)
+    expect(copyOf(holder, id)).toBeUndefined()
+    // New sessions have no former copies.
+    expect(await timed(other.region.create({ n: 0 }))).toBeLessThan(10)
+    holder.process.resume()
+    expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: 1 })
+  })
+
+  /** Callers in all processes write and read one session, while processes pause and connections fail. */
+  const shake = async (seed: string, mayDie: boolean, earlier: readonly string[]) => {
+    const random = new Prng(seed)
+    const { owner, holder, other } = await openThree(seed, earlier)
+    const all = [owner, holder, other]
+    const { id } = await owner.region.create<Counted>({ n: 0 })
+    const endsAt = world.time.now + 8_000
+    const stale: string[] = []
+    let answered = 0
+    let copies = 0
+    const caller = async (at: VirtualProcess) => {
+      while (world.time.now < endsAt && at.process.isAlive()) {
+        await world.after(random.exponential(20))
+        // A paused process makes no calls.
+        if (at.process.isPaused || !at.process.isAlive()) continue
+        const least = answered
+        try {
+          if (random.chance(0.1)) {
+            const { data } = await at.region.update<{ n: number }>(id, (draft) => void draft.n++)
+            answered = Math.max(answered, data.n)
+            continue
+          }
+          const found = at.region.getNow<Counted>(id)
+          if (!(found instanceof Promise) && at.name !== world.owner) copies++
+          const data = (await found)?.data
+          if (data === undefined || data.n < least) stale.push(`${at.name} showed ${data?.n} after ${least}`)
+          // After the end of its owner, a session may show a write that nobody has answered.
+          if (!mayDie) answered = Math.max(answered, data?.n ?? 0)
+        } catch (error) {
+          if (!isSojournError(error)) throw error
+        }
+      }
+    }
+    const trouble = async () => {
+      while (world.time.now < endsAt) {
+        await world.after(random.exponential(300))
+        const [a, b] = random.chance(0.5) ? [holder, owner] : [other, owner]
+        const ms = random.exponential(600)
+        if (mayDie && owner.process.isAlive() && random.chance(0.2)) owner.process.kill(true)
+        else if (random.chance(0.4)) {
+          a.process.pause()
+          await world.after(ms)
+          a.process.resume()
+        } else {
+          world.part(a.name, b.name)
+          if (random.chance(0.5)) world.reset(a.name, b.name)
+          await world.after(ms)
+          world.join(a.name, b.name)
+        }
+      }
+    }
+    const callers = [...all, ...all].map(caller)
+    // The calls of a dead process are never answered.
+    await Promise.race([Promise.all([trouble(), ...callers]), world.after(20_000)])
+    return { stale, copies, answered, lateMs: world.time.now - endsAt }
+  }
+
+  /** The processes without marks. */
+  const VERSIONS = [[], ['owner', 'holder', 'other'], ['holder'], ['other'], ['owner']]
+
+  it.each([false, true])('never show less than was answered before; owners die: %s', async (mayDie) => {
+    for (let n = 0; n < runs(25); n++) {
+      const seed = `shaken ${mayDie} ${n}`
+      const { stale, copies, answered, lateMs } = await shake(seed, mayDie, VERSIONS[n % VERSIONS.length]!)
+      if (!mayDie) expect({ seed, isLate: lateMs > 7_000 }).toEqual({ seed, isLate: false })
+      expect({ seed, stale }).toEqual({ seed, stale: [] })
+      expect(Math.min(copies, answered)).toBeGreaterThan(10)
+      await world.close()
+    }
+  })
+
+  it('let an update with a function count right, whichever processes run it', async () => {
+    const all = Object.values(await openThree('counted'))
+    const { id } = await all[0]!.region.create<Counted>({ n: 0 })
+    const count = async ({ region }: VirtualProcess) => {
+      for (let n = 0; n < 20; n++) await region.update<{ n: number }>(id, (draft) => void draft.n++)
+    }
+    await Promise.all([...all, ...all].map(count))
+    for (const { region } of all) expect((await region.get<Counted>(id))?.data).toEqual({ n: 120 })
+  })
+})
+
+describe('[GUAR-2] [PROC-21] copies with marks', () => {
+  /** Three processes, of which the holder has a copy of a session. */
+  const withCopy = async (seed: string, earlier: readonly string[] = []) => {
+    const three = await openThree(seed, earlier)
+    const { id } = await three.owner.region.create({ n: 0, cart: { a: 1 } }, { subject: 'ada' })
+    await three.holder.region.get(id)
+    await world.after(GRANT_MS)
+    await three.holder.region.get(id)
+    expect(copyOf(three.holder, id)).toMatchObject({ n: 0 })
+    return { ...three, id }
+  }
+
+  type Change = (region: VirtualProcess['region'], id: string) => Promise<unknown>
+  it.each<[string, Change]>([
+    ['an update', (region, id) => region.update(id, { n: 1 })],
+    ['a logout', (region, id) => region.end(id)],
+    ['a new secret', (region, id) => region.rotate(id)],
+    ['a cutoff', (region) => region.endSubject('ada')],
+    ['an end of all', (region) => region.endAll()],
+  ])('end with %s, which does not wait for a paused process', async (name, change) => {
+    const { holder, other, id } = await withCopy(name)
+    holder.process.pause()
+    expect(await timed(change(other.region, id))).toBeLessThan(20)
+    expect(copyOf(holder, id)).toBeUndefined()
+    holder.process.resume()
+  })
+
+  it('follow a few changes of others without a call, and then no more', async () => {
+    const { owner, holder, id } = await withCopy('pushed')
+    const followed: boolean[] = []
+    for (let n = 1; n <= 4; n++) {
+      const { data } = await owner.region.update(id, { n, cart: { a: null, [`b${n}`]: n } })
+      await world.after(5)
+      const copy = copyOf(holder, id)
+      if (copy) expect(copy).toEqual(data)
+      followed.push(copy !== undefined)
+    }
+    expect(followed).toEqual([true, true, true, false])
+  })
+
+  it('follow no change after one that they have missed', async () => {
+    const { owner, holder, id } = await withCopy('missed')
+    await owner.region.update(id, { list: [1] })
+    await owner.region.update(id, { n: 1 })
+    await world.after(5)
+    expect((await holder.region.get(id))?.data).toMatchObject({ n: 1, list: [1] })
+  })
+
+  it('end before a read shows a change that the journal does not have yet', async () => {
+    const { owner, holder, id } = await withCopy('pending')
+    const write = owner.region.update(id, { n: 1 })
+    expect((await owner.region.get<Counted>(id))?.data.n).toBe(1)
+    expect(copyOf(holder, id)?.n).not.toBe(0)
+    await write
+  })
+
+  it.each([
+    ['at once', [], false, 0],
+    ['in their time if the file was deleted', [], true, GRANT_MS],
+    ['in their time if the next owner has no marks', ['other'], false, GRANT_MS],
+    ['in their time if their process has no marks', ['holder'], false, GRANT_MS],
+  ])('end %s when their owner dies', async (name, earlier, isDeleted, waitMs) => {
+    const { owner, holder, other, id } = await withCopy(name, earlier)
+    holder.process.pause()
+    if (isDeleted) world.marks.deleteAll()
+    owner.process.kill(true)
+    await other.region.count()
+    const took = await timed(other.region.update(id, { n: 1 }))
+    expect(Math.abs(took - waitMs)).toBeLessThan(50)
+    expect(copyOf(holder, id)).toBeUndefined()
+    holder.process.resume()
+  })
+
+  it.each(['full', 'broken'] as const)('give way to granted ones on a %s disk', async (state) => {
+    const { owner, holder, id } = await withCopy(state)
+    world.marks.state = state
+    const took = await timed(owner.region.update(id, { n: 1 }))
+    expect(took > GRANT_MS / 2).toBe(state === 'broken')
+    expect((await holder.region.get<Counted>(id))?.data.n).toBe(1)
+    await world.after(GRANT_MS)
+    await holder.region.get(id)
+    // A file that stays would tell the next owner that nothing was granted.
+    expect(copyOf(holder, id)?.n).toBe(state === 'full' ? 1 : undefined)
+  })
+})

@@ -1,0 +1,95 @@
+import { isSojournError, type SessionApi } from '@sojourn/core'
+import { afterEach, describe, expect, it } from 'vitest'
+import { runs } from '../../../../test/support/runs.js'
+import { VirtualProcesses } from '../../../../test/support/simulation/virtual-processes.js'
+import { Prng } from '../../../sim/src/machine/prng.js'
+
+const subjectKey = 'the key of subjects in these tests'
+const SUBJECTS = ['ada', 'bob']
+
+const worlds: VirtualProcesses[] = []
+afterEach(() => Promise.all(worlds.splice(0).map((world) => world.close())))
+
+type Step = (sessions: SessionApi) => Promise<unknown>
+
+/** Calls about a few sessions and users, whose data has fields with the names of options. */
+const burstOf = (random: Prng, round: number): Step[] =>
+  Array.from({ length: 10 }, (_, n): Step => {
+    const [id, subject] = [`${round} ${random.pick([0, 1, 2])}`, `${random.pick(SUBJECTS)} ${round}`]
+    return random.pick<Step>([
+      (sessions) => sessions.create({ n }, { id, subject }),
+      (sessions) => sessions.create({ n }, { id, subject }),
+      (sessions) => sessions.create({ n }, { id }),
+      (sessions) => sessions.update(id, { subject, id, n }),
+      (sessions) => sessions.increment(id, '/n'),
+      (sessions) => sessions.get(id),
+      (sessions) => sessions.elevate(id, { subject }),
+      (sessions) => sessions.endSubject(subject),
+      (sessions) => sessions.endOthers(id),
+      (sessions) => sessions.endAll(),
+    ])
+  })
+
+/** The outcomes of calls that are made without waiting for each other, and the sessions that they leave. */
+const outcomesOf = async (sessions: SessionApi, steps: readonly Step[]) => {
+  const outcomes = await Promise.all(
+    steps.map((step) =>
+      step(sessions).then(
+        (result) => (result === undefined ? 'absent' : 'made'),
+        (error) => (isSojournError(error) ? error.code : error),
+      ),
+    ),
+  )
+  const left: string[] = []
+  for await (const { data } of sessions.sessions()) left.push(JSON.stringify(data))
+  return { outcomes, left: left.sort() }
+}
+
+const open = (seed: string, shards: number, session: object) => {
+  const world = new VirtualProcesses(seed, { shards, subjectKey, session })
+  worlds.push(world)
+  return world
+}
+
+describe.each([{}, { maxPerSubject: 9 }, { maxPerSubject: 9, atLimit: 'refuse' }])('with %o', (session) => {
+  it.each(Array.from({ length: runs(5) }, (_, seed) => seed))(
+    '[NET-16] calls that are not awaited take effect as if they were, also while shards move (%i)',
+    async (seed) => {
+      const random = new Prng(`order ${seed}`)
+      const { region: single } = await open('single', 1, session).open('single')
+      const world = open(`${seed}`, 4, session)
+      const other = await world.open('other')
+      const { region } = await world.open('caller')
+      for (let round = 0; round < 16; round++) {
+        if (round === 12) void other.region.close()
+        else if (round < 12) await world.after(random.between(0, 100))
+        const steps = burstOf(random, round)
+        let previous: Promise<unknown> = Promise.resolve()
+        const inTurn = steps.map(
+          (step): Step =>
+            (sessions) => {
+              const result = previous.then(() => step(sessions))
+              previous = result.catch(() => {})
+              return result
+            },
+        )
+        const startedAt = world.time.now
+        const [found, expected] = await Promise.all([
+          outcomesOf(region, steps).finally(() =>
+            expect(world.time.now - startedAt, 'a call was not woken').toBeLessThan(2_000),
+          ),
+          outcomesOf(single, inTurn),
+        ])
+        expect(found, steps.join('\n')).toEqual(expected)
+      }
+    },
+  )
+})
+
+it('[SUBJ-2] of two logins at once, atLimit refuse takes the first one only', async () => {
+  const { region } = await open('refuse', 4, { maxPerSubject: 1, atLimit: 'refuse' }).open('only')
+  const logins = await Promise.allSettled([0, 1].map(() => region.create({}, { subject: 'ada' })))
+  expect(logins).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'SUBJECT_LIMIT' } }])
+  const [, next] = await Promise.all([region.endSubject('ada'), region.create({}, { subject: 'ada' })])
+  expect(await region.isLive(next.handle)).toBe(true)
+})

@@ -1,0 +1,18 @@
+import { DEFAULT_LIMITS } from '@sojourn/core'
+import { describe, expect, it } from 'vitest'
+import { limitsOfShard } from '../../src/shards/shard-limits.js'
+
+describe('[PROC-5] the shards of a process share its memory', () => {
+  it('evenly, and each has enough for the largest session', () => {
+    expect(limitsOfShard(DEFAULT_LIMITS, 1)).toEqual(DEFAULT_LIMITS)
+    const { maxCacheBytes, maxUncheckpointedBytes, maxSessionBytes } = limitsOfShard(DEFAULT_LIMITS, 16)
+    expect(maxCacheBytes).toBe(DEFAULT_LIMITS.maxCacheBytes / 16)
+    expect(maxUncheckpointedBytes).toBe(DEFAULT_LIMITS.maxUncheckpointedBytes / 16)
+    expect(maxSessionBytes).toBe(DEFAULT_LIMITS.maxSessionBytes)
+    expect(limitsOfShard(DEFAULT_LIMITS, 256).maxUncheckpointedBytes).toBeGreaterThan(DEFAULT_LIMITS.maxRecordBytes)
+  })
+
+  it('and a lower limit of the app stays', () => {
+    expect(limitsOfShard({ ...DEFAULT_LIMITS, maxUncheckpointedBytes: 1_000 }, 4).maxUncheckpointedBytes).toBe(1_000)
+  })
+})

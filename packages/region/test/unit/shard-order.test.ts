@@ -1,0 +1,44 @@
+import { Call } from '@sojourn/core/internal'
+import { expect, it } from 'vitest'
+// Internal to its package.
+import { type Place, ShardOrder } from '../../src/routing/shard-order.js'
+
+const [OLD, NEW] = [{}, {}]
+const touch = (id: unknown): Place => ({ call: new Call('touch', [id]) })
+const get = (id: string) => new Call('get', [id])
+
+it('[NET-16] an owner that has not answered gets one call a session, and one that has gets all', () => {
+  const order = new ShardOrder()
+  const [first, second, third, other] = [touch('a'), touch('a'), touch('a'), touch('b')]
+  expect([first, second, third, other].map((call) => order.admit(call, NEW))).toEqual([true, false, false, true])
+  order.confirm(NEW)
+  order.leave(first)
+  expect([third, second, third].map((call) => order.admit(call, NEW))).toEqual([false, true, true])
+})
+
+it('[NET-16] calls that the previous owner may refuse come before later ones', () => {
+  const order = new ShardOrder()
+  const [first, invalid, second, late] = [touch('a'), touch(undefined), touch('a'), touch('a')]
+  order.confirm(OLD)
+  for (const call of [first, invalid, second]) expect(order.admit(call, OLD)).toBe(true)
+  expect(order.isClear(NEW, get('a'))).toBe(false)
+  expect(order.isClear(NEW, get('b'))).toBe(true)
+  expect([late, second, first].map((call) => order.admit(call, NEW))).toEqual([false, false, true])
+  for (const call of [first, invalid, second, late]) order.leave(call)
+  expect(order.isClear(NEW, get('a'))).toBe(true)
+})
+
+it('[NET-16] an end of many sessions waits for all earlier calls, and all later ones wait for it', () => {
+  const order = new ShardOrder()
+  const woken: string[] = []
+  const named = (name: string, call: Call): Place => ({ call, wake: () => woken.push(name) })
+  const create = named('create', new Call('create', [{}]))
+  const end = named('end', new Call('endSubject', ['ada']))
+  const later = named('later', get('b'))
+  expect([create, end, later].map((call) => order.admit(call, NEW))).toEqual([true, false, false])
+  expect(order.isClear(NEW, get('c'))).toBe(false)
+  order.confirm(NEW)
+  order.leave(create)
+  expect([later, end, later].map((call) => order.admit(call, NEW))).toEqual([false, true, true])
+  expect(woken).toEqual(['end', 'later'])
+})

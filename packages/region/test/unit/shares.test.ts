@@ -1,0 +1,47 @@
+import type { Member, Roster } from '@sojourn/core'
+import { describe, expect, it } from 'vitest'
+import { hasSurplus, isShort, sharesOf } from '../../src/shards/shares.js'
+
+const members: Member[] = ['a', 'b', 'c'].map((id) => ({ id, address: id }))
+/** @param owners an id for each shard, a dot for a free one */
+const rosterOf = (owners: string): Roster => ({
+  members,
+  owners: [...owners].map((id) => members.find((member) => member.id === id)),
+})
+
+describe('[PROC-2] shards are divided evenly', () => {
+  it('free ones, without two processes that want the same', () => {
+    const takes = (owners: string, former: readonly [number, string][] = []) => {
+      const free = [...owners].flatMap((owner, shard) => (owner === '.' ? shard : []))
+      return members.map(({ id }) => sharesOf(id, free, rosterOf(owners), new Map(former)))
+    }
+    expect(takes('........')).toEqual([
+      [0, 3, 6],
+      [1, 4, 7],
+      [2, 5],
+    ])
+    expect(takes('aab.')).toEqual([[], [], [3]])
+    expect(takes('....bbbb')).toEqual([[0, 2], [], [1, 3]])
+    // The former owner closes, although it is still a member.
+    expect(
+      takes(
+        '..bc',
+        [0, 1].map((shard) => [shard, 'a']),
+      ),
+    ).toEqual([[], [0], [1]])
+  })
+
+  it('and a process that has too few expects some', () => {
+    const expects = (owners: string) => members.map(({ id }) => isShort(id, rosterOf(owners)))
+    expect(expects('aaabbb')).toEqual([false, false, true])
+    expect(expects('aaab')).toEqual([false, false, true])
+    expect(expects('aa')).toEqual([false, false, false])
+  })
+
+  it('and one is given away while another process has two fewer', () => {
+    const gives = (owners: string) => members.map(({ id }) => hasSurplus(id, rosterOf(owners)))
+    expect(gives('aabb')).toEqual([true, false, false])
+    expect(gives('abbc')).toEqual([false, false, false])
+    expect(gives('aaaaaaaa')).toEqual([true, false, false])
+  })
+})

@@ -1,0 +1,34 @@
+/** Options that must be the same in all regions. */
+import { expect, it } from 'vitest'
+import { openRegions } from '../../../../test/support/regions/region.js'
+import { until } from '../../../../test/support/until.js'
+
+const linkOf = (replica: { status(): { links: Record<string, unknown> } }, peer: string) => replica.status().links[peer]
+
+it('[LINK-2] are reported by name on both sides where they differ, and the link stands', async () => {
+  const session = { maxLifetime: '7d', atomic: ['/b', '/a'], idleTimeout: '5m' } as const
+  await using regions = await openRegions(['eu', 'us'], {
+    session: { atomic: ['/a', '/b'] },
+    each: { us: { session, limits: { maxDepth: 16 } } },
+  })
+  await regions.settled()
+  const names = ['session.maxLifetime', 'limits.maxDepth']
+  await until(() => regions.faults.length === 2, 'both reports')
+  for (const [region, peer] of [
+    ['eu', 'us'],
+    ['us', 'eu'],
+  ] as const) {
+    expect(linkOf(regions[region], peer)).toMatchObject({ state: 'live', differingOptions: names })
+    const message = `OPTIONS_DIFFER: "${peer}" has other values for ${names.join(', ')}. Set the same in all regions`
+    expect(regions.faults).toContainEqual({ region, code: 'OPTIONS_DIFFER', message })
+  }
+})
+
+it('[LINK-2] are not compared with a peer of an earlier version', async () => {
+  await using regions = await openRegions(['eu', 'us'], {
+    each: { us: { session: { maxLifetime: '7d' }, links: { heartbeat: 50, timeout: '1s', maxVersion: 1 } } },
+  })
+  await regions.settled()
+  expect(linkOf(regions.eu, 'us')).toMatchObject({ state: 'live', version: 1, differingOptions: undefined })
+  expect(regions.faults).toEqual([])
+})

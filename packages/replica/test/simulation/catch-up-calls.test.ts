@@ -1,0 +1,202 @@
+import { isSojournError } from '@sojourn/core'
+import type { Replica } from '@sojourn/replica'
+import { RegionWorld } from '@sojourn/sim'
+import { describe, expect, it } from 'vitest'
+import { SECRET } from '../../../../test/support/regions/regions.js'
+import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+
+const LATENCY_MS = 50
+/** Enough sessions to keep a catch-up busy for seconds on a thin wire. */
+const CROWD = 300
+
+const options = {
+  subjectKey: SECRET,
+  limits: { maxPendingQuorums: 100, maxUnackedBytes: 2_048, targetFrameBytes: 1_024 },
+}
+
+/** Regions 50 ms apart. `us` has been stopped, after it received the session of Ada. */
+const afterStop = async (names = ['eu', 'us'], wire = {}) => {
+  const world = new RegionWorld(calmPlan(names, options, { latencyMs: LATENCY_MS, ...wire }))
+  const { time, network } = world
+  const region = (name: string) => world.regions.get(name)!
+  world.start()
+  await time.advance(6_000)
+  const eu = region('eu').replica!
+  const ada = await world.during(eu.create({ n: 1 }, { subject: 'ada' }))
+  await time.advance(1_000)
+  const stop = async (name: string) => {
+    region(name).stop()
+    await time.advance(2_000)
+  }
+  const start = async (name: string): Promise<Replica> => {
+    region(name).start()
+    await time.advance(1_000, () => region(name).replica !== undefined)
+    return region(name).replica!
+  }
+  /** The result of a call, and the time that it takes. */
+  const timed = async <T>(call: Promise<T>): Promise<[T, number]> => {
+    const from = time.now
+    let until = from
+    const result = await world.during(call.finally(() => (until = time.now)))
+    return [result, until - from]
+  }
+  const crowd = () =>
+    world.during(Promise.all(Array.from({ length: CROWD }, (_, n) => eu.create({ text: `${n}`.repeat(100) }))))
+  await stop('us')
+  return { world, time, network, eu, ada, stop, start, timed, crowd }
+}
+
+const listOf = async <T>(items: AsyncIterable<T>): Promise<T[]> => {
+  const all: T[] = []
+  for await (const item of items) all.push(item)
+  return all
+}
+
+/** The data of a session, another result, or the code of an error. */
+const outcomeOf = (call: Promise<unknown>): Promise<unknown> =>
+  call.then(
+    (result) => (result as { readonly data?: unknown } | undefined)?.data ?? result,
+    (error: unknown) => (isSojournError(error) ? error.code : Promise.reject(error)),
+  )
+
+type Named = { readonly id: string; readonly handle: string }
+
+/** Each call, with its outcome for a live session and for an ended one. */
+const CALLS: [string, (replica: Replica, session: Named) => Promise<unknown>, unknown, unknown][] = [
+  ['get', (us, { id }) => us.get(id), { n: 2 }, undefined],
+  ['isLive', (us, { handle }) => us.isLive(handle), true, false],
+  ['touch', (us, { id }) => us.touch(id), { n: 2 }, undefined],
+  ['update', (us, { id }) => us.update(id, { m: 1 }), { n: 2, m: 1 }, 'SESSION_NOT_FOUND'],
+  ['replace', (us, { id }) => us.replace(id, { m: 1 }), { m: 1 }, 'SESSION_NOT_FOUND'],
+  ['increment', (us, { id }) => us.increment(id, '/m'), { n: 2, m: 1 }, 'SESSION_NOT_FOUND'],
+  ['rotate', (us, { id }) => us.rotate(id), { n: 2 }, 'SESSION_NOT_FOUND'],
+  ['elevate', (us, { id }) => us.elevate(id, { subject: 'bob' }), { n: 2 }, 'SESSION_NOT_FOUND'],
+  ['end', (us, { id }) => us.end(id), true, false],
+  ['endHandle', async (us, { handle }) => (await us.endHandle(handle)).ended, 1, 0],
+  ['endOthers', async (us, { id }) => (await us.endOthers(id)).ended, 0, 'SESSION_NOT_FOUND'],
+]
+
+describe('[CATCH-4] a region that has just started', () => {
+  it.each(CALLS)(
+    '%s finds a login, and misses a logout, of the time that it was away',
+    async (_, call, live, ended) => {
+      const { world, eu, ada, start, crowd } = await afterStop()
+      await crowd()
+      const bob = await world.during(eu.create({ n: 2 }, { subject: 'bob' }))
+      await world.during(eu.end(ada.id))
+      const us = await start('us')
+      const outcomes = await world.during(Promise.all([bob, ada].map((session) => outcomeOf(call(us, session)))))
+      expect([outcomes, await us.isCaughtUp()]).toEqual([[live, ended], false])
+    },
+  )
+
+  it('knows of a logout everywhere, of a new id, and of an id that was taken', async () => {
+    const { world, eu, ada, start, crowd } = await afterStop()
+    await crowd()
+    const [bob] = await world.during(Promise.all([eu.create({}, { subject: 'bob' }), eu.create({}, { id: 'taken' })]))
+    const cy = await world.during(eu.create({}).then(({ id }) => eu.rotate(id)))
+    await world.during(Promise.all([eu.endSubject('ada'), eu.endSubject('bob')]))
+    const us = await start('us')
+    const calls = [us.get(ada.id), us.get(bob.id), us.end(cy.id), us.create({}, { id: 'taken' })]
+    expect(await world.during(Promise.all(calls.map(outcomeOf)))).toEqual([
+      undefined,
+      undefined,
+      true,
+      'SESSION_EXISTS',
+    ])
+  })
+
+  it('keeps the order of calls, and answers them before it closes', async () => {
+    const { world, ada, start } = await afterStop()
+    const us = await start('us')
+    const calls = [us.update(ada.id, { n: 2 }), us.get(ada.id), us.end(ada.id), us.get(ada.id)].map(outcomeOf)
+    await world.during(us.close())
+    expect(await Promise.all(calls)).toEqual([{ n: 2 }, { n: 2 }, true, undefined])
+  })
+
+  it('lists, counts and ends the sessions that it has missed', async () => {
+    const { world, eu, start } = await afterStop()
+    await world.during(eu.create({}, { subject: 'ada' }))
+    const us = await start('us')
+    const lists = [us.sessionsOf('ada'), us.sessions()].map(async (list) => (await listOf<unknown>(list)).length)
+    expect(await world.during(Promise.all([...lists, us.count()]))).toEqual([2, 2, 2])
+    const again = await afterStop()
+    await again.world.during(again.eu.create({}))
+    expect(await again.world.during((await again.start('us')).endAll())).toBe(2)
+  })
+
+  it('creates a session without waiting', async () => {
+    const { start, timed } = await afterStop()
+    const [, ms] = await timed((await start('us')).create({}, { subject: 'bob' }))
+    expect(ms).toBeLessThan(LATENCY_MS)
+  })
+
+  it('reads at once when it has caught up, and is never behind again', async () => {
+    const { time, ada, start, stop, crowd } = await afterStop()
+    await crowd()
+    const us = await start('us')
+    await time.advance(60_000, () => us.status().isCaughtUp === true)
+    expect([us.status().sessions, us.getNow(ada.id)]).toMatchObject([CROWD + 1, { id: ada.id }])
+    await stop('eu')
+    await start('eu')
+    for (let step = 0; step < 50; step++) {
+      await time.advance(10)
+      expect([await us.isCaughtUp(), us.getNow(ada.id)]).toMatchObject([true, { id: ada.id }])
+    }
+  })
+
+  it('waits two seconds for a peer that is down, once, or as long as the call allows', async () => {
+    const { time, ada, start, stop, timed } = await afterStop()
+    await stop('eu')
+    const us = await start('us')
+    const [, short] = await timed(us.get(ada.id, { timeout: 100 }))
+    const [found, long] = await timed(us.get(ada.id))
+    expect([short, found?.data]).toEqual([expect.closeTo(100, -1), { n: 1 }])
+    expect(long).toBeLessThanOrEqual(2_000 - short)
+    expect([us.getNow(ada.id), await us.isCaughtUp()]).toMatchObject([{ id: ada.id }, false])
+    await time.advance(3_100)
+    expect(await us.isCaughtUp()).toBe(true)
+  })
+
+  it('does not wait for a peer that is down once another one is linked', async () => {
+    const { world, eu, ada, start, stop, timed } = await afterStop(['ap', 'eu', 'us'])
+    await stop('ap')
+    await world.during(eu.end(ada.id))
+    const [found, ms] = await timed((await start('us')).get(ada.id))
+    expect([found, ms < 1_000]).toEqual([undefined, true])
+  })
+
+  it('does not rely on a peer that has just started, too', async () => {
+    const { world, network, eu, ada, start, stop } = await afterStop(['ap', 'eu', 'us'])
+    await stop('ap')
+    await world.during(eu.end(ada.id))
+    const near = { latencyMs: 1, jitterMs: 0, bytesPerMs: 10_000, loss: 0, duplication: 0 }
+    network.setWire('ap', 'us', near)
+    network.setWire('us', 'ap', near)
+    const both = [await start('ap'), await start('us')]
+    expect(await world.during(Promise.all(both.map((each) => each.get(ada.id))))).toEqual([undefined, undefined])
+  })
+
+  it('waits once for a peer that hangs, and asks it again when it answers', async () => {
+    const { world, time, network, eu, ada, start, timed, crowd } = await afterStop()
+    await crowd()
+    const us = await start('us')
+    await time.advance(2_000, () => us.status().links.eu!.state !== 'down')
+    network.block('eu', 'us')
+    const [, first] = await timed(us.get(ada.id))
+    expect([first, us.getNow(ada.id)]).toMatchObject([expect.closeTo(1_000, -2), { id: ada.id }])
+    await world.during(eu.end(ada.id))
+    network.unblock('eu', 'us')
+    await time.advance(5_000, () => us.getNow(ada.id) instanceof Promise)
+    expect([await world.during(us.get(ada.id)), await us.isCaughtUp()]).toEqual([undefined, false])
+  })
+
+  it('refuses calls beyond its limit, and answers none of them from its own store', async () => {
+    const { world, eu, ada, start } = await afterStop()
+    await world.during(eu.end(ada.id))
+    const us = await start('us')
+    const calls = Array.from({ length: us.limits.maxPendingQuorums + 1 }, () => outcomeOf(us.get(ada.id)))
+    const answered = Array(us.limits.maxPendingQuorums).fill(undefined)
+    expect(await world.during(Promise.all(calls))).toEqual([...answered, 'OVERLOADED'])
+  })
+})

@@ -1,0 +1,33 @@
+import { RegionWorld } from '@sojourn/sim'
+import { describe, expect, it } from 'vitest'
+import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+
+const REGIONS = ['ap', 'eu', 'us']
+
+const HEARTBEAT_MS = 1_000
+
+const PLAN = calmPlan(REGIONS, { links: { heartbeat: HEARTBEAT_MS, timeout: 3_000 } }, { latencyMs: 1 })
+
+describe('a region that is reached through another one', () => {
+  // Found by CI: the middle region learned from a heartbeat what the far region holds, but passed it on only after an
+  // acknowledgement.
+  it('[QUO-1] counts for a write soon, whatever tells the middle that it holds the write', async () => {
+    const world = new RegionWorld(PLAN)
+    const { network, time } = world
+    network.block('ap', 'us')
+    network.block('us', 'ap')
+    for (const region of world.regions.values()) region.start()
+    await time.advance(2_000)
+    const us = world.regions.get('us')!.replica!
+    const took: number[] = []
+    // Steps that do not divide the heartbeat reach every point between two heartbeats.
+    for (let count = 0; count < 150; count++) {
+      const before = time.now
+      await world.during(us.create({ count }, { write: 'all', timeout: 3 * HEARTBEAT_MS }))
+      took.push(time.now - before)
+      await time.advance(7)
+    }
+    // Four trips over a link, and the short delay in which unrequested messages are collected.
+    expect(Math.max(...took)).toBeLessThan(60)
+  })
+})

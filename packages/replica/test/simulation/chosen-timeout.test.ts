@@ -1,0 +1,80 @@
+import { joinLeases, type Lease, nextStamp, openLease, renewLease, restoreChoice } from '@sojourn/core/internal'
+import { RegionWorld } from '@sojourn/sim'
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+
+const MINUTE = 60_000
+const [SHORT, USUAL, LONG] = [MINUTE, 10 * MINUTE, 1_000 * MINUTE]
+const NAMES = ['ap', 'eu', 'us']
+
+/** Makes the calls in regions that are apart, a second after each other. Returns the minutes left in each region. */
+const minutesLeftAfter = async (...calls: (readonly [region: string, idleTimeout?: number])[]) => {
+  const session = { idleTimeout: USUAL, maxLifetime: 2 * LONG, touchGranularity: 0 }
+  const world = new RegionWorld(calmPlan(NAMES, { session, links: { digestInterval: '1h' } }))
+  world.start()
+  await world.time.advance(1_000)
+  const replicas = NAMES.map((name) => world.regions.get(name)!.replica!)
+  const { id } = await world.during(replicas[0]!.create({}))
+  await world.time.advance(1_000)
+  for (const replica of replicas) replica.isolate()
+  for (const [region, idleTimeout] of calls) {
+    await world.time.advance(1_000)
+    await world.during(replicas[NAMES.indexOf(region)]!.touch(id, { idleTimeout }))
+  }
+  for (const replica of replicas) replica.rejoin()
+  expect(await world.agree(10)).toBeDefined()
+  const found = await world.during(Promise.all(replicas.map((replica) => replica.get(id))))
+  expect(new Set(found.map((each) => each?.expiresAt)).size).toBe(1)
+  return Math.round((found[0]!.expiresAt - replicas[0]!.now()) / MINUTE)
+}
+
+describe('[EXP-6] a chosen idle timeout', () => {
+  it.each([LONG, SHORT])('of %i ms stays, although other regions renew the session later', async (chosen) => {
+    expect(await minutesLeftAfter(['eu', chosen], ['us'], ['ap'], ['us', USUAL])).toBe(chosen / MINUTE)
+  })
+
+  it('gives way to a later choice', async () => {
+    expect(await minutesLeftAfter(['eu', LONG], ['us', SHORT], ['eu'], ['ap'])).toBe(SHORT / MINUTE)
+    expect(await minutesLeftAfter(['eu', SHORT], ['us', LONG], ['eu'], ['ap'])).toBe(LONG / MINUTE)
+    expect(await minutesLeftAfter(['eu', LONG], ['eu', USUAL], ['us'])).toBe(USUAL / MINUTE)
+  })
+
+  const ACTORS = ['a', 'b', 'c'].map((digit) => digit.repeat(32) as never)
+  const region = fc.nat(2)
+  const step = fc.record({
+    at: region,
+    from: fc.option(region, { freq: 2 }),
+    idleTimeoutMs: fc.constantFrom(undefined, undefined, SHORT, USUAL, LONG),
+    afterMs: fc.constantFrom(2, 1_000, 50_000),
+  })
+
+  it('is the latest choice in any history, and regions agree also if one has an earlier version', () => {
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 30 }), fc.option(region, { freq: 2 }), (steps, earlier) => {
+        let [now, chosen] = [1e12, USUAL]
+        const leases: Lease[] = ACTORS.map(() => openLease(USUAL, now, ACTORS[0]!))
+        let latestDeadline = leases[0]!.deadline
+        const merge = (at: number, from: number) => {
+          const merged = joinLeases(leases[at]!, leases[from]!)
+          leases[at] = (at !== earlier && restoreChoice(leases[at]!, merged, ACTORS[at]!)) || merged
+          expect(joinLeases(merged, leases[at])).toEqual(leases[at])
+          expect(leases[at].deadline).toBeLessThanOrEqual(latestDeadline)
+        }
+        for (const { at, from, idleTimeoutMs, afterMs } of steps) {
+          now += afterMs
+          if (from !== null) merge(at, from)
+          const before = leases[at]!
+          const renewed = renewLease(before, now, ACTORS[at]!, { idleTimeoutMs, granularityMs: 0 })
+          if (renewed.idleTimeoutMs !== before.idleTimeoutMs) chosen = renewed.idleTimeoutMs
+          leases[at] = at === earlier ? { ...renewed, stamp: nextStamp(before.stamp, now, ACTORS[at]!) } : renewed
+          latestDeadline = Math.max(latestDeadline, renewed.deadline)
+        }
+        for (let round = 0; round < 4; round++)
+          for (const at of [0, 1, 2]) for (const from of [0, 1, 2]) merge(at, from)
+        expect(leases).toEqual(ACTORS.map(() => leases[0]))
+        if (earlier === null) expect(leases[0]!.idleTimeoutMs).toBe(chosen)
+      }),
+    )
+  })
+})

@@ -1,0 +1,105 @@
+/** The switch of regions to the newest format. `links.maxVersion` imitates the links of an earlier version. */
+import { levelEngine } from '@sojourn/store'
+import { afterEach, describe, expect, it } from 'vitest'
+import type { Regions } from '../../../../test/support/regions/regions.js'
+import { closeOpened, temporary } from '../../../../test/support/regions/replica.js'
+import { openRegions } from '../../../../test/support/simulation/virtual-regions.js'
+import { until } from '../../../../test/support/until.js'
+
+afterEach(closeOpened)
+
+const LINKS = { heartbeat: 50, timeout: '30s', maxReconnectDelay: 100 } as const
+const EARLIER = { links: { ...LINKS, maxVersion: 2 } }
+const HELD = { maxFormat: 4 }
+/** Overrides both. */
+const UPGRADED = { links: LINKS, maxFormat: 5 }
+
+const emptyDisk = async () => ({ location: await temporary(), ports: { storage: levelEngine } })
+
+const formatsOf = ({ all }: Pick<Regions<string>, 'all'>) => all.map((replica) => replica.status().format!.current)
+const switched = (regions: Pick<Regions<string>, 'all'>) =>
+  until(() => formatsOf(regions).every((format) => format === 5), 'format 5')
+
+describe('[FORMAT-1] regions', () => {
+  it.each([
+    ['an earlier version', EARLIER, 'links.maxVersion is 2', '"ap" runs an earlier version'],
+    ['maxFormat', HELD, 'maxFormat is 4', '"ap" has a lower maxFormat'],
+  ])('wait for one with %s, say so, and switch when it is upgraded', async (_, ap, own, theirs) => {
+    await using regions = await openRegions(['eu', 'us', 'ap'], { each: { ap } })
+    await regions.eu.create({ n: 1 }, { write: 'all', timeout: '5s' })
+    await regions.settled()
+    expect(regions.ap.status().format).toEqual({ current: 4, reasons: [own] })
+    expect(regions.eu.status().format).toEqual({ current: 4, reasons: [expect.stringContaining(theirs)] })
+    await regions.reopen('ap', UPGRADED)
+    await switched(regions)
+    expect(regions.eu.status().format).toEqual({ current: 5, reasons: [] })
+    await regions.settled()
+  })
+
+  it('wait for one that is down, even if it was ready before, for it may come back with an earlier version', async () => {
+    await using regions = await openRegions(['eu', 'us', 'ap'], { each: { us: HELD } })
+    await regions.settled()
+    await regions.shut('ap')
+    await regions.reopen('us', UPGRADED)
+    await regions.us.create({}, { write: 'majority', timeout: '5s' })
+    expect(regions.eu.status().format).toEqual({ current: 4, reasons: ['"ap" is not linked'] })
+    await regions.reopen('ap', EARLIER)
+    await regions.settled()
+    expect(formatsOf(regions)).toEqual([4, 4, 4])
+  })
+
+  it('do not take themselves for alone while an app adds its peers', async () => {
+    await using regions = await openRegions(['eu', 'us'], { each: { us: EARLIER } })
+    await regions.us.create({}, { write: 'all', timeout: '5s' })
+    const eu = await regions.reopen('eu', { peers: {} })
+    expect(eu.status().format).toEqual({ current: 4, reasons: [expect.stringContaining('has had peers')] })
+    eu.addPeer('us', null)
+    await regions.settled()
+  })
+})
+
+describe('[FORMAT-2] a region', () => {
+  it('follows one that is linked with all', async () => {
+    const pairs = [['eu', 'us'] as const, ['us', 'ap'] as const]
+    await using regions = await openRegions(['eu', 'us', 'ap'], { pairs })
+    await switched(regions)
+  })
+
+  it('follows with an empty store, although another peer is down', async () => {
+    await using regions = await openRegions(['eu', 'us', 'ap'])
+    await switched(regions)
+    await regions.eu.create({ n: 1 })
+    await regions.shut('ap')
+    await regions.reopen('us', await emptyDisk())
+    await regions.settled('eu', 'us')
+    expect(formatsOf(regions)).toEqual([5, 5])
+  })
+
+  it.each([
+    ['an earlier version', EARLIER],
+    ['maxFormat', HELD],
+  ])('[FORMAT-3] with %s receives nothing after the switch, and loses nothing', async (_, options) => {
+    await using regions = await openRegions(['eu', 'us'])
+    await switched(regions)
+    const theirs = await regions.eu.create({ from: 'eu' })
+    const disk = await emptyDisk()
+    const us = await regions.reopen('us', { ...options, ...disk })
+    const own = await us.create({ from: 'us' })
+    await until(
+      () => regions.all.every((each) => Object.values(each.status().links)[0]!.lastError?.code === 'LINK_VERSION'),
+      'both sides to name the reason',
+    )
+    expect([await us.get(theirs.id), us.status().format!.current]).toEqual([undefined, 4])
+    await regions.reopen('us', disk)
+    await regions.settled()
+    expect((await regions.eu.get(own.id))?.data).toEqual({ from: 'us' })
+  })
+
+  it('does not follow a newcomer while that would cut an earlier peer off', async () => {
+    await using regions = await openRegions(['eu', 'us', 'ap'], { each: { us: EARLIER } })
+    await regions.reopen('ap', { ...(await emptyDisk()), peers: {} })
+    regions.ap.addPeer('eu', null)
+    await until(() => regions.ap.status().links.eu!.lastError?.why.includes('"us" runs an earlier'), 'the refusal')
+    expect(formatsOf(regions)).toEqual([4, 4, 5])
+  })
+})

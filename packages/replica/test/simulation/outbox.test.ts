@@ -1,0 +1,209 @@
+/** The outbox in virtual time: what sinks receive, and when. */
+import { decodeRecord, OWN_LIMITS } from '@sojourn/core/internal'
+import type { ReplicaOptions } from '@sojourn/replica'
+import { RegionWorld } from '@sojourn/sim'
+import { expect, it, onTestFinished } from 'vitest'
+import { memorySink } from '../../../../test/support/services/memory-sink.js'
+import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+
+type Options = Partial<ReplicaOptions>
+
+const open = async (each: { readonly eu: Options; readonly us?: Options }) => {
+  const world = new RegionWorld({ ...calmPlan(Object.keys(each), {}), options: each })
+  onTestFinished(() => world.kill())
+  world.start()
+  const pass = (ms: number) => world.time.advance(ms)
+  await pass(2_000)
+  const [eu, us] = [() => world.regions.get('eu')!.replica!, () => world.regions.get('us')!.replica!]
+  const restart = async (options: Options, how: 'stop' | 'kill' = 'stop') => {
+    const region = world.regions.get('eu')!
+    region[how](true)
+    await pass(3_000)
+    region.options = options
+    region.start()
+    await pass(2_000)
+  }
+  const run = <T>(work: Promise<T>) => world.during(work)
+  return { world, pass, run, restart, eu, us, status: () => eu().status().events!.sinks.memory! }
+}
+
+it('[EVENT-1] [EVENT-7] a sink gets each transition in order, with the login and only the allowed data', async () => {
+  const [plain, some] = [
+    memorySink(),
+    memorySink({ name: 'some', types: ['ended'], data: ['/user/name', '/at', '/no'] }),
+  ]
+  const { eu, run, pass } = await open({ eu: { events: [plain, some] } })
+  const guest = await run(eu().create({ user: { name: 'Ada', card: '4111' }, at: new Date(5) }))
+  const user = await run(eu().elevate(guest.id, { subject: 'ada', device: 'phone', auth: { amr: ['otp'] } }))
+  await run(eu().update(user.id, { cart: 1 }))
+  const { id } = await run(eu().rotate(user.id))
+  await pass(120_000)
+  await run(eu().touch(id))
+  await run(Promise.all([eu().get(user.id), eu().get(user.id)]))
+  await run(eu().end(id))
+  await pass(100)
+  expect(plain.kinds()).toEqual(['created', 'elevated', 'updated', 'rotated', 'reused', 'ended'])
+  expect(plain.events.map(({ data }) => data.subject)).toEqual([undefined, ...Array(5).fill('ada')])
+  expect(some.events).toMatchObject([
+    {
+      id: plain.events[5]!.id,
+      subject: guest.handle,
+      data: { reason: 'logout', device: 'phone', auth: { amr: ['otp'] } },
+    },
+  ])
+  expect(some.events[0]!.data.session).toEqual({ user: { name: 'Ada' }, at: new Date(5) })
+  for (const secret of [id, user.id, guest.id, 'Ada']) expect(JSON.stringify(plain.events)).not.toContain(secret)
+})
+
+it.each(['down', 'hanging'] as const)(
+  '[EVENT-8] a sink that is %s holds up no call and no other sink',
+  async (state) => {
+    const [sink, other] = [memorySink(), memorySink({ name: 'other' })]
+    const { eu, run, pass, status } = await open({ eu: { events: [sink, other] } })
+    sink.state = state
+    for (let n = 0; n < 5; n++) await run(eu().create({ n }))
+    await pass(100_000)
+    expect(other.events).toHaveLength(5)
+    expect(status()).toMatchObject({
+      delivered: 0,
+      behind: 5,
+      lastError: expect.stringMatching(/is down|events.timeout/),
+    })
+    expect(status().lagMs).toBeGreaterThanOrEqual(100_000)
+    expect(status().failures).toBeLessThan(30)
+    expect(sink.calls.slice(0, 5)).toEqual(['open', 'send', 'close', 'open', 'send'])
+    sink.state = 'up'
+    await pass(45_000)
+    expect(sink.events).toEqual(other.events)
+    expect(status()).toMatchObject({ delivered: 5, behind: 0, lagMs: 0 })
+    expect(status().lastError).toBeUndefined()
+  },
+)
+
+it('[EVENT-8] a rejected event becomes a dead letter, even if that sink is down for a while', async () => {
+  const deadLetters = memorySink({ name: 'letters' })
+  deadLetters.state = 'down'
+  const sink = memorySink({ deadLetters, send: async ([first]) => [{ id: first!.id, reason: 'too large' }] })
+  const { eu, run, pass, status } = await open({ eu: { events: [sink] } })
+  const [{ handle }] = await run(Promise.all([eu().create({}), eu().create({})]))
+  await pass(1_000)
+  deadLetters.state = 'up'
+  await pass(5_000)
+  expect(deadLetters.events).toMatchObject([
+    { subject: handle, data: { rejected: { sink: 'memory', reason: 'too large' } } },
+  ])
+  expect(status()).toMatchObject({ delivered: 1, deadLetters: 1 })
+})
+
+it('[EVENT-1] closing delivers the last events, and a restart repeats none', async () => {
+  const sink = memorySink()
+  const { eu, run, restart } = await open({ eu: { events: [sink] } })
+  await run(eu().create({}))
+  await restart({ events: [sink] })
+  expect(sink.calls).toEqual(['open', 'send', 'close', 'open'])
+})
+
+it.each([{ retainBytes: 3_000 }, { retainFor: '20s' as const }])(
+  '[EVENT-6] beyond %o, a sink gets a gap and the state of the sessions that changed, also after a crash',
+  async (retention) => {
+    const [dead, sink] = [memorySink(), memorySink({ data: 'all' })]
+    const limits = { checkpointBytes: 1_000 }
+    const { eu, run, pass, restart, status } = await open({ eu: { limits, events: { sinks: [dead], ...retention } } })
+    const [, changed, ended, busy] = await run(Promise.all([0, 1, 2, 3].map(() => eu().create({}))))
+    await pass(2_000)
+    dead.state = 'down'
+    await run(eu().update(changed!.id, { n: 1 }))
+    await run(eu().end(ended!.id))
+    for (let n = 0; n < 100; n++) await run(eu().update(busy!.id, { n })).then(() => pass(1_000))
+    expect(eu().status().store.journalBytes).toBeLessThan(12_000)
+    await restart({ events: [sink] }, 'kill')
+    expect(sink.kinds()[0]).toBe('gap')
+    expect(sink.kinds()).toContain('updated')
+    const states = sink.events.flatMap(({ subject, data }) =>
+      data.state ? [[subject, data.session ?? data.reason]] : [],
+    )
+    expect(Object.fromEntries(states)).toEqual({
+      [changed!.handle]: { n: 1 },
+      [ended!.handle]: 'logout',
+      [busy!.handle]: { n: 99 },
+    })
+    expect(status()).toMatchObject({ gaps: 1, behind: 0 })
+  },
+)
+
+it('[EVENT-6] a run without the option is a gap', async () => {
+  const sink = memorySink()
+  const { eu, run, restart } = await open({ eu: { events: [sink] } })
+  await restart({})
+  await run(eu().create({}))
+  expect(eu().status().events).toBeUndefined()
+  await restart({ events: [sink] })
+  expect(sink.kinds()).toEqual(['gap', 'state'])
+  expect((await run(eu().runtime.outbox.read({ time: 0 }))).events).toMatchObject([
+    { event: { type: 'sojourn.session.gap' } },
+  ])
+})
+
+it('[EVENT-4] a region takes over a minute after the other is gone, and not while only its sink fails', async () => {
+  const [here, there] = [memorySink(), memorySink()]
+  const { world, us, run, pass, status } = await open({ eu: { events: [here] }, us: { events: [there] } })
+  const { id } = await run(us().create({}))
+  await pass(2_000)
+  there.state = 'down'
+  await run(us().end(id))
+  await pass(90_000)
+  world.regions.get('us')!.kill(false)
+  await pass(55_000)
+  expect([here.kinds(), there.kinds()]).toEqual([[], ['created']])
+  await pass(8_000)
+  expect(here.kinds()).toEqual(['ended'])
+  expect(status().takenOver).toBe(1)
+})
+
+it.each([{}, { links: { maxVersion: 1 } }])(
+  '[EVENT-4] a region delivers at once for a peer without the sink: %o',
+  async (options) => {
+    const sink = memorySink()
+    const { us, run, pass } = await open({ eu: { events: [sink] }, us: options })
+    await run(us().create({}))
+    await pass(100)
+    expect(sink.kinds()).toEqual(['created'])
+  },
+)
+
+it('[EVENT-5] a session that expires while its region is down is reported with its subject', async () => {
+  const sink = memorySink({ types: ['expired'] })
+  const { eu, run, pass, restart } = await open({ eu: { events: [memorySink()] } })
+  const { expiresAt } = await run(eu().create({}, { subject: 'ada', idleTimeout: '2s' }))
+  await restart({ events: [sink] }, 'kill')
+  await pass(70_000)
+  expect(sink.events).toMatchObject([
+    { time: new Date(expiresAt).toISOString(), data: { subject: 'ada', reason: 'idle' } },
+  ])
+})
+
+it('[EVENT-1] a sink for records gets all of them first, and then each change', async () => {
+  const sink = memorySink({ records: true, maxBatchEvents: 2 })
+  const { eu, run, pass, restart } = await open({ eu: {} })
+  const [first] = await run(Promise.all([0, 1, 2].map((n) => eu().create({ n }))))
+  await restart({ events: [sink] })
+  await restart({ events: [sink] })
+  await run(eu().end(first!.id))
+  await pass(100)
+  const records = sink.events.map(({ data }) => decodeRecord(Buffer.from(data.record!, 'base64'), OWN_LIMITS))
+  expect(records.map(({ kind }) => kind)).toEqual(['live', 'live', 'live', 'ended'])
+})
+
+it('[EVENT-9] reading from a time starts at the first event of that time', async () => {
+  const { eu, run, pass, restart } = await open({ eu: { events: {} } })
+  const sessions = []
+  for (let n = 0; n < 20; n++) {
+    sessions.push(await run(eu().create({})))
+    await pass(3_000)
+  }
+  await restart({ events: {} })
+  for (const [at, { createdAt: time }] of sessions.entries()) {
+    const { events } = await run(eu().runtime.outbox.read({ time }))
+    expect(events.map(({ event }) => event.subject)).toEqual(sessions.slice(at).map(({ handle }) => handle))
+  }
+})

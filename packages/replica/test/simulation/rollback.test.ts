@@ -1,0 +1,57 @@
+import { RegionWorld } from '@sojourn/sim'
+import { describe, expect, it } from 'vitest'
+import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+
+const REGIONS = ['ap', 'eu', 'us']
+
+const PLAN = calmPlan(REGIONS, { links: { heartbeat: 1_000, timeout: 3_000, maxReconnectDelay: 1_000 } })
+
+/** Longer than regions need to link and to know the last writer. */
+const SURE_MS = 10_000
+
+const isolate = ({ network }: RegionWorld, region: string) => {
+  for (const other of REGIONS.filter((name) => name !== region)) {
+    network.block(region, other)
+    network.block(other, region)
+    network.reset(region, other)
+  }
+}
+
+describe('a region whose disk was put back to a snapshot that was taken between two runs', () => {
+  it.each([
+    ['it meets nobody', 'eu'],
+    ['it meets a region that does not hold that', 'us'],
+  ])('[UNIQ-1] [FAULT-3] keeps what it had changed since, and what it changes while %s', async (_when, isolated) => {
+    const world = new RegionWorld(PLAN)
+    const { time, network } = world
+    const eu = world.regions.get('eu')!
+    const update = (name: string) =>
+      world.during(eu.replica!.update<{ [name: string]: number }>(id, (data) => ({ ...data, [name]: 1 })))
+    for (const region of world.regions.values()) region.start()
+    await time.advance(SURE_MS)
+    const { id } = await world.during(eu.replica!.create<{ [name: string]: number }>({ created: 1 }))
+    await time.advance(SURE_MS)
+    eu.stop()
+    await time.advance(1_000)
+    expect(eu.state).toBe('down')
+    eu.machine.disk.copy()
+    eu.start()
+    await time.advance(SURE_MS)
+
+    isolate(world, 'ap')
+    await update('forgotten')
+    await time.advance(1_000)
+    eu.kill(true)
+    eu.machine.disk.restore()
+    network.unblockAll()
+    isolate(world, isolated)
+    eu.start()
+    await time.advance(isolated === 'eu' ? 100 : SURE_MS)
+    await update('changed')
+    await time.advance(1_000)
+    network.unblockAll()
+    await time.advance(SURE_MS)
+    for (const { replica } of world.regions.values())
+      expect((await replica!.get(id))?.data).toEqual({ created: 1, forgotten: 1, changed: 1 })
+  })
+})

@@ -1,0 +1,84 @@
+/** Digests repair records that differ, except those that are on their way or about to expire. */
+import type { SessionKey } from '@sojourn/core/internal'
+import { beforeEach, describe, expect, it } from 'vitest'
+import { Digests, type DigestsOptions } from '../../src/agreement/digests.js'
+
+const NOW = 1_800_000_000_000
+const HOUR = 3_600_000
+const KEY = '00c0ffee'.repeat(4) as SessionKey
+const PEER = { region: 'us', feed: 'f'.repeat(32), linked: new Set() } as never
+
+/** Our copy of the record, and the peer's progress on our feed. */
+const ours: { high: number; sequence: number; deadline: number; isDue: boolean; held: number } = {} as never
+let isHere = true
+let repaired: readonly SessionKey[]
+let later: (() => void)[]
+
+const recordHere = () => {
+  const { sequence, deadline } = ours
+  const limit = { createdAt: NOW, deadline, horizon: deadline }
+  const lease = { stamp: { time: NOW, count: 0, actor: 'a' }, idleTimeoutMs: HOUR, deadline, horizon: deadline }
+  return { state: 'held', sequence, record: { kind: 'live', lease, limit } }
+}
+
+const digests = () =>
+  new Digests({
+    store: {
+      index: {
+        versionsIn: () => (isHere ? [{ key: KEY, high: ours.high, low: 0 }] : []),
+        isDue: () => ours.isDue,
+      },
+      journaled: () => (isHere ? recordHere() : { state: 'absent' }),
+    },
+    clock: { now: () => NOW, monotonic: () => 0, after: (_: number, run: () => void) => void later.push(run) },
+    region: 'eu',
+    intervalMs: 1_000,
+    heldBy: () => ours.held,
+    repair: (keys: readonly SessionKey[]) => {
+      repaired = keys
+      return []
+    },
+  } as unknown as DigestsOptions)
+
+beforeEach(() => {
+  Object.assign(ours, { high: 1, sequence: 10, deadline: NOW + HOUR, isDue: false, held: 10 })
+  isHere = true
+  repaired = []
+  later = []
+})
+
+/** The peer lists its copy. Then `meanwhile` runs during the delay. */
+const compare = async (theirs: number | undefined, meanwhile = () => {}) => {
+  const versions = theirs === undefined ? [] : [{ key: KEY, version: `0000000${theirs}00000000` }]
+  const work = digests().compared(PEER, { type: 'versions', bits: 10, ranges: [3], versions })
+  meanwhile()
+  for (const run of later) run()
+  await work
+  return repaired
+}
+
+describe('[ROT-2] a record that differs', () => {
+  it('and goes on to is repaired', async () => {
+    expect(await compare(2)).toEqual([KEY])
+    expect(await compare(undefined)).toEqual([KEY])
+    isHere = false
+    expect(await compare(2)).toEqual([KEY])
+  })
+
+  it.each<[string, number | undefined, () => void, (() => void)?]>([
+    ['because a write was on its way here', 2, () => Object.assign(ours, { high: 2, sequence: 11 })],
+    [
+      'because a write was on its way there',
+      2,
+      () => Object.assign(ours, { held: 10 }),
+      () => Object.assign(ours, { held: 9 }),
+    ],
+    ['and the link is gone', 2, () => Object.assign(ours, { held: undefined })],
+    ['because others write to it all the time', 2, () => Object.assign(ours, { high: 3, sequence: 12 })],
+    ['because it is due there already', undefined, () => {}, () => Object.assign(ours, { deadline: NOW + 100 })],
+    ['because it is due here already', 2, () => {}, () => Object.assign(ours, { isDue: true })],
+  ])('%s is left alone', async (_, theirs, meanwhile, before = () => {}) => {
+    before()
+    expect(await compare(theirs, meanwhile)).toEqual([])
+  })
+})

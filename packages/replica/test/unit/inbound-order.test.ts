@@ -1,0 +1,89 @@
+/** The order of a link's segments while the engine reads their records. */
+import type { Segment } from '@sojourn/wire'
+import { beforeEach, describe, expect, it } from 'vitest'
+import { Inbound, type InboundOptions } from '../../src/peering/inbound.js'
+import type { Applied, Arrived } from '../../src/peering/intake.js'
+
+const ITEM_BYTES = 100
+const MAX_PENDING = 8
+
+const segment = (from: number): Segment => ({
+  type: 'segment',
+  epoch: 0,
+  from,
+  through: from + 1,
+  mode: 'live',
+  needs: [],
+  holds: [],
+  items: [new Uint8Array(ITEM_BYTES)],
+})
+
+/** Segments whose records are being read. */
+let reading: {
+  readonly through: number
+  readonly done: (applied: Applied) => void
+  readonly fail: (error: Error) => void
+}[]
+let received: number[]
+let failures: unknown[]
+
+const open = (maxPendingBytes = 1_000_000) =>
+  new Inbound({
+    peer: { region: 'us', feed: 'f'.repeat(32), linked: new Set() },
+    progress: { scannedThrough: () => 0, through: () => 0 },
+    from: 0,
+    maxPending: MAX_PENDING,
+    maxPendingBytes,
+    apply: ({ origin }: Arrived) =>
+      new Promise<Applied>((done, fail) => reading.push({ through: origin.sequence, done, fail })),
+    received: (through: number) => received.push(through),
+    settle: () => {},
+    failed: (error: unknown) => failures.push(error),
+  } as unknown as InboundOptions)
+
+const turn = () => new Promise((resolve) => setImmediate(resolve))
+
+beforeEach(() => {
+  reading = []
+  received = []
+  failures = []
+})
+
+describe('[STORE-1] segments whose records are read as promises', () => {
+  it('are applied one after the other, in the order in which they came', async () => {
+    const inbound = open()
+    for (let from = 0; from < 5; from++) inbound.received(segment(from))
+    expect(inbound.isWriting).toBe(true)
+    for (let through = 1; through <= 5; through++) {
+      expect(reading.map((each) => each.through)).toEqual([through])
+      reading.pop()!.done({ writes: [], wants: [] })
+      await turn()
+      expect(received.at(-1)).toBe(through)
+    }
+    expect([reading, inbound.isWriting, inbound.position]).toEqual([[], false, 5])
+  })
+
+  it.each([
+    ['frames', 1_000_000, 1 + MAX_PENDING],
+    ['bytes', 3 * ITEM_BYTES, 4],
+  ])('are bounded in %s', (_what, maxPendingBytes, taken) => {
+    const inbound = open(maxPendingBytes)
+    for (let from = 0; from < taken; from++) inbound.received(segment(from))
+    expect(() => inbound.received(segment(taken))).toThrow('LINK_OVERLOADED')
+  })
+
+  it('are not applied after one that failed, nor after the link has closed', async () => {
+    const failing = open()
+    for (const from of [0, 1]) failing.received(segment(from))
+    reading.pop()!.fail(new Error('the rows cannot be read'))
+    await turn()
+    expect([reading.length, failures.length]).toEqual([0, 1])
+
+    const closing = open()
+    for (const from of [0, 1]) closing.received(segment(from))
+    closing.close()
+    reading.pop()!.done({ writes: [], wants: [] })
+    await turn()
+    expect(reading).toEqual([])
+  })
+})

@@ -1,0 +1,81 @@
+/** Items of peers, on an engine that reads its rows asynchronously. */
+import {
+  changeSession,
+  createDocument,
+  createSession,
+  DEFAULT_LIMITS,
+  type Decision,
+  encodeItem,
+  encodeRecord,
+  materialize,
+  type SessionRecord,
+} from '@sojourn/core/internal'
+import { RecordStore } from '@sojourn/store'
+import { expect, it } from 'vitest'
+import { StoreMachine } from '../../../../test/support/stores/store-machine.js'
+import { keyOf } from '../../../../test/support/stores/store-world.js'
+import { Intake, type IntakeOptions } from '../../src/peering/intake.js'
+
+const key = keyOf(1)
+const HOUR_MS = 3_600_000
+const nothing = () => {}
+const actorOf = (digit: number): string => `${digit}`.repeat(32)
+
+class Receiver extends StoreMachine {
+  get now(): number {
+    return this.clock.wall
+  }
+
+  /** Opens the store, with an empty cache. */
+  async open(): Promise<Intake> {
+    const limits = DEFAULT_LIMITS
+    const hooks = { committed: nothing, refused: nothing, fenced: nothing, failed: nothing, corrupt: nothing }
+    const options = { ...hooks, location: '/', fsync: 'everysec', limits, maxLifetimeMs: HOUR_MS } as const
+    await this.opened(
+      (engine, { ports: { clock, random } }) =>
+        RecordStore.open({ ...options, engine, clock, random, handover: () => undefined, vector: () => [] }),
+      undefined,
+    )
+    const listeners = { actors: { arrived: nothing }, conflicts: { note: nothing }, failed: nothing }
+    return new Intake({ ...listeners, store: this.store, limits, now: () => this.now } as unknown as IntakeOptions)
+  }
+}
+
+const recordsAt = (now: number) => {
+  const document = createDocument({}, actorOf(1), { maxDepth: 1 })
+  const lifetime = { idleTimeoutMs: HOUR_MS, lifetimeMs: HOUR_MS, stamps: actorOf(1) }
+  const first = (createSession(undefined, now, { document, ...lifetime }) as Decision).next!
+  const withField = (name: string, digit: number) => {
+    const writer = { stamps: actorOf(digit), actorFor: () => actorOf(digit) }
+    const edit = () => [{ kind: 'set', path: `/${name}`, value: true } as const]
+    const request = { key, edit, view: () => ({}), touch: false, renewal: {}, writer }
+    return (changeSession(first, now, request) as Decision).next!
+  }
+  return { first, held: withField('held', 2), sent: withField('sent', 3) }
+}
+
+const encoded = (records: readonly SessionRecord[]) => records.map((each) => ({ key, record: encodeRecord(each) }))
+
+const WAYS: Record<string, (intake: Intake, ...records: SessionRecord[]) => Promise<unknown>> = {
+  'a catch-up': async (intake, ...records) => {
+    const items = encoded(records).map((each) => encodeItem({ type: 'record', ...each }))
+    const origin = { feed: actorOf(4), sequence: 1 }
+    return Promise.all((await intake.apply({ region: 'us', items, origin, isCatchUp: true })).writes)
+  },
+  'a repair': (intake, ...records) => intake.join(encoded(records), 'us'),
+}
+
+it.each(Object.keys(WAYS))(
+  '[KEEP-1] after %s with a known and a new state of a session, a crash loses nothing',
+  async (way) => {
+    const machine = new Receiver({ seed: 1, appendMs: 1, isRemote: true })
+    const { first, held, sent } = recordsAt(machine.now)
+    await machine.settled(WAYS[way]!(await machine.open(), held))
+    await machine.stop('close')
+    await machine.settled(WAYS[way]!(await machine.open(), first, sent))
+    await machine.stop('kill')
+    await machine.open()
+    const { record } = (await machine.settled(machine.store.read(key))) as { record: SessionRecord & { kind: 'live' } }
+    expect(materialize(record.document).data).toEqual({ held: true, sent: true })
+  },
+)

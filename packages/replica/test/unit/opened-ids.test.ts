@@ -1,0 +1,81 @@
+/** The hashes of recently used ids are cached, but the record decides each time if they open the session. */
+import { newSessionId, systemRandom } from '@sojourn/core/internal'
+import { afterEach, describe, expect, it } from 'vitest'
+import { heldBytes } from '../../../../test/support/heap.js'
+import { closeOpened, HOUR, openStepped, refuses } from '../../../../test/support/regions/replica.js'
+import { OpenedIds, openId } from '../../src/calls/opened-ids.js'
+
+afterEach(closeOpened)
+
+describe('ids that opened a session', () => {
+  it('are remembered up to a bound, those used last before others', () => {
+    const ids = new OpenedIds(8)
+    const made = Array.from({ length: 40 }, () => newSessionId(systemRandom))
+    for (const id of made) {
+      ids.add(id, openId(id))
+      expect(ids.get(made[0]!)).toEqual(openId(made[0]!))
+    }
+    const known = made.filter((id) => ids.get(id) !== undefined)
+    expect(known.length).toBeLessThanOrEqual(8)
+    expect(known).toContain(made.at(-1))
+    const long = 'x'.repeat(500)
+    ids.add(long, openId(long))
+    expect(ids.get(long)).toBeUndefined()
+    expect(ids.resolve(long)).toEqual(openId(long))
+  })
+
+  it('do not keep the header in memory from which they were cut', async () => {
+    const headerBytes = 256 * 1024
+    const ids = new OpenedIds(800)
+    const made = Array.from({ length: 500 }, () => newSessionId(systemRandom))
+    const cut = (id: string) => id.padEnd(headerBytes).slice(0, id.length)
+    const before = await heldBytes()
+    for (const id of made) ids.add(cut(id), openId(id))
+    for (const id of made.slice(0, 250)) ids.get(cut(id))
+    expect((await heldBytes()) - before).toBeLessThan(100 * headerBytes)
+    expect(ids.get(made[0]!)).toBeDefined()
+  })
+
+  it('[END-1] open it no longer than it lives, nor once their secret was superseded', async () => {
+    const [replica, clock] = await openStepped()
+    const create = async (): Promise<string> => {
+      const { id } = await replica.create({ n: 1 })
+      // The second read uses the cached id.
+      for (let read = 0; read < 2; read++) expect((await replica.get(id))?.data).toEqual({ n: 1 })
+      return id
+    }
+    const [ended, rotated, expired] = [await create(), await create(), await create()]
+    await replica.end(ended)
+    const next = await replica.rotate(rotated)
+    for (const id of [ended, rotated]) {
+      expect(await replica.get(id)).toBeUndefined()
+      expect(await replica.touch(id)).toBeUndefined()
+      await refuses(replica.update(id, { n: 2 }), 'SESSION_NOT_FOUND')
+    }
+    expect((await replica.get(next.id))?.data).toEqual({ n: 1 })
+    clock.advance(24 * HOUR)
+    expect(await replica.get(expired)).toBeUndefined()
+  })
+
+  it('[END-1] open it until the end of their grace, whether or not it changes meanwhile', async () => {
+    const [replica, clock] = await openStepped()
+    for (const isChanged of [false, true]) {
+      const { id } = await replica.create({ n: 1 })
+      await replica.get(id)
+      await replica.update(id, { n: 2 })
+      const next = await replica.rotate(id, { grace: 5_000 })
+      for (const shown of [next.id, id, id]) expect(await replica.get(shown)).toBeDefined()
+      if (isChanged) await replica.update(id, { n: 3 })
+      clock.advance(5_000)
+      expect(await replica.get(id)).toBeUndefined()
+    }
+  })
+
+  it('lend nothing to an id with another secret', async () => {
+    const [replica] = await openStepped()
+    const { id } = await replica.create({ n: 1 })
+    const forged = id.slice(0, 23) + 'A'.repeat(22)
+    for (const shown of [id, id, forged, forged, id])
+      expect((await replica.get(shown))?.id).toBe(shown === id ? id : undefined)
+  })
+})

@@ -1,0 +1,114 @@
+import type { Ancestor, Held } from '@sojourn/core/internal'
+import { systemClock } from '@sojourn/core/internal'
+import { describe, expect, test } from 'vitest'
+// Internal to the package.
+import { Succession } from '../../src/peering/succession.js'
+
+const [OWN, LAST, LOST, US, AP] = ['a0', 'a1', 'a2', 'b0', 'c0'].map((byte) => byte.repeat(16)) as [
+  string,
+  string,
+  string,
+  string,
+  string,
+]
+const HEAD = 7
+const NOTED_MS = 5_000
+
+const held = (...feeds: readonly string[]): Held[] => feeds.map((feed) => ({ feed, through: HEAD }))
+
+const open = (regions: readonly string[], restored: readonly Held[] = []) => {
+  let now = 0
+  const peers = new Map(regions.map((region) => [region, null]))
+  const store = { actor: OWN, lineage: held(LAST), recovered: { progress: { vector: restored } } }
+  const succession = new Succession(store as never, { ...systemClock, monotonic: () => now }, peers)
+  return {
+    peers,
+    succession,
+    pass: (ms: number) => {
+      now += ms
+    },
+    greeted: (region: string, vector: readonly Held[], feed = region === 'us' ? US : AP, lineage: Ancestor[] = []) =>
+      succession.greeted(region, { feed, lineage, vector }),
+    /** The peer has answered this incarnation and stored that. */
+    settled(region: string) {
+      succession.answered(region)
+      now += NOTED_MS
+      return succession.isClear
+    },
+  }
+}
+
+describe('[UNIQ-1] the last incarnation of a store', () => {
+  test('is the last one where each peer has its feed, and has had the time to note the present one', () => {
+    const { succession, greeted, pass, settled } = open(['us', 'ap'])
+    greeted('us', held(LAST))
+    expect(settled('us')).toBe(false)
+    greeted('ap', held(LAST))
+    pass(NOTED_MS)
+    expect(succession.isClear).toBe(false)
+    succession.answered('ap')
+    pass(NOTED_MS - 1)
+    expect(succession.isClear).toBe(false)
+    pass(1)
+    expect(succession.isClear).toBe(true)
+  })
+
+  test.each([
+    ['has dropped its feed', held()],
+    ['holds more of it than there was', [{ feed: LAST, through: HEAD + 1 }]],
+    ['names a feed that nobody knows', held(LAST, LOST)],
+    ['names the feed that followed', held(LOST)],
+  ])('may not be where a peer %s', (_what, vector) => {
+    const { greeted, settled } = open(['us'])
+    greeted('us', vector)
+    expect(settled('us')).toBe(false)
+  })
+
+  test('may not be once a peer has known better, whatever that peer says later', () => {
+    const { greeted, settled } = open(['us'])
+    greeted('us', held(LOST))
+    greeted('us', held(LAST))
+    expect(settled('us')).toBe(false)
+  })
+
+  test('is judged by what a peer said before it met this incarnation', () => {
+    const [met, unmet] = [open(['us']), open(['us'])]
+    met.greeted('us', held(LAST))
+    met.greeted('us', held(OWN))
+    expect(met.settled('us')).toBe(true)
+    unmet.greeted('us', held(OWN))
+    expect(unmet.settled('us')).toBe(false)
+    // The greeting of the other connection was written first, and arrived last.
+    unmet.greeted('us', held(LAST))
+    expect(unmet.settled('us')).toBe(true)
+  })
+
+  test('is asked for again where a peer has lost that it met this one', () => {
+    const { succession, greeted, settled } = open(['us'])
+    greeted('us', held(LAST))
+    expect(settled('us')).toBe(true)
+    greeted('us', held(LAST))
+    expect(succession.isClear).toBe(true)
+    greeted('us', held(LAST), 'b1'.repeat(16))
+    expect(succession.isClear).toBe(false)
+    expect(settled('us')).toBe(true)
+  })
+
+  test('is not doubted for the feeds of other regions, as soon as they are known', () => {
+    const { greeted, settled } = open(['us', 'ap'], held('d0'.repeat(16)))
+    greeted('us', held(LAST, 'd0'.repeat(16), 'c1'.repeat(16)))
+    greeted('ap', held(LAST), 'c2'.repeat(16))
+    settled('us')
+    expect(settled('ap')).toBe(false)
+    greeted('ap', held(OWN), 'c2'.repeat(16), held('c1'.repeat(16)))
+    expect(settled('ap')).toBe(true)
+  })
+
+  test('is in doubt from the moment at which a region joins', () => {
+    const { succession, peers, greeted, settled } = open(['us'])
+    greeted('us', held(LAST))
+    expect(settled('us')).toBe(true)
+    peers.set('ap', null)
+    expect(succession.isClear).toBe(false)
+  })
+})

@@ -1,0 +1,125 @@
+/** Situations that some seeded bugs need, and that only one random world in hundreds has. */
+
+import { waysBetween } from '../machine/network.js'
+import { AIMED_AT_MOVES, aimedAtMoves } from '../moves/aims.js'
+import { AIMED_AT_MARKS, aimedAtMarks } from '../processes/mark-swarm.js'
+import type { FaultStep, OperationKind, OperationStep, Plan, Step } from '../world/plan.js'
+
+const call = (at: number, region: string, kind: OperationKind, more?: Partial<OperationStep>): OperationStep => ({
+  do: kind,
+  at,
+  n: Math.round(at),
+  client: more?.app ? `${more.app}.u1` : `user of ${region}`,
+  region,
+  slot: 0,
+  read: 'local',
+  write: 'local',
+  ...more,
+})
+
+const fault = (at: number, region: string, kind: FaultStep['fault'], ms: number, more?: Partial<FaultStep>): Step => ({
+  do: 'fault',
+  at,
+  fault: kind,
+  region,
+  ms,
+  ...more,
+})
+
+const alone = ({ regions }: Plan, region: string): Step =>
+  fault(2_000, region, 'partition', 15_000, { ways: waysBetween([region], regions), reset: true })
+
+const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at))
+
+const EVERYWHERE = { write: 'all', timeoutMs: 5_000 } as const
+
+/** The session ends while the last region is down, and its first calls follow the start closely. */
+const missedEnd = (_: Plan, last: string): Step[] => [
+  fault(2_000, last, 'kill', 3_000),
+  call(3_000, 'ap', 'end'),
+  ...times(60, (at) => call(5_000 + 5 * at, last, at % 2 ? 'add' : 'get')),
+]
+
+/** The steps after the creation of a session, by the name of the bug. */
+const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
+  'serve-before-catching-up': missedEnd,
+  'ask-only-who-is-linked': missedEnd,
+  'count-an-ack-twice': (plan, last) => [
+    alone(plan, last),
+    ...times(8, (at) => call(3_000 + 200 * at, 'ap', 'add', EVERYWHERE)),
+    call(6_000, last, 'get'),
+  ],
+  // The links of ap fall silent, and break while its read waits.
+  'a-silent-region-counts': (plan) => [
+    fault(2_000, 'ap', 'partition', 5_000, { ways: waysBetween(['ap'], plan.regions) }),
+    call(2_010, 'eu', 'end', { write: 'majority', timeoutMs: 5_000 }),
+    call(2_700, 'ap', 'get', { read: 'majority', timeoutMs: 5_000 }),
+    { ...alone(plan, 'ap'), at: 2_800 },
+  ],
+  // eu has the end from ap, and leaves it out on its link, because ap seems to be linked with the last region.
+  'claim-without-needs': (_, last) => [
+    fault(2_000, 'ap', 'one-way', 2_500, { ways: [`ap>${last}`] }),
+    call(2_100, 'ap', 'end'),
+    call(2_500, 'eu', 'end', EVERYWHERE),
+    call(3_500, last, 'get'),
+  ],
+  'drop-the-journal-before-its-rows': (plan) => [
+    alone(plan, 'ap'),
+    ...times(300, (at) => call(2_100 + 50 * at, 'ap', 'add')),
+    ...times(20, (at) => fault(2_500 + 700 * at, 'ap', 'crash-in-call', 100, { amount: 1 + ((plan.seed + at) % 20) })),
+  ],
+  'believe-the-second-server': ({ clients }) => {
+    const app = 'app-1'
+    const [first, ...others] = clients!.apps[app]!.regions
+    return [
+      ...others.map((region) => fault(2_000, region, 'disk-full', 5_000)),
+      { do: 'client-fault', at: 2_500, fault: 'answer-crash', app, region: first!, ms: 8_000, amount: 1, before: true },
+      call(2_501, '', 'end', { app }),
+    ]
+  },
+}
+
+export const AIMED_BUGS: readonly string[] = [...Object.keys(AIMS), ...AIMED_AT_MARKS, ...AIMED_AT_MOVES]
+
+/** The world of a plan, with the steps that a bug needs in place of its own. The same plan for other bugs. */
+export const aimedAt = (bug: string, plan: Plan): Plan => {
+  if (AIMED_AT_MARKS.includes(bug)) return aimedAtMarks(bug, plan)
+  if (AIMED_AT_MOVES.includes(bug)) return aimedAtMoves(bug, plan)
+  const aimed = AIMS[bug]?.(plan, plan.regions.at(-1)!)
+  if (aimed === undefined) return plan
+  const steps = [call(1_000, 'ap', 'create', EVERYWHERE), ...aimed].sort((a, b) => a.at - b.at)
+  return {
+    ...plan,
+    steps,
+    faults: [...new Set(steps.flatMap((step) => (step.do === 'fault' ? step.fault : [])))],
+    endsAt: 20_000,
+  }
+}
+
+/** The seeds that last showed the rare bugs, from the table of `npm run sim -- --mutations`. An outdated one only costs time. */
+const LAST_SEEN: { readonly [bug: string]: number } = {
+  'ack-before-commit': 48,
+  'change-the-object-in-place': 14,
+  'confirm-a-lost-tail': 339,
+  'do-a-write-again': 8,
+  'drop-a-refused-expiry': 177,
+  'edit-whatever-object-is-there': 14,
+  'everybody-emits': 8,
+  'forget-the-standby': 306,
+  'forget-what-was-lost': 42,
+  'go-on-without-asking': 187,
+  'keep-a-lost-shard': 15,
+  'keep-what-the-disk-refused': 10,
+  'leave-the-events-behind': 28,
+  'name-an-origin-of-a-merge': 114,
+  'one-link-after-the-other': 324,
+  'purge-tombstones-early': 63,
+  'purge-without-grace': 94,
+  'remember-under-a-wrong-number': 8,
+  'replay-nothing': 12,
+  'retry-under-a-new-number': 8,
+}
+
+/** The seeds from 1 to `within`, beginning with the one that last showed the bug. */
+export const seedsFor = (bug: string, within: number): number[] =>
+  times(within, (at) => at + 1).sort((a, b) => Number(b === LAST_SEEN[bug]) - Number(a === LAST_SEEN[bug]))

@@ -1,0 +1,31 @@
+/** A process that plays worlds with a bug until a checker notices. */
+
+import { runPlan } from '../run.js'
+import type { Violation } from '../world/history.js'
+import { BASIC_PLANS, STORIES, type StoryKind, type WorldKind } from '../worlds.js'
+import { aimedAt, seedsFor } from './aims.js'
+
+/** Runs worlds until one breaks a rule, and reports its seed and the rule. Started as a child process. */
+const [within = '100', kind] = process.argv.slice(2)
+const bug = process.env.SOJOURN_SIM_MUTATION!
+const play = (seed: number): Promise<{ readonly violations: readonly Violation[] }> =>
+  STORIES[kind as StoryKind]?.(seed) ?? runPlan(aimedAt(bug, BASIC_PLANS[kind as WorldKind](seed)))
+const report = (found: { seed: number; rule: string; what: string } | undefined) =>
+  process.stdout.write(`${JSON.stringify(found ?? null)}\n`)
+
+// A bug may also show as an error that nobody handles, or as a world that ends by itself.
+let seed = 1
+process.on('uncaughtException', (error) => {
+  report({ seed, rule: 'crash', what: error.message })
+  process.exit(0)
+})
+for (seed of seedsFor(bug, Number(within))) {
+  const { violations } = await play(seed).catch((error: unknown) => ({
+    violations: [{ rule: 'crash', what: error instanceof Error ? error.message : String(error) }],
+  }))
+  const [first] = violations
+  if (first === undefined) continue
+  report({ seed, ...first })
+  process.exit(0)
+}
+report(undefined)

@@ -1,0 +1,69 @@
+/** Tries a product with a bug in it. */
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { ARRAY_MUTATIONS } from '../arrays/mutations.js'
+import { CLIENT_MUTATIONS } from '../clients/mutations.js'
+import { EVENT_MUTATIONS } from '../events/mutations.js'
+import { LOGIN_MUTATIONS } from '../logins/mutations.js'
+import { MOVE_MUTATIONS } from '../moves/mutations.js'
+import { PROCESS_MUTATIONS } from '../processes/mutations.js'
+import { MUTATIONS, type Mutation } from './mutations.js'
+
+/** All bugs that are put in on purpose. */
+export const ALL_MUTATIONS: readonly Mutation[] = [
+  ...MUTATIONS,
+  ...ARRAY_MUTATIONS,
+  ...CLIENT_MUTATIONS,
+  ...LOGIN_MUTATIONS,
+  ...PROCESS_MUTATIONS,
+  ...MOVE_MUTATIONS,
+  ...EVENT_MUTATIONS,
+]
+
+export interface Caught {
+  readonly seed: number
+  readonly rule: string
+  readonly what: string
+}
+
+/** The compiled product is mutated, so its tests must be compiled, too. */
+const compiled = (name: string) => new URL(`../../dist/bugs/${name}`, import.meta.url)
+
+/** Runs a product with one bug in it, in a process of its own; undefined where no checker noticed within its seeds. */
+export const tryMutation = async ({ name, within, worlds = 'regions' }: Mutation): Promise<Caught | undefined> => {
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    ['--import', compiled('mutation-loader.js').href, fileURLToPath(compiled('mutant.js')), String(within), worlds],
+    { env: { ...process.env, SOJOURN_SIM_MUTATION: name }, maxBuffer: 64 * 1024 * 1024 },
+  )
+  return (JSON.parse(stdout.trim().split('\n').at(-1)!) as Caught | null) ?? undefined
+}
+
+/** Tries all of them, `jobs` at a time, and returns a Markdown table. */
+export const tryMutations = async (
+  jobs: number,
+  progress: (mutation: Mutation, caught: Caught | undefined) => void,
+): Promise<{ readonly table: string; readonly allCaught: boolean }> => {
+  const queue = [...ALL_MUTATIONS]
+  const results = new Map<string, Caught | undefined>()
+  const work = async () => {
+    for (let next = queue.shift(); next; next = queue.shift()) {
+      const caught = await tryMutation(next)
+      results.set(next.name, caught)
+      progress(next, caught)
+    }
+  }
+  await Promise.all(Array.from({ length: jobs }, work))
+  const rows = ALL_MUTATIONS.map(({ name, what, within }) => {
+    const caught = results.get(name)
+    const rule = caught && (caught.rule === 'crash' ? 'an unhandled error' : `\`[${caught.rule}]\``)
+    return `| ${name} | ${what} | ${rule ?? '**nobody**'} | ${caught?.seed ?? '–'} | ${within} |`
+  })
+  return {
+    table: ['| bug | what it does | noticed by | at seed | must be within |', '|---|---|---|---:|---:|', ...rows].join(
+      '\n',
+    ),
+    allCaught: ![...results.values()].includes(undefined),
+  }
+}

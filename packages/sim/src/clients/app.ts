@@ -1,0 +1,230 @@
+/** A simulated app: a process with the real client, on its own machine. */
+import { type Client, type ClientOptions, connect, type LinkChange } from '@sojourn/client'
+import { type Place, RunningHost } from '../machine/host.js'
+import type { Dialed } from '../machine/network.js'
+import type { Prng } from '../machine/prng.js'
+import type { Process } from '../machine/process.js'
+import type { Answerer, Door } from '../world/calls.js'
+import { type AppPlan, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
+import { CLIENT_PORT } from './listener.js'
+
+export interface AppHost {
+  readonly random: Prng
+  /** Numbers the connections of all apps. */
+  readonly nextConnection: () => number
+  /** The regions that a running replica knows, including its own. */
+  readonly membersOf: (region: string) => number
+  /** The current wall clock of each region. */
+  readonly walls: () => ReadonlyMap<string, number>
+  /** True if wall clocks step or drift strongly in this world. */
+  readonly clocksStep: boolean
+  readonly linked: (app: App, change: LinkChange) => void
+  /** Called when a process of the app has ended, for any reason. */
+  readonly gone: (app: App) => void
+}
+
+/** A connection, from the time it is dialed. */
+interface Line {
+  readonly number: number
+  readonly dialed: Dialed
+}
+
+/** The delay before an app without a server restarts, as under a supervisor. */
+const RETRY_MS = 1_000
+/** The time between closing the client and the end of the process. */
+const LAST_WORDS_MS = 100
+
+const urlOf = (region: string): string => `ws://${region}:${CLIENT_PORT}`
+
+export class App {
+  readonly name: string
+  readonly plan: AppPlan
+  readonly place: Place
+  readonly #host: AppHost
+  #process: RunningHost | undefined
+  #client: Client | undefined
+  #incarnation = 0
+  /** The last connection to each address. */
+  #lines = new Map<string, Line>()
+  /** The connection of the last frame, and the event in which it arrived. */
+  #heard: { readonly line: Line; readonly happened: number } | undefined
+  /** The total and current pauses of its processes, in simulated milliseconds. */
+  #pausedMs = 0
+  #pausedAt: number | undefined
+  #repeated = 0
+
+  constructor(place: Place, plan: AppPlan, host: AppHost) {
+    this.name = place.name
+    this.place = place
+    this.plan = plan
+    this.#host = host
+  }
+
+  get isRunning(): boolean {
+    return this.#process !== undefined
+  }
+
+  /** Undefined until a server has accepted the client. */
+  get client(): Client | undefined {
+    return this.#client
+  }
+
+  get process(): RunningHost | undefined {
+    return this.#process
+  }
+
+  /** The maximum age of near-cache data, in simulated milliseconds. */
+  get maxStaleMs(): number {
+    const { nearCache } = this.plan.options
+    return typeof nearCache === 'object' ? this.place.clock.toWorld(nearCache.maxStale as number) : 0
+  }
+
+  /** The client takes the time from the server's pings, and continues with its own clock in between. */
+  get #clockSlackMs(): number {
+    return this.#host.clocksStep ? this.maxStaleMs + 2 * MAX_CLOCK_ERROR_MS : this.maxStaleMs * 0.03 + 5
+  }
+
+  start(): void {
+    if (this.#process) return
+    const process = new RunningHost(this.place)
+    this.#process = process
+    this.#connect(process, this.#host.random.fork(`${this.name}.${++this.#incarnation}`))
+  }
+
+  #connect(process: RunningHost, random: Prng): void {
+    const options: ClientOptions = {
+      ...this.plan.options,
+      urls: this.plan.regions.map(urlOf),
+      linkChanged: (change) => process.isAlive() && this.#host.linked(this, change),
+      ports: {
+        clock: process.clock,
+        random,
+        dial: (url, handler, { connectTimeoutMs }) => {
+          const heard = (line: Line) => {
+            this.#heard = { line, happened: this.place.time.happened }
+          }
+          const { opened, drained, closed } = handler
+          const on = {
+            opened,
+            drained,
+            closed,
+            received: (frame: Uint8Array) => {
+              heard(line)
+              handler.received(frame)
+            },
+          }
+          const line = {
+            number: this.#host.nextConnection(),
+            dialed: this.place.network.dial(process, url, on, connectTimeoutMs),
+          }
+          this.#lines.set(url, line)
+          return line.dialed
+        },
+      },
+    }
+    connect(options).then(
+      (client) => {
+        if (this.#process === process) this.#client = client
+      },
+      () => {
+        if (this.#process === process) process.clock.after(RETRY_MS, () => this.#connect(process, random))
+      },
+    )
+  }
+
+  /** The server that answers in the current event, if any. */
+  #answerer(): Answerer | undefined {
+    const heard = this.#heard
+    return heard?.happened === this.place.time.happened ? this.#at(heard.line) : undefined
+  }
+
+  /** The server to which the client is connected. */
+  #current(): Answerer | undefined {
+    const url = this.#client?.status().url
+    const line = url === undefined ? undefined : this.#lines.get(url)
+    return line && this.#at(line)
+  }
+
+  #at({ number, dialed }: Line): Answerer | undefined {
+    const far = dialed.far as Process | undefined
+    if (far === undefined) return undefined
+    const { machine: region, incarnation } = far
+    return { region, incarnation, connection: number, members: this.#host.membersOf(region) }
+  }
+
+  /** The users' way to call through the app; undefined while it has no client. */
+  door(members: number): Door | undefined {
+    const [client, process] = [this.#client, this.#process]
+    if (client === undefined || process === undefined) return undefined
+    const { walls } = this.#host
+    return {
+      region: '',
+      incarnation: 0,
+      members,
+      wall: [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY],
+      api: client,
+      vouches: () => process.isAlive(),
+      client: {
+        app: this.name,
+        answerer: () => this.#answerer(),
+        current: () => this.#current(),
+        hits: () => client.status().nearCache?.hits ?? 0,
+        walls,
+        maxStaleMs: this.maxStaleMs,
+        clockSlackMs: this.#clockSlackMs,
+        patienceMs: (timeoutMs) => this.place.clock.toWorld(client.answersWithinMs + timeoutMs),
+        pausedMs: () => this.pausedMs,
+      },
+    }
+  }
+
+  /** Calls that clients repeated after a lost connection. */
+  get repeated(): number {
+    return this.#repeated + (this.#client?.status().totals.repeated ?? 0)
+  }
+
+  get pausedMs(): number {
+    return this.#pausedMs + (this.#pausedAt === undefined ? 0 : this.place.time.now - this.#pausedAt)
+  }
+
+  pause(): boolean {
+    if (!this.#process || this.#process.isPaused) return false
+    this.#pausedAt = this.place.time.now
+    this.#process.pause()
+    return true
+  }
+
+  resume(): void {
+    if (!this.#process?.isPaused) return
+    this.#pausedMs = this.pausedMs
+    this.#pausedAt = undefined
+    this.#process.resume()
+  }
+
+  /** As with SIGKILL. */
+  kill(): void {
+    const process = this.#process
+    if (process === undefined) return
+    this.#pausedMs = this.pausedMs
+    this.#pausedAt = undefined
+    this.#repeated = this.repeated
+    process.kill(true)
+    this.#process = undefined
+    this.#client = undefined
+    this.#lines = new Map()
+    this.#host.gone(this)
+  }
+
+  /** Closes the client, then ends the process. */
+  close(): void {
+    const [client, process] = [this.#client, this.#process]
+    if (client === undefined || process === undefined) {
+      this.kill()
+      return
+    }
+    process.deliver(() => {
+      void client.close()
+      process.clock.after(LAST_WORDS_MS, () => this.#process === process && this.kill())
+    })
+  }
+}

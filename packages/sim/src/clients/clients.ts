@@ -1,0 +1,236 @@
+/** The apps of a world, their connections to regions, and their history. */
+import type { LinkChange } from '@sojourn/client'
+import type { Replica } from '@sojourn/replica'
+import type { ClientsStatus } from '@sojourn/server'
+import { endsOf } from '../machine/network.js'
+import type { Process } from '../machine/process.js'
+import { MachineClock } from '../machine/time.js'
+import type { Region } from '../regions/region.js'
+import type { Door } from '../world/calls.js'
+import type { AppState, ClientHistory, CommitsSeen, DoorState, LineSeen, Service } from '../world/history.js'
+import type { ClientFaultStep, ClientsPlan, OperationStep } from '../world/plan.js'
+import type { World } from '../world/world.js'
+import { App } from './app.js'
+import { ClientFaults } from './faults.js'
+import { RegionDoor } from './listener.js'
+
+/** Faults after which clocks may be wrong. */
+const CLOCK_FAULTS: ReadonlySet<string> = new Set(['clock-step', 'clock-drift', 'clock-strobe'])
+
+/** Limits that make a server forget answers if they are small. */
+const FORGETFUL = [
+  'maxRemembered',
+  'maxRememberedBytes',
+  'maxRememberedBytesInAll',
+  'maxAwayClients',
+  'maxAwayMs',
+] as const
+
+/** Reasons that follow from duplicated frames, which real transports never deliver. */
+const MISUNDERSTANDING = /^(FRAME|LINK_VERSION|CHANGE|RECORD)/
+
+/** Time for clients to return to their nearest server: the servers' wait for peers, and two checks of the client. */
+const SETTLE_MS = 20_000
+
+export class Clients {
+  readonly apps = new Map<string, App>()
+  readonly faults: ClientFaults
+  readonly #world: World
+  readonly #regions: ReadonlyMap<string, Region>
+  readonly #plan: ClientsPlan
+  readonly #services: Service[] = []
+  readonly #commits: CommitsSeen[] = []
+  readonly #misunderstandings: string[] = []
+  readonly #lines: LineSeen[] = []
+  readonly #doors: RegionDoor[] = []
+  readonly #isFaithful: boolean
+  #connections = 0
+  #settled: readonly AppState[] = []
+  #left: readonly DoorState[] = []
+
+  constructor(world: World, clients: ClientsPlan, regions: ReadonlyMap<string, Region>) {
+    this.#world = world
+    this.#regions = regions
+    this.#plan = clients
+    const { plan, time, network, trace, users } = world
+    const random = world.random.fork('clients')
+    this.#isFaithful = plan.steps.every(
+      (step) =>
+        (step.do !== 'client-fault' || step.fault !== 'app-duplication') &&
+        (step.do !== 'fault' || (step.fault !== 'loss' && step.fault !== 'duplication')),
+    )
+    for (const [way, wire] of Object.entries(clients.wires)) network.setWire(...endsOf(way), wire)
+    for (const [name, app] of Object.entries(clients.apps)) {
+      const clock = new MachineClock(time, app.clock)
+      clock.drift(1 + app.drift)
+      const made = new App({ name, clock, time, network }, app, {
+        random: random.fork('apps'),
+        nextConnection: () => ++this.#connections,
+        membersOf: (region) => regions.get(region)!.members.length,
+        walls: () => new Map([...regions].map(([region, { machine }]) => [region, machine.clock.wall])),
+        clocksStep: plan.faults.some((fault) => CLOCK_FAULTS.has(fault)),
+        linked: ({ name: of }, { state, region, url, why = '' }) => {
+          trace.report(of, `${state} ${region ?? url} ${why}`)
+          this.#noteLine(of, state, region)
+          if (state !== 'up') this.misunderstood(`${of} and ${region ?? url}`, why)
+        },
+        gone: ({ name: of }) => {
+          this.#endLine(of)
+          users.appGone(of)
+        },
+      })
+      this.apps.set(name, made)
+    }
+    this.faults = new ClientFaults(world, this.apps, regions)
+  }
+
+  #noteLine(app: string, state: LinkChange['state'], region = ''): void {
+    if (state === 'refused') return
+    const open = this.#lines.findLast((line) => line.app === app)
+    // If a new connection replaces an old one, the old one goes down last.
+    if (state === 'down' && open?.region !== region) return
+    this.#endLine(app)
+    const incarnation = this.#regions.get(region)!.incarnation
+    if (state === 'up') this.#lines.push({ app, region, incarnation, from: this.#world.time.now, until: undefined })
+  }
+
+  #endLine(app: string): void {
+    const open = this.#lines.findLast((line) => line.app === app)
+    if (open) open.until ??= this.#world.time.now
+  }
+
+  /** Notes that one side closed a connection because of the other's messages. */
+  misunderstood(between: string, why: string): void {
+    if (this.#isFaithful && MISUNDERSTANDING.test(why)) this.#misunderstandings.push(`${between}: ${why}`)
+  }
+
+  /** Called when a region's replica is open; clients can connect once it is ready. */
+  openDoor(region: Region, replica: Replica, process: Process): RegionDoor {
+    const { time, random, trace, complaints } = this.#world
+    const { name } = region
+    const { incarnation } = process
+    replica.on('committed', (keys) => {
+      if (process.isAlive()) this.#commits.push({ at: time.now, region: name, incarnation, keys })
+    })
+    const door = new RegionDoor({
+      region: name,
+      replica,
+      process,
+      plan: this.#plan.doors[name]!,
+      random: random.fork('clients').fork(`door ${name}.${incarnation}`),
+      now: () => time.now,
+      fuse: { burn: (isSent) => process.isAlive() && this.faults.burn(name, isSent) },
+      served: (service) => this.#services.push(service),
+      opened: () => trace.report(name, 'lets clients in'),
+      complain: (what) => complaints.push(what),
+    })
+    this.#doors.push(door)
+    return door
+  }
+
+  start(): void {
+    for (const app of this.apps.values()) app.start()
+  }
+
+  inject(step: ClientFaultStep): void {
+    this.faults.inject(step)
+  }
+
+  /** Calls through an app; does nothing while it has no client. */
+  call(name: string, perform: (door: Door) => void): void {
+    const app = this.apps.get(name)!
+    app.process?.deliver(() => {
+      const door = app.door(this.#regions.size)
+      if (door) perform(door)
+    })
+  }
+
+  /** Waits for clients to return to their nearest server, reads every session twice through each, and closes them. */
+  async settle(): Promise<void> {
+    const { time, users } = this.#world
+    await time.advance(SETTLE_MS)
+    this.#settled = this.#statesNow()
+    for (let look = 0; look < 2; look++) {
+      for (const app of this.apps.keys())
+        for (const session of users.sessions)
+          this.call(app, (door) => void users.look(session, lookBy(app, time.now), door))
+      await time.advance(1_000)
+    }
+    for (const app of this.apps.values()) app.close()
+    await time.advance(1_000)
+  }
+
+  #statesNow(): AppState[] {
+    return [...this.apps].map(([app, { client, plan }]) => {
+      const status = client?.status()
+      const [nearest] = plan.regions
+      const hasRoom = this.#plan.doors[nearest!]!.limits.maxConnections === undefined
+      return {
+        app,
+        region: status?.region,
+        nearest: hasRoom ? nearest : undefined,
+        inFlight: status?.inFlight ?? 0,
+      }
+    })
+  }
+
+  /** Notes what servers keep after all clients have been gone long enough. */
+  noteWhatIsLeft(): void {
+    this.#left = [...this.#regions.values()].flatMap(({ name, door }) => {
+      const status = door?.status
+      if (status === undefined) return []
+      const { connections, inFlight, remembered, watched, kept } = status
+      return [{ region: name, left: { connections, inFlight, remembered, watched, ...kept } }]
+    })
+  }
+
+  /** Counts of the events that these worlds are meant to test. */
+  get counts(): { readonly [what: string]: number } {
+    const ofApps = this.#world.users.operations.filter(({ app }) => app !== undefined)
+    const failed = (reason: string) => ofApps.filter(({ code }) => code === reason).length
+    const doors = this.#doors.flatMap(({ status }) => status ?? [])
+    const sum = (of: (status: ClientsStatus) => number) => doors.reduce((all, status) => all + of(status), 0)
+    return {
+      'calls through clients': ofApps.length,
+      'answers of near caches': ofApps.filter(({ isCached }) => isCached).length,
+      'calls that came to TIMEOUT': failed('TIMEOUT'),
+      'calls that came to CONNECTION_LOST': failed('CONNECTION_LOST'),
+      'calls that came to OVERLOADED': failed('OVERLOADED'),
+      'connections of clients': this.#lines.length,
+      'calls asked again': [...this.apps.values()].reduce((all, { repeated }) => all + repeated, 0),
+      'writes answered from memory': sum(({ totals }) => totals.answeredFromMemory),
+      'changes sent to near caches': sum(({ totals }) => totals.invalidations),
+      'times that a budget was full': sum(({ exceeded }) =>
+        Object.values(exceeded).reduce((all, each) => all + each, 0),
+      ),
+    }
+  }
+
+  get history(): ClientHistory {
+    return {
+      services: this.#services,
+      lines: this.#lines,
+      troubles: this.faults.troubles,
+      commits: this.#commits,
+      maxStaleMs: Object.fromEntries([...this.apps].map(([name, { maxStaleMs }]) => [name, maxStaleMs])),
+      settled: this.#settled,
+      left: this.#left,
+      misunderstandings: this.#misunderstandings,
+      speaksOld: this.#plan.speaksOld,
+      remembering: Object.entries(this.#plan.doors).flatMap(([region, { limits }]) =>
+        FORGETFUL.every((name) => limits[name] === undefined) ? region : [],
+      ),
+    }
+  }
+}
+
+/** A read, which has no number because it writes nothing. */
+const lookBy = (app: string, at: number): OperationStep => ({
+  do: 'get',
+  at,
+  n: 0,
+  app,
+  client: `${app}.last`,
+  region: '',
+  slot: 0,
+})

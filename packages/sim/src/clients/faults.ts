@@ -1,0 +1,121 @@
+/** Causes and repairs faults between apps and servers. */
+
+import type { Region } from '../regions/region.js'
+import { Remedies } from '../regions/remedies.js'
+import { WireFaults } from '../regions/wire-faults.js'
+import type { AppTrouble } from '../world/history.js'
+import type { ClientFaultKind, ClientFaultStep } from '../world/plan.js'
+import type { World } from '../world/world.js'
+import type { App } from './app.js'
+
+/** Time for a process to end after its client was closed. */
+const RESTART_MS = 1_000
+
+/** The number of answers until a process dies, and if the last one is sent. */
+interface Fuse {
+  left: number
+  readonly before: boolean
+  readonly ms: number
+}
+
+export class ClientFaults {
+  readonly #world: World
+  readonly #apps: ReadonlyMap<string, App>
+  readonly #regions: ReadonlyMap<string, Region>
+  readonly #remedies: Remedies
+  readonly #wires: WireFaults
+  readonly #fuses = new Map<string, Fuse>()
+  readonly troubles: AppTrouble[] = []
+  readonly injected = new Map<ClientFaultKind, number>()
+
+  constructor(world: World, apps: ReadonlyMap<string, App>, regions: ReadonlyMap<string, Region>) {
+    this.#world = world
+    this.#apps = apps
+    this.#regions = regions
+    this.#remedies = new Remedies(world.time)
+    this.#wires = new WireFaults(world.network, world.plan.clients!.wires, this.#remedies)
+  }
+
+  inject(step: ClientFaultStep): void {
+    const app = this.#apps.get(step.app)!
+    if (!this.#apply(step, app)) return
+    this.injected.set(step.fault, (this.injected.get(step.fault) ?? 0) + 1)
+    const { region, ways, ms, amount } = step
+    const { now } = this.#world.time
+    this.troubles.push({ app: step.app, region, from: now, until: now + ms })
+    this.#world.trace.report(
+      step.app,
+      `*** ${step.fault} ${region} ${ways}${amount ? ` (${amount})` : ''} for ${(ms / 1_000).toFixed(1)} s`,
+    )
+  }
+
+  /** Returns false if the fault has nothing to affect. */
+  #apply(step: ClientFaultStep, app: App): boolean {
+    const { network } = this.#world
+    const { fault, region, ms, amount = 0 } = step
+    switch (fault) {
+      case 'app-cut':
+        this.#wires.cut(waysOf(step), step.reset ?? false, ms)
+        return true
+      case 'app-reset':
+        network.reset(app.name, region)
+        return true
+      case 'app-slow':
+        this.#wires.worsen(waysOf(step), ms, (wire) => ({ ...wire, bytesPerMs: amount }))
+        return true
+      case 'app-spike':
+        this.#wires.worsen(waysOf(step), ms, (wire) => ({ ...wire, latencyMs: wire.latencyMs + amount }))
+        return true
+      case 'app-duplication':
+        this.#wires.worsen(waysOf(step), ms, (wire) => ({ ...wire, duplication: amount }))
+        return true
+      case 'app-pause':
+        if (!app.pause()) return false
+        this.#remedies.later(ms, () => app.resume())
+        return true
+      case 'app-kill':
+      case 'app-close':
+        if (!app.isRunning) return false
+        if (fault === 'app-kill') app.kill()
+        else app.close()
+        this.#remedies.later(ms + 200, () => app.start())
+        return true
+      case 'answer-crash':
+        this.#fuses.set(region, { left: amount, before: step.before ?? false, ms })
+        return true
+      default:
+        return fault satisfies never
+    }
+  }
+
+  /** Called before and after a region sends a frame to a client. */
+  burn(region: string, isSent: boolean): void {
+    const fuse = this.#fuses.get(region)
+    if (fuse === undefined || fuse.before === isSent || --fuse.left > 0) return
+    this.#fuses.delete(region)
+    this.#world.trace.report(region, `*** dies ${isSent ? 'after' : 'before'} an answer`)
+    const of = this.#regions.get(region)!
+    of.kill(true)
+    const { now } = this.#world.time
+    this.#world.faults.troubles.push({ region, ways: [], from: now, until: now + fuse.ms })
+    this.#remedies.later(fuse.ms, () => of.start())
+  }
+
+  /** Repairs everything and stops further faults. Call it after the network has unblocked all directions. */
+  healAll(): void {
+    this.#remedies.all()
+    this.#fuses.clear()
+    for (const app of this.#apps.values()) app.resume()
+    const startAll = () => {
+      for (const app of this.#apps.values()) app.start()
+    }
+    startAll()
+    // A closing app is started after it has ended.
+    this.#world.time.schedule(RESTART_MS, startAll)
+  }
+}
+
+const waysOf = ({ app, region, ways = 'both' }: ClientFaultStep): string[] => [
+  ...(ways === 'from' ? [] : [`${app}>${region}`]),
+  ...(ways === 'to' ? [] : [`${region}>${app}`]),
+]

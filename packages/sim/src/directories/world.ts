@@ -1,0 +1,179 @@
+/** Worlds of one real directory, which is opened in every way and by every path, split, backed up and restored. */
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { isSojournError, type Row, systemClock } from '@sojourn/core/internal'
+import {
+  fillRegion,
+  forgetRestored,
+  hostRegion,
+  isRestored,
+  openRegion,
+  type Region,
+  visitRegion,
+} from '@sojourn/region'
+import { openReplica, type Replica } from '@sojourn/replica'
+import { placesIn } from '@sojourn/server/parts'
+import type { LoginsResult } from '../logins/world.js'
+import { Prng } from '../machine/prng.js'
+import type { Violation } from '../world/history.js'
+
+const STEPS = 10
+const SPLIT_MS = 120_000
+const BASE = { region: 'eu', fsync: 'never' } as const
+const REGION = { ...BASE, expectEmpty: true }
+
+/** Each gets the path that a user would give it. */
+const WAYS = {
+  replica: (location: string) => openReplica({ ...BASE, location }),
+  app: (location: string, shards?: number) => openRegion({ ...REGION, location, shards }),
+  command: (location: string) => visitRegion({ ...BASE, location }),
+  server: (data: string, shards?: number) =>
+    hostRegion({ ...REGION, location: placesIn(data).store, shards }, { awaitsRestored: true }),
+}
+type Way = keyof typeof WAYS
+
+/** Plays the world of a seed and checks it: an opening is refused, or shows exactly the live sessions. */
+export const runDirectories = async (seed: number): Promise<LoginsResult> => {
+  const root = mkdtempSync(join(tmpdir(), 'sojourn-world-'))
+  const world = new DirectoryWorld(new Prng(`directories ${seed}`), root)
+  try {
+    await world.play()
+    return { seed, violations: world.violations, transcript: world.transcript }
+  } finally {
+    rmSync(root, { recursive: true, force: true })
+  }
+}
+
+class DirectoryWorld {
+  readonly violations: Violation[] = []
+  readonly transcript: string[] = []
+  readonly #random: Prng
+  readonly #root: string
+  #shards: number
+  /** True for each session that lives, by its id. */
+  readonly #sessions = new Map<string, boolean>()
+  #backup: { readonly rows: (readonly Row[])[]; readonly ids: ReadonlySet<string>; readonly shards: number } | undefined
+  /** The names that lead to the sessions. The first is the data directory. */
+  #paths: readonly string[] = ['data']
+  #restores = 0
+  #isBehind = false
+
+  constructor(random: Prng, root: string) {
+    this.#random = random
+    this.#root = root
+    this.#shards = random.pick([1, 2])
+  }
+
+  async play(): Promise<void> {
+    const random = this.#random
+    const first = random.pick(['app', 'server'] as const)
+    await this.#mustOpen(first)
+    if (first === 'server') this.#moveTo('data')
+    for (let step = 0; step < STEPS && this.violations.length === 0; step++)
+      if (this.#backup && random.chance(0.2)) await this.#restore()
+      else
+        await this.#open(
+          random.pick(Object.keys(WAYS) as Way[]),
+          random.pick(this.#paths),
+          random.pick([undefined, 1, 2]),
+        )
+    // No refusal has changed anything.
+    await this.#mustOpen('server')
+  }
+
+  /** The sessions are in the data directory of a server. */
+  #moveTo(data: string): void {
+    symlinkSync(join(this.#root, data, 'store'), join(this.#root, `${data}-link`))
+    this.#paths = [data, `${data}/store`, `${data}-link`]
+  }
+
+  async #mustOpen(way: Way): Promise<void> {
+    if (!(await this.#open(way, this.#paths[0]!, this.#shards)))
+      this.violations.push({ rule: 'PROC-3', what: `the directory is refused to its ${way}` })
+  }
+
+  /** Returns false if it was refused. */
+  async #open(way: Way, path: string, shards: number | undefined): Promise<boolean> {
+    const what = `${way} on ${path}${shards ? ` with ${shards} shards` : ''}`
+    const opened = await WAYS[way](join(this.#root, path), shards).catch((error: unknown) => {
+      if (!isSojournError(error)) throw error
+      this.transcript.push(`${what}: ${error.code}`)
+    })
+    if (!opened) return false
+    this.transcript.push(`${what}: open`)
+    try {
+      if (way === 'server') await this.#catchUp(opened as Region)
+      if ('replicas' in opened) await this.#awaitSplit(opened)
+      await this.#check(opened, what)
+      await this.#use(opened)
+    } finally {
+      await opened.close()
+    }
+    return true
+  }
+
+  /** Stands in for the peers, which report what has ended. */
+  async #catchUp(region: Region): Promise<void> {
+    if (!(await isRestored(region.storage))) return
+    for (const [id, isLive] of this.#sessions) if (!isLive) await region.end(id)
+    await forgetRestored(region.storage)
+    this.#isBehind = false
+  }
+
+  /** A restored region is split only after it has caught up. */
+  async #awaitSplit(region: Region): Promise<void> {
+    if (region.move && region.move.state !== 'done')
+      await new Promise<void>((resolve, reject) => {
+        // A split in the background does not keep the process alive.
+        const late = systemClock.after(SPLIT_MS, () => reject(new Error(`the split is still ${region.move?.state}`)))
+        late.hold()
+        region.on('move', ({ state }) => {
+          if (state !== 'done') return
+          late.cancel()
+          resolve()
+        })
+      })
+    this.#shards = region.status().shards.length
+  }
+
+  async #check(opened: Region | Replica, what: string): Promise<void> {
+    for (const [id, isLive] of this.#sessions) {
+      if (((await opened.get(id)) !== undefined) === isLive) continue
+      const rule = this.#isBehind && !isLive ? 'BACKUP-3' : 'PROC-3'
+      this.violations.push({ rule, what: `${what} ${isLive ? 'lacks a session' : 'shows a session that has ended'}` })
+      return
+    }
+  }
+
+  async #use(opened: Region | Replica): Promise<void> {
+    const [ending, staying] = [await opened.create({}), await opened.create({})]
+    this.#sessions.set(ending.id, false).set(staying.id, true)
+    if (this.#random.chance(0.5)) {
+      const rows: (readonly Row[])[] = []
+      for (const replica of 'replicas' in opened ? opened.replicas.values() : [opened])
+        for await (const chunk of replica.rows()) rows.push(chunk)
+      this.#backup = { rows, ids: new Set(this.#sessions.keys()), shards: this.#shards }
+    }
+    await opened.end(ending.id)
+  }
+
+  /** Fills a new data directory as `sojourn restore` does. */
+  async #restore(): Promise<void> {
+    const { rows, ids, shards } = this.#backup!
+    const data = `restored-${++this.#restores}`
+    mkdirSync(join(this.#root, data))
+    const { store, restored } = placesIn(join(this.#root, data))
+    const chunks = async function* () {
+      yield* rows
+    }
+    this.#shards = this.#random.pick([1, 2])
+    const copy = { region: 'eu', shards, newShards: this.#shards, takenAt: 0 }
+    await fillRegion(store, chunks(), { ...copy, around: (engine) => engine })
+    writeFileSync(restored!, '{"takenAt":0}')
+    for (const id of this.#sessions.keys()) if (!ids.has(id)) this.#sessions.delete(id)
+    this.#moveTo(data)
+    this.#isBehind = true
+    this.transcript.push(`the backup is restored into ${data}, with ${this.#shards} shards`)
+  }
+}

@@ -1,0 +1,72 @@
+/** Bugs that are put into logins, secrets and cutoffs on purpose. */
+import { type Mutation, mutation } from '../bugs/mutations.js'
+
+const ofLogins = (...args: Parameters<typeof mutation>): Mutation => ({ ...mutation(...args), worlds: 'logins' })
+
+/** One bug at a time, and a checker of the worlds of logins must see each. */
+export const LOGIN_MUTATIONS: readonly Mutation[] = [
+  ofLogins(
+    'open-after-the-grace',
+    'a replaced secret opens the session after its grace period',
+    'core/dist/logins/credentials.js',
+    "until === 0 || now < until ? 'open' : 'reused'",
+    "'open'",
+    20,
+  ),
+  ofLogins(
+    'join-secrets-by-who-has-not-heard',
+    'a secret counts as replaced only if both copies say so',
+    'core/dist/logins/credentials.js',
+    '(a === 0 ? b : b === 0 ? a : Math.min(a, b))',
+    '(a === 0 || b === 0 ? 0 : Math.max(a, b))',
+    40,
+  ),
+  ofLogins(
+    'keep-secrets-of-before-the-login',
+    'the secrets from before a login stay valid after it',
+    'core/dist/logins/identity.js',
+    'return order > 0 ? a : b;',
+    'return { authentication: (order > 0 ? a : b).authentication, credentials: joinCredentials(a?.credentials, b?.credentials) };',
+    60,
+  ),
+  ofLogins(
+    'cut-off-who-logs-in-later',
+    'a cutoff also ends later logins of its subject',
+    'core/dist/logins/cutoff.js',
+    'compareStamps(authentication.stamp, stamp) <= 0',
+    'true',
+    20,
+  ),
+  ofLogins(
+    'forget-the-exceptions',
+    'a cutoff also ends the sessions that it should leave alone',
+    'core/dist/logins/cutoff.js',
+    '!except.some((each) => each.key === key)',
+    'true',
+    40,
+  ),
+  ofLogins(
+    'cut-off-what-is-here-only',
+    'a cutoff ends only the sessions that its region has, and is forgotten',
+    'replica/dist/subjects/subjects.js',
+    'const cut = cutBy(this.#cutoffs.get(authentication.subject), key, record);',
+    'const cut = undefined;',
+    60,
+  ),
+  ofLogins(
+    'list-nobody',
+    'the index does not know the subjects of its sessions',
+    'store/dist/index/session-index.js',
+    'this.#subjects.set(slot, change.subject);',
+    ';',
+    20,
+  ),
+  ofLogins(
+    'count-in-any-order',
+    'the order of arrival decides which of too many sessions of a subject end',
+    'replica/dist/subjects/subjects.js',
+    'return shown.sort(byLogin);',
+    'return shown;',
+    40,
+  ),
+]

@@ -1,0 +1,199 @@
+/** A replica or a region in a process of its own. After the process has ended, it can be started again. */
+import { isSojournError, type SessionApi } from '@sojourn/core/internal'
+import type { Door } from '../world/calls.js'
+import type { World } from '../world/world.js'
+import type { Place, RunningHost } from './host.js'
+
+/** The delay before a program that failed to open tries again, as under a supervisor. */
+export const REOPEN_MS = 1_000
+const UPGRADE_MS = 200
+
+/** The API that a program opens. */
+interface Opened extends SessionApi {
+  on(event: 'fault', listener: (fault: { readonly code: string; readonly message: string }) => void): unknown
+  close(): Promise<void>
+}
+
+export abstract class Program<P extends RunningHost, T extends Opened> {
+  readonly region: string
+  readonly place: Place
+  protected readonly world: World
+  #running: P | undefined
+  #opened: T | undefined
+  #isClosing = false
+  #incarnation = 0
+  #isUpgraded = false
+
+  constructor(region: string, place: Place, world: World) {
+    this.region = region
+    this.place = place
+    this.world = world
+  }
+
+  /** The codes of faults that the faults of the world explain. Any other is a bug. */
+  protected abstract readonly expected: ReadonlySet<string>
+  /** Creates the process with this number. */
+  protected abstract launch(incarnation: number): P
+  protected abstract open(process: P): Promise<T>
+  protected abstract hasOpened(opened: T, process: P): void
+  protected abstract hasEnded(process: P): void
+  /** The regions that the process knows, including its own. */
+  abstract readonly members: readonly string[]
+  /** The lowest and the highest wall clock of the region. */
+  protected abstract readonly wall: Door['wall']
+  /** The number of the process in its region, if that has several. */
+  protected readonly number: number | undefined
+
+  protected nextIncarnation(): number {
+    return this.#incarnation + 1
+  }
+
+  /** True if the program may fail to open. */
+  protected get mayFail(): boolean {
+    return true
+  }
+
+  /** The option that holds the format back, until {@link upgrade}. */
+  protected get hold(): { readonly maxFormat?: number } {
+    return !this.#isUpgraded && this.world.plan.held?.includes(this.region) ? { maxFormat: 4 } : {}
+  }
+
+  /** Restarts the program without its {@link hold}, unless it is down. */
+  upgrade(): void {
+    this.#isUpgraded = true
+    this.report('*** upgrade')
+    if (this.state === 'down' || this.state === 'closing') return
+    this.stop()
+    this.startOnceDown(UPGRADE_MS)
+  }
+
+  protected startOnceDown(pauseMs: number): void {
+    this.place.time.schedule(pauseMs, () => (this.state === 'closing' ? this.startOnceDown(pauseMs) : this.start()))
+  }
+
+  protected close(opened: T): Promise<void> {
+    return opened.close()
+  }
+
+  get name(): string {
+    return this.place.name
+  }
+
+  get incarnation(): number {
+    return this.#incarnation
+  }
+
+  get state(): 'down' | 'opening' | 'open' | 'closing' {
+    if (this.#running === undefined) return 'down'
+    if (this.#isClosing) return 'closing'
+    return this.#opened ? 'open' : 'opening'
+  }
+
+  get running(): P | undefined {
+    return this.#running
+  }
+
+  /** Undefined while the program accepts no calls. */
+  get opened(): T | undefined {
+    return this.#isClosing ? undefined : this.#opened
+  }
+
+  report(what: string): void {
+    this.world.trace.report(this.name, what)
+  }
+
+  start(): void {
+    if (this.#running) return
+    this.#incarnation = this.nextIncarnation()
+    const process = this.launch(this.#incarnation)
+    this.#running = process
+    this.open(process).then(
+      (opened) => {
+        if (this.#running !== process) return
+        this.#opened = opened
+        opened.on('fault', ({ code, message }) => {
+          if (!process.isAlive()) return
+          this.report(`fault ${code}: ${message}`)
+          if (!this.expected.has(code)) this.#complain(`${code}: ${message}`)
+        })
+        this.hasOpened(opened, process)
+      },
+      (error: unknown) => {
+        if (this.#running !== process) return
+        this.kill()
+        const what = `cannot open: ${error instanceof Error ? error.message : String(error)}`
+        this.report(what)
+        // Another owner may take the store while it opens. A supervisor starts the program again.
+        if (!this.mayFail && !isSojournError(error, 'STORE_FENCED')) this.#complain(what)
+        this.place.time.schedule(REOPEN_MS, () => this.start())
+      },
+    )
+  }
+
+  #complain(what: string): void {
+    this.world.complaints.push(`${this.name} at ${this.place.time.now} ms: ${what}`)
+  }
+
+  /** Makes a user's call in the process. Does nothing while the program accepts none. */
+  call(make: (door: Door) => void): void {
+    const { running, region, incarnation } = this
+    if (!this.opened) return
+    running!.deliver(() => {
+      const api = this.opened
+      if (!api) return
+      const wall = () => this.wall
+      make({
+        region,
+        incarnation,
+        process: this.number,
+        members: this.members.length,
+        get wall() {
+          return wall()
+        },
+        api,
+        // A dead process sends nothing to its clients.
+        vouches: () => running!.isAlive(),
+      })
+    })
+  }
+
+  /** Closes the program, as after SIGTERM, and ends its process. */
+  stop(): void {
+    const [process, opened] = [this.#running, this.opened]
+    if (!process || !opened) {
+      this.kill()
+      return
+    }
+    this.#isClosing = true
+    process.deliver(() => {
+      const end = () => {
+        if (this.#running === process) this.kill()
+      }
+      this.close(opened).then(end, end)
+    })
+  }
+
+  /** As with SIGSTOP. Returns false if there is nothing to pause. */
+  pause(): boolean {
+    if (!this.#running || this.#running.isPaused) return false
+    this.#running.pause()
+    return true
+  }
+
+  resume(): void {
+    if (this.#running?.isPaused) this.#running.resume()
+  }
+
+  /** As with SIGKILL, or when the machine loses its power. */
+  kill(hasPower = true): void {
+    const process = this.#running
+    if (process === undefined) return
+    process.kill(hasPower)
+    this.#running = undefined
+    this.#opened = undefined
+    this.#isClosing = false
+    this.hasEnded(process)
+    this.report('down')
+    this.world.users.gone(this.region, this.#incarnation)
+  }
+}

@@ -1,0 +1,223 @@
+/** Faults of networks, disks, clocks and processes. */
+import type { Trouble } from '../world/history.js'
+import { FAULTS_BETWEEN, type FaultKind, type FaultStep } from '../world/plan.js'
+import type { World } from '../world/world.js'
+import { isMachineFault, MachineFaults } from './machine-faults.js'
+import { isNetworkFault, NetworkFaults } from './network-faults.js'
+import type { Region } from './region.js'
+import { Remedies } from './remedies.js'
+import { WireFaults } from './wire-faults.js'
+
+/** Faults between regions. */
+const BETWEEN: ReadonlySet<FaultKind> = new Set(FAULTS_BETWEEN)
+
+/** Faults of a region whose end is not known in advance. */
+const LASTING: ReadonlySet<FaultKind> = new Set(['crash-in-call', 'restore', 'rollback', 'rot', 'old-row', 'fence'])
+const STOPS: ReadonlySet<FaultKind> = new Set(['kill', 'restart', 'reconfigure', 'wipe'])
+
+/** Causes and repairs faults. */
+export class Faults {
+  readonly #world: World
+  readonly #regions: ReadonlyMap<string, Region>
+  /** The current members of the store. */
+  readonly #members: Set<string>
+  readonly #remedies: Remedies
+  readonly #wires: WireFaults
+  readonly #network: NetworkFaults
+  readonly #machines: MachineFaults
+  readonly injected = new Map<FaultKind, number>()
+  readonly troubles: Trouble[] = []
+
+  constructor(world: World, regions: ReadonlyMap<string, Region>, members: Set<string>) {
+    this.#world = world
+    this.#regions = regions
+    this.#members = members
+    const { time, network, random, plan } = world
+    this.#remedies = new Remedies(time)
+    this.#wires = new WireFaults(network, plan.wires, this.#remedies)
+    this.#network = new NetworkFaults(this.#wires, random.fork('faults'), this.#remedies)
+    this.#machines = new MachineFaults(world, this.#remedies)
+  }
+
+  get clocksStepped(): boolean {
+    return this.#machines.clocksStepped
+  }
+
+  inject(step: FaultStep): void {
+    const region = this.#regions.get(step.region)
+    if (!region || !this.#apply(step, region)) return
+    this.injected.set(step.fault, (this.injected.get(step.fault) ?? 0) + 1)
+    this.troubles.push(this.#troubleOf(step))
+    const { ways, ms, amount, reset } = step
+    const details = [
+      ways && `${ways.join(' ')}${reset ? ', reset' : ''}`,
+      amount !== undefined && `(${Number(amount.toFixed(3))})`,
+      ms > 0 && `for ${(ms / 1_000).toFixed(1)} s`,
+    ]
+    this.#world.trace.report(step.region, `*** ${[step.fault, ...details].filter(Boolean).join(' ')}`)
+  }
+
+  #troubleOf({ fault, region, ms, ways = [] }: FaultStep): Trouble {
+    const { time, plan } = this.#world
+    const from = time.now
+    if (BETWEEN.has(fault)) return { ways, from, until: from + ms }
+    // Lost frames are not sent again, and membership changes reach regions one by one.
+    if (fault === 'loss' || fault === 'duplication' || fault === 'membership')
+      return { ways: Object.keys(plan.wires), from, until: Number.POSITIVE_INFINITY }
+    return {
+      region,
+      ways: [],
+      from,
+      until: LASTING.has(fault) ? Number.POSITIVE_INFINITY : from + ms,
+      isStop: STOPS.has(fault),
+    }
+  }
+
+  /** Repairs everything and stops further faults. */
+  healAll(): void {
+    this.#remedies.all()
+    this.#wires.heal()
+    for (const region of this.#regions.values()) {
+      this.#machines.heal(region)
+      region.running?.defuse()
+      region.resume()
+    }
+    // Starts regions that are down, and closing ones after they have ended.
+    const startAll = () => {
+      for (const name of this.#members) this.#regions.get(name)!.start()
+    }
+    startAll()
+    this.#world.time.schedule(2_500, startAll)
+  }
+
+  /** Called regularly to keep clocks close to true time. */
+  disciplineClocks(): void {
+    for (const region of this.#regions.values()) this.#machines.bound(region)
+  }
+
+  /** Returns false if the fault has nothing to affect. */
+  #apply(step: FaultStep, region: Region): boolean {
+    const { fault, ms, amount = 0 } = step
+    if (isNetworkFault(fault)) {
+      this.#network.apply(fault, step)
+      return true
+    }
+    if (isMachineFault(fault)) return this.#machines.apply(fault, step, region)
+    const { disk } = region.machine
+    switch (fault) {
+      case 'kill':
+        if (!region.running) return false
+        this.#down(region, true, ms)
+        return true
+      case 'crash-in-call':
+        if (!region.running) return false
+        region.running.dieAfter(amount, () => {
+          this.#world.trace.report(region.name, '*** dies in a call')
+          this.#down(region, true, ms)
+        })
+        return true
+      case 'power':
+        this.#down(region, false, ms)
+        this.#world.lost(region.name, disk.lostPower(), 'power')
+        return true
+      case 'restart':
+      case 'reconfigure':
+        if (region.replica === undefined) return false
+        if (fault === 'reconfigure') this.#reconfigure(region, amount)
+        region.stop()
+        this.#remedies.restart(region, ms)
+        return true
+      case 'pause':
+        if (!region.pause()) return false
+        this.#remedies.later(ms, () => region.resume())
+        return true
+      case 'wipe':
+        this.#down(region, true, ms)
+        this.#world.lost(region.name, disk.wipe(), 'wipe')
+        return true
+      case 'restore':
+        this.#restoreLater(region, ms, amount)
+        return true
+      case 'rollback':
+        if (region.replica === undefined) return false
+        region.stop()
+        this.#snapshot(region, ms, amount)
+        return true
+      case 'membership':
+        return this.#leave(region, ms, Math.floor(step.at) % 2 === 0)
+      default:
+        return fault satisfies never
+    }
+  }
+
+  #restoreLater(region: Region, ms: number, downMs: number): void {
+    const { disk } = region.machine
+    disk.copy()
+    this.#remedies.at(ms, () => {
+      this.#down(region, true, downMs)
+      this.#world.lost(region.name, disk.restore(), 'restore')
+      this.#world.trace.report(region.name, '*** the old copy is in place')
+    })
+  }
+
+  /** Copies the disk of a region after a clean stop, restarts the region, and restores the copy later. */
+  #snapshot(region: Region, ms: number, downMs: number): void {
+    this.#remedies.at(50, () => {
+      if (region.state === 'closing') return this.#snapshot(region, ms, downMs)
+      this.#restoreLater(region, ms, downMs)
+      region.start()
+    })
+  }
+
+  #down(region: Region, hasPower: boolean, ms: number): void {
+    region.kill(hasPower)
+    this.#remedies.restart(region, ms)
+  }
+
+  #reconfigure(region: Region, amount: number): void {
+    const fsync = (['always', 'everysec', 'never'] as const)[amount % 3]!
+    const limits = { ...region.options.limits, maxRecentCommits: 1 + (amount % 50), maxCacheEntries: 1 + (amount % 20) }
+    region.options = { ...region.options, fsync, limits }
+  }
+
+  /**
+   * Removes a region, and adds it again later with an empty disk.
+   * @param whileRunning true if the others are notified, false if they are restarted without it
+   */
+  #leave(region: Region, ms: number, whileRunning: boolean): boolean {
+    const members = this.#members
+    if (members.size < 3 || !members.has(region.name)) return false
+    members.delete(region.name)
+    region.stop()
+    this.#world.lost(region.name, Number.NEGATIVE_INFINITY, 'membership')
+    this.#notifyOthers(region, whileRunning)
+    this.#remedies.later(ms, () => {
+      region.kill(true)
+      region.machine.disk.wipe()
+      members.add(region.name)
+      this.#notifyOthers(region, whileRunning)
+      this.#world.trace.report(region.name, '*** is a member again')
+      region.start()
+    })
+    return true
+  }
+
+  #notifyOthers(about: Region, whileRunning: boolean): void {
+    let at = 0
+    for (const region of this.#regions.values()) {
+      if (region === about) continue
+      at += 500
+      const notify = () => {
+        // An opening region starts with the former members, and is notified once it runs.
+        if (region.state === 'opening') return this.#remedies.later(200, notify)
+        if (whileRunning && region.replica && !region.running?.isPaused) {
+          region.changeMembers()
+          return
+        }
+        if (region.state === 'open') region.stop()
+        this.#remedies.restart(region, 300)
+      }
+      this.#remedies.later(at, notify)
+    }
+  }
+}

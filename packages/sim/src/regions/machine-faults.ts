@@ -1,0 +1,94 @@
+/** Faults of the clock and the disk of a region's machine. */
+import type { Part } from '../machine/disk.js'
+import { FAULTS_OF_MACHINES, type FaultKind, type FaultStep, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
+import type { World } from '../world/world.js'
+import type { Region } from './region.js'
+import type { Remedies } from './remedies.js'
+
+export type MachineFaultKind = (typeof FAULTS_OF_MACHINES)[number]
+
+export const isMachineFault = (fault: FaultKind): fault is MachineFaultKind =>
+  (FAULTS_OF_MACHINES as readonly FaultKind[]).includes(fault)
+
+/** The parts of a disk that are full together. */
+const FULL: readonly (readonly Part[])[] = [['journal', 'rows'], ['journal'], ['rows']]
+
+export class MachineFaults {
+  readonly #world: World
+  readonly #remedies: Remedies
+  clocksStepped = false
+
+  constructor(world: World, remedies: Remedies) {
+    this.#world = world
+    this.#remedies = remedies
+  }
+
+  /** Returns false if the fault has nothing to affect. */
+  apply(fault: MachineFaultKind, { ms, amount = 0 }: FaultStep, region: Region): boolean {
+    const world = this.#world
+    const { disk, clock } = region.machine
+    switch (fault) {
+      case 'clock-step':
+        this.#step(region, amount - clock.error)
+        return true
+      case 'clock-drift':
+        clock.drift(1 + amount)
+        this.#remedies.later(ms, () => clock.drift(1))
+        return true
+      case 'clock-strobe':
+        for (let at = 0, turn = 1; at < ms; at += 200, turn = -turn)
+          this.#remedies.at(at, () => this.#step(region, turn * amount - clock.error))
+        return true
+      case 'disk-full':
+        for (const part of FULL[amount % FULL.length]!) disk.full.add(part)
+        this.#remedies.later(ms, () => disk.full.clear())
+        return true
+      case 'disk-stall':
+        disk.stalledUntil = world.time.now + ms
+        return true
+      case 'rot': {
+        if (amount % 4 === 3) {
+          if (disk.rotEntry() === undefined) return false
+          // A commit that builds on the lost entry makes its record unreadable, including everything that only this
+          // region had.
+          world.lost(region.name, Number.NEGATIVE_INFINITY, 'rot')
+          return true
+        }
+        const key = disk.rotRow()
+        if (key) world.lost(region.name, Number.NEGATIVE_INFINITY, 'rot', key)
+        return key !== undefined
+      }
+      case 'old-row': {
+        const key = disk.bringBack()
+        if (key) world.lost(region.name, Number.NEGATIVE_INFINITY, 'old row', key)
+        return key !== undefined
+      }
+      case 'fence':
+        if (region.replica === undefined) return false
+        disk.intrude()
+        return true
+    }
+  }
+
+  heal(region: Region): void {
+    const { disk, clock } = region.machine
+    disk.full.clear()
+    disk.stalledUntil = 0
+    clock.drift(1)
+    this.bound(region)
+  }
+
+  /** Keeps a clock close to true time. */
+  bound(region: Region): void {
+    const { clock } = region.machine
+    const { error } = clock
+    if (Math.abs(error) > MAX_CLOCK_ERROR_MS) this.#step(region, Math.sign(error) * MAX_CLOCK_ERROR_MS * 0.5 - error)
+  }
+
+  #step(region: Region, byMs: number): void {
+    this.#world.users.clockMoved(region.name)
+    region.machine.clock.step(byMs)
+    this.clocksStepped = true
+    this.#world.users.clockMoved(region.name)
+  }
+}

@@ -1,0 +1,71 @@
+/** Faults of the wires between regions. */
+
+import type { Prng } from '../machine/prng.js'
+import { FAULTS_BETWEEN, type FaultKind, type FaultStep } from '../world/plan.js'
+import type { Remedies } from './remedies.js'
+import type { WireFaults } from './wire-faults.js'
+
+const KINDS = [...FAULTS_BETWEEN, 'loss', 'duplication'] as const satisfies readonly FaultKind[]
+
+export type NetworkFaultKind = (typeof KINDS)[number]
+
+export const isNetworkFault = (fault: FaultKind): fault is NetworkFaultKind =>
+  (KINDS as readonly FaultKind[]).includes(fault)
+
+export class NetworkFaults {
+  readonly #wires: WireFaults
+  readonly #random: Prng
+  readonly #remedies: Remedies
+
+  constructor(wires: WireFaults, random: Prng, remedies: Remedies) {
+    this.#wires = wires
+    this.#random = random
+    this.#remedies = remedies
+  }
+
+  apply(fault: NetworkFaultKind, { ms, amount = 0, ways = [], reset = false }: FaultStep): void {
+    const wires = this.#wires
+    switch (fault) {
+      case 'partition':
+      case 'one-way':
+        wires.cut(ways, reset, ms)
+        break
+      case 'flapping':
+        for (let at = 0; at < ms; at += 2 * amount) {
+          const cut = () => wires.cut(ways, reset, amount)
+          if (at === 0) cut()
+          else this.#remedies.at(at, cut)
+        }
+        break
+      case 'swizzle':
+        this.#swizzle(ways, ms)
+        break
+      case 'disconnect':
+        wires.reset(ways)
+        break
+      case 'slow-reader':
+        wires.worsen(ways, ms, (wire) => ({ ...wire, bytesPerMs: amount }))
+        break
+      case 'spike':
+        wires.worsen(ways, ms, (wire) => ({ ...wire, latencyMs: wire.latencyMs + amount, jitterMs: amount }))
+        break
+      case 'loss':
+        wires.worsen(ways, ms, (wire) => ({ ...wire, loss: amount }))
+        break
+      case 'duplication':
+        wires.worsen(ways, ms, (wire) => ({ ...wire, duplication: amount }))
+        break
+    }
+  }
+
+  /** Blocks directions one by one, and unblocks them in another order. */
+  #swizzle(ways: readonly string[], ms: number): void {
+    const half = ms / 2
+    const shuffled = this.#random.shuffled(ways)
+    const heals = new Map(shuffled.map((way, index) => [way, half + (half * (index + 1)) / ways.length]))
+    for (const [index, way] of this.#random.shuffled(ways).entries()) {
+      const at = (half * index) / ways.length
+      this.#remedies.at(at, () => this.#wires.cut([way], false, heals.get(way)! - at))
+    }
+  }
+}

@@ -1,0 +1,138 @@
+/** A region of a simulated world that has one process. */
+import { isSojournError } from '@sojourn/core/internal'
+import { openReplica, type Replica } from '@sojourn/replica'
+import type { RegionDoor } from '../clients/listener.js'
+import { type Machine, Process } from '../machine/process.js'
+import { Program, REOPEN_MS } from '../machine/program.js'
+import type { Door } from '../world/calls.js'
+import { MAX_CLOCK_SKEW_MS, type RegionOptions } from '../world/plan.js'
+import type { World } from '../world/world.js'
+
+export interface RegionHost {
+  /** The current members of the store. */
+  readonly members: ReadonlySet<string>
+  /** Called when the region is open. Returns its client listener, if the world has apps. */
+  readonly openDoor: (region: Region, replica: Replica, process: Process) => RegionDoor | undefined
+  /** Called when a link ended with an error. */
+  readonly misunderstood: (between: string, why: string) => void
+}
+
+export const LINK_PORT = 7_100
+const addressOf = (name: string): string => `ws://${name}:${LINK_PORT}`
+
+/** The options with which a process is linked to the other regions. */
+export const linkOptions = (machine: string, regions: readonly string[], own = machine) => ({
+  listen: { host: machine, port: LINK_PORT },
+  peers: Object.fromEntries(regions.flatMap((name) => (name === own ? [] : [[name, addressOf(name)]]))),
+  secret: 'a secret for worlds only',
+  maxClockSkew: MAX_CLOCK_SKEW_MS,
+})
+
+export class Region extends Program<Process, Replica> {
+  protected override readonly expected = new Set(['STORE_FAILED', 'STORE_CORRUPT', 'STORE_FENCED', 'SINK_FAILED'])
+  readonly machine: Machine
+  readonly #host: RegionHost
+  options: RegionOptions
+  /** The client listener, once the replica is open. */
+  door: RegionDoor | undefined
+  /** The members that the running process was given. */
+  members: readonly string[] = []
+
+  constructor(machine: Machine, options: RegionOptions, world: World, host: RegionHost) {
+    super(machine.name, machine, world)
+    this.machine = machine
+    this.options = options
+    this.#host = host
+  }
+
+  protected get wall(): Door['wall'] {
+    const { wall } = this.machine.clock
+    return [wall, wall]
+  }
+
+  /** The replica, while it accepts calls. */
+  get replica(): Replica | undefined {
+    return this.opened
+  }
+
+  /** Does nothing if the region is no member. */
+  override start(): void {
+    if (this.#host.members.has(this.name)) super.start()
+  }
+
+  protected override launch(incarnation: number): Process {
+    return new Process(
+      this.machine,
+      this.world.random.fork('processes').fork(`${this.name}.${incarnation}`),
+      incarnation,
+    )
+  }
+
+  protected override open({ ports }: Process): Promise<Replica> {
+    const { name, options } = this
+    this.members = [...this.#host.members].sort()
+    return openReplica({
+      ...options,
+      ...this.hold,
+      region: name,
+      location: name,
+      ...linkOptions(name, this.members),
+      ports,
+    })
+  }
+
+  protected override get mayFail(): boolean {
+    return this.machine.disk.full.size > 0
+  }
+
+  protected override hasOpened(replica: Replica, process: Process): void {
+    const { name, incarnation } = this
+    const { misunderstood, openDoor } = this.#host
+    replica.on('link', ({ region, state, code }) => {
+      if (!process.isAlive()) return
+      this.report(`link with ${region}: ${state}${code ? ` (${code})` : ''}`)
+      if (code) misunderstood(`${name} and ${region}`, code)
+    })
+    replica.on('fault', ({ code }) => {
+      if (process.isAlive() && code === 'STORE_FENCED') this.#restart(incarnation)
+    })
+    const { replica: feed, head, sessions } = replica.status()
+    this.world.incarnations.push({ region: name, at: this.place.time.now, incarnation, feed, head })
+    this.report(`open, incarnation ${incarnation}, ${sessions} sessions`)
+    this.door = openDoor(this, replica, process)
+  }
+
+  /** Stops and starts the region, as a supervisor would. */
+  #restart(incarnation: number): void {
+    this.place.time.schedule(REOPEN_MS, () => {
+      if (this.incarnation !== incarnation || this.state !== 'open') return
+      this.stop()
+      this.startOnceDown(REOPEN_MS)
+    })
+  }
+
+  protected override async close(replica: Replica): Promise<void> {
+    await this.door?.close()
+    await replica.close()
+  }
+
+  protected override hasEnded(): void {
+    this.door = undefined
+  }
+
+  /** Notifies the running replica of the current members. */
+  changeMembers(): void {
+    const replica = this.replica
+    if (!replica) return
+    const now = [...this.#host.members].sort()
+    try {
+      for (const name of this.members) if (!now.includes(name)) replica.removePeer(name)
+      for (const name of now)
+        if (name !== this.name && !this.members.includes(name)) replica.addPeer(name, addressOf(name))
+      this.members = now
+    } catch (error) {
+      // Another owner has just taken the store. The region starts again, with these members.
+      if (!isSojournError(error, 'STORE_FENCED')) throw error
+    }
+  }
+}

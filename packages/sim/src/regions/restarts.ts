@@ -1,0 +1,54 @@
+/**
+ * Draws clean restarts, and disks that are restored to an earlier restart. They have their own random stream, so
+ * the rest of the world stays the same.
+ */
+
+import { Prng } from '../machine/prng.js'
+import type { FaultStep, Plan } from '../world/plan.js'
+
+export const withRestarts = (plan: Plan): Plan => {
+  const random = new Prng(`restarts ${plan.seed}`)
+  const { regions, endsAt, faults } = plan
+  // If the disk alters records, more restarts would lose the writes on them, which tests nothing new.
+  if (!random.chance(0.25) || faults.includes('rot') || faults.includes('old-row')) return plan
+  // Mostly one region, so that its records have many incarnations.
+  const chosen = random.pick(regions)
+  const draw = (fault: 'restart' | 'rollback', waits: readonly number[]): FaultStep => ({
+    do: 'fault',
+    fault,
+    at: random.between(500, endsAt),
+    region: random.chance(0.8) ? chosen : random.pick(regions),
+    ms: random.pick(waits),
+    amount: 300,
+  })
+  const restarts = Array.from({ length: random.int(1, 12) }, () => draw('restart', [50, 300, 3_000]))
+  const rollbacks = Array.from({ length: random.int(0, 4) }, () => draw('rollback', [3_000, 12_000, 30_000]))
+  // Users change old data before any peer can tell that it is old.
+  const cuts = rollbacks
+    .filter(() => random.chance(0.6))
+    .map(({ at, region, ms }): FaultStep => {
+      const ways = regions
+        .filter((name) => name !== region)
+        .flatMap((name) => [`${name}>${region}`, `${region}>${name}`])
+      return {
+        do: 'fault',
+        fault: 'partition',
+        at: at + ms,
+        region,
+        ms: random.pick([1_000, 10_000]),
+        ways,
+        reset: true,
+      }
+    })
+  const operations = plan.steps.map((step) => {
+    if (rollbacks.length === 0 || (step.do !== 'set' && step.do !== 'increment') || random.chance(0.5)) return step
+    const { at, region, ms } = random.pick(rollbacks)
+    return { ...step, region, at: Math.min(at + ms + random.between(-2_000, 5_000), endsAt) }
+  })
+  const steps = [...restarts, ...rollbacks, ...cuts].filter(({ at }) => at < endsAt)
+  return {
+    ...plan,
+    faults: [...new Set([...faults, ...steps.map(({ fault }) => fault)])],
+    steps: [...operations, ...steps].sort((a, b) => a.at - b.at),
+  }
+}

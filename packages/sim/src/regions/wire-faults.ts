@@ -1,0 +1,43 @@
+/** Cuts wires, or makes them worse, for a time. */
+import { endsOf, type Network, type Wire } from '../machine/network.js'
+import type { Remedies } from './remedies.js'
+
+export class WireFaults {
+  readonly #network: Network
+  /** The wires of the plan. */
+  readonly #wires: { readonly [way: string]: Wire }
+  readonly #remedies: Remedies
+
+  constructor(network: Network, wires: { readonly [way: string]: Wire }, remedies: Remedies) {
+    this.#network = network
+    this.#wires = wires
+    this.#remedies = remedies
+  }
+
+  cut(ways: readonly string[], reset: boolean, ms: number): void {
+    this.#network.cut(ways, reset)
+    this.#remedies.later(ms, () => {
+      for (const way of ways) this.#network.unblock(...endsOf(way))
+    })
+  }
+
+  reset(ways: readonly string[]): void {
+    for (const way of ways) this.#network.reset(...endsOf(way))
+  }
+
+  worsen(ways: readonly string[], ms: number, change: (wire: Wire) => Wire): void {
+    for (const way of ways) this.#network.setWire(...endsOf(way), change(this.#network.wire(...endsOf(way))))
+    this.#remedies.later(ms, () => this.#restore(ways))
+  }
+
+  #restore(ways: readonly string[]): void {
+    for (const way of ways) this.#network.setWire(...endsOf(way), this.#wires[way]!)
+  }
+
+  /** Restores the wires of the plan. */
+  heal(): void {
+    this.#network.unblockAll()
+    this.#restore(Object.keys(this.#wires))
+    this.#network.resetLossy()
+  }
+}

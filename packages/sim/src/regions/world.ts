@@ -1,0 +1,181 @@
+/** A world whose regions have one process each, and perhaps apps that call them over the network. */
+
+import { Clients } from '../clients/clients.js'
+import { Disk } from '../machine/disk.js'
+import { MachineClock } from '../machine/time.js'
+import type { Door } from '../world/calls.js'
+import type { FinalState, History, Seen, SessionData } from '../world/history.js'
+import type { OperationStep, Plan, Step } from '../world/plan.js'
+import type { RunResult } from '../world/result.js'
+import { keyOf } from '../world/users.js'
+import { differenceOf, World } from '../world/world.js'
+import { Faults } from './faults.js'
+import { Region, type RegionHost } from './region.js'
+
+export class RegionWorld extends World {
+  readonly regions: ReadonlyMap<string, Region>
+  /** The current members of the store. */
+  readonly members: Set<string>
+  readonly faults: Faults
+  /** Undefined if the plan has no apps. */
+  readonly clients: Clients | undefined
+
+  constructor(plan: Plan) {
+    super(plan, 'world', plan.wires, plan.clients !== undefined)
+    const { time, network, random } = this
+    this.members = new Set(plan.regions)
+    const host: RegionHost = {
+      members: this.members,
+      openDoor: (...opened) => this.clients?.openDoor(...opened),
+      misunderstood: (...sides) => this.clients?.misunderstood(...sides),
+    }
+    this.regions = new Map(
+      plan.regions.map((name) => {
+        const clock = new MachineClock(time, plan.clocks[name]!)
+        const disk = new Disk(time, random.fork(`disk ${name}`), plan.disks[name]!)
+        return [name, new Region({ name, clock, disk, time, network }, plan.options[name]!, this, host)]
+      }),
+    )
+    this.faults = new Faults(this, this.regions, this.members)
+    this.clients = plan.clients && new Clients(this, plan.clients, this.regions)
+  }
+
+  get title(): string {
+    return `${this.plan.regions.join(' ')}; faults: ${this.plan.faults.join(' ') || 'none'}`
+  }
+
+  get programs(): Region[] {
+    return [...this.regions.values()]
+  }
+
+  get open(): Region[] {
+    return this.programs.filter(({ replica }) => replica !== undefined)
+  }
+
+  override start(): void {
+    super.start()
+    this.clients?.start()
+  }
+
+  protected inject(step: Exclude<Step, OperationStep>): void {
+    if (step.do === 'fault') this.faults.inject(step)
+    else if (step.do === 'client-fault') this.clients?.inject(step)
+    else throw new Error('a region of this world has one process')
+  }
+
+  protected call({ app, region }: OperationStep, make: (door: Door) => void): void {
+    if (app !== undefined) this.clients?.call(app, make)
+    else if (this.members.has(region)) this.regions.get(region)!.call(make)
+  }
+
+  protected observe(): void {
+    if (!this.plan.wildClocks) this.faults.disciplineClocks()
+    for (const { name: region, replica, incarnation, door, machine } of this.open)
+      this.note(
+        { region, status: replica!.status() },
+        { incarnation, ...(door?.kept && { kept: door.kept }), diskRows: machine.disk.count() },
+      )
+  }
+
+  disagreement(): string | undefined {
+    const members = this.programs.filter(({ name }) => this.members.has(name))
+    const closed = members.find(({ replica }) => replica === undefined)
+    if (closed) return `${closed.name} is ${closed.state}`
+    return differenceOf(members.map(({ name, replica }) => ({ region: name, status: replica!.status() })))
+  }
+
+  protected override async agrees(): Promise<boolean> {
+    if (!(await super.agrees())) return false
+    const { faults } = this.plan
+    if (!faults.includes('rot') && !faults.includes('old-row')) return true
+    // Altered data is not in any feed, so digests have to find it.
+    for (const { replica } of this.open) await this.during(replica!.compareDigests())
+    await this.time.advance(2_000)
+    return super.agrees()
+  }
+
+  healAll(): void {
+    this.faults.healAll()
+    this.clients?.faults.healAll()
+  }
+
+  override async settle(): Promise<void> {
+    await this.clients?.settle()
+  }
+
+  async states(): Promise<FinalState[]> {
+    const names = new Map(
+      this.users.sessions.flatMap(({ id, name }) => (id === undefined ? [] : [[keyOf(id), name] as const])),
+    )
+    const out: FinalState[] = []
+    for (const region of this.open) {
+      const sessions = new Map<string, Seen>()
+      const unknownKeys: string[] = []
+      const replica = region.replica!
+      const scan = async () => {
+        sessions.clear()
+        unknownKeys.length = 0
+        for await (const { key, data, createdAt, expiresAt } of replica.sessions()) {
+          const name = names.get(key)
+          if (name === undefined) unknownKeys.push(key)
+          sessions.set(name ?? key, { data: data as SessionData, createdAt, expiresAt })
+        }
+      }
+      await this.during(scan())
+      const pending = () => Object.values(replica.status().pending).reduce((sum, count) => sum + count)
+      // Lets commits reach the disk, and the last calls their timeout.
+      for (let tries = 0; tries < 100 && pending() > 0; tries++) {
+        await this.time.advance(200)
+        await this.during(scan())
+      }
+      const { sessions: live, expired, tombstones, cache } = replica.status()
+      out.push({
+        region: region.name,
+        sessions,
+        unknownKeys,
+        status: {
+          sessions: live,
+          expired,
+          tombstones,
+          pending: pending(),
+          cacheEntries: cache.entries,
+        },
+        diskRows: region.machine.disk.count(),
+        wall: region.machine.clock.wall,
+      })
+    }
+    return out
+  }
+
+  override async close(): Promise<void> {
+    const { faults } = this.plan
+    this.clients?.noteWhatIsLeft()
+    if (faults.includes('old-row')) {
+      // After a kill, the rows are scanned, which finds deleted rows that the engine restored.
+      for (const region of this.programs) {
+        region.kill()
+        region.start()
+      }
+      // A region without peers does not trust its clock for a minute. If such a row is also corrupt, its due time is
+      // unknown.
+      await this.time.advance(faults.includes('rot') ? this.keptMs + 90_000 : 90_000)
+    }
+    await super.close()
+  }
+
+  rowsOf(region: string): FinalState['diskRows'] {
+    return this.regions.get(region)!.machine.disk.count()
+  }
+
+  get totals(): Pick<RunResult['totals'], 'faults' | 'clients'> {
+    const { faults, clients } = this
+    return {
+      faults: Object.fromEntries([...faults.injected, ...(clients?.faults.injected ?? [])]),
+      clients: clients?.counts ?? {},
+    }
+  }
+
+  override history(end: Parameters<World['history']>[0]): History {
+    return { ...super.history(end), clients: this.clients?.history, clocksStepped: this.faults.clocksStepped }
+  }
+}

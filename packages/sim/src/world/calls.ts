@@ -1,0 +1,178 @@
+/** The steps of users as calls of the session API, and what the answers mean. */
+import type { Level, ReplaceOptions, Session, SessionApi } from '@sojourn/core/internal'
+import { isSojournError } from '@sojourn/core/internal'
+import { editArray, elementsOf } from '../arrays/edits.js'
+import type { Operation, Outcome, SessionData } from './history.js'
+import type { OperationStep } from './plan.js'
+
+/** The server that gave an answer to a client. */
+export interface Answerer {
+  readonly region: string
+  readonly incarnation: number
+  readonly connection: number
+  readonly members: number
+}
+
+/** The state of a client, which selects its server itself. */
+export interface ClientDoor {
+  readonly app: string
+  /** The server that answers in the current event, if any. */
+  readonly answerer: () => Answerer | undefined
+  /** The server to which the client is connected, and which keeps its near cache up to date. */
+  readonly current: () => Answerer | undefined
+  /** The number of hits in the near cache. */
+  readonly hits: () => number
+  readonly walls: () => ReadonlyMap<string, number>
+  readonly maxStaleMs: number
+  /** The largest error of the client's estimate of the server's clock. */
+  readonly clockSlackMs: number
+  /** The time limit of a call with this timeout, in simulated milliseconds. */
+  readonly patienceMs: (timeoutMs: number) => number
+  /** The total pauses of the client's processes. */
+  readonly pausedMs: () => number
+}
+
+/** The destination of a user's call: a simulated replica, or a server over the network. */
+export interface Door {
+  readonly region: string
+  /** The current process of the region. */
+  readonly incarnation: number
+  /** The number of the process, if the region has several. */
+  readonly process?: number | undefined
+  /** The number of regions that it knows, including itself. */
+  readonly members: number
+  /** The lower and upper limit of the region's current wall clock. */
+  readonly wall: readonly [low: number, high: number]
+  /** True if the region's clock differs by more than the regions tolerate. */
+  readonly hasWrongClock?: boolean
+  readonly api: SessionApi
+  /** True if a current answer is known to come from the process at which `op` started. */
+  vouches(op: Operation): boolean
+  /** Set if the call uses a client. Then the region is that of the answering server. */
+  readonly client?: ClientDoor
+}
+
+/** The timeout of steps that do not give one, milliseconds. */
+const TIMEOUT_MS = 1_000
+
+type Mutable = {
+  cart?: Record<string, number>
+  user?: Record<string, string>
+  [register: string]: unknown
+}
+
+const writeOptions = (step: OperationStep) => ({ write: step.write ?? 'local', timeout: timeoutOf(step) })
+
+export const timeoutOf = ({ timeoutMs }: OperationStep): number => timeoutMs ?? TIMEOUT_MS
+
+export const needOf = (level: Level, members: number): number =>
+  level === 'local' ? 1 : level === 'majority' ? Math.floor(members / 2) + 1 : level === 'all' ? members : level
+
+export const create = (api: SessionApi, op: Operation, step: OperationStep): Promise<Session<SessionData>> =>
+  api.create<SessionData>(
+    {
+      f0: op.value,
+      cart: { [`i${op.n}`]: 1 },
+      ...(step.elements !== undefined && { list: elementsOf(op.n, step.elements) }),
+      ...(step.padBytes !== undefined && { pad: 'x'.repeat(step.padBytes) }),
+    },
+    {
+      ...writeOptions(step),
+      ...(op.usedId !== undefined && { id: op.usedId }),
+      ...(step.idleMs !== undefined && { idleTimeout: step.idleMs }),
+      ...(step.lifeMs !== undefined && { maxLifetime: step.lifeMs }),
+    },
+  )
+
+export const end = (api: SessionApi, id: string, step: OperationStep): Promise<boolean> =>
+  api.end(id, writeOptions(step))
+
+export const rotate = (api: SessionApi, id: string, step: OperationStep): Promise<Session<SessionData>> =>
+  api.rotate<SessionData>(id, writeOptions(step))
+
+/**
+ * Makes the calls that concern one existing session.
+ * @param base the last state of the session that this user has read
+ * @param found called with the data that a draft function has read
+ */
+export const use = (
+  api: SessionApi,
+  op: Operation,
+  step: OperationStep,
+  id: string,
+  base: SessionData | undefined,
+  found: () => void = () => {},
+): Promise<Session<SessionData> | undefined> => {
+  const options = writeOptions(step)
+  switch (op.kind) {
+    case 'touch':
+      return api.touch<SessionData>(id, options)
+    case 'increment':
+      return api.increment<SessionData>(id, '/n', op.by, options)
+    case 'set':
+      return api.update<Mutable>(
+        id,
+        (draft) => {
+          found()
+          op.found = draft[op.field!]
+          draft[op.field!] = op.value
+          changeUser(draft, op)
+        },
+        options,
+      )
+    case 'add':
+      return api.update<Mutable>(
+        id,
+        (draft) => {
+          found()
+          draft.cart ??= {}
+          draft.cart[op.value!] = 1
+        },
+        options,
+      )
+    case 'drop':
+      return api.update<Mutable>(
+        id,
+        (draft) => {
+          found()
+          const items = Object.keys(draft.cart ?? {}).sort()
+          op.found = items[op.n % Math.max(1, items.length)]
+          if (op.found !== undefined) delete draft.cart![op.found as string]
+        },
+        options,
+      )
+    case 'save':
+      return save(api, id, op, { ...options, base: base! })
+    case 'array':
+      return editArray(api, op, step, id, op.array!.base && base, options, found)
+    default:
+      return api.get<SessionData>(id, { read: step.read ?? 'local', timeout: timeoutOf(step) })
+  }
+}
+
+/**
+ * Additional changes with the write of a register: the second field logs a user in, the third records the user, and the
+ * first one sometimes logs out.
+ */
+const changeUser = (draft: Mutable, { field, value, n }: Operation): void => {
+  if (field === 'f1') draft.user = { name: value!, [n % 2 === 0 ? 'badge' : 'role']: value! }
+  else if (field === 'f2' && draft.user) draft.user.seen = draft.user.name!
+  else if (field === 'f0' && n % 3 === 0) delete draft.user
+}
+
+/** Saves a changed copy of earlier data, like middleware whose request has read the session long ago. */
+const save = (api: SessionApi, id: string, op: Operation, options: ReplaceOptions) => {
+  const next = structuredClone(options.base) as Mutable
+  next[op.field!] = op.value
+  changeUser(next, op)
+  return api.replace<SessionData>(id, next, { ...options, ...(op.field === 'f1' && { assigned: ['/user'] }) })
+}
+
+/** The outcome of a failed call; undefined for an unexpected error. */
+export const outcomeOf = (error: unknown): Outcome | undefined => {
+  if (!isSojournError(error)) return undefined
+  if (error.code === 'SESSION_NOT_FOUND' && !error.mayHaveApplied) return 'absent'
+  if (error.code === 'QUORUM_UNMET' && error.mayHaveApplied) return 'unmet'
+  // A call that was pending when the replica closed may have been applied.
+  return error.mayHaveApplied || error.code === 'REPLICA_CLOSED' ? 'crashed' : 'refused'
+}

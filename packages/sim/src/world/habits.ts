@@ -1,0 +1,29 @@
+/** Draws how often users make each call, and at which levels. */
+import type { Level } from '@sojourn/core/internal'
+import type { Prng } from '../machine/prng.js'
+import { OPERATIONS } from './plan.js'
+
+/** Relative frequencies of calls. */
+export type OperationWeights = { readonly [kind in (typeof OPERATIONS)[number]]: number }
+
+/** Mostly reads and edits. */
+export const USUAL: OperationWeights = {
+  create: 6,
+  get: 20,
+  set: 20,
+  save: 5,
+  add: 15,
+  drop: 6,
+  increment: 15,
+  touch: 8,
+  rotate: 2,
+  end: 3,
+}
+
+/** Draws frequencies up to the usual ones, so that worlds differ. */
+export const drawWeights = (random: Prng, usual: OperationWeights): OperationWeights =>
+  Object.fromEntries(OPERATIONS.map((kind) => [kind, random.between(0.2, 1) * usual[kind]])) as OperationWeights
+
+/** Relative frequencies of levels. */
+export const drawLevels = (random: Prng): { readonly [level in Level & string]?: number } =>
+  random.pick([{ local: 1 }, { majority: 1 }, { local: 3, majority: 2, all: 0.3 }])

@@ -1,0 +1,270 @@
+/** The plan of a world: its users and faults, with their times. */
+import type { ClientOptions } from '@sojourn/client'
+import type { Level } from '@sojourn/core/internal'
+import type { ReplicaOptions } from '@sojourn/replica'
+import type { ClientLimits } from '@sojourn/server'
+import type { DiskSpeed } from '../machine/disk.js'
+import type { Wire } from '../machine/network.js'
+import type { AccountStep, Moment } from '../moves/plan.js'
+import type { ErrandStep, ProcessesPlan, ProcessFaultStep } from '../processes/plan.js'
+
+/** The calls of users. `save` writes back data that was read earlier, as a slow request does. */
+export const OPERATIONS = [
+  'create',
+  'get',
+  'set',
+  'save',
+  'add',
+  'drop',
+  'increment',
+  'touch',
+  'rotate',
+  'end',
+] as const
+/** Edits of arrays are drawn separately. */
+export type OperationKind = (typeof OPERATIONS)[number] | 'array'
+
+/** `note` and `count` change a field of an element. `pair` sets two registers beside the array. */
+export const ARRAY_EDITS = [
+  'push',
+  'unshift',
+  'splice',
+  'spread',
+  'pop',
+  'filter',
+  'clear',
+  'sort',
+  'reverse',
+  'note',
+  'count',
+  'pair',
+] as const
+export type ArrayEdit = (typeof ARRAY_EDITS)[number]
+
+export interface OperationStep {
+  readonly do: OperationKind
+  /** Milliseconds since the start of the world. */
+  readonly at: number
+  /** The number of the step. Written values contain it, so that each is unique. */
+  readonly n: number
+  readonly client: string
+  /** The region whose replica is called. Apps choose their server themselves. */
+  readonly region: string
+  /** The app that makes the call; undefined for direct calls. */
+  readonly app?: string
+  /** The number of the called process, if the region has several. Default: the process that runs the first shard. */
+  readonly process?: number | undefined
+  /** The number of a shared session. */
+  readonly slot: number
+  readonly read?: Level
+  readonly write?: Level
+  readonly timeoutMs?: number
+  /** The register of `set` and `save`. */
+  readonly field?: string
+  /** The amount of `increment`, at least 1. */
+  readonly by?: number
+  /** For `create`: the client chooses the id, so that another region may choose the same. */
+  readonly ownId?: boolean
+  readonly idleMs?: number
+  readonly lifeMs?: number
+  /** For `create`: the size of a register that nobody changes. */
+  readonly padBytes?: number
+  /** For `create`: the length of the array `list`. Default: the session has none. */
+  readonly elements?: number
+  /** For `array`. */
+  readonly edit?: ArrayEdit
+  /** For `array`: the user edits the data that it has last read, if any. */
+  readonly isSlow?: boolean
+  /** For `array`: the call lists the array in `merge`. */
+  readonly isDeclared?: boolean
+}
+
+/** A process restarts, and no longer holds the format back. */
+export interface UpgradeStep {
+  readonly do: 'upgrade'
+  readonly at: number
+  readonly region: string
+  /** Its number in the region. */
+  readonly process: number
+}
+
+/** Faults of a region's clock and disk. */
+export const FAULTS_OF_MACHINES = [
+  'clock-step',
+  'clock-drift',
+  'clock-strobe',
+  'disk-full',
+  'disk-stall',
+  'rot',
+  'old-row',
+  'fence',
+] as const
+
+/** Faults between regions. */
+export const FAULTS_BETWEEN = [
+  'partition',
+  'one-way',
+  'flapping',
+  'swizzle',
+  'disconnect',
+  'slow-reader',
+  'spike',
+] as const
+
+/**
+ * All faults. Each world uses a random selection of them (swarm testing: Groce and others, ISSTA 2012); the last
+ * kind is drawn separately.
+ */
+export const FAULTS = [
+  ...FAULTS_BETWEEN,
+  'loss',
+  'duplication',
+  'kill',
+  'crash-in-call',
+  'power',
+  'restart',
+  'reconfigure',
+  'pause',
+  ...FAULTS_OF_MACHINES,
+  'wipe',
+  'restore',
+  'membership',
+  'rollback',
+] as const
+export type FaultKind = (typeof FAULTS)[number]
+
+export interface FaultStep {
+  readonly do: 'fault'
+  readonly at: number
+  readonly fault: FaultKind
+  readonly region: string
+  /** Duration, milliseconds. */
+  readonly ms: number
+  /** Blocked directions, as `from>to`. */
+  readonly ways?: readonly string[]
+  /** True if connections are reset at once instead of waiting. */
+  readonly reset?: boolean
+  /** The meaning depends on the fault: milliseconds of a clock step, calls until a crash, a probability or a rate. */
+  readonly amount?: number
+}
+
+/** Faults of apps, and between them and servers. */
+export const CLIENT_FAULTS = [
+  'app-cut',
+  'app-reset',
+  'app-slow',
+  'app-spike',
+  'app-duplication',
+  'app-pause',
+  'app-kill',
+  'app-close',
+  'answer-crash',
+] as const
+export type ClientFaultKind = (typeof CLIENT_FAULTS)[number]
+
+export interface ClientFaultStep {
+  readonly do: 'client-fault'
+  readonly at: number
+  readonly fault: ClientFaultKind
+  readonly app: string
+  /** The region at the other end. */
+  readonly region: string
+  readonly ms: number
+  /** The affected directions: to the region, from it, or both. */
+  readonly ways?: 'to' | 'from' | 'both'
+  readonly reset?: boolean
+  /** The meaning depends on the fault: a rate, milliseconds, a probability, or answers until a crash. */
+  readonly amount?: number
+  /** For `answer-crash`: true if the process dies before it sends the answer. */
+  readonly before?: boolean
+}
+
+/** A process with a client, on its own machine. */
+export interface AppPlan {
+  /** The nearest first. */
+  readonly regions: readonly string[]
+  /** The initial error of its wall clock in milliseconds, and its drift. */
+  readonly clock: number
+  readonly drift: number
+  readonly options: Pick<
+    ClientOptions,
+    'timeout' | 'connectTimeout' | 'whenUnavailable' | 'nearCache' | 'connection' | 'limits'
+  >
+}
+
+/** The server settings of a region. */
+export interface DoorPlan {
+  readonly limits: Partial<ClientLimits>
+  /** The latest protocol version. */
+  readonly maxVersion?: number
+  /** Time to answer clients before a stop, milliseconds. */
+  readonly drainMs: number
+}
+
+export interface ClientsPlan {
+  readonly apps: { readonly [app: string]: AppPlan }
+  readonly doors: { readonly [region: string]: DoorPlan }
+  /** `from>to`, between apps and regions. */
+  readonly wires: { readonly [way: string]: Wire }
+  /** True if a client or server uses an older protocol version, which cannot mark objects as new. */
+  readonly speaksOld: boolean
+}
+
+/** Steps that wait for a moment of a move. Their times count from then. */
+export interface AmbushStep {
+  readonly do: 'ambush'
+  /** It waits from then on. */
+  readonly at: number
+  readonly region: string
+  readonly moment: Moment
+  /** So many such moments pass first. Each operation gives one when it begins, and one when it has ended. */
+  readonly skips: number
+  /** A fault without a process strikes the one that takes the step of the move. */
+  readonly steps: readonly Step[]
+}
+
+export type Step =
+  | OperationStep
+  | FaultStep
+  | ClientFaultStep
+  | ProcessFaultStep
+  | ErrandStep
+  | UpgradeStep
+  | AccountStep
+  | AmbushStep
+
+/** Options that may differ between regions, and between starts of a region. */
+export type RegionOptions = Partial<
+  Pick<
+    ReplicaOptions,
+    'events' | 'fsync' | 'limits' | 'purgeGrace' | 'session' | 'consistency' | 'links' | 'maxClockSkew' | 'reuse'
+  >
+>
+
+/** A world and all of its events, as data. Equal plans have equal histories. */
+export interface Plan {
+  readonly seed: number
+  readonly regions: readonly string[]
+  readonly options: { readonly [region: string]: RegionOptions }
+  /** `from>to` */
+  readonly wires: { readonly [way: string]: Wire }
+  readonly disks: { readonly [region: string]: DiskSpeed }
+  /** The initial error of each wall clock, milliseconds. */
+  readonly clocks: { readonly [region: string]: number }
+  /** True if wrong clocks stay wrong; otherwise they are kept close to true time. */
+  readonly wildClocks?: boolean
+  readonly faults: readonly FaultKind[]
+  /** Apps that call over the network; undefined if there are none. */
+  readonly clients?: ClientsPlan
+  /** Undefined if each region has one process. */
+  readonly processes?: ProcessesPlan
+  /** Regions whose processes start with `maxFormat: 4`, until their upgrade. */
+  readonly held?: readonly string[]
+  readonly steps: readonly Step[]
+  /** The time when faults and calls end, milliseconds. */
+  readonly endsAt: number
+}
+
+/** Clocks stay this close to true time, milliseconds, so that any two are within `maxClockSkew`. */
+export const MAX_CLOCK_ERROR_MS = 2_000
+export const MAX_CLOCK_SKEW_MS = 5_000

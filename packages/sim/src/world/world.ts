@@ -1,0 +1,298 @@
+/** The parts of every simulated world: users, a network, and a record of all that happens. */
+import type { ReplicaStatus } from '@sojourn/replica'
+import { endsOf, Network, type Wire } from '../machine/network.js'
+import { Prng } from '../machine/prng.js'
+import { WorldTime } from '../machine/time.js'
+import type { Door } from './calls.js'
+import type { FinalState, History, IncarnationSeen, Loss, Sample, Trouble } from './history.js'
+import {
+  MAX_CLOCK_ERROR_MS,
+  type OperationStep,
+  type Plan,
+  type RegionOptions,
+  type Step,
+  type UpgradeStep,
+} from './plan.js'
+import type { RunResult } from './result.js'
+import { Trace } from './trace.js'
+import { Users } from './users.js'
+
+const SAMPLE_MS = 2_000
+
+/** A replica, with the name of its region. */
+export interface Linked {
+  readonly region: string
+  readonly status: ReplicaStatus
+}
+
+export abstract class World {
+  readonly plan: Plan
+  readonly time = new WorldTime()
+  readonly trace: Trace
+  readonly network: Network
+  readonly users: Users
+  readonly random: Prng
+  readonly incarnations: IncarnationSeen[] = []
+  /** Unexpected faults. */
+  readonly complaints: string[] = []
+  readonly #losses: Loss[] = []
+  readonly #samples: Sample[] = []
+  readonly #allNewAt: number[] = []
+  /** The stores that have the new format in the current sample. */
+  readonly #newStores = new Set<string>()
+  readonly #changes = new Map<string, Uint8Array>()
+
+  /**
+   * @param kind with the seed, determines all random numbers
+   * @param wires between machines, as `from>to`
+   * @param isOrderly see {@link Network}
+   */
+  constructor(plan: Plan, kind: string, wires: { readonly [way: string]: Wire }, isOrderly: boolean) {
+    const { time } = this
+    this.plan = plan
+    this.random = new Prng(`${kind} ${plan.seed}`)
+    this.trace = new Trace(() => time.now)
+    this.network = new Network(time, this.random.fork('network'), (...frame) => this.#onWire(...frame), isOrderly)
+    for (const [way, wire] of Object.entries(wires)) this.network.setWire(...endsOf(way), wire)
+    this.users = new Users({
+      now: () => time.now,
+      report: (region, what) => this.trace.report(region, what),
+      complain: (what) => this.complaints.push(what),
+    })
+    this.#sampleLater()
+  }
+
+  /** Describes the world in a few words. */
+  abstract readonly title: string
+  /** The processes of all regions. */
+  abstract readonly programs: readonly {
+    readonly region: string
+    start(): void
+    stop(): void
+    kill(): void
+    upgrade(): void
+  }[]
+  abstract readonly faults: { readonly troubles: Trouble[] }
+  abstract readonly totals: Pick<RunResult['totals'], 'faults' | 'clients'>
+  protected abstract inject(fault: Exclude<Step, OperationStep | UpgradeStep>): void
+  /** Finds a process for a user's call. */
+  protected abstract call(step: OperationStep, make: (door: Door) => void): void
+  /** Called regularly, to note the status of all replicas. */
+  protected abstract observe(): void
+  /** Repairs everything and stops further faults. */
+  abstract healAll(): void
+  /** Describes what is not settled; undefined if all regions run and agree. */
+  abstract disagreement(): string | undefined
+  /** Reads all sessions. */
+  abstract states(): Promise<FinalState[]>
+  /** The rows of a region by the first byte of their key. */
+  abstract rowsOf(region: string): FinalState['diskRows']
+
+  /** The number of shards of each region at the end. */
+  protected get shardCount(): number {
+    return this.plan.processes?.shards ?? 1
+  }
+
+  start(): void {
+    for (const program of this.programs) program.start()
+  }
+
+  schedule(step: Step): void {
+    this.time.schedule(step.at - this.time.now, () => this.take(step))
+  }
+
+  protected take(step: Step): void {
+    if (step.do === 'upgrade') this.#upgrade(step)
+    else if ('slot' in step) this.call(step, (door) => void this.users.perform(step, door))
+    else this.inject(step)
+  }
+
+  #upgrade({ region, process, at }: UpgradeStep): void {
+    this.faults.troubles.push({ region, ways: [], from: at, until: at })
+    this.programs.filter((each) => each.region === region)[process]!.upgrade()
+  }
+
+  /** Called after the repairs, before the sessions are read. */
+  async settle(): Promise<void> {}
+
+  /** Stops all processes, so that everything is on their disks. */
+  async close(): Promise<void> {
+    for (const program of this.programs) program.stop()
+    await this.time.advance(10_000)
+  }
+
+  kill(): void {
+    for (const program of this.programs) program.kill()
+  }
+
+  /** Checks whether all regions agree. */
+  protected async agrees(): Promise<boolean> {
+    return this.disagreement() === undefined
+  }
+
+  /** Waits until all regions agree. Returns the number of rounds of a second; undefined if they do not within `max`. */
+  async agree(max: number, min = 1): Promise<number | undefined> {
+    for (let round = 1; round <= max; round++) {
+      await this.time.advance(1_000)
+      if (round >= min && (await this.agrees())) return round
+    }
+    return undefined
+  }
+
+  /** The longest time for which a session or its tombstone is kept, milliseconds. */
+  get keptMs(): number {
+    return Math.max(
+      ...Object.values(this.plan.options).map(
+        // A login may prolong a session by another lifetime, so tombstones are kept for two.
+        ({ session, purgeGrace }) => 2 * (session!.maxLifetime as number) + (purgeGrace as number),
+      ),
+    )
+  }
+
+  /**
+   * Notes that a region may have lost writes.
+   * @param from the time of the first one; undefined if none is lost
+   * @param key the session; undefined for all
+   */
+  lost(region: string, from: number | undefined, what: string, key?: string): void {
+    if (from !== undefined) this.#losses.push({ region, at: this.time.now, from, key, what })
+  }
+
+  #onWire(from: string, to: string, frame: Uint8Array): void {
+    this.trace.note(`${from}>${to}`, frame)
+    for (const change of changesIn(frame)) {
+      const name = Buffer.from(change).toString('latin1')
+      if (!this.#changes.has(name)) this.#changes.set(name, change)
+    }
+  }
+
+  #sampleLater(): void {
+    this.time.schedule(SAMPLE_MS, () => {
+      this.#newStores.clear()
+      this.observe()
+      if (this.#newStores.size === this.plan.regions.length * this.shardCount) this.#allNewAt.push(this.time.now)
+      this.#sampleLater()
+    })
+  }
+
+  protected note({ region, status }: Linked, more: Pick<Sample, 'incarnation' | 'kept' | 'diskRows'>, shard = 0): void {
+    const { replica: feed, head, vector, pending, recentBytes, cache, links, store } = status
+    const format = status.format?.current
+    if (format === 5) this.#newStores.add(`${region} ${shard}`)
+    this.#samples.push({
+      at: this.time.now,
+      region,
+      feed,
+      head,
+      vector,
+      format,
+      pendingCommits: pending.commits,
+      pendingQuorums: pending.writes + pending.reads,
+      recentBytes,
+      cacheEntries: cache.entries,
+      cacheBytes: cache.bytes,
+      bufferedBytes: Math.max(0, ...Object.values(links).map(({ bufferedBytes }) => bufferedBytes)),
+      uncheckpointedBytes: store.uncheckpointed.bytes,
+      ...more,
+    })
+  }
+
+  /** Runs the world until a promise of the product resolves. */
+  async during<T>(work: Promise<T>, maxMs = 60_000): Promise<T> {
+    let isSettled = false
+    const done = () => {
+      isSettled = true
+    }
+    work.then(done, done)
+    await this.time.advance(maxMs, () => isSettled)
+    if (!isSettled) throw new Error(`nothing came of a call within ${maxMs} ms`)
+    return work
+  }
+
+  history(end: Pick<History, 'settled' | 'unsettled' | 'afterwards'>): History {
+    const { regions, options, wires, disks, held = [], steps } = this.plan
+    const upgradedAt = (region: string) =>
+      steps.find((step) => step.do === 'upgrade' && step.region === region)?.at ?? Number.POSITIVE_INFINITY
+    const all = Object.values(options)
+    return {
+      ...end,
+      operations: this.users.operations,
+      sessions: this.users.sessions,
+      losses: this.#losses,
+      troubles: this.faults.troubles,
+      incarnations: this.incarnations,
+      samples: this.#samples,
+      changes: [...this.#changes.values()],
+      formats: { heldUntil: Math.max(0, ...held.map(upgradedAt)), allNewAt: this.#allNewAt },
+      complaints: this.complaints,
+      bounds: boundsOf(regions.length - 1),
+      usualDelayMs: Math.max(
+        ...Object.values(wires).map(({ latencyMs, jitterMs }) => latencyMs + 5 * jitterMs),
+        ...Object.values(disks).map(({ writeMs, syncMs }) => writeMs + syncMs),
+      ),
+      maxClockErrorMs: MAX_CLOCK_ERROR_MS,
+      purgeGraceMs: Math.min(...all.map(({ purgeGrace }) => purgeGrace as number)),
+      maxLifetimeMs: Math.max(...all.map(({ session }) => session!.maxLifetime as number)),
+      clocksStepped: false,
+    }
+  }
+}
+
+/** Describes the first difference between linked replicas; undefined if they agree. */
+export const differenceOf = (replicas: readonly Linked[]): string | undefined => {
+  for (const { region, status: mine } of replicas)
+    for (const { region: other, status: theirs } of replicas) {
+      if (region === other) continue
+      const link = mine.links[other]
+      if (link === undefined) return `${region} does not know ${other}`
+      if (link.state !== 'live') return `the link from ${region} to ${other} is ${link.state}`
+      if (link.unacked > 0) return `${region} owes ${other} ${link.unacked} commits`
+      const held = theirs.vector[mine.replica] ?? 0
+      if (mine.pending.commits > 0) return `${region} has commits under way`
+      if (held < mine.head) return `${other} holds ${held} of ${mine.head} commits of ${region}`
+    }
+  return undefined
+}
+
+/** Small limits for every world, so that they are reached. */
+export const LIMITS = {
+  maxPendingCommits: 200,
+  maxPendingQuorums: 100,
+  maxRecentBytes: 64 * 1024,
+  maxCacheBytes: 256 * 1024,
+  maxUncheckpointedBytes: 128 * 1024,
+  maxBufferedBytes: 16 * 1024,
+  maxUnackedBytes: 64 * 1024,
+  maxFrameBytes: 256 * 1024,
+  maxRecordBytes: 128 * 1024,
+} as const satisfies RegionOptions['limits']
+
+/** Upper bounds for regions with this many peers, given these limits. */
+export const boundsOf = (peers: number): History['bounds'] => ({
+  maxPendingCommits: LIMITS.maxPendingCommits,
+  maxRecentBytes: LIMITS.maxRecentBytes,
+  maxCacheEntries: 1_000,
+  maxCacheBytes: LIMITS.maxCacheBytes,
+  // A frame is sent whole, so the last one may exceed the limit.
+  maxBufferedBytes: LIMITS.maxBufferedBytes + LIMITS.maxFrameBytes,
+  // Commits are admitted one by one, and those of peers are limited by their unacknowledged bytes.
+  maxUncheckpointedBytes:
+    LIMITS.maxUncheckpointedBytes + LIMITS.maxPendingCommits * 1_024 + peers * LIMITS.maxUnackedBytes,
+})
+
+/** Finds Automerge changes in a frame by magic bytes, chunk type and length (Automerge binary format, "Chunks"). */
+const changesIn = function* (frame: Uint8Array): Iterable<Uint8Array> {
+  for (let at = 0; at + 10 < frame.length; at++) {
+    if (frame[at] !== 0x85 || frame[at + 1] !== 0x6f || frame[at + 2] !== 0x4a || frame[at + 3] !== 0x83) continue
+    if (frame[at + 8] !== 1) continue
+    let length = 0
+    let shift = 0
+    let body = at + 9
+    for (; body < frame.length; shift += 7) {
+      const byte = frame[body++]!
+      length |= (byte & 0x7f) << shift
+      if (byte < 0x80) break
+    }
+    if (body + length <= frame.length) yield new Uint8Array(frame.subarray(at, body + length))
+  }
+}

@@ -1,0 +1,27 @@
+/**
+ * Worlds of users who log in, get new ids, and end their sessions on other devices, while regions are cut off and
+ * killed.
+ */
+import { runLogins } from '@sojourn/sim'
+import { describe, expect, it } from 'vitest'
+import { worldSeeds } from '../../../../test/support/simulation/clean-world.js'
+
+const expectClean = async (seed: number): Promise<void> => {
+  const { violations, transcript } = await runLogins(seed)
+  const broken = violations.slice(0, 3).map(({ rule, what }) => `[${rule}] ${what}`)
+  expect(broken, `npm run sim -- --logins --seed ${seed}\n${transcript.slice(-40).join('\n')}`).toEqual([])
+}
+
+describe('simulated worlds of logins', () => {
+  it.each(worldSeeds(60))(
+    '[SIM-7] [CRED-1] [CRED-2] [CUT-1] [CUT-2] [SUBJ-1] [SUBJ-2] no rule is broken in the worlds from $first on',
+    async ({ seeds }) => {
+      for (const seed of seeds) await expectClean(seed)
+    },
+  )
+
+  it('[SIM-7] a seed is one history', async () => {
+    expect((await runLogins(7)).transcript).toEqual((await runLogins(7)).transcript)
+    expect((await runLogins(8)).transcript).not.toEqual((await runLogins(7)).transcript)
+  })
+})

@@ -1,0 +1,143 @@
+/** The tests of the storage contract for journals. */
+import assert from 'node:assert/strict'
+import { bytesOf, type Cases, ENTRIES, hasCode, LARGE_BYTES, NUMBERED, shown } from './fixture.js'
+import { needs } from './runner.js'
+
+export const JOURNAL: Cases = {
+  'a new journal is empty': async (bench) => {
+    assert.equal(bench.journal.head, 0)
+    assert.deepEqual(await bench.entries(0), [])
+  },
+
+  'entries are numbered from 1 on, and the last one is the head': async (bench) => {
+    for (const [index, bytes] of ENTRIES.entries()) {
+      await bench.append(bytes)
+      assert.equal(bench.journal.head, index + 1)
+    }
+    await bench.journal.sync()
+    assert.equal(bench.journal.head, ENTRIES.length)
+  },
+
+  'an append after another head is refused with STORE_FENCED and changes nothing': async (bench) => {
+    const append = async (after: number) => bench.journal.append(after, Buffer.from('late'))
+    await assert.rejects(append(1), hasCode('STORE_FENCED'))
+    await bench.append(...ENTRIES)
+    const { head, bytes } = bench.journal
+    for (const after of [0, head - 1, head + 1]) await assert.rejects(append(after), hasCode('STORE_FENCED'))
+    assert.deepEqual([bench.journal.head, bench.journal.bytes], [head, bytes])
+    await append(head)
+    assert.equal(bench.journal.head, head + 1)
+  },
+}
+
+/** For engines with `readsAnytime`. */
+export const FOLLOWED: Cases = {
+  'entries are read while others are appended': async (bench) => {
+    needs(bench.journal.readsAnytime, '`readsAnytime`')
+    await bench.append(...ENTRIES)
+    assert.deepEqual(await bench.entries(0), NUMBERED)
+    for (const [index, bytes] of ENTRIES.entries()) {
+      const { head } = bench.journal
+      assert.deepEqual(await bench.entries(head), [])
+      await bench.append(bytes)
+      assert.deepEqual(await bench.entries(head), [[head + 1, shown(bytes)]])
+      assert.deepEqual(await bench.entries(index), [...NUMBERED, ...again(index + 1)].slice(index))
+    }
+  },
+
+  'a reader misses nothing while entries are appended, and deleted after it has read them': async (bench) => {
+    needs(bench.journal.readsAnytime, '`readsAnytime`')
+    for (let count = 0; count < 6; count++) await bench.append(bytesOf(LARGE_BYTES, count))
+    const read: [number, string][] = []
+    for await (const entries of bench.journal.read(0))
+      for (const { number, bytes } of entries) {
+        read.push([number, shown(bytes)])
+        if (number <= 6) await bench.append(bytesOf(LARGE_BYTES, number + 5))
+        await bench.journal.drop(number)
+      }
+    const last = read.at(-1)![0]
+    assert.ok(last >= 6)
+    const expected = Array.from({ length: last }, (_, index) => [index + 1, shown(bytesOf(LARGE_BYTES, index))])
+    assert.deepEqual(read, expected)
+    assert.equal((await bench.entries(last)).length, 12 - last)
+  },
+}
+
+/** The first entries, repeated after all others. */
+const again = (count: number): [number, string][] =>
+  NUMBERED.slice(0, count).map(([number, bytes]) => [number + ENTRIES.length, bytes])
+
+export const KEPT_JOURNAL: Cases = {
+  'bytes grow with each append, and do not grow when entries are dropped': async (bench) => {
+    for (const entry of ENTRIES) {
+      const before = bench.journal.bytes
+      await bench.append(entry)
+      assert.ok(bench.journal.bytes >= before + entry.length)
+    }
+    await bench.journal.sync()
+    const before = bench.journal.bytes
+    await bench.journal.drop(bench.journal.head)
+    assert.ok(bench.journal.bytes <= before)
+  },
+
+  'dropped entries are removed, and the head stays': async (bench) => {
+    // Enough data to fill several segments.
+    for (let count = 0; count < 12; count++) await bench.append(bytesOf(LARGE_BYTES, count))
+    await bench.journal.sync()
+    const whole = bench.journal.bytes
+    await bench.journal.drop(0)
+    assert.deepEqual([bench.journal.head, bench.journal.bytes], [12, whole])
+    await bench.journal.drop(12)
+    assert.equal(bench.journal.head, 12)
+    assert.ok(bench.journal.bytes < whole / 2, `${bench.journal.bytes} of ${whole} bytes are left`)
+    await bench.append(ENTRIES[0]!)
+    assert.equal(bench.journal.head, 13)
+  },
+
+  'entries are read again in order, from any place on': async (bench) => {
+    await bench.append(...ENTRIES)
+    await bench.journal.sync()
+    await bench.reopen()
+    assert.equal(bench.journal.head, ENTRIES.length)
+    for (let after = 0; after <= ENTRIES.length; after++)
+      assert.deepEqual(await bench.entries(after), NUMBERED.slice(after))
+    await bench.append(Buffer.from('next'))
+    await bench.reopen()
+    assert.deepEqual(await bench.entries(ENTRIES.length - 1), [NUMBERED.at(-1), [ENTRIES.length + 1, shown('next')]])
+  },
+
+  'refused entries are never read': async (bench) => {
+    await bench.append(ENTRIES[0]!)
+    await assert.rejects(async () => bench.journal.append(0, Buffer.from('late')), hasCode('STORE_FENCED'))
+    await bench.append(ENTRIES[1]!)
+    await bench.reopen()
+    assert.deepEqual(await bench.entries(0), NUMBERED.slice(0, 2))
+  },
+
+  'every entry after the dropped ones is kept': async (bench) => {
+    const entries = Array.from({ length: 12 }, (_, index) => bytesOf(LARGE_BYTES, index))
+    await bench.append(...entries)
+    await bench.journal.sync()
+    await bench.journal.drop(7)
+    await bench.append(Buffer.from('after'))
+    await bench.reopen()
+    assert.equal(bench.journal.head, 13)
+    const kept = await bench.entries(0)
+    const [first] = kept[0]!
+    assert.ok(first <= 8)
+    const expected = [...entries.map(shown), shown('after')].map((bytes, index) => [index + 1, bytes])
+    assert.deepEqual(kept, expected.slice(first - 1))
+  },
+
+  'a journal that was dropped whole goes on after its head': async (bench) => {
+    await bench.append(...ENTRIES)
+    await bench.journal.sync()
+    await bench.journal.drop(bench.journal.head)
+    await bench.reopen()
+    assert.equal(bench.journal.head, ENTRIES.length)
+    assert.deepEqual(await bench.entries(ENTRIES.length), [])
+    await bench.append(Buffer.from('next'))
+    await bench.reopen()
+    assert.deepEqual(await bench.entries(ENTRIES.length), [[ENTRIES.length + 1, shown('next')]])
+  },
+}

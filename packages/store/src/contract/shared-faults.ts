@@ -1,0 +1,178 @@
+/** The tests of shared engines for faults of the network and the database. */
+import assert from 'node:assert/strict'
+import { inspect } from 'node:util'
+import type { Storage } from '@sojourn/core/internal'
+import { isSojournError, nextTurn, SojournError, systemClock } from '@sojourn/core/internal'
+import { hasCode, put, shown } from './fixture.js'
+import { append, entriesOf, type SharedCases, until } from './shared-fixture.js'
+
+/** Lets the event loop turn, so that a fault meets calls at different moments. */
+const turns = async (count: number): Promise<void> => {
+  for (let turn = 0; turn < count; turn++) await nextTurn(systemClock)
+}
+
+const textOf = async ({ rows }: Storage, key: string): Promise<string> => shown(await rows.get(Buffer.from(key)))
+
+const ROUNDS = 20
+
+export const SHARED_FAULTS: SharedCases = {
+  'writes are executed once if connections break or answers are lost': async (bench) => {
+    const network = bench.hook('network')
+    const storage = await (await bench.process()).open()
+    const expected: string[] = []
+    for (let round = 0; round < ROUNDS; round++) {
+      const text = `round ${round}`
+      expected.push(text)
+      if (round % 2 === 0) network.loseAnswers()
+      const writing = Promise.all([append(storage, text), storage.rows.write([put('key', text)], true)])
+      await turns(2 ** (round % 10))
+      network.cut()
+      network.heal()
+      await writing
+      assert.equal(await textOf(storage, 'key'), shown(text))
+    }
+    assert.deepEqual(await entriesOf(storage), expected)
+  },
+
+  'a write whose answer was lost is not reported as refused if the next owner has it': async (bench) => {
+    const [network, direct] = [bench.hook('network'), bench.hook('direct')]
+    const [a, b] = [await bench.process({ leaseMs: 1, shards: 8 }), await bench.process({ location: direct })]
+    for (let round = 0; round < 8; round++) {
+      const former = await a.open(round)
+      await append(former, 'one')
+      const outcome = append(former, 'two').then(
+        () => 'kept',
+        (error) => (error.mayHaveApplied ? 'unknown' : 'refused'),
+      )
+      await turns(2 ** round - 1)
+      network.loseAnswers()
+      const next = await b.open(round)
+      await append(next, 'three')
+      network.cut()
+      network.heal()
+      assert.notEqual(await outcome, (await entriesOf(next)).includes('two') ? 'refused' : 'kept')
+    }
+  },
+
+  'a slow network changes nothing': async (bench) => {
+    const network = bench.hook('network')
+    const process = await bench.process({ shards: 4 })
+    network.delay()
+    const shards = await Promise.all([0, 1, 2, 3].map((shard) => process.open(shard)))
+    const texts = ['one', 'two', 'three']
+    const write = async (storage: Storage) => {
+      for (const text of texts) {
+        await append(storage, text)
+        await storage.rows.write([put('key', text)], false)
+      }
+    }
+    await Promise.all(shards.map(write))
+    for (const storage of shards) {
+      assert.deepEqual(await entriesOf(storage), texts)
+      assert.equal(await textOf(storage, 'key'), shown('three'))
+    }
+  },
+
+  'calls fail in time if the server hangs, and work when it is back': async (bench) => {
+    const [network, impatient] = [bench.hook('network'), bench.hook('impatient')]
+    // On a busy machine, an impatient call can also fail without a fault.
+    let shard = 0
+    const begin = async () => {
+      const process = await bench.process({ engine: impatient, shards: 64 })
+      const storage = await process.tryOpen(shard++ % 64)
+      if (!storage) return undefined
+      await append(storage, 'one')
+      return { process, storage, entries: await entriesOf(storage) }
+    }
+    const { process, storage } = await until(begin)
+    network.stall()
+    const calls = [append(storage, 'late'), textOf(storage, 'key'), process.storage.renew()]
+    await Promise.all(calls.map((call) => assert.rejects(call, hasCode('STORE_FAILED'))))
+    // Ends, too, although the lease cannot be released.
+    await storage.close()
+    network.heal()
+    assert.deepEqual((await until(begin)).entries, ['one'])
+  },
+
+  'an owner notices that the database has lost its last writes': async (bench) => {
+    const forget = bench.hook('forget')
+    const process = await bench.process()
+    const storage = await process.open()
+    await append(storage, 'kept')
+    await storage.rows.write([put('key', 'kept')], true)
+    assert.equal((await process.owners())[0], process.id)
+    await forget(async () => {
+      await append(storage, 'lost')
+      await storage.rows.write([put('key', 'lost')], true)
+    })
+    assert.equal((await until(() => process.owners()))[0], undefined)
+    await assert.rejects(append(storage, 'next'), hasCode('STORE_FENCED'))
+    await assert.rejects(storage.rows.write([put('key', 'next')], true), hasCode('STORE_FENCED'))
+    await storage.close()
+    // After a loss, an engine may let a process wait for the time of its lease.
+    const again = await (await bench.process({ leaseMs: 1 })).open()
+    assert.equal(await textOf(again, 'key'), shown('kept'))
+    await append(again, 'next')
+    assert.deepEqual(await entriesOf(again), ['kept', 'next'])
+  },
+
+  'an owner cannot write if the database has lost that it opened the shard': async (bench) => {
+    const forget = bench.hook('forget')
+    const [a, b] = [await bench.process({ leaseMs: 1 }), await bench.process({ leaseMs: 1 })]
+    const former = await a.open()
+    await append(former, 'one')
+    let next: Storage | undefined
+    await forget(async () => {
+      next = await b.open()
+    })
+    await assert.rejects(append(next!, 'late'), hasCode('STORE_FENCED'))
+    await next!.close()
+    assert.deepEqual(await entriesOf(await b.open()), ['one'])
+  },
+
+  'confirmed writes are kept when another server takes over': async (bench) => {
+    const failOver = bench.hook('failOver')
+    const process = await bench.process()
+    const confirmed: string[] = []
+    let isOver = false
+    const writing = (async () => {
+      let storage = await process.open()
+      for (let count = 0; !isOver; count++) {
+        const at = storage.journal.head
+        try {
+          await append(storage, `${count}`)
+          confirmed[at] = `${count}`
+        } catch (error) {
+          // An entry without an answer may have been written. Then the owner opens the shard again.
+          if (isSojournError(error, 'STORE_FENCED')) {
+            await storage.close()
+            storage = await process.open()
+          } else if (!isSojournError(error, 'STORE_FAILED')) throw error
+        }
+      }
+      return storage
+    })()
+    await until(async () => confirmed.length > 10)
+    await failOver()
+    const before = confirmed.length
+    await until(async () => confirmed.length > before + 10)
+    isOver = true
+    const entries = await entriesOf(await writing)
+    for (const [at, text] of confirmed.entries()) if (text !== undefined) assert.equal(entries[at], text)
+  },
+
+  'a location that cannot be opened says why, and never the password': async (bench) => {
+    const { engine, impatient = engine } = bench.place
+    for (const { location, code, says, hides } of bench.hook('refused')) {
+      const error: unknown = await bench.process({ location, engine: impatient }).then(
+        () => undefined,
+        (reason: unknown) => reason,
+      )
+      assert.ok(error instanceof SojournError, `opened, or failed with another error: ${error}`)
+      assert.match(error.message, says)
+      assert.equal(error.code, code, error.message)
+      const everything = inspect(error, { depth: 10, showHidden: true }) + JSON.stringify(error)
+      for (const secret of hides) assert.ok(!everything.includes(secret), `the error contains a secret: ${says}`)
+    }
+  },
+}

@@ -1,0 +1,158 @@
+/** Connects several processes to a shared engine, for its tests. */
+import assert from 'node:assert/strict'
+import type { ErrorCode, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
+import { systemClock, systemPause, systemRandom } from '@sojourn/core/internal'
+import { shown } from './fixture.js'
+import { needs } from './runner.js'
+
+/** The network between the processes and the database. */
+export interface TestNetwork {
+  /** Breaks all connections, and refuses new ones. */
+  cut(): void
+  /** Delivers nothing more, without closing a connection. */
+  stall(): void
+  /** Delivers requests, but no answers. */
+  loseAnswers(): void
+  /** Delays everything by some milliseconds. */
+  delay(): void
+  /** Ends all faults. Connections that lost data are broken. */
+  heal(): void
+}
+
+/** A shared engine and an empty location, new for each test. Cases that need a missing part are skipped. */
+export interface SharedPlace {
+  readonly engine: SharedEngine
+  readonly location: string
+  /** Removes the engine's data. */
+  readonly remove?: () => Promise<void>
+  /** The same engine, whose calls fail after a short time without an answer. */
+  readonly impatient?: SharedEngine
+  readonly network?: TestNetwork
+  /** The same location, reached without that network. */
+  readonly direct?: string
+  /** Runs the function, and then returns the database to the state before. Connections break. */
+  readonly forget?: (writes: () => Promise<void>) => Promise<void>
+  /** Ends the server that accepts writes. Another one, with all confirmed writes, takes over. */
+  readonly failOver?: () => Promise<void>
+  /** Locations that cannot be opened, with the reason, a part of the message, and texts that it must not contain. */
+  readonly refused?: readonly RefusedLocation[]
+}
+
+export interface RefusedLocation {
+  readonly location: string
+  readonly code: ErrorCode
+  readonly says: RegExp
+  readonly hides: readonly string[]
+}
+
+export interface ProcessOptions {
+  readonly region?: string
+  readonly shards?: number | undefined
+  readonly leaseMs?: number
+  readonly location?: string
+  readonly engine?: SharedEngine
+}
+
+const REGION = 'eu'
+/** Long enough for every test, also on a busy machine. */
+const LONG_LEASE_MS = 600_000
+/** Ends a test that would hang. */
+const DEADLINE_MS = 120_000
+
+export class SharedBench {
+  readonly place: SharedPlace
+  readonly #open: { close(): Promise<void> }[] = []
+
+  private constructor(place: SharedPlace) {
+    this.place = place
+  }
+
+  static async with(newPlace: () => Promise<SharedPlace>, use: (bench: SharedBench) => Promise<void>): Promise<void> {
+    const bench = new SharedBench(await newPlace())
+    try {
+      await use(bench)
+    } finally {
+      bench.place.network?.heal()
+      // Shards first, then the processes that opened them.
+      for (const each of bench.#open.reverse()) await each.close()
+      await bench.place.remove?.()
+    }
+  }
+
+  /** An optional part of the place. Without it, the case is skipped. */
+  hook<Name extends keyof SharedPlace>(name: Name): NonNullable<SharedPlace[Name]> {
+    return needs(this.place[name], `\`${name}\` of the place`)!
+  }
+
+  /** A further process of the region. */
+  async process({ leaseMs = LONG_LEASE_MS, region = REGION, ...more }: ProcessOptions = {}): Promise<TestProcess> {
+    const { engine, location } = { ...this.place, ...more }
+    const id = Buffer.from(systemRandom.bytes(8)).toString('hex')
+    const member = { id, address: `ws://${id}.example:7400` }
+    const ports = { clock: systemClock, random: systemRandom }
+    const options = { region, member, leaseMs, shards: more.shards, ...ports }
+    const storage = await engine.connect(location, options)
+    this.#open.push(storage)
+    return new TestProcess(id, storage, (shard) => this.#open.push(shard))
+  }
+}
+
+class TestProcess {
+  readonly id: string
+  readonly storage: SharedStorage
+  readonly #opened: (storage: Storage) => void
+
+  constructor(id: string, storage: SharedStorage, opened: (storage: Storage) => void) {
+    this.id = id
+    this.storage = storage
+    this.#opened = opened
+  }
+
+  /** Undefined if another process has the shard. */
+  async tryOpen(shard = 0): Promise<Storage | undefined> {
+    const storage = await this.storage.open(shard)
+    if (storage) this.#opened(storage)
+    return storage
+  }
+
+  /** Waits until the shard is free. */
+  open(shard = 0): Promise<Storage> {
+    return until(() => this.tryOpen(shard))
+  }
+
+  /** The ids of the owners of all shards. With a short lease, an attempt can time out on a busy machine. */
+  async owners(): Promise<(string | undefined)[]> {
+    const { owners } = await until(() => this.storage.renew())
+    return owners.map((owner) => owner?.id)
+  }
+}
+
+/** Repeats a call until it returns something, also while it fails. */
+export const until = async <T>(call: () => Promise<T | undefined | false>): Promise<T> => {
+  const end = systemClock.monotonic() + DEADLINE_MS
+  for (;;) {
+    let result: T | undefined | false
+    try {
+      result = await call()
+    } catch (error) {
+      if (systemClock.monotonic() > end) throw error
+    }
+    if (result !== undefined && result !== false) return result
+    if (systemClock.monotonic() > end) assert.fail(`nothing changed within ${DEADLINE_MS} ms`)
+    await systemPause(5)
+  }
+}
+
+export const append = async ({ journal }: Storage, text: string): Promise<void> => {
+  await journal.append(journal.head, Buffer.from(text))
+}
+
+/** The entries of a journal, as text. */
+export const entriesOf = async ({ journal }: Storage): Promise<string[]> => {
+  const texts: string[] = []
+  for await (const entries of journal.read(0))
+    for (const { number, bytes } of entries) texts[number - 1] = bytes ? Buffer.from(bytes).toString() : shown(bytes)
+  return texts
+}
+
+export type SharedCases = { readonly [title: string]: (bench: SharedBench) => Promise<void> }

@@ -1,0 +1,209 @@
+/** Copies a running store key by key, and fills a new store from a copy. */
+import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
+import { FORMATS, nextTurn, SojournError } from '@sojourn/core/internal'
+import type { IndexView } from '../index/index-view.js'
+import { isFlat, migratedRows } from '../migration/flat-rows.js'
+import { formatIn, formatRows, type StoreFormat } from '../opening/format.js'
+import { encodeState, type StoreState } from '../opening/state.js'
+import type { Journaled } from '../records/reader.js'
+import { encodeRecordRow, FORMAT_KEY, isRowKey, recordRowKey, rowOf, STATE_KEY } from '../records/row.js'
+
+/** The part of the store that is copied. */
+export interface Snapshotted {
+  readonly committed: number
+  readonly index: IndexView
+  readonly format: Pick<StoreFormat, 'current'>
+  stateAt(checkpoint: number): StoreState
+  readAhead(keys: readonly SessionKey[], at: number): void
+  journaled(key: SessionKey): MaybePromise<Journaled>
+}
+
+/** Records per chunk. Other tasks run in between. */
+const ROWS_A_CHUNK = 256
+
+/**
+ * Yields the records that exist at the first step, then those that changed meanwhile, and finally the state as of the
+ * first step. So the copy contains everything that was committed before it began, and claims no more than that.
+ * @param checkOpen throws if the store is closed, when another owner may have replaced its rows
+ * @throws STORE_CORRUPT after the state, if corrupt records are missing from the copy
+ */
+export const snapshotRows = async function* (
+  store: Snapshotted,
+  clock: Clock,
+  checkOpen: () => void,
+): AsyncGenerator<readonly Row[]> {
+  const corrupt = new Set<SessionKey>()
+  const state = { ...store.stateAt(0), head: store.committed }
+  const cursor = store.index.openFeed(store.committed)
+  try {
+    // First, so that an earlier version refuses the copy before it has written anything.
+    if (store.format.current > FORMATS.first) yield formatRows(store.format.current)
+    for (const keys of store.index.keys())
+      for (let start = 0; start < keys.length; start += ROWS_A_CHUNK) {
+        yield await rowsOf(store, keys.slice(start, start + ROWS_A_CHUNK), corrupt)
+        await nextTurn(clock)
+      }
+    for (;;) {
+      const changed: SessionKey[] = []
+      while (changed.length < ROWS_A_CHUNK) {
+        const next = store.index.nextInFeed(cursor)
+        if (next === undefined) break
+        changed.push(next.key)
+      }
+      if (changed.length > 0) yield await rowsOf(store, changed, corrupt)
+      // Records that change faster than they are copied may be left out, because these changes are newer than the
+      // copy's state.
+      if (changed.length < ROWS_A_CHUNK) break
+    }
+    if (corrupt.size > 0) checkOpen()
+    const format = store.format.current
+    yield [...(format === state.format ? [] : formatRows(format)), [STATE_KEY, encodeState({ ...state, format })]]
+    if (corrupt.size > 0) throw new SojournError('STORE_CORRUPT', `the copy lacks corrupt records: ${corrupt.size}`)
+  } finally {
+    store.index.closeFeed(cursor)
+  }
+}
+
+/**
+ * True for the last rows of a store's copy.
+ * @example for await (const rows of replica.rows()) isComplete = endsCopy(rows)
+ */
+export const endsCopy = (rows: readonly Row[]): boolean => rows.some(([key]) => Buffer.compare(key, STATE_KEY) === 0)
+
+/** @param corrupt gains the keys that cannot be read, and loses those that a peer has repaired */
+const rowsOf = async (store: Snapshotted, keys: readonly SessionKey[], corrupt: Set<SessionKey>): Promise<Row[]> => {
+  const rows: Row[] = []
+  for (const [at, key] of keys.entries()) {
+    store.readAhead(keys, at)
+    // Only journaled states are copied, because the disk may refuse others.
+    const held = await store.journaled(key)
+    if (held.state === 'corrupt') corrupt.add(key)
+    else corrupt.delete(key)
+    if (held.state !== 'held') continue
+    const rowKey = recordRowKey(key)
+    const row = rowOf(key, held.record, held.encoded, held.sequence, store.index.originOf(key))
+    rows.push([rowKey, encodeRecordRow(rowKey, row)])
+  }
+  return rows
+}
+
+export interface FillOptions {
+  /** The region of the new store. Default: the first one that opens it. */
+  readonly region?: string | undefined
+  /**
+   * True if the rows come from another region. Then only sessions are copied, without the store's state, so that the
+   * new store does not continue a feed that another region writes. Default false.
+   */
+  readonly isForeign?: boolean
+}
+
+/**
+ * Fills a new store with the rows of a copy (see `RecordStore.rows`). When it is opened, it starts a new feed and
+ * catches up with its peers, like any old copy of a directory. Records are checked when they are read. Rows of version
+ * 0.1.0 are converted.
+ * @example
+ * await fillStore(levelEngine, './data/copy', replica.rows(), { region: 'eu' })
+ * @param location must not contain a store
+ * @returns the number of rows
+ * @throws INVALID_OPTION if there already is a store; STORE_FORMAT for an unknown row; STORE_LOCKED, STORE_FAILED
+ */
+export const fillStore = async (
+  engine: StorageEngine,
+  location: string,
+  rows: AsyncIterable<readonly Row[]>,
+  { region, isForeign = false }: FillOptions = {},
+): Promise<number> => {
+  const storage = await engine.open(location, region)
+  try {
+    await refuseFilled(storage, location)
+    let count = 0
+    // One chunk is held back, so that the last write can be synced, which includes all earlier ones.
+    let last: RowWrite[] = []
+    for await (const chunk of checkedRows(rows, isForeign)) {
+      const writes = chunk.map(([key, value]): RowWrite => ({ type: 'put', key, value }))
+      count += writes.length
+      if (last.length > 0) await storage.rows.write(last, false)
+      last = writes
+    }
+    await storage.rows.write(last, true)
+    return count
+  } finally {
+    await storage.close()
+  }
+}
+
+/** @throws INVALID_OPTION if the storage has rows */
+export const refuseFilled = async ({ rows }: Storage, location: string): Promise<void> => {
+  for await (const found of rows.scan())
+    if (found.length > 0)
+      throw new SojournError('INVALID_OPTION', `${location} already contains a store; give an empty location`, {
+        option: 'location',
+      })
+}
+
+/** The rows of a copy that go into a new store. @throws STORE_FORMAT */
+export const checkedRows = async function* (
+  rows: AsyncIterable<readonly Row[]>,
+  isForeign: boolean,
+): AsyncGenerator<readonly Row[]> {
+  for await (const chunk of presentRows(rows))
+    yield chunk.filter(([key, value]) => {
+      if (!isRowKey(key)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
+      if (Buffer.compare(key, FORMAT_KEY) === 0) formatIn(value, 'the copy')
+      return !isForeign || Buffer.compare(key, STATE_KEY) !== 0
+    })
+}
+
+/** Converts rows to the current format. */
+const presentRows = async function* (rows: AsyncIterable<readonly Row[]>): AsyncGenerator<readonly Row[]> {
+  const source = rows[Symbol.asyncIterator]()
+  try {
+    const first = await source.next()
+    if (first.done) return
+    const all = (async function* () {
+      yield first.value
+      yield* { [Symbol.asyncIterator]: () => source }
+    })()
+    yield* isFlat(first.value) ? migratedRows(all) : all
+  } finally {
+    // If the consumer stops early, the remaining rows were never read, so the source must be closed here.
+    await source.return?.()
+  }
+}
+
+/**
+ * Separates copies that follow each other. Each ends with its state.
+ * @example for await (const copy of copiesIn(rows)) await fillStore(levelEngine, nextLocation(), copy)
+ */
+export const copiesIn = async function* (
+  rows: AsyncIterable<readonly Row[]>,
+): AsyncGenerator<AsyncIterable<readonly Row[]>> {
+  const source = rows[Symbol.asyncIterator]()
+  let chunk: readonly Row[] = []
+  let isOver = false
+  const copy = async function* (): AsyncGenerator<readonly Row[]> {
+    while (!isOver) {
+      const end = chunk.findIndex(([key]) => Buffer.compare(key, STATE_KEY) === 0) + 1
+      if (end > 0) {
+        yield chunk.slice(0, end)
+        chunk = chunk.slice(end)
+        return
+      }
+      if (chunk.length > 0) yield chunk
+      const next = await source.next()
+      isOver = next.done === true
+      chunk = next.done ? [] : next.value
+    }
+  }
+  try {
+    while (!isOver) {
+      if (chunk.length === 0) {
+        const next = await source.next()
+        if (next.done) return
+        chunk = next.value
+      } else yield copy()
+    }
+  } finally {
+    await source.return?.()
+  }
+}

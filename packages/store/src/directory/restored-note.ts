@@ -1,0 +1,31 @@
+/** The note that `sojourn restore` leaves in or beside a store, because its sessions may have ended since the backup. */
+import { existsSync, realpathSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
+import { SojournError } from '@sojourn/core/internal'
+import { SERVER_STORE } from './layout.js'
+
+/**
+ * The path of the note, whether or not it exists: in the directory, unless a server has one beside its store.
+ * @example restoredNoteOf('./data/eu') // 'data/eu/restored.note'
+ */
+export const restoredNoteOf = (location: string): string => {
+  const paths = existsSync(location) ? [resolve(location), realpathSync(location)] : [resolve(location)]
+  const notes = paths.flatMap((path) => (basename(path) === SERVER_STORE ? join(dirname(path), 'restored.json') : []))
+  return notes.find((note) => existsSync(note)) ?? join(location, 'restored.note')
+}
+
+/**
+ * Refuses a restored store: a server waits for its peers first, but an app would serve it at once.
+ * @example refuseRestored('/var/lib/sojourn/store')
+ * @throws INVALID_OPTION
+ */
+export const refuseRestored = (location: string): void => {
+  const note = restoredNoteOf(location)
+  if (!existsSync(note)) return
+  throw new SojournError(
+    'INVALID_OPTION',
+    `location is ${JSON.stringify(resolve(location))}, which was restored from a backup: sessions that ended since would show again. With peers, run \`sojourn serve --data ${dirname(note)}\` ` +
+      `with them until it is ready, for it waits until they have reported what ended. Without peers, accept ended sessions: remove ${note}, or restore with --dangerously-serve-at-once`,
+    { option: 'location' },
+  )
+}

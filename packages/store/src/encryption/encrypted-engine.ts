@@ -1,0 +1,112 @@
+/** Encrypts the data of another engine. Without a key ring, it refuses encrypted stores. */
+import type { Random, StorageEngine } from '@sojourn/core/internal'
+import { type CompleteStorage, completeStorage } from '../engines/complete.js'
+import { readDataKeys, type WrappedKey } from './data-key-row.js'
+import { DataKeys, type SealLimits } from './data-keys.js'
+import { SealedJournal } from './encrypted-journal.js'
+import { SealedRows } from './encrypted-rows.js'
+import { type Encryption, keyRefused, Ring } from './key-ring.js'
+
+/** The encryption of an open store, for changing its keys. */
+export interface StoreSeal {
+  readonly keys: DataKeys
+  readonly journal: SealedJournal
+  readonly rows: SealedRows
+}
+
+export interface SealedEngineOptions extends SealLimits {
+  /** Undefined: the store is not encrypted. */
+  readonly encryption: Encryption | undefined
+  /** True to go on with the key that the store uses, instead of the ring's active one. Default: false. */
+  readonly keepsKey?: boolean
+  /** The source of data keys and nonces. */
+  readonly random: Random
+}
+
+/**
+ * Wraps an engine: with a key ring, rows and journal are encrypted with AES-256-GCM; without one, an encrypted store is
+ * refused.
+ * @example
+ * const engine = new SealedEngine(levelEngine, { encryption: { keys: { '2026-11': key }, active: '2026-11' }, random: systemRandom })
+ * const store = await engine.open('./sessions')
+ */
+export class SealedEngine implements StorageEngine {
+  readonly #engine: StorageEngine
+  readonly #options: SealedEngineOptions
+  #seal: StoreSeal | undefined
+
+  constructor(engine: StorageEngine, options: SealedEngineOptions) {
+    this.#engine = engine
+    this.#options = options
+  }
+
+  /** For the store that was opened last; undefined if it is not encrypted. */
+  get seal(): StoreSeal | undefined {
+    return this.#seal
+  }
+
+  /** @throws ENCRYPTION_KEY; the errors of the engine */
+  async open(location: string, region?: string): Promise<CompleteStorage> {
+    const storage = completeStorage(await this.#engine.open(location, region))
+    this.#seal = undefined
+    try {
+      const held = await readDataKeys(storage.rows)
+      const { encryption } = this.#options
+      if (encryption) return await this.#sealed(storage, encryption, held)
+      if (held) throw lacksRing(held)
+      return storage
+    } catch (error) {
+      await storage.close()
+      throw error
+    }
+  }
+
+  async #sealed(
+    storage: CompleteStorage,
+    encryption: Encryption,
+    held: readonly WrappedKey[] | undefined,
+  ): Promise<CompleteStorage> {
+    if (held === undefined) await refuseClear(storage)
+    const ring = new Ring(encryption, this.#options.keepsKey ? held?.at(-1)?.ring : undefined)
+    const keys = await DataKeys.open(ring, held ?? [], { ...this.#options, rows: storage.rows })
+    const rows = new SealedRows(storage.rows, keys)
+    const journal = new SealedJournal(storage.journal, keys)
+    this.#seal = { keys, journal, rows }
+    return {
+      journal,
+      rows,
+      place: storage.place,
+      isEmptied: storage.isEmptied,
+      async close() {
+        await rows.idle()
+        await keys.idle()
+        await storage.close()
+      },
+    }
+  }
+}
+
+const lacksRing = (held: readonly WrappedKey[]): Error => {
+  const ids = [...new Set(held.map(({ ring }) => JSON.stringify(ring)))].join(', ')
+  return keyRefused(`the store is encrypted, and no key ring was given. Give the encryption keys ${ids}`)
+}
+
+/**
+ * An unencrypted store is refused instead of converted, because its old data would stay readable in the files for a
+ * time. Restore a backup into a new directory instead.
+ * @throws ENCRYPTION_KEY
+ */
+const refuseClear = async ({ journal, rows }: CompleteStorage): Promise<void> => {
+  let isEmpty = journal.head === 0
+  if (isEmpty)
+    for await (const some of rows.scan())
+      if (some.length > 0) {
+        isEmpty = false
+        break
+      }
+  if (!isEmpty)
+    throw keyRefused(
+      'the store is not encrypted, but encryption keys were given. Take a backup without them, move the directory away, ' +
+        'and run `sojourn restore` with them. Or give an empty directory, and the peers fill it',
+    )
+}

@@ -1,0 +1,121 @@
+/** Rows with encrypted values, each bound to its key, so that none can be exchanged, moved or altered. */
+import type { Row, RowWrite } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
+import type { CompleteStorage } from '../engines/complete.js'
+import { isDataKeyRow } from '../records/row.js'
+import type { DataKeys } from './data-keys.js'
+
+/** The first byte of a place, which differs from that of journal entries. */
+const ROW = 0x72
+
+let scratch = Buffer.of(ROW)
+
+/** Reuses its memory for keys of one length: the result is valid until the next call. */
+const placeOf = (key: Uint8Array): Uint8Array => {
+  if (scratch.length !== 1 + key.length) {
+    scratch = Buffer.alloc(1 + key.length)
+    scratch[0] = ROW
+  }
+  scratch.set(key, 1)
+  return scratch
+}
+
+type Rows = CompleteStorage['rows']
+
+/**
+ * The result for a row that cannot be decrypted. The store never writes an empty value, so readers treat it as corrupt.
+ */
+const UNREADABLE = new Uint8Array(0)
+
+export class SealedRows implements Rows {
+  readonly #rows: Rows
+  readonly #keys: DataKeys
+  /** Resolves when all writes so far have ended. */
+  #writing: Promise<void> = Promise.resolve()
+
+  constructor(rows: Rows, keys: DataKeys) {
+    this.#rows = rows
+    this.#keys = keys
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined> {
+    if (isDataKeyRow(key)) return undefined
+    const value = this.#rows.get(key)
+    return value instanceof Promise ? value.then((late) => this.#opened(key, late)) : this.#opened(key, value)
+  }
+
+  #opened(key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {
+    return value && (this.#keys.open(placeOf(key), value) ?? UNREADABLE)
+  }
+
+  write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
+    return this.#inTurn(async () => {
+      const { length } = writes
+      // The journal uses the same keys, so the check is repeated until it succeeds in the turn in which the rows are
+      // sealed.
+      for (let more = this.#keys.ready(length); more; more = this.#keys.ready(length)) await more
+      await this.#rows.write(
+        writes.map((write) => this.#sealed(write)),
+        sync,
+      )
+    })
+  }
+
+  /** Runs writes in the order of the calls, so that resealing cannot overwrite newer values. */
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const working = this.#writing.then(work)
+    this.#writing = working.then(
+      () => {},
+      () => {},
+    )
+    return working
+  }
+
+  #sealed(write: RowWrite): RowWrite {
+    if (isDataKeyRow(write.key)) throw new SojournError('STORE_FAILED', 'the row of the data keys is not for others')
+    if (write.type === 'del') return write
+    return { type: 'put', key: write.key, value: this.#keys.seal(placeOf(write.key), write.value) }
+  }
+
+  async *scan(): AsyncIterable<readonly Row[]> {
+    for await (const rows of this.#rows.scan()) {
+      const opened = rows.flatMap(([key, value]): Row[] =>
+        isDataKeyRow(key) ? [] : [[key, this.#opened(key, value) ?? UNREADABLE]],
+      )
+      if (opened.length > 0) yield opened
+    }
+  }
+
+  /**
+   * Seals rows anew if they use an older data key. Rows that cannot be decrypted stay as they are. @throws STORE_FAILED
+   */
+  reseal(keys: readonly Uint8Array[]): Promise<void> {
+    return this.#inTurn(async () => {
+      const old: Row[] = []
+      for (const key of keys) {
+        const value = await this.#rows.get(key)
+        const body = value && !this.#keys.isCurrent(value) && this.#keys.open(placeOf(key), value)
+        if (body) old.push([key, body])
+      }
+      if (old.length === 0) return
+      for (let more = this.#keys.ready(old.length); more; more = this.#keys.ready(old.length)) await more
+      await this.#rows.write(
+        old.map(([key, value]) => this.#sealed({ type: 'put', key, value })),
+        false,
+      )
+    })
+  }
+
+  compact(): Promise<void> {
+    return this.#rows.compact()
+  }
+
+  limitBuffer(maxBytes: number): void {
+    this.#rows.limitBuffer?.(maxBytes)
+  }
+
+  /** Resolves when no write is in progress. */
+  idle(): Promise<void> {
+    return this.#writing
+  }
+}

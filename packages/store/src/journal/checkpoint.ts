@@ -1,0 +1,277 @@
+/** Writes changed records from the journal to the rows in the background, then drops that part of the journal. */
+import type { Clock, Journal, Limits, Rows, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
+import { isSojournError, nextTurn, SojournError } from '@sojourn/core/internal'
+import { encodeState, type StoreState } from '../opening/state.js'
+import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
+import type { Doubts } from '../records/unverified.js'
+import type { JournalCommit } from './entry.js'
+import type { JournalReaders } from './readers.js'
+import type { JournalWriter } from './writer.js'
+
+/** The longest time until changed records are in the rows, however few there are. Milliseconds. */
+const MAX_AGE_MS = 300_000
+
+/**
+ * After a crash, calls wait while the journal is replayed. So a checkpoint comes early, after this many bytes, if it
+ * writes at most this share of them.
+ */
+const EARLY_BYTES = 2 * 1024 * 1024
+const EARLY_SHARE = 0.25
+
+/** The delay after a failed checkpoint; it doubles with each further failure. */
+const MIN_RETRY_MS = 500
+const MAX_RETRY_MS = 10_000
+
+/** The memory overhead of a row in addition to its record. Bytes. */
+const ROW_OVERHEAD = 256
+
+export interface CheckpointOptions {
+  readonly journal: Journal
+  readonly rows: Rows
+  readonly clock: Clock
+  readonly limits: Pick<Limits, 'checkpointBytes' | 'checkpointRows' | 'maxUncheckpointedBytes'>
+  readonly writer: Pick<JournalWriter<JournalCommit>, 'head' | 'fenced' | 'fence'>
+  readonly readers: Pick<JournalReaders, 'isKeeping' | 'noted' | 'drop'>
+  readonly doubts: Pick<Doubts, 'save'>
+  /** The state to store when the rows contain everything up to an entry. */
+  readonly state: (checkpoint: number) => StoreState
+  /** Other writes that belong to that state. */
+  readonly beside?: ((checkpoint: number) => readonly RowWrite[]) | undefined
+  readonly failed: (error: unknown) => void
+}
+
+/** The new row of a key, or `undefined` to delete it. */
+interface Unchecked {
+  readonly row: RecordRow | undefined
+  readonly bytes: number
+}
+
+/** Records that are in the journal but not yet in the rows. */
+export class Checkpoint {
+  readonly #options: CheckpointOptions
+  readonly #unchecked = new Map<SessionKey, Unchecked>()
+  #bytes = 0
+  #running: Promise<void> | undefined
+  #timer: Timer | undefined
+  #retryMs = MIN_RETRY_MS
+  #isWaiting = false
+  /** Callers that wait for {@link room}. */
+  #roomless: (() => void)[] = []
+  /** Entries after this one are still needed. */
+  #through: number
+  /** The size of the journal without the entries after {@link #through}. */
+  #journalBytes: number
+  #closed = false
+  readonly totals = { checkpoints: 0, rows: 0, failed: 0 }
+
+  /** @param through the last entry whose records are all in the rows */
+  constructor(options: CheckpointOptions, through: number) {
+    this.#options = options
+    this.#through = through
+    this.#journalBytes = options.journal.bytes
+  }
+
+  /** Bytes of records that are not in the rows. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  get count(): number {
+    return this.#unchecked.size
+  }
+
+  /** Resolves at the end of the running checkpoint, if there is one. */
+  get running(): Promise<void> | undefined {
+    return this.#running
+  }
+
+  has(key: SessionKey): boolean {
+    return this.#unchecked.has(key)
+  }
+
+  /** The latest row of a key, if it is not in the rows yet. */
+  row(key: SessionKey): RecordRow | undefined {
+    return this.#unchecked.get(key)?.row
+  }
+
+  /** @throws OVERLOADED, before anything is changed */
+  admit(): void {
+    const { maxUncheckpointedBytes } = this.#options.limits
+    if (this.#hasRoom) return
+    throw new SojournError(
+      'OVERLOADED',
+      `${maxUncheckpointedBytes} bytes wait for a checkpoint (limits.maxUncheckpointedBytes)`,
+      { limit: maxUncheckpointedBytes },
+    )
+  }
+
+  get #hasRoom(): boolean {
+    return this.#bytes < this.#options.limits.maxUncheckpointedBytes
+  }
+
+  /** Resolves when there is room for more changes, or after closing; undefined if there is room now. */
+  room(): Promise<void> | undefined {
+    if (this.#hasRoom || this.#closed) return undefined
+    return new Promise((resolve) => this.#roomless.push(resolve))
+  }
+
+  #giveRoom(): void {
+    if (this.#hasRoom || this.#closed) for (const resolve of this.#roomless.splice(0)) resolve()
+  }
+
+  /** Called when the journal has a change. */
+  put(key: SessionKey, row: RecordRow | undefined): void {
+    this.#bytes -= this.#unchecked.get(key)?.bytes ?? 0
+    const bytes = ROW_OVERHEAD + (row?.encoded.length ?? 0)
+    this.#unchecked.set(key, { row, bytes })
+    this.#bytes += bytes
+  }
+
+  /** Counts a recovered entry toward the next checkpoint. Otherwise, each crash would lengthen the next replay. */
+  replayed(bytes: number): void {
+    this.#journalBytes -= bytes
+  }
+
+  /** Starts a checkpoint if one is due. Called after each append. */
+  poll(): void {
+    const { journal, limits } = this.#options
+    if (this.#running || this.#isWaiting || this.#closed) return
+    const grown = journal.bytes - this.#journalBytes
+    const isCheap = grown >= EARLY_BYTES && this.#bytes <= grown * EARLY_SHARE
+    const isDue = isCheap || grown >= limits.checkpointBytes || this.#bytes * 4 >= limits.maxUncheckpointedBytes
+    if (isDue) this.#start()
+    else if (this.#timer === undefined) this.#startIn(MAX_AGE_MS)
+  }
+
+  #startIn(delayMs: number): void {
+    this.#timer?.cancel()
+    this.#timer = this.#options.clock.after(delayMs, () => {
+      this.#timer = undefined
+      this.#isWaiting = false
+      if (!this.#closed && !this.#running) this.#start()
+    })
+  }
+
+  #start(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    const run = this.run().then(
+      () => {
+        this.#retryMs = MIN_RETRY_MS
+      },
+      (error: unknown) => this.#retry(error),
+    )
+    this.#follow(run)
+  }
+
+  /** Prevents another checkpoint until this one has ended. */
+  #follow(run: Promise<void>): void {
+    this.#running = run.then(() => {
+      this.#running = undefined
+      this.#giveRoom()
+      // The changes since then may already have reached the limit.
+      if (this.#unchecked.size > 0) this.poll()
+    })
+  }
+
+  /** Writes everything that is in the journal now to the rows. @throws REPLICA_CLOSED, STORE_FAILED, STORE_CORRUPT */
+  async now(): Promise<void> {
+    // A running checkpoint does not include later changes.
+    while (this.#running) await this.#running
+    if (this.#closed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+    const run = this.run()
+    this.#follow(run.catch(() => {}))
+    await run
+  }
+
+  #retry(error: unknown): void {
+    this.totals.failed++
+    this.#options.failed(error)
+    this.#isWaiting = true
+    if (isSojournError(error, 'STORE_FENCED')) return
+    this.#startIn(this.#retryMs)
+    this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS)
+  }
+
+  /**
+   * Writes all changed records, and drops the journal up to this point.
+   * @throws STORE_FENCED if another owner has taken the store, who has read the missing changes from the journal;
+   * STORE_FAILED, STORE_CORRUPT
+   */
+  async run(): Promise<void> {
+    const { writer } = this.#options
+    if (writer.fenced) throw writer.fenced
+    try {
+      await this.#run()
+    } catch (error) {
+      if (isSojournError(error, 'STORE_FENCED')) writer.fence(error)
+      throw error
+    }
+  }
+
+  async #run(): Promise<void> {
+    const { journal, rows: into, clock, writer, readers, state } = this.#options
+    const through = writer.head
+    // Taken now, because the rows may lack later changes.
+    const noted = state(through)
+    const beside = this.#options.beside?.(through) ?? []
+    this.#journalBytes = journal.bytes
+    const keys = [...this.#unchecked.keys()]
+    for (let start = 0, rows = 0; start < keys.length; start += rows) {
+      rows = this.#rowsABatch
+      await this.#write(keys.slice(start, start + rows))
+      await nextTurn(clock)
+    }
+    if (through === this.#through && !readers.isKeeping) return
+    // Synced first: after a power failure, the state must not claim commits that were lost.
+    await journal.sync()
+    await into.write([{ type: 'put', key: STATE_KEY, value: encodeState(noted) }, ...beside, ...readers.noted()], true)
+    await readers.drop(through)
+    // Set last: if the journal could not be dropped, the next checkpoint tries again, even without changes.
+    this.#through = through
+    this.#journalBytes = journal.bytes
+    this.totals.checkpoints++
+  }
+
+  /** Larger when more is waiting, because a busy process runs this less often. */
+  get #rowsABatch(): number {
+    const { checkpointRows, maxUncheckpointedBytes } = this.#options.limits
+    return checkpointRows * (1 + Math.min(7, Math.floor((8 * this.#bytes) / maxUncheckpointedBytes)))
+  }
+
+  async #write(keys: readonly SessionKey[]): Promise<void> {
+    const { journal, rows, doubts } = this.#options
+    const taken = keys.flatMap((key) => {
+      const unchecked = this.#unchecked.get(key)
+      return unchecked ? [[key, unchecked] as const] : []
+    })
+    const writes = taken.map(([key, { row }]): RowWrite => {
+      const rowKey = recordRowKey(key)
+      return row ? { type: 'put', key: rowKey, value: encodeRecordRow(rowKey, row) } : { type: 'del', key: rowKey }
+    })
+    // After a power failure, a row must not contain commits that the journal has lost.
+    await journal.sync()
+    const saving = doubts.save()
+    if (saving) await saving
+    await rows.write(writes, false)
+    this.totals.rows += writes.length
+    for (const [key, unchecked] of taken) {
+      if (this.#unchecked.get(key) !== unchecked) continue
+      this.#unchecked.delete(key)
+      this.#bytes -= unchecked.bytes
+    }
+    this.#giveRoom()
+  }
+
+  /**
+   * Writes all remaining changes to the rows. @throws STORE_FAILED, STORE_CORRUPT; the changes are then still in the
+   * journal
+   */
+  async close(): Promise<void> {
+    this.#closed = true
+    this.#timer?.cancel()
+    this.#giveRoom()
+    await this.#running
+    await this.run()
+  }
+}

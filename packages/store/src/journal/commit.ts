@@ -1,0 +1,144 @@
+/** Turns a decision into a commit: the next state of a record, its bytes, and the item for other regions. */
+import type { Decision, SessionKey, SessionRecord, Transition, View, WriteId } from '@sojourn/core/internal'
+import {
+  BLOCK_BYTES,
+  ByteWriter,
+  deriveView,
+  encodeRecord,
+  encodeRecordItem,
+  fitsReceiver,
+  isTaken,
+  type RecordLimits,
+  resting,
+  setInView,
+  sharesDocument,
+  writeItem,
+} from '@sojourn/core/internal'
+import type { Origin } from '../index/session-index.js'
+import { type Entry, newEntry } from '../records/entry.js'
+import type { PendingRecord, Reading, RecordBookmark } from '../records/reader.js'
+import { documentOf } from '../records/reader.js'
+import type { RecordRow } from '../records/row.js'
+import type { JournalCommit } from './entry.js'
+
+/** A commit, as reported to listeners when it is in the journal. */
+export interface Commit extends JournalCommit, PendingRecord {
+  /** Made with the commit, while the processor's cache has the record. Undefined for a purge. */
+  readonly row: RecordRow | undefined
+  readonly event: Transition | undefined
+  /** `'local'`, or the region that sent it. */
+  readonly source: string
+  /** Set when the journal's writer has it. */
+  done: Promise<void> | undefined
+}
+
+/** Removes a record. @param sequence that of the previous commit, because a purge has none */
+export const purgeOf = (key: SessionKey, sequence: number): Commit => ({
+  key,
+  sequence,
+  base: 0,
+  entry: undefined,
+  row: undefined,
+  item: undefined,
+  origin: undefined,
+  event: undefined,
+  source: 'local',
+  passing: false,
+  bookmark: undefined,
+  done: undefined,
+})
+
+/** The result of a decision. */
+export interface Committed {
+  readonly decision: Decision
+  /** The current record; undefined if there is none. */
+  readonly entry: Entry | undefined
+  /** Its sequence in the feed; 0 without a record. */
+  readonly sequence: number
+  /** Encoded size of the record. */
+  readonly bytes: number
+  /** Resolves when {@link entry} is as durable as configured; undefined if it already is. */
+  readonly done: Promise<void> | undefined
+}
+
+export interface TransactOptions {
+  /** Default: `'local'`. */
+  readonly source?: string
+  /** The feed and sequence under which a peer sent it. */
+  readonly origin?: Origin | undefined
+  /** The item as a peer sent it. */
+  readonly bytes?: Uint8Array | undefined
+  readonly passing?: boolean
+  /** Always used with the same key. */
+  readonly bookmark?: RecordBookmark
+  /** True if another commit of the same turn was admitted for it. */
+  readonly isAdmitted?: boolean
+  /** Stored with the commit: see `write-ids.ts`. */
+  readonly writeId?: WriteId | undefined
+  /** @throws an error that refuses a record of this encoded size */
+  readonly checkSize?: (bytes: number, next: SessionRecord, before: Reading, view: View | undefined) => void
+}
+
+/** Called with each commit before it is appended: see `journal-notes.ts`. */
+export type Annotator = (commit: Commit, before: Reading, options: TransactOptions) => void
+
+export interface NextState {
+  readonly entry: Entry
+  readonly encoded: Uint8Array
+  /** Set if the whole record is sent: see {@link Items}. */
+  readonly item: Uint8Array | undefined
+}
+
+/** The state after a decision. */
+export const nextState = (
+  key: SessionKey,
+  reading: Reading,
+  decision: Decision,
+  next: SessionRecord,
+  sequence: number,
+): NextState => {
+  const whole = decision.item || decision.encoded ? undefined : encodeRecordItem(key, next, documentOf(next))
+  const encoded =
+    whole?.encoded ?? (decision.encoded ? new Uint8Array(decision.encoded) : encodeRecord(next, documentOf(next)))
+  // Before the record is compacted, while its decoded form is at hand.
+  const view = nextView(reading, decision, next)
+  const entry = newEntry(resting(next, encoded), sequence, encoded.length)
+  entry.view = view
+  if (reading.state === 'held' && hasIdentityOf(next, reading.record)) entry.opener = reading.opener
+  return { entry, encoded, item: whole?.item }
+}
+
+const hasIdentityOf = (next: SessionRecord, before: SessionRecord): boolean =>
+  next.kind === 'live' && before.kind === 'live' && next.identity === before.identity
+
+/** The view of the next state, if it follows easily from the previous view. */
+const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): View | undefined => {
+  if (reading.state !== 'held' || !reading.view || reading.record.kind !== 'live' || next.kind !== 'live')
+    return undefined
+  const { record, view } = reading
+  if (sharesDocument(record, next)) return view
+  return sets ? setInView(view, sets) : deriveView(view, record.document, next.document)
+}
+
+/** Encodes the items of one store, once for all links. They share blocks of memory, because the tail drops them in order. */
+export class Items {
+  readonly #out = new ByteWriter(BLOCK_BYTES)
+  readonly #isTaken: (change: Uint8Array) => boolean
+
+  constructor(limits: RecordLimits) {
+    this.#isTaken = (change) => isTaken(change, limits)
+  }
+
+  /**
+   * The item to send: the received one, the delta, or the whole record if that is shorter, or if receivers would not
+   * accept the delta.
+   */
+  of(key: SessionKey, { item, isRevived }: Decision, record: Uint8Array, received: Uint8Array | undefined): Uint8Array {
+    const out = this.#out
+    out.clear()
+    // Copied, because the received item is a view of a large frame, which would stay in memory.
+    if (received && item && !isRevived) return out.raw(received).take()
+    const isDelta = item && fitsReceiver(item, this.#isTaken) && writeItem(out, item).length <= record.length
+    return (isDelta ? out : writeItem(out, { type: 'record', key, record })).take()
+  }
+}

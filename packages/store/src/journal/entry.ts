@@ -1,0 +1,167 @@
+/** Encodes journal entries: the commits of one turn of the event loop, or the store's progress (SPEC.md). */
+import type { SessionKey, WriteId } from '@sojourn/core/internal'
+import {
+  ByteReader,
+  ByteWriter,
+  CALLER_BYTES,
+  FORMATS,
+  isSojournError,
+  KEY_BYTES,
+  keyOfItem,
+} from '@sojourn/core/internal'
+import type { Origin } from '../index/session-index.js'
+import { checkFormat } from '../opening/format.js'
+import {
+  type Incarnation,
+  type Progress,
+  readIncarnation,
+  readProgress,
+  writeIncarnation,
+  writeProgress,
+} from '../opening/state.js'
+
+/** A commit in the journal. */
+export interface JournalCommit {
+  readonly key: SessionKey
+  /** Its sequence in the feed; for a purge, which has none, that of the previous commit. */
+  readonly sequence: number
+  /** The sequence of the commit on which it builds; 0 if there was no readable record. Not stored for purges. */
+  readonly base: number
+  /** The encoded item; undefined for a purge. */
+  readonly item: Uint8Array | undefined
+  readonly origin: Origin | undefined
+}
+
+/** The notes of an entry: see `journal-notes.ts`. */
+export interface Notes {
+  /** When the entry was written, milliseconds since the epoch; 0 if unknown. */
+  readonly time: number
+  /** The sequence of its last commit; 0 without commits. */
+  readonly sequence: number
+  readonly bytes: Uint8Array
+}
+
+/** Precedes the notes and the rest of an entry. Builds without notes refuse it as an unknown format. */
+const WITH_NOTES = 127
+
+const NO_NOTES: Notes = { time: 0, sequence: 0, bytes: new Uint8Array(0) }
+
+const readNotes = (from: ByteReader): Notes => {
+  from.skip(1)
+  return { time: from.f64(), sequence: from.uint(), bytes: from.bytes(from.left) }
+}
+
+/** The notes of an entry; undefined if it has commits that were written without notes. @throws STORE_CORRUPT */
+export const notesIn = (bytes: Uint8Array): Notes | undefined => {
+  if (bytes[0] === WITH_NOTES) return readNotes(new ByteReader(bytes, 'STORE_CORRUPT'))
+  return commitsIn(bytes)?.length === 0 ? NO_NOTES : undefined
+}
+
+/** One entry, with its parts in this order. */
+export interface EntryContent {
+  /** The format of the store. Default: the first one that this version writes. */
+  readonly format?: number
+  /** Set at the start of an incarnation. */
+  readonly incarnation: Incarnation | undefined
+  readonly commits: readonly JournalCommit[]
+  /** The writes of other processes that these commits make: see `write-ids.ts`. */
+  readonly writeIds?: readonly WriteId[] | undefined
+  /** The store's progress after these commits. */
+  readonly progress: Progress | undefined
+}
+
+const PART = { incarnation: 1, item: 2, itemOfPeer: 3, purge: 4, progress: 5 } as const
+
+/** A caller's writes between its oldest open one and its latest. The journal stores their count in two bytes. */
+export const MAX_UNSETTLED_WRITES = 0xffff
+
+/**
+ * An id has the form of a purge at sequence 0, which no record has. So versions without ids purge a key that does not
+ * exist, and can take a shard over.
+ */
+const writeWriteId = (out: ByteWriter, { caller, number, settled }: WriteId): void => {
+  counts.writeUIntBE(number, 0, NUMBER_BYTES)
+  counts.writeUInt16BE(Math.min(number - settled, MAX_UNSETTLED_WRITES), NUMBER_BYTES)
+  out.u8(PART.purge).uint(0).hex(caller).raw(counts)
+}
+
+const writeIdIn = (key: SessionKey): WriteId => {
+  counts.write(key.slice(2 * CALLER_BYTES), 'hex')
+  const number = counts.readUIntBE(0, NUMBER_BYTES)
+  return { caller: key.slice(0, 2 * CALLER_BYTES), number, settled: number - counts.readUInt16BE(NUMBER_BYTES) }
+}
+
+const NUMBER_BYTES = 6
+const counts = Buffer.alloc(KEY_BYTES - CALLER_BYTES)
+const writer = new ByteWriter(16 * 1024)
+
+export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array => {
+  const { format = FORMATS.first, incarnation, commits, writeIds, progress } = content
+  if (notes) writer.u8(WITH_NOTES).f64(notes.time).uint(notes.sequence).bytes(notes.bytes)
+  writer.uint(format)
+  if (incarnation) writeIncarnation(writer.u8(PART.incarnation), incarnation)
+  let feed: string | undefined
+  for (const { key, sequence, base, item, origin } of commits) {
+    const since = base === 0 ? 0 : sequence - base
+    if (item === undefined) writer.u8(PART.purge).uint(Math.max(1, sequence)).hex(key)
+    else if (origin) {
+      // The commits of a turn mostly come from one or two peers, so a repeated feed is written once.
+      writer.u8(PART.itemOfPeer).uint(sequence).uint(since).uint(origin.sequence)
+      writer.u8(origin.feed === feed ? 0 : 1)
+      if (origin.feed !== feed) writer.hex(origin.feed)
+      feed = origin.feed
+      writer.bytes(item)
+    } else writer.u8(PART.item).uint(sequence).uint(since).bytes(item)
+  }
+  if (writeIds) for (const id of writeIds) writeWriteId(writer, id)
+  if (progress) writeProgress(writer.u8(PART.progress), progress)
+  return writer.borrow()
+}
+
+/** The commits of an entry; undefined if it is corrupt. @throws STORE_FORMAT */
+export const commitsIn = (bytes: Uint8Array): readonly JournalCommit[] | undefined => {
+  try {
+    return decodeEntry(bytes).commits
+  } catch (error) {
+    if (!isSojournError(error, 'STORE_CORRUPT')) throw error
+    return undefined
+  }
+}
+
+/** Items are views of the entry. @throws STORE_FORMAT, STORE_CORRUPT */
+export const decodeEntry = (bytes: Uint8Array): EntryContent => {
+  const from = new ByteReader(bytes, 'STORE_CORRUPT')
+  if (bytes[0] === WITH_NOTES) readNotes(from)
+  const format = checkFormat(from.uint(), 'the journal')
+  let incarnation: Incarnation | undefined
+  let progress: Progress | undefined
+  const commits: JournalCommit[] = []
+  let writeIds: WriteId[] | undefined
+  let feed: string | undefined
+  while (from.left > 0) {
+    const part = from.u8()
+    if (part === PART.incarnation) incarnation = readIncarnation(from)
+    else if (part === PART.progress) progress = readProgress(from)
+    else if (part === PART.purge) {
+      const [sequence, key] = [from.uint(), from.hex(KEY_BYTES)]
+      if (sequence > 0) commits.push({ sequence, key, base: 0, item: undefined, origin: undefined })
+      else {
+        writeIds ??= []
+        writeIds.push(writeIdIn(key))
+      }
+    } else if (part === PART.item || part === PART.itemOfPeer) {
+      const sequence = from.uint()
+      const since = from.uint(sequence)
+      const base = since === 0 ? 0 : sequence - since
+      let origin: Origin | undefined
+      if (part === PART.itemOfPeer) {
+        const through = from.uint()
+        if (from.u8() === 1) feed = from.hex(16)
+        origin = { feed: feed ?? from.fail('an item names no feed'), sequence: through }
+      }
+      const item = from.bytes(from.left)
+      commits.push({ key: keyOfItem(item), sequence, base, item, origin })
+    } else from.fail('an entry has an unknown part')
+  }
+  return { format, incarnation, commits, writeIds, progress }
+}

@@ -1,0 +1,97 @@
+/** Notes that the owner of a store adds to journal entries. They are written with the entry's commits, or not at all. */
+import type { Clock, Journal } from '@sojourn/core/internal'
+import { ByteWriter } from '@sojourn/core/internal'
+import { type JournalCommit, type Notes, notesIn } from './entry.js'
+import { entriesBetween } from './readers.js'
+
+/** The memory of a recent entry in addition to its notes. Bytes. */
+const ENTRY_OVERHEAD = 256
+const SLAB_BYTES = 32 * 1024
+
+export interface NotedEntry {
+  readonly number: number
+  /** Undefined if entries up to this one were dropped, are corrupt, or were written without an annotator. */
+  readonly notes: Notes | undefined
+}
+
+export interface JournalNotesOptions {
+  readonly journal: Journal
+  readonly clock: Clock
+  /** Bytes of recent notes that are kept in memory. */
+  readonly maxBytes: number
+  readonly writer: () => { readonly head: number; write(): Promise<void> }
+}
+
+const weightOf = ({ notes }: NotedEntry): number => ENTRY_OVERHEAD + notes!.bytes.length
+
+export class JournalNotes<Annotator = unknown> {
+  readonly #options: JournalNotesOptions
+  /** Writes the notes of each commit to {@link out}. Without one, entries have no notes. */
+  annotator: Annotator | undefined
+  /** The notes of the next entry. */
+  readonly out = new ByteWriter()
+  /** The last entries, without gaps. Readers that keep up never touch the storage. */
+  readonly #recent: NotedEntry[] = []
+  #bytes = 0
+  #slab = new Uint8Array(0)
+  #used = 0
+
+  constructor(options: JournalNotesOptions) {
+    this.#options = options
+  }
+
+  /** The last entry of the journal. */
+  get head(): number {
+    return this.#options.writer().head
+  }
+
+  /** Writes {@link out} even if no commit follows. Resolves when it is in the journal. */
+  write(): Promise<void> {
+    return this.#options.writer().write()
+  }
+
+  /** @internal Takes the notes for an entry with these commits. */
+  take(commits: readonly JournalCommit[]): Notes | undefined {
+    if (this.annotator === undefined && this.out.length === 0) return undefined
+    return {
+      time: this.#options.clock.now(),
+      sequence: commits.at(-1)?.sequence ?? 0,
+      bytes: this.#kept(),
+    }
+  }
+
+  /** Moves the notes next to the previous ones. In pooled memory, each of them could keep a whole pool alive. */
+  #kept(): Uint8Array {
+    const { length } = this.out
+    if (this.#used + length > this.#slab.length) {
+      this.#slab = new Uint8Array(Math.max(SLAB_BYTES, length))
+      this.#used = 0
+    }
+    this.#used += length
+    return this.out.moveTo(this.#slab, this.#used - length)
+  }
+
+  /** @internal Called when the journal has an entry. */
+  appended(number: number, notes: Notes | undefined): void {
+    if (notes) {
+      const entry = { number, notes }
+      this.#recent.push(entry)
+      this.#bytes += weightOf(entry)
+      if (this.#bytes > this.#options.maxBytes) this.#forget(Math.ceil(this.#recent.length / 4))
+    } else if (this.#bytes > 0) this.#forget(this.#recent.length)
+  }
+
+  #forget(count: number): void {
+    for (const entry of this.#recent.splice(0, count)) this.#bytes -= weightOf(entry)
+  }
+
+  /** The entries after one number and through another, in chunks. @throws STORE_FAILED */
+  async *read(after: number, through: number): AsyncGenerator<readonly NotedEntry[]> {
+    if (after >= through) return
+    const first = this.#recent[0]?.number ?? Number.POSITIVE_INFINITY
+    if (after + 1 >= first) yield this.#recent.slice(after + 1 - first, through + 1 - first)
+    else
+      for await (const entries of entriesBetween(this.#options.journal, after, through))
+        yield entries.map(({ number, bytes }) => ({ number, notes: bytes && notesIn(bytes) }))
+  }
+}

@@ -1,0 +1,308 @@
+/** Writes the commits of each turn of the event loop as one journal entry. */
+import type { Clock, Journal, Timer, WriteId } from '@sojourn/core/internal'
+import { isSojournError, SojournError } from '@sojourn/core/internal'
+import type { StoreFormat } from '../opening/format.js'
+import type { Incarnation, Progress } from '../opening/state.js'
+import { encodeEntry, type JournalCommit, type Notes } from './entry.js'
+import type { JournalNotes } from './notes.js'
+import type { WriteIds } from './write-ids.js'
+
+/** As in Redis: sync before each commit is confirmed, sync once a second, or leave it to the system. */
+export type Fsync = 'always' | 'everysec' | 'never'
+
+/** The interval of syncs and progress entries. Milliseconds. */
+const INTERVAL_MS = 1_000
+
+export interface JournalWriterOptions<C> {
+  readonly journal: Journal
+  readonly notes: JournalNotes
+  readonly writeIds: WriteIds
+  readonly format: Pick<StoreFormat, 'current'>
+  readonly clock: Clock
+  readonly fsync: Fsync
+  readonly maxPending: number
+  /** The limit of waiting items, in bytes. */
+  readonly maxPendingBytes: number
+  readonly progress: () => Progress
+  /** Called before the commits resolve, when they are as durable as `fsync` requires. */
+  readonly appended: (commits: readonly C[]) => void
+  /** Called for commits that the journal has refused. */
+  readonly failed: (commits: readonly C[], error: unknown) => void
+  /** Called for errors that no commit waits for. */
+  readonly fault: (error: unknown) => void
+  /** Called once when another owner has taken the store, before the waiting commits fail. */
+  readonly fenced: (error: SojournError) => void
+}
+
+interface Batch<C> {
+  readonly commits: C[]
+  readonly writeIds: WriteId[]
+  /** Set when the batch is appended. */
+  notes: Notes | undefined
+  progress: Progress | undefined
+  readonly done: Promise<void>
+  readonly resolve: () => void
+  readonly reject: (error: unknown) => void
+}
+
+const newBatch = <C>(): Batch<C> => {
+  let resolve!: () => void
+  let reject!: (error: unknown) => void
+  const done = new Promise<void>((yes, no) => {
+    resolve = yes
+    reject = no
+  })
+  // Callers receive the error. If all have given up, it must not end the process.
+  done.catch(() => {})
+  return { commits: [], writeIds: [], notes: undefined, progress: undefined, done, resolve, reject }
+}
+
+/** The error of commits that were never sent, because the entry before them may be lost. */
+const unwritten = (cause: SojournError): SojournError =>
+  new SojournError(cause.code, 'an earlier commit may be lost, so this one was not written', { cause })
+
+/** Appends one entry at a time. Commits that arrive meanwhile form the next one. */
+export class JournalWriter<C extends JournalCommit> {
+  readonly #options: JournalWriterOptions<C>
+  /** The commits of this turn. */
+  #next: Batch<C> | undefined
+  #running: Promise<void> | undefined
+  #isDue = false
+  #pending = 0
+  #pendingBytes = 0
+  /** The last entry in the journal. */
+  #head: number
+  /** True if the last entries are not synced yet. */
+  #isUnsynced = false
+  #isProgressDue = false
+  #hasProgressed = false
+  #timer: Timer | undefined
+  #fenced: SojournError | undefined
+  #isRemote = false
+
+  constructor(options: JournalWriterOptions<C>) {
+    this.#options = options
+    this.#head = options.journal.head
+  }
+
+  /** Commits that are not in the journal yet. */
+  get pending(): number {
+    return this.#pending
+  }
+
+  /** The last appended entry. */
+  get head(): number {
+    return this.#head
+  }
+
+  /** The error after which nothing can be written, because another owner has taken the store. */
+  get fenced(): SojournError | undefined {
+    return this.#fenced
+  }
+
+  fence(error: SojournError): void {
+    if (this.#fenced) return
+    this.#fenced = error
+    this.#options.fenced(error)
+  }
+
+  /** True if appends take a round trip. */
+  get isRemote(): boolean {
+    return this.#isRemote
+  }
+
+  /** @throws OVERLOADED, STORE_FENCED, before anything is changed */
+  admit(): void {
+    if (this.#fenced) throw this.#fenced
+    const { maxPending, maxPendingBytes } = this.#options
+    if (this.#pending >= maxPending)
+      throw new SojournError('OVERLOADED', `${maxPending} commits wait for the disk (limits.maxPendingCommits)`, {
+        limit: maxPending,
+      })
+    if (this.#pendingBytes >= maxPendingBytes)
+      throw new SojournError(
+        'OVERLOADED',
+        `${maxPendingBytes} bytes of commits wait for the disk (limits.maxPendingBytes)`,
+        { limit: maxPendingBytes },
+      )
+  }
+
+  /** Starts an incarnation. Call it before anything else is appended. */
+  async begin(incarnation: Incarnation): Promise<void> {
+    const { journal, fsync, format, progress } = this.#options
+    const entry = encodeEntry({ format: format.current, incarnation, commits: [], progress: progress() })
+    const appending = journal.append(this.#head, entry)
+    this.#isRemote = appending !== undefined
+    await appending
+    this.#head++
+    if (fsync !== 'never') await journal.sync()
+    this.#schedule()
+  }
+
+  /**
+   * Resolves when the commit is as durable as configured. All commits of a turn share the promise. Rejects with
+   * STORE_FENCED or STORE_FAILED if the journal refused the commit, and with `mayHaveApplied` if it was written but not
+   * synced.
+   */
+  add(commit: C): Promise<void> {
+    this.#pending++
+    this.#pendingBytes += commit.item?.length ?? 0
+    const done = this.write()
+    this.#next!.commits.push(commit)
+    return done
+  }
+
+  /** Appends an entry at the end of this turn, even without commits. Resolves and rejects like {@link add}. */
+  write(): Promise<void> {
+    this.#next ??= newBatch()
+    this.#flushSoon()
+    return this.#next.done
+  }
+
+  /** Adds the id of a write to the entry of this turn, also if the write changed nothing: a later one may. */
+  made(id: WriteId): void {
+    this.write()
+    this.#next!.writeIds.push(id)
+    this.#options.writeIds.add(id, false)
+  }
+
+  /** Schedules a progress entry within a second. */
+  progressed(): void {
+    this.#hasProgressed = true
+  }
+
+  #flushSoon(): void {
+    if (this.#isDue || this.#running) return
+    this.#isDue = true
+    this.#options.clock.soon(() => {
+      this.#isDue = false
+      this.#flush()
+    })
+  }
+
+  #flush(): void {
+    if (this.#running) return
+    const batch = this.#next ?? (this.#isProgressDue ? newBatch<C>() : undefined)
+    if (batch === undefined) return
+    this.#next = undefined
+    const { journal, fsync, notes } = this.#options
+    try {
+      batch.notes = notes.take(batch.commits)
+      if (this.#isProgressDue) batch.progress = this.#options.progress()
+      this.#isProgressDue = false
+      const { commits, writeIds, progress } = batch
+      const format = this.#options.format.current
+      const entry = encodeEntry({ format, incarnation: undefined, commits, writeIds, progress }, batch.notes)
+      const appending = journal.append(this.#head, entry)
+      if (appending === undefined && fsync !== 'always') this.#settle(batch)
+      else this.#running = this.#finish(batch, appending)
+    } catch (error) {
+      this.#fail(batch, error)
+    }
+  }
+
+  async #finish(batch: Batch<C>, appending: Promise<void> | undefined): Promise<void> {
+    try {
+      await appending
+      this.#settle(batch, this.#options.fsync === 'always' ? await this.#unsure() : undefined)
+    } catch (error) {
+      this.#fail(batch, error)
+    }
+    this.#running = undefined
+    this.#flush()
+  }
+
+  /** Syncs the journal. If that fails, returns the error: the commits may not survive a power failure. */
+  async #unsure(): Promise<SojournError | undefined> {
+    try {
+      await this.#options.journal.sync()
+      return undefined
+    } catch (cause) {
+      const message = 'the commit is in the journal, but the fsync failed, and a power loss may take it'
+      return new SojournError('STORE_FAILED', message, { cause, mayHaveApplied: true })
+    }
+  }
+
+  /**
+   * The journal has the batch, so memory must have it, too, even if the sync failed: it would be there after a restart.
+   */
+  #settle(batch: Batch<C>, unsure?: SojournError): void {
+    this.#head++
+    this.#isUnsynced = this.#options.fsync === 'everysec'
+    this.#pending -= batch.commits.length
+    for (const { item } of batch.commits) this.#pendingBytes -= item?.length ?? 0
+    for (const id of batch.writeIds) this.#options.writeIds.add(id, true)
+    this.#options.notes.appended(this.#head, batch.notes)
+    if (batch.commits.length > 0 || batch.notes?.bytes.length) this.#options.appended(batch.commits)
+    if (unsure) {
+      batch.reject(unsure)
+      this.#options.fault(unsure)
+    } else batch.resolve()
+  }
+
+  /**
+   * Later commits that build on a failed one fail with it. The head stays, because a later entry would be another
+   * owner's. If the engine does not know whether it kept the entry, the next append tells: it is refused if so.
+   */
+  #fail(batch: Batch<C>, error: unknown): void {
+    const later = this.#next
+    this.#next = undefined
+    // The progress waits for the next interval, because a broken journal would refuse it in a loop.
+    this.#hasProgressed ||= this.#isProgressDue || batch.progress !== undefined
+    this.#isProgressDue = false
+    this.#options.notes.out.clear()
+    for (const id of [...batch.writeIds, ...(later?.writeIds ?? [])]) this.#options.writeIds.refused(id)
+    this.#pending = 0
+    this.#pendingBytes = 0
+    if (isSojournError(error, 'STORE_FENCED')) this.fence(error)
+    this.#options.failed([...batch.commits, ...(later?.commits ?? [])], error)
+    batch.reject(error)
+    later?.reject(isSojournError(error) && error.mayHaveApplied ? unwritten(error) : error)
+  }
+
+  /** Resolves when all commits are in the journal or have failed. */
+  async idle(): Promise<void> {
+    for (;;) {
+      if (this.#running) await this.#running
+      else if (this.#next) await this.#next.done.catch(() => {})
+      else return
+    }
+  }
+
+  #schedule(): void {
+    this.#timer = this.#options.clock.after(INTERVAL_MS, () => {
+      this.#note()
+      this.#sync().then(() => {
+        if (this.#timer) this.#schedule()
+      })
+    })
+  }
+
+  #note(): void {
+    if (!this.#hasProgressed || this.#fenced) return
+    this.#hasProgressed = false
+    this.#isProgressDue = true
+    this.#flush()
+  }
+
+  async #sync(): Promise<void> {
+    if (!this.#isUnsynced) return
+    this.#isUnsynced = false
+    try {
+      await this.#options.journal.sync()
+    } catch (error) {
+      this.#isUnsynced = true
+      this.#options.fault(error)
+    }
+  }
+
+  /** Appends waiting commits and the progress. Nothing may be added afterwards. */
+  async close(): Promise<void> {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    await this.idle()
+    this.#note()
+    await this.idle()
+    await this.#sync()
+  }
+}

@@ -1,0 +1,54 @@
+/** The format of a store, which keeps versions away that cannot read its records (ADR 48). */
+import { FORMATS, type Row, type Rows, SojournError, VERSION } from '@sojourn/core/internal'
+import { FORMAT_KEY, seal, unseal } from '../records/row.js'
+
+/**
+ * Format 3, without subjects, is read as it is. Format 1 is converted when a directory is opened (see `migration/`).
+ * Format 2 was used by a few builds, and nothing reads it.
+ */
+const OLDEST_FORMAT = 3
+
+/** @throws STORE_FORMAT for an unsupported format @param what the name of the data, for the error */
+export const checkFormat = (format: number, what: string): number => {
+  if (format >= OLDEST_FORMAT && format <= FORMATS.newest) return format
+  const read = `${OLDEST_FORMAT} to ${FORMATS.newest}`
+  throw new SojournError(
+    'STORE_FORMAT',
+    `${what} has format ${format}, and this build (${VERSION}) reads formats ${read}`,
+  )
+}
+
+/**
+ * The row that names a format after the first. The state names it, too, but a foreign copy has no state. Earlier
+ * versions refuse a copy with this row.
+ */
+export const formatRows = (format: number): Row[] =>
+  format > FORMATS.first ? [[FORMAT_KEY, seal(FORMAT_KEY, Uint8Array.of(format))]] : []
+
+/** @throws STORE_FORMAT */
+export const formatIn = (row: Uint8Array | undefined, what: string): number =>
+  checkFormat((row && unseal(FORMAT_KEY, row)?.[0]) ?? FORMATS.first, what)
+
+/** The state and every journal entry name the format, so it reaches the disk with the first record that needs it. */
+export class StoreFormat {
+  #current: number
+
+  private constructor(format: number) {
+    this.#current = format
+  }
+
+  /** @throws STORE_FORMAT, STORE_FAILED */
+  static async open(rows: Rows): Promise<StoreFormat> {
+    return new StoreFormat(formatIn(await rows.get(FORMAT_KEY), 'the directory'))
+  }
+
+  /** Records may have this format or an earlier one. */
+  get current(): number {
+    return this.#current
+  }
+
+  /** A lower format changes nothing. */
+  raise(format: number): void {
+    this.#current = Math.max(this.#current, format)
+  }
+}

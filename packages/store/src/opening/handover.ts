@@ -1,0 +1,60 @@
+/** Passes data from a process that closes a store to the next one, if that finds the store unchanged. */
+import type { FeedId, RowWrite, Storage } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter } from '@sojourn/core/internal'
+import type { SessionIndex } from '../index/session-index.js'
+import { HANDOVER_KEY, seal, unseal } from '../records/row.js'
+import type { Recovered } from './recovery.js'
+
+/**
+ * Identifies the final state of a store by the place of its files, its last feed, the end of its journal, and the sum
+ * of its records.
+ */
+const endOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: FeedId, head: number): Uint8Array =>
+  new ByteWriter()
+    .text(place ?? '')
+    .hex(feed)
+    .uint(head)
+    .uint(size)
+    .uint(sum.high)
+    .uint(sum.low)
+    .finish()
+
+/**
+ * The write that stores `bytes`; none if the engine cannot tell a store from its copy.
+ * @param head the last entry of this process; if another owner appends more, the data is not valid
+ */
+export const handOver = (
+  storage: Storage,
+  index: SessionIndex,
+  feed: FeedId,
+  head: number,
+  bytes?: Uint8Array,
+): RowWrite[] => {
+  if (storage.place === undefined || bytes === undefined) return []
+  const body = new ByteWriter()
+    .bytes(endOf(storage, index, feed, head))
+    .raw(bytes)
+    .finish()
+  return [{ type: 'put', key: HANDOVER_KEY, value: seal(HANDOVER_KEY, body) }]
+}
+
+/**
+ * Returns the previous process's data once, after deleting it from the disk. Undefined if the store was not closed, is
+ * a copy, or has lost data. Call it after the recovery and before the first entry.
+ */
+export const takeOver = async (
+  storage: Storage,
+  index: SessionIndex,
+  { incarnation, corrupt, lostEntries, isStateLost }: Recovered,
+): Promise<Uint8Array | undefined> => {
+  const row = await storage.rows.get(HANDOVER_KEY)
+  if (row === undefined) return undefined
+  await storage.rows.write([{ type: 'del', key: HANDOVER_KEY }], true)
+  const body = unseal(HANDOVER_KEY, row)
+  if (body === undefined || incarnation === undefined || isStateLost || lostEntries + corrupt.length > 0)
+    return undefined
+  const from = new ByteReader(body, 'STORE_CORRUPT')
+  const end = endOf(storage, index, incarnation.actor, storage.journal.head)
+  const isAsLeft = Buffer.compare(from.bytes(from.left), end) === 0
+  return isAsLeft ? from.raw(from.left) : undefined
+}

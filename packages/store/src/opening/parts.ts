@@ -1,0 +1,208 @@
+/** Creates the parts of an open store: engine, index and writers. */
+import type {
+  Clock,
+  Held,
+  Limits,
+  Random,
+  RowWrite,
+  SessionKey,
+  SojournError,
+  StorageEngine,
+} from '@sojourn/core/internal'
+import { isSojournError, longestLifeMs } from '@sojourn/core/internal'
+import { type CompleteStorage, completeStorage } from '../engines/complete.js'
+import { writeIndexCopy } from '../index/index-copy.js'
+import { SessionIndex } from '../index/session-index.js'
+import { Checkpoint } from '../journal/checkpoint.js'
+import type { Annotator, Commit } from '../journal/commit.js'
+import type { JournalCommit } from '../journal/entry.js'
+import { JournalNotes } from '../journal/notes.js'
+import { JournalReaders } from '../journal/readers.js'
+import { WriteIds } from '../journal/write-ids.js'
+import { type Fsync, JournalWriter } from '../journal/writer.js'
+import { removeMark, type StoreMove, unmarked } from '../moving/move-mark.js'
+import { WriteGate } from '../moving/write-gate.js'
+import { Erasure } from '../records/erasure.js'
+import { STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
+import { Doubts } from '../records/unverified.js'
+import { formatRows, StoreFormat } from './format.js'
+import { handOver, takeOver } from './handover.js'
+import { type Recovered, recover, stateIn } from './recovery.js'
+import { encodeState, type Incarnation, nextIncarnation, type Progress, type StoreState } from './state.js'
+
+const ERASURE_INTERVAL_MS = 12 * 3_600_000
+
+export interface PartsOptions {
+  readonly engine: StorageEngine
+  readonly location: string
+  /** The region of the store; undefined to accept any. */
+  readonly region?: string | undefined
+  /** True for a shard of a region, whose checkpoints keep the ids of writes. Default: false. */
+  readonly isShard?: boolean | undefined
+  /** Undefined if the store is no shard, and cannot take part in a move. */
+  readonly move?: StoreMove | undefined
+  readonly clock: Clock
+  readonly random: Random
+  readonly fsync: Fsync
+  readonly limits: Limits
+  /** The longest life of a session, milliseconds. An unreadable record is given up after it. */
+  readonly maxLifetimeMs: number
+  /** The longest time that deleted and overwritten data may stay in the files, milliseconds. Default: 12 hours. */
+  readonly erasureIntervalMs?: number | undefined
+  /** Called when a batch or checkpoint could not be written. */
+  readonly failed: (error: unknown) => void
+  /** Called once when another owner has taken the store. Later calls fail with STORE_FENCED. */
+  readonly fenced: (error: SojournError) => void
+  /** Called with the keys of refused commits. Reads in the meantime have returned data that was never written. */
+  readonly refused: (keys: readonly SessionKey[]) => void
+}
+
+export interface RecordStoreOptions extends PartsOptions {
+  readonly committed: (commits: readonly Commit[]) => void
+  /** Called once for each unreadable record, until it is healed. */
+  readonly corrupt: (key: SessionKey) => void
+  /** Data for the next process, which receives it if it finds the store unchanged. */
+  readonly handover?: () => Uint8Array | undefined
+  /** The replica's part of the progress entries. */
+  readonly vector: () => readonly Held[]
+}
+
+/** The callbacks from the parts to their store. */
+export interface PartsOwner<C> {
+  /** Undefined before the store exists. */
+  readonly progress: () => Progress | undefined
+  readonly stateAt: (checkpoint: number) => StoreState
+  readonly appended: (commits: readonly C[]) => void
+  readonly failed: (commits: readonly C[], error: unknown) => void
+}
+
+export interface Parts<C extends JournalCommit> {
+  readonly storage: CompleteStorage
+  readonly gate: WriteGate
+  readonly index: SessionIndex
+  readonly checkpoint: Checkpoint
+  readonly doubts: Doubts
+  readonly readers: JournalReaders
+  readonly notes: JournalNotes<Annotator>
+  readonly writeIds: WriteIds
+  readonly format: StoreFormat
+  /** The writes that are stored with the state of a checkpoint. */
+  readonly beside: (checkpoint: number) => readonly RowWrite[]
+  readonly erasure: Erasure
+  readonly writer: JournalWriter<C>
+  readonly recovered: Recovered
+  readonly incarnation: Incarnation
+  /** The data of the previous process: see {@link RecordStoreOptions.handover}. */
+  readonly inherited: Uint8Array | undefined
+}
+
+/** @throws STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED */
+export const openParts = async <C extends JournalCommit>(
+  options: PartsOptions,
+  owner: PartsOwner<C>,
+): Promise<Parts<C>> => {
+  const storage = completeStorage(await options.engine.open(options.location, options.region))
+  try {
+    return await partsOf(new WriteGate(storage), options, owner)
+  } catch (error) {
+    await storage.close()
+    throw error
+  }
+}
+
+const formatWrites = ({ current }: StoreFormat): RowWrite[] =>
+  formatRows(current).map(([key, value]) => ({ type: 'put', key, value }))
+
+const partsOf = async <C extends JournalCommit>(
+  gate: WriteGate,
+  options: PartsOptions,
+  owner: PartsOwner<C>,
+): Promise<Parts<C>> => {
+  const { clock, random, fsync, limits, maxLifetimeMs, isShard, failed, fenced } = options
+  const { storage } = gate
+  const { journal, rows } = storage
+  rows.limitBuffer?.(limits.maxWriteBufferBytes)
+  const found = await unmarked(storage, options.move)
+  const state = stateIn(found.stateRow, journal)
+  const format = await StoreFormat.open(rows)
+  format.raise(state?.format ?? 0)
+  const writeIds = new WriteIds(clock)
+  if (isShard) writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
+  const beside = (through: number) => [...formatWrites(format), ...(isShard ? [writeIds.noted(through)] : [])]
+  const index = found.index ?? new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
+  const notes = new JournalNotes<Annotator>({ journal, clock, maxBytes: limits.maxRecentBytes, writer: () => writer })
+  const writer: JournalWriter<C> = new JournalWriter<C>({
+    journal,
+    notes,
+    writeIds,
+    format,
+    clock,
+    fsync,
+    maxPending: limits.maxPendingCommits,
+    maxPendingBytes: limits.maxPendingBytes,
+    progress: () => owner.progress() ?? recovered.progress,
+    appended: owner.appended,
+    failed: owner.failed,
+    fault: failed,
+    fenced,
+  })
+  const head = () => writer.head
+  const readers = await JournalReaders.open({ storage, clock, head, maxBytes: limits.maxHeldJournalBytes })
+  const doubts = await Doubts.open(rows)
+  const checkpoint = new Checkpoint(
+    { journal, rows, clock, limits, writer, readers, doubts, state: owner.stateAt, beside, failed },
+    state?.checkpoint ?? 0,
+  )
+  const now = clock.now()
+  const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
+  const known = { storage: found.storage, index, isIndexed: index === found.index, state, now, corruptDueAt }
+  const recovered = await recover({ ...known, checkpoint, doubts, writeIds, format })
+  if (found.isMarked) await removeMark(rows)
+  const inherited = await takeOver(storage, index, recovered)
+  const actor = Buffer.from(random.bytes(16)).toString('hex')
+  const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
+  await writer.begin(incarnation)
+  const erasure = new Erasure({
+    rows,
+    clock,
+    intervalMs: options.erasureIntervalMs ?? ERASURE_INTERVAL_MS,
+    checkpoint: () => checkpoint.now(),
+    readers,
+    head,
+    failed,
+  })
+  await erasure.start()
+  const parts = { storage, index, checkpoint, doubts, readers, notes, writeIds, format, beside, erasure, writer }
+  return { ...parts, gate, recovered, incarnation, inherited }
+}
+
+/**
+ * Writes pending commits, makes a checkpoint with a copy of the index, and closes the storage.
+ * @param stateAt the state to store when the rows contain everything up to an entry
+ * @param handover data for the next process
+ */
+export const closeParts = async <C extends JournalCommit>(
+  { storage, index, writer, checkpoint, doubts, beside, erasure, incarnation }: Parts<C>,
+  stateAt: (checkpoint: number, indexRows: number) => StoreState,
+  handover?: () => Uint8Array | undefined,
+): Promise<void> => {
+  erasure.close()
+  try {
+    await writer.close()
+    await checkpoint.close()
+    await doubts.save()
+    const state = stateAt(writer.head, await writeIndexCopy(storage.rows, index))
+    const left = handOver(storage, index, incarnation.actor, writer.head, handover?.())
+    await storage.rows.write(
+      [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...beside(writer.head), ...left],
+      true,
+    )
+  } catch (error) {
+    // Another owner has taken the store, and has read the missing changes from the journal.
+    if (!isSojournError(error, 'STORE_FENCED')) throw error
+    // With `fsync: never` they may not be on the disk yet.
+    await storage.journal.sync()
+  } finally {
+    await storage.close()
+  }
+}

@@ -1,0 +1,348 @@
+/** Opens a store: builds the index from the rows, and replays the journal. */
+import type { JournalEntry, SessionKey, SessionRecord, Storage } from '@sojourn/core/internal'
+import {
+  decodeItem,
+  decodeRecord,
+  type ErrorCode,
+  encodeRecord,
+  isSojournError,
+  OWN_LIMITS,
+  takeItem,
+} from '@sojourn/core/internal'
+import { droppedIndexCopy, readIndexCopy } from '../index/index-copy.js'
+import type { SessionIndex } from '../index/session-index.js'
+import type { Checkpoint } from '../journal/checkpoint.js'
+import { decodeEntry, type EntryContent, type JournalCommit } from '../journal/entry.js'
+import type { WriteIds } from '../journal/write-ids.js'
+import { ReadAhead } from '../records/read-ahead.js'
+import {
+  decodeRecordRow,
+  indexChangeOf,
+  isRecordRow,
+  keyOfRecordRow,
+  type RecordRow,
+  recordRowKey,
+  rowOf,
+  STATE_KEY,
+} from '../records/row.js'
+import type { Doubts } from '../records/unverified.js'
+import type { StoreFormat } from './format.js'
+import { decodeState, encodeState, type Incarnation, type Progress, type StoreState } from './state.js'
+
+/** The result of a recovery. */
+export interface Recovered {
+  /** The last incarnation; undefined for a new store. */
+  readonly incarnation: Incarnation | undefined
+  readonly progress: Progress
+  /** The last assigned sequence, as far as it is known. */
+  readonly head: number
+  /**
+   * The store holds its own feed up to this sequence, which is lower than the head if a part of the journal is lost.
+   */
+  readonly heldThrough: number
+  /** Unreadable records, which a peer must heal. */
+  readonly corrupt: readonly SessionKey[]
+  /** Lost or corrupt journal entries that precede intact ones. */
+  readonly lostEntries: number
+  /**
+   * True if the store's state is lost or corrupt: its lineage and its progress on other feeds. Peers then send
+   * everything.
+   */
+  readonly isStateLost: boolean
+  readonly replayed: number
+}
+
+/** The stored state, corrected by the journal. */
+interface NotedState extends StoreState {
+  /** Entries that the state mentions and the journal has lost at its end. */
+  readonly unreached: number
+}
+
+/** The store's state; undefined if there is none or it is corrupt. @throws STORE_FORMAT */
+export const stateIn = (row: Uint8Array | undefined, journal: Storage['journal']): NotedState | undefined => {
+  if (row === undefined) return undefined
+  try {
+    const state = decodeState(row)
+    // A journal that has lost its end reuses the numbers, for entries that are not in the rows.
+    const checkpoint = Math.min(state.checkpoint, journal.head)
+    return { ...state, checkpoint, unreached: state.checkpoint - checkpoint }
+  } catch (error) {
+    if (isSojournError(error, 'STORE_CORRUPT')) return undefined
+    throw error
+  }
+}
+
+/** Entries were checked against the clock when they were committed. */
+const TRUSTED_NOW = Number.MAX_SAFE_INTEGER
+
+/** The errors of a corrupt record. */
+const CORRUPT: readonly ErrorCode[] = ['STORE_CORRUPT', 'FRAME_INVALID', 'CHANGE_INVALID', 'RECORD_INVALID']
+
+/** The size of the journal's parts whose rows are read together. Bytes. */
+const PART_BYTES = 64 * 1024
+
+/** Divides entries into parts of about {@link PART_BYTES}. */
+const partsOf = function* (entries: readonly JournalEntry[]): Iterable<readonly JournalEntry[]> {
+  let start = 0
+  let bytes = 0
+  for (const [at, entry] of entries.entries()) {
+    bytes += entry.bytes?.length ?? 0
+    if (bytes < PART_BYTES && at < entries.length - 1) continue
+    yield entries.slice(start, at + 1)
+    start = at + 1
+    bytes = 0
+  }
+}
+
+interface RecoveryOptions {
+  readonly storage: Storage
+  readonly index: SessionIndex
+  /** True if the index has all records of the rows already. */
+  readonly isIndexed: boolean
+  readonly checkpoint: Checkpoint
+  readonly writeIds: WriteIds
+  readonly format: StoreFormat
+  readonly doubts: Pick<Doubts, 'add'>
+  readonly state: NotedState | undefined
+  readonly now: number
+  /** The time when an unreadable record is given up, milliseconds since the epoch. */
+  readonly corruptDueAt: number
+}
+
+/** Fills the index, and queues the records that the rows lack. @throws STORE_FORMAT, STORE_CORRUPT, STORE_FAILED */
+export const recover = async (options: RecoveryOptions): Promise<Recovered> => {
+  const recovery = new Recovery(options)
+  await recovery.checkState()
+  await recovery.index()
+  await recovery.replay()
+  await recovery.correctState()
+  options.index.sortFeed()
+  const { result } = recovery
+  if (result.isStateLost || result.lostEntries > 0) options.writeIds.doubt()
+  return result
+}
+
+class Recovery {
+  readonly #options: RecoveryOptions
+  #incarnation: Incarnation | undefined
+  #progress: Progress
+  #head: number
+  /** Counts only the state and the journal, because a row may belong to a commit from a lost part of the journal. */
+  #replayedThrough: number
+  /** The sequence at the first loss. Later progress entries are not used, because they include lost commits. */
+  #lostFrom: number | undefined
+  readonly #corrupt = new Set<SessionKey>()
+  #lostEntries = 0
+  #isStateLost = false
+  #replayed = 0
+  readonly #ahead: ReadAhead
+
+  constructor(options: RecoveryOptions) {
+    const { state } = options
+    this.#options = options
+    this.#ahead = new ReadAhead(options.storage.rows)
+    this.#incarnation = state && { actor: state.actor, lineage: state.lineage }
+    this.#progress = { vector: state?.vector ?? [], expiredThrough: state?.expiredThrough ?? 0 }
+    this.#head = this.#replayedThrough = state?.head ?? 0
+  }
+
+  get result(): Recovered {
+    const heldThrough = this.#lostFrom ?? this.#replayedThrough
+    const lineage = (this.#incarnation?.lineage ?? []).map(({ feed, through }) => ({
+      feed,
+      through: Math.min(through, heldThrough),
+    }))
+    return {
+      incarnation: this.#incarnation && { actor: this.#incarnation.actor, lineage },
+      progress: this.#progress,
+      head: this.#head,
+      heldThrough,
+      corrupt: [...this.#corrupt],
+      lostEntries: this.#lostEntries,
+      isStateLost: this.#isStateLost,
+      replayed: this.#replayed,
+    }
+  }
+
+  async checkState(): Promise<void> {
+    const { storage, state } = this.#options
+    const isCorrupt = state === undefined && (await storage.rows.get(STATE_KEY)) !== undefined
+    if (isCorrupt || storage.isEmptied) this.#loseState()
+  }
+
+  /** Loads the copy of the last clean close if it is current, or scans the records. */
+  async index(): Promise<void> {
+    const { storage, index, isIndexed, state } = this.#options
+    const isFresh = state?.isIndexCurrent && state.indexRows > 0 && storage.journal.head === state.checkpoint
+    if (!isFresh && !isIndexed) {
+      // Later entries, which the rows lack, are lost as well.
+      this.#loseEntries(state?.unreached ?? 0)
+      return this.#scan()
+    }
+    if (isIndexed || (await readIndexCopy(storage.rows, index, state!.indexRows))) {
+      for (const key of index.corruptKeys()) {
+        this.#corrupt.add(key)
+        this.#options.doubts.add(key)
+      }
+      return
+    }
+    index.clear()
+    await this.#scan()
+  }
+
+  async #scan(): Promise<void> {
+    const { storage } = this.#options
+    for await (const rows of storage.rows.scan())
+      for (const [rowKey, value] of rows) {
+        if (!isRecordRow(rowKey)) continue
+        const key = keyOfRecordRow(rowKey)
+        const row = decodeRecordRow(rowKey, value)
+        if (row) this.#index(key, row)
+        else this.#lose(key, 0)
+      }
+  }
+
+  #index(key: SessionKey, row: RecordRow): void {
+    const { index, now } = this.#options
+    this.#head = Math.max(this.#head, row.sequence)
+    index.put(key, indexChangeOf(row, now, this.#progress.expiredThrough))
+  }
+
+  /** An unreadable record is kept in the index, so that it is requested from peers, and finally removed. */
+  #lose(key: SessionKey, sequence: number): void {
+    const { index, checkpoint, doubts, corruptDueAt } = this.#options
+    doubts.add(key)
+    this.#corrupt.add(key)
+    index.putCorrupt(key, sequence, corruptDueAt)
+    if (checkpoint.has(key)) checkpoint.put(key, undefined)
+  }
+
+  async replay(): Promise<void> {
+    const { journal } = this.#options.storage
+    const after = this.#options.state?.checkpoint
+    let expected = after === undefined ? undefined : after + 1
+    for await (const entries of journal.read(after ?? 0))
+      for (const some of partsOf(entries)) {
+        const contents = some.map(({ bytes }) => bytes && this.#decoded(bytes))
+        this.#readAhead(contents.flatMap((content) => content?.commits ?? []))
+        for (const [at, { number, bytes }] of some.entries()) {
+          this.#options.checkpoint.replayed(bytes?.length ?? 0)
+          // Without a state, it is unknown which entries were dropped.
+          if (expected === undefined && number > 1) this.#loseState()
+          this.#loseEntries(number - (expected ?? number))
+          expected = number + 1
+          const content = contents[at]
+          if (content) await this.#take(content)
+          else this.#loseEntries(1)
+        }
+      }
+    if (expected === undefined && journal.head > 0) this.#loseState()
+    this.#loseEntries(journal.head + 1 - (expected ?? journal.head + 1))
+  }
+
+  /** Requests the rows on which commits build. */
+  #readAhead(commits: readonly JournalCommit[]): void {
+    const { checkpoint, index } = this.#options
+    for (const { key, sequence, base, item } of commits) {
+      const isNeeded = item !== undefined && base !== 0 && base === index.sequenceOf(key) && base < sequence
+      if (isNeeded && !checkpoint.has(key) && !this.#ahead.request(key, base)) return
+    }
+  }
+
+  #loseEntries(count: number): void {
+    if (count <= 0) return
+    this.#lostEntries += count
+    this.#lostFrom ??= this.#replayedThrough
+  }
+
+  #loseState(): void {
+    this.#isStateLost = true
+    this.#lostFrom ??= 0
+  }
+
+  #decoded(bytes: Uint8Array): EntryContent | undefined {
+    try {
+      return decodeEntry(bytes)
+    } catch (error) {
+      if (!isSojournError(error, 'STORE_CORRUPT')) throw error
+      return undefined
+    }
+  }
+
+  /**
+   * Run before anything is appended: corrects a state that is ahead of the journal, and removes the copy of the index,
+   * which is only valid after a clean close.
+   */
+  async correctState(): Promise<void> {
+    const { storage, state } = this.#options
+    if (!state?.unreached && !state?.indexRows) return
+    const noted = encodeState({ ...state, indexRows: 0 })
+    const writes = [...droppedIndexCopy(state.indexRows), { type: 'put', key: STATE_KEY, value: noted } as const]
+    await storage.rows.write(writes, state.unreached > 0)
+  }
+
+  async #take({ format = 0, incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
+    this.#options.format.raise(format)
+    for (const id of writeIds) this.#options.writeIds.add(id, true)
+    this.#incarnation = incarnation ?? this.#incarnation
+    if (this.#lostFrom === undefined) this.#progress = progress ?? this.#progress
+    for (const commit of commits) {
+      this.#replayed++
+      this.#replayedThrough = Math.max(this.#replayedThrough, commit.sequence)
+      this.#head = Math.max(this.#head, commit.sequence)
+      await this.#apply(commit)
+    }
+  }
+
+  async #apply(commit: JournalCommit): Promise<void> {
+    const { index, checkpoint } = this.#options
+    const { key, sequence, item } = commit
+    const known = index.sequenceOf(key)
+    // An interrupted checkpoint has written the row, which already includes this commit or a later one.
+    if (known !== undefined && (item === undefined ? known > sequence : known >= sequence)) return
+    if (item === undefined) {
+      index.remove(key)
+      checkpoint.put(key, undefined)
+      this.#corrupt.delete(key)
+      return
+    }
+    const row = await this.#rowAfter(commit, item)
+    if (row === undefined) {
+      this.#lose(key, sequence)
+      return
+    }
+    this.#corrupt.delete(key)
+    this.#index(key, row)
+    checkpoint.put(key, row)
+  }
+
+  /** The record after an item; undefined if it builds on a lost or unreadable state. */
+  async #rowAfter({ key, sequence, base, origin }: JournalCommit, bytes: Uint8Array): Promise<RecordRow | undefined> {
+    const { index } = this.#options
+    try {
+      const item = decodeItem(bytes)
+      const current = base === index.sequenceOf(key) ? await this.#read(key) : undefined
+      // An end needs no earlier state. Any other item would create a record that never existed.
+      if (base !== 0 && current === undefined && item.type !== 'end') return undefined
+      const { next, encoded, isMissing } = takeItem(current, item, { limits: OWN_LIMITS, now: TRUSTED_NOW })
+      const record = next ?? current
+      if (isMissing || record === undefined) return undefined
+      return rowOf(key, record, new Uint8Array(encoded ?? encodeRecord(record)), sequence, origin)
+    } catch (error) {
+      if (CORRUPT.some((code) => isSojournError(error, code))) return undefined
+      throw error
+    }
+  }
+
+  async #read(key: SessionKey): Promise<SessionRecord | undefined> {
+    const { storage, checkpoint, index } = this.#options
+    if (!index.has(key) || this.#corrupt.has(key)) return undefined
+    const rowKey = recordRowKey(key)
+    let row = checkpoint.row(key)
+    if (row === undefined) {
+      const value = await (this.#ahead.take(key, index.sequenceOf(key)!) ?? storage.rows.get(rowKey))
+      row = value && decodeRecordRow(rowKey, value)
+    }
+    return row && decodeRecord(row.encoded, OWN_LIMITS, 'STORE_CORRUPT')
+  }
+}

@@ -1,0 +1,86 @@
+/** The state of a store besides its records: its feed, its lineage, and its progress on other feeds. */
+import type { ActorId, Ancestor, FeedId, Held } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, FORMATS, SojournError } from '@sojourn/core/internal'
+import { STATE_KEY, seal, unseal } from '../records/row.js'
+import { checkFormat } from './format.js'
+
+/** The limit of remembered incarnations. A peer that was offline for more of them receives the whole feed. */
+const MAX_ANCESTORS = 32
+
+/** The current incarnation of a store, and the earlier ones. */
+export interface Incarnation {
+  /** The id of its feed, which is also the actor of its stamps. */
+  readonly actor: ActorId
+  /** Earlier incarnations, the latest first. */
+  readonly lineage: readonly Ancestor[]
+}
+
+/** The store's progress on external events. It is never ahead of the records. */
+export interface Progress {
+  /** The sequence of each other feed through which the store holds it. */
+  readonly vector: readonly Held[]
+  /** Expiries up to this time have been reported, milliseconds since the epoch. */
+  readonly expiredThrough: number
+}
+
+/** Written by a checkpoint, when the rows contain everything up to an entry. */
+export interface StoreState extends Incarnation, Progress {
+  /** Default: the first one that this version writes. */
+  readonly format?: number
+  /** The last assigned sequence. */
+  readonly head: number
+  /** Only journal entries after this one are needed. */
+  readonly checkpoint: number
+  /** The number of rows in the index's copy, if it is current at {@link checkpoint}; otherwise 0. */
+  readonly indexRows: number
+  /** True if the copy has the current slot format. */
+  readonly isIndexCurrent: boolean
+}
+
+const writeHeld = (out: ByteWriter, list: readonly Held[]): void => {
+  out.uint(list.length)
+  for (const { feed, through } of list) out.hex(feed).uint(through)
+}
+
+export const readHeld = (from: ByteReader): Held[] => {
+  const out: Held[] = []
+  for (let count = from.uint(from.left); count > 0; count--) out.push({ feed: from.hex(16), through: from.uint() })
+  return out
+}
+
+export const writeIncarnation = (out: ByteWriter, { actor, lineage }: Incarnation): void =>
+  writeHeld(out.hex(actor), lineage)
+export const readIncarnation = (from: ByteReader): Incarnation => ({ actor: from.hex(16), lineage: readHeld(from) })
+
+export const writeProgress = (out: ByteWriter, { vector, expiredThrough }: Progress): void =>
+  writeHeld(out.uint(expiredThrough), vector)
+export const readProgress = (from: ByteReader): Progress => ({ expiredThrough: from.uint(), vector: readHeld(from) })
+
+/** Encodes the value of the state's row. */
+export const encodeState = (state: StoreState): Uint8Array => {
+  const { format = FORMATS.first } = state
+  const out = new ByteWriter()
+    .uint(Math.max(format, FORMATS.first))
+    .uint(state.head)
+    .uint(state.checkpoint)
+    .uint(state.indexRows)
+  writeIncarnation(out, state)
+  writeProgress(out, state)
+  return seal(STATE_KEY, out.finish())
+}
+
+/** @throws STORE_CORRUPT, STORE_FORMAT */
+export const decodeState = (row: Uint8Array): StoreState => {
+  const body = unseal(STATE_KEY, row)
+  if (body === undefined) throw new SojournError('STORE_CORRUPT', 'the state of the store fails its checksum')
+  const from = new ByteReader(body, 'STORE_CORRUPT')
+  const format = checkFormat(from.uint(), 'the directory')
+  const counted = { format, head: from.uint(), checkpoint: from.uint(), indexRows: from.uint() }
+  return { ...counted, isIndexCurrent: format >= FORMATS.first, ...readIncarnation(from), ...readProgress(from) }
+}
+
+/** The next incarnation, whose feed continues after `head`. */
+export const nextIncarnation = (previous: Incarnation | undefined, head: number, actor: FeedId): Incarnation => ({
+  actor,
+  lineage: previous ? [{ feed: previous.actor, through: head }, ...previous.lineage].slice(0, MAX_ANCESTORS) : [],
+})

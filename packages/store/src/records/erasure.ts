@@ -1,0 +1,114 @@
+/** Removes deleted and overwritten data from the files after some hours, while the store runs. */
+import type { Clock, Timer } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, isSojournError } from '@sojourn/core/internal'
+import type { CompleteStorage } from '../engines/complete.js'
+import type { JournalReaders } from '../journal/readers.js'
+import { ERASED_KEY, seal, unseal } from './row.js'
+
+/** The shortest delay after opening, so that it does not slow down the start. Milliseconds. */
+const MIN_DELAY_MS = 60_000
+
+/** The delay after a failure. Milliseconds. */
+const RETRY_MS = 3_600_000
+
+export interface ErasureOptions {
+  readonly rows: CompleteStorage['rows']
+  readonly clock: Clock
+  /** The longest time that deleted data may stay in the files, without the duration of the erasure. Milliseconds. */
+  readonly intervalMs: number
+  /** Writes the current journal to the rows, and drops it. */
+  readonly checkpoint: () => Promise<void>
+  readonly readers: Pick<JournalReaders, 'release' | 'isKeeping'>
+  /** The number of the journal's last entry. */
+  readonly head: () => number
+  readonly failed: (error: unknown) => void
+}
+
+/** Compacts the rows once per interval if anything was deleted or overwritten. */
+export class Erasure {
+  readonly #options: ErasureOptions
+  #timer: Timer | undefined
+  #isRunning = false
+  /** True if the files may contain replaced data. */
+  #isDue = false
+  /** The end of the journal at the start of the last erasure. */
+  #through = 0
+  #closed = false
+
+  constructor(options: ErasureOptions) {
+    this.#options = options
+  }
+
+  /** Continues the interval of the previous process; otherwise, frequent restarts would postpone it forever. */
+  async start(): Promise<void> {
+    const { at: erasedAt, through } = erasedIn(await this.#options.rows.get(ERASED_KEY))
+    this.#through = through
+    this.#isDue = true
+    this.#schedule(this.#delayAfter(erasedAt))
+  }
+
+  /** The delay until the next erasure, milliseconds. Limited, because the clock may have been wrong at the last one. */
+  #delayAfter(erasedAt: number): number {
+    const { clock, intervalMs } = this.#options
+    return Math.max(MIN_DELAY_MS, Math.min(erasedAt + intervalMs - clock.now(), intervalMs))
+  }
+
+  /** Called when a record was deleted or overwritten. */
+  replaced(): void {
+    if (this.#isDue) return
+    this.#isDue = true
+    if (!this.#isRunning) this.#schedule(this.#options.intervalMs)
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#closed) return
+    this.#timer = this.#options.clock.after(delayMs, () => {
+      this.#isRunning = true
+      this.#run().then((nextMs) => {
+        this.#isRunning = false
+        if (this.#isDue) this.#schedule(nextMs)
+      })
+    })
+  }
+
+  /** Resolves with the delay until the next erasure, milliseconds. */
+  async #run(): Promise<number> {
+    const { rows, clock, intervalMs, checkpoint, readers, head, failed } = this.#options
+    const startedAt = clock.now()
+    const through = head()
+    this.#isDue = false
+    try {
+      // Readers of the journal had a whole interval to read it.
+      await readers.release(this.#through)
+      // The first checkpoint may leave entries that were appended during it; the second drops them.
+      await checkpoint()
+      await checkpoint()
+      await rows.compact()
+      if (this.#closed) return intervalMs
+      const value = seal(ERASED_KEY, new ByteWriter().uint(startedAt).uint(through).finish())
+      await rows.write([{ type: 'put', key: ERASED_KEY, value }], false)
+      this.#through = through
+      this.#isDue ||= readers.isKeeping
+      return this.#delayAfter(startedAt)
+    } catch (error) {
+      this.#isDue = true
+      if (!this.#closed && !isSojournError(error, 'REPLICA_CLOSED')) failed(error)
+      return Math.min(RETRY_MS, intervalMs)
+    }
+  }
+
+  /** A running erasure ends when the storage is closed. */
+  close(): void {
+    this.#closed = true
+    this.#timer?.cancel()
+  }
+}
+
+/**
+ * The start of the last erasure, milliseconds since the epoch, and the end of the journal at that time; 0 if unknown.
+ */
+const erasedIn = (row: Uint8Array | undefined): { readonly at: number; readonly through: number } => {
+  const from = new ByteReader((row && unseal(ERASED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
+  const next = () => (from.left > 0 ? from.uint() : 0)
+  return { at: next(), through: next() }
+}

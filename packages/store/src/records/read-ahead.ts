@@ -1,0 +1,45 @@
+/** Requests rows together before they are read, because each round trip to a database takes time. */
+import type { Rows, SessionKey } from '@sojourn/core/internal'
+import { recordRowKey } from './row.js'
+
+/** Requested rows that were not read yet. Beyond it, the oldest is forgotten, and read again when it is needed. */
+const MAX_ROWS = 1_024
+/** Rows that are requested together. */
+export const ROWS_AHEAD = 256
+
+type Value = Promise<Uint8Array | undefined>
+
+interface Requested {
+  /** The record's sequence at the time of the request. */
+  readonly sequence: number
+  readonly value: Value
+}
+
+export class ReadAhead {
+  readonly #rows: Pick<Rows, 'get'>
+  readonly #requested = new Map<SessionKey, Requested>()
+
+  constructor(rows: Pick<Rows, 'get'>) {
+    this.#rows = rows
+  }
+
+  /** Returns false if the engine answers at once, so that requests in advance are useless. */
+  request(key: SessionKey, sequence: number): boolean {
+    if (this.#requested.get(key)?.sequence === sequence) return true
+    const value = this.#rows.get(recordRowKey(key))
+    if (!(value instanceof Promise)) return false
+    // The call that reads the row receives the error.
+    value.catch(() => {})
+    if (this.#requested.size >= MAX_ROWS) this.#requested.delete(this.#requested.keys().next().value!)
+    this.#requested.set(key, { sequence, value })
+    return true
+  }
+
+  /** The requested row, once; undefined if it was not requested, or if the record has changed since. */
+  take(key: SessionKey, sequence: number): Value | undefined {
+    const requested = this.#requested.get(key)
+    if (requested === undefined) return undefined
+    this.#requested.delete(key)
+    return requested.sequence === sequence ? requested.value : undefined
+  }
+}

@@ -1,0 +1,177 @@
+/** The rows of a store: records with their index data, and the store's own state (SPEC.md). */
+import { crc32 } from 'node:zlib'
+import type { SessionKey, SessionRecord, SubjectHash } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, dueAt, expiresAt, isEndedRecord, KEY_BYTES, versionHash } from '@sojourn/core/internal'
+import type { IndexChange } from '../index/index-entry.js'
+import type { Origin } from '../index/session-index.js'
+import type { VersionSum } from '../index/version-sums.js'
+
+/**
+ * The first byte of each kind of key: data keys, the time of the last erasure, the format, data for the next process (only while
+ * closed), copies of the index, readers of the journal, records, the store's state, records in doubt, and ids
+ * of writes. Add new kinds to `encryption/rekey.ts`, which otherwise deletes the keys that they were sealed with.
+ */
+const SPACE = {
+  dataKeys: 0x64,
+  erased: 0x65,
+  format: 0x66,
+  handover: 0x68,
+  index: 0x69,
+  readers: 0x6a,
+  record: 0x72,
+  state: 0x73,
+  doubts: 0x75,
+  writeIds: 0x77,
+} as const
+
+/** The data keys are stored twice, so that one corrupt row does not destroy the store. */
+export const DATA_KEY_ROWS: readonly Uint8Array[] = [0, 1].map((copy) => Uint8Array.of(SPACE.dataKeys, copy))
+
+export const isDataKeyRow = (row: Uint8Array): boolean => row[0] === SPACE.dataKeys && row.length === 2
+
+export const STATE_KEY: Uint8Array = Uint8Array.of(SPACE.state)
+
+export const ERASED_KEY: Uint8Array = Uint8Array.of(SPACE.erased)
+
+export const FORMAT_KEY: Uint8Array = Uint8Array.of(SPACE.format)
+
+export const READERS_KEY: Uint8Array = Uint8Array.of(SPACE.readers)
+
+export const WRITE_IDS_KEY: Uint8Array = Uint8Array.of(SPACE.writeIds)
+export const DOUBTS_KEY: Uint8Array = Uint8Array.of(SPACE.doubts)
+
+export const HANDOVER_KEY: Uint8Array = Uint8Array.of(SPACE.handover)
+
+/** The key of one part of the index's copy. */
+export const indexRowKey = (part: number): Uint8Array => {
+  const out = Buffer.alloc(5)
+  out[0] = SPACE.index
+  out.writeUInt32BE(part, 1)
+  return out
+}
+
+export const recordRowKey = (key: SessionKey): Uint8Array => {
+  const out = Buffer.allocUnsafe(1 + KEY_BYTES)
+  out[0] = SPACE.record
+  out.write(key, 1, KEY_BYTES, 'hex')
+  return out
+}
+
+export const keyOfRecordRow = (row: Uint8Array): SessionKey =>
+  Buffer.from(row.buffer, row.byteOffset + 1, KEY_BYTES).toString('hex')
+
+export const isRecordRow = (row: Uint8Array): boolean => row[0] === SPACE.record && row.length === 1 + KEY_BYTES
+
+/** True if a key belongs to a row that a copy may have. */
+export const isRowKey = (row: Uint8Array): boolean =>
+  isRecordRow(row) || (row.length === 1 && (row[0] === SPACE.state || row[0] === SPACE.format))
+
+/** A checksum before every value, because LevelDB does not detect flipped bits. Little endian. */
+const CHECKSUM_BYTES = 4
+
+/**
+ * Adds a CRC-32 of key and value. It detects damage, not attacks: somebody who can write to the disk has the data
+ * anyway.
+ */
+export const seal = (key: Uint8Array, body: Uint8Array): Uint8Array => {
+  const row = Buffer.allocUnsafe(CHECKSUM_BYTES + body.length)
+  row.set(body, CHECKSUM_BYTES)
+  return withChecksum(key, row)
+}
+
+/** @param row has room for the checksum */
+const withChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
+  let checksum = crc32(row.subarray(CHECKSUM_BYTES), crc32(key))
+  for (let at = 0; at < CHECKSUM_BYTES; at++, checksum >>>= 8) row[at] = checksum
+  return row
+}
+
+/** Undefined if the checksum is wrong. */
+export const unseal = (key: Uint8Array, row: Uint8Array): Uint8Array | undefined => {
+  if (row.length < CHECKSUM_BYTES) return undefined
+  const body = row.subarray(CHECKSUM_BYTES)
+  const stated = Buffer.from(row.buffer, row.byteOffset, CHECKSUM_BYTES).readUInt32LE()
+  return crc32(body, crc32(key)) === stated ? body : undefined
+}
+
+/** A record in a row. Times and version follow from the record, and are stored so that opening need not decode it. */
+export interface RecordRow {
+  readonly sequence: number
+  readonly origin: Origin | undefined
+  readonly version: VersionSum
+  /**
+   * The time when it expires, and when no region can show it any more: see {@link dueAt}. Milliseconds since the epoch.
+   */
+  readonly expiresAt: number
+  readonly dueAt: number
+  readonly isEnded: boolean
+  readonly isCutoff: boolean
+  readonly subject: SubjectHash | undefined
+  readonly encoded: Uint8Array
+}
+
+export const rowOf = (
+  key: SessionKey,
+  record: SessionRecord,
+  encoded: Uint8Array,
+  sequence: number,
+  origin: Origin | undefined,
+): RecordRow => ({
+  sequence,
+  origin,
+  version: versionHash(key, record),
+  expiresAt: record.kind === 'live' ? expiresAt(record) : 0,
+  dueAt: dueAt(record),
+  isEnded: record.kind === 'ended',
+  isCutoff: record.kind === 'ended' && record.cutoff !== undefined,
+  subject: record.kind === 'live' ? record.identity?.authentication?.subject : undefined,
+  encoded,
+})
+
+/**
+ * The data of a row in the index.
+ * @param expiredThrough expiries up to this time have been reported. A late commit is reported by the next check
+ */
+export const indexChangeOf = (row: RecordRow, now: number, expiredThrough = Number.NEGATIVE_INFINITY): IndexChange => {
+  const { sequence, origin, version, isEnded, isCutoff, subject, expiresAt } = row
+  const isExpired = !isEnded && expiresAt <= Math.min(now, expiredThrough)
+  const dueAt = isEnded || isExpired ? row.dueAt : expiresAt
+  // Written field by field: copying the row takes a tenth of a commit's time.
+  return { sequence, origin, version, isEnded, isExpired, isDue: row.dueAt <= now, isCutoff, subject, dueAt }
+}
+
+/** Flags for optional parts of a row. */
+const HAS = { origin: 1, subject: 2, cutoff: 4 } as const
+
+const writer = new ByteWriter(4096)
+const NO_CHECKSUM = new Uint8Array(CHECKSUM_BYTES)
+
+export const encodeRecordRow = (rowKey: Uint8Array, row: RecordRow): Uint8Array => {
+  writer
+    .raw(NO_CHECKSUM)
+    .uint(row.sequence)
+    .uint(row.expiresAt)
+    .uint(row.dueAt)
+    .uint(row.version.high)
+    .uint(row.version.low)
+  writer.u8((row.origin ? HAS.origin : 0) | (row.subject ? HAS.subject : 0) | (row.isCutoff ? HAS.cutoff : 0))
+  if (row.origin) writer.hex(row.origin.feed).uint(row.origin.sequence)
+  if (row.subject) writer.hex(row.subject)
+  return withChecksum(rowKey, writer.raw(row.encoded).borrow())
+}
+
+/** Undefined for a corrupt row. The record's bytes are a view of the row. */
+export const decodeRecordRow = (rowKey: Uint8Array, row: Uint8Array): RecordRow | undefined => {
+  const body = unseal(rowKey, row)
+  if (body === undefined) return undefined
+  const from = new ByteReader(body, 'STORE_CORRUPT')
+  const sequence = from.uint()
+  const times = { expiresAt: from.uint(), dueAt: from.uint() }
+  const version = { high: from.uint(), low: from.uint() }
+  const has = from.u8()
+  const origin = has & HAS.origin ? { feed: from.hex(16), sequence: from.uint() } : undefined
+  const subject = has & HAS.subject ? from.hex(KEY_BYTES) : undefined
+  const encoded = body.subarray(from.offset)
+  const isCutoff = (has & HAS.cutoff) !== 0
+  return { sequence, origin, version, ...times, isEnded: isEndedRecord(encoded), isCutoff, subject, encoded }
+}

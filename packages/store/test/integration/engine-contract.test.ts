@@ -1,0 +1,118 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type Storage, systemClock, systemRandom } from '@sojourn/core/internal'
+import { IN_MEMORY, levelEngine, SealedEngine } from '@sojourn/store'
+import { describeEngine, type EnginePlace } from '@sojourn/store/contract'
+import { describe, expect, test } from 'vitest'
+import { filesWith } from '../../../../test/support/stores/encrypted.js'
+import { lateEngine } from '../../../../test/support/stores/late-engine.js'
+// Internal modules: timing of the server, and the simulator's disk, randomness and time.
+import { timedEngine } from '../../../region/src/admin/timed-storage.js'
+import { Disk } from '../../../sim/src/machine/disk.js'
+import { Prng } from '../../../sim/src/machine/prng.js'
+import { WorldTime } from '../../../sim/src/machine/time.js'
+
+const directory = async (): Promise<EnginePlace> => {
+  const location = await mkdtemp(join(tmpdir(), 'sojourn-engine-'))
+  return {
+    engine: levelEngine,
+    location,
+    remove: () => rm(location, { recursive: true }),
+    holds: async (bytes) => (await filesWith(location, Buffer.from(bytes))).length > 0,
+  }
+}
+
+const timed = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
+  const { engine, ...more } = await place
+  return { ...more, engine: timedEngine(engine, systemClock, () => () => {}) }
+}
+
+const late = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
+  const { engine, ...more } = await place
+  return { ...more, engine: lateEngine(engine) }
+}
+
+/** The same engine with batched reads, and without the optional methods. */
+const batched = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
+  const { engine, ...more } = await place
+  const open = async (location: string): Promise<Storage> => {
+    const { journal, rows, close } = await engine.open(location)
+    const { write, scan } = rows
+    return {
+      journal,
+      rows: {
+        get: () => expect.unreachable('one row was read'),
+        getMany: async (keys) => Promise.all(keys.map((key) => rows.get(key))),
+        write,
+        scan,
+      },
+      close,
+    }
+  }
+  return { ...more, engine: { open } }
+}
+
+/** A simulated disk whose time advances by itself. */
+const simulated = async (label: string, appendMs: number, isShared = false): Promise<EnginePlace> => {
+  const time = new WorldTime()
+  const disk = new Disk(time, new Prng(label), { writeMs: 0.1, syncMs: 1, appendMs })
+  disk.isShared = isShared
+  let isOver = false
+  const passing = (async () => {
+    while (!isOver) await time.advance(1)
+  })()
+  return {
+    engine: {
+      open: (location) =>
+        disk
+          .engine({ machine: 'a', isAlive: () => true, isOn: () => true, deliver: (run: () => void) => run() })
+          .open(location),
+    },
+    location: '/',
+    remove: async () => {
+      isOver = true
+      await passing
+    },
+  }
+}
+
+const encryption = { keys: { only: '5e'.repeat(32) }, active: 'only' }
+
+/** The same engine with encryption. Data keys wear out soon, so that each test changes them. */
+const sealed = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
+  const { engine, ...more } = await place
+  const limits = { maxSeals: 1_000, reservedSeals: 8 }
+  return { ...more, engine: new SealedEngine(engine, { encryption, random: systemRandom, ...limits }) }
+}
+
+describe('[STORE-1] the contract of storage engines', () => {
+  const runner = { describe, test }
+  describeEngine('segments and LevelDB in a directory', directory, runner)
+  describeEngine('memory', async () => ({ engine: levelEngine, location: IN_MEMORY }), runner, {
+    keeps: false,
+    locks: false,
+  })
+  describeEngine('a simulated disk that takes an append at once', () => simulated('at once', 0), runner)
+  describeEngine('a simulated disk that takes its time for it', () => simulated('later', 2), runner)
+
+  describeEngine('a simulated database that is taken over', () => simulated('shared', 1, true), runner, {
+    locks: false,
+  })
+  describeEngine('one that reads many rows at a time', () => batched(simulated('batched', 1)), runner)
+
+  describeEngine('late: segments and LevelDB in a directory', () => late(directory()), runner)
+  describeEngine('timed: segments and LevelDB in a directory', () => timed(directory()), runner)
+  describeEngine('sealed: segments and LevelDB in a directory', () => sealed(directory()), runner)
+  describeEngine(
+    'sealed: memory',
+    () => sealed(Promise.resolve({ engine: levelEngine, location: IN_MEMORY })),
+    runner,
+    {
+      keeps: false,
+      locks: false,
+    },
+  )
+  describeEngine('sealed: a simulated disk that takes an append at once', () => sealed(simulated('at once', 0)), runner)
+  describeEngine('sealed: a simulated disk that takes its time for it', () => sealed(simulated('later', 2)), runner)
+})

@@ -1,0 +1,143 @@
+import { createReadStream, readFileSync } from 'node:fs'
+import { cp } from 'node:fs/promises'
+import { join } from 'node:path'
+import { systemClock, systemRandom } from '@sojourn/core/internal'
+import { openRegion, visitRegion } from '@sojourn/region'
+import { decodeBackup } from '@sojourn/server/parts'
+import { copyOfRecords, fillStore, levelEngine, recordsIn, SealedEngine } from '@sojourn/store'
+import { afterEach, describe, expect, test } from 'vitest'
+import { closeOpened, open, refuses, temporary } from '../../../../test/support/regions/replica.js'
+import { until } from '../../../../test/support/until.js'
+
+afterEach(closeOpened)
+
+const FIXTURE = join(import.meta.dirname, '../../../../test/fixtures/store-format-3')
+const { now, sessions, gone } = JSON.parse(readFileSync(`${FIXTURE}.json`, 'utf8')) as {
+  now: number
+  sessions: Record<string, object>
+  gone: readonly string[]
+}
+
+describe('the format of a store', () => {
+  test.each([
+    ['a directory that was killed', (location: string) => cp(FIXTURE, location, { recursive: true })],
+    [
+      'a backup',
+      async (location: string) => {
+        const { rows } = await decodeBackup(createReadStream(`${FIXTURE}.backup`))
+        await fillStore(levelEngine, location, rows)
+      },
+    ],
+  ])('[STORE-1] what an earlier build wrote in format 3 opens with all that it held: %s', async (_, fill) => {
+    const location = await temporary()
+    await fill(location)
+    // Uses the time at which the store was written.
+    const replica = await open({ location, ports: { clock: { ...systemClock, now: () => now } } })
+    for (const [id, data] of Object.entries(sessions)) expect((await replica.get(id))?.data).toEqual(data)
+    for (const id of gone) {
+      expect(await replica.get(id)).toBeUndefined()
+      await refuses(replica.create({}, { id }), 'SESSION_EXISTS', { state: 'ended' })
+    }
+    expect(replica.status()).toMatchObject({ sessions: 3, tombstones: 2 })
+    await replica.close()
+  })
+
+  describe.each([
+    ['clear', undefined],
+    ['sealed', { keys: { fixture: Buffer.alloc(32, 9) }, active: 'fixture' }],
+  ] as const)('[STORE-1] what format 4 holds, %s,', (name, encryption) => {
+    const fixture = join(import.meta.dirname, '../../../../test/fixtures/store-format-4')
+    const wrote = JSON.parse(readFileSync(`${fixture}.json`, 'utf8')) as {
+      now: number
+      subjectKey: string
+      held: Record<string, { live: string; data: object; gone: string }>
+    }
+    const { live, data, gone: cutOff } = wrote.held[name]!
+
+    const expectAll = async (location: string) => {
+      const ports = { clock: { ...systemClock, now: () => wrote.now } }
+      const replica = await open({ location, ports, subjectKey: wrote.subjectKey, ...(encryption && { encryption }) })
+      expect(await replica.get(live)).toMatchObject({ data, subject: 'alice', device: 'phone', auth: { amr: ['pwd'] } })
+      const [locator] = live.split('.')
+      expect(await replica.get(`${locator}.${'A'.repeat(22)}`)).toBeUndefined()
+      expect(await replica.get(cutOff)).toBeUndefined()
+      const listed = []
+      for await (const { device } of replica.sessionsOf('alice')) listed.push(device)
+      expect(listed).toEqual(['phone'])
+      await replica.close()
+    }
+
+    test('opens as a directory that was killed', async () => {
+      const location = await temporary()
+      await cp(join(fixture, name), location, { recursive: true })
+      await expectAll(location)
+    })
+
+    test('opens from a backup', async () => {
+      const location = join(await temporary(), 'copy')
+      const { rows } = await decodeBackup(createReadStream(join(fixture, `${name}.backup`)), encryption)
+      await fillStore(new SealedEngine(levelEngine, { encryption, random: systemRandom }), location, rows)
+      await expectAll(location)
+    })
+  })
+})
+
+describe('format 5', () => {
+  /** With a peer that never answers, a store keeps the format that it has. */
+  const formatAt = async (location: string, more = {}) => {
+    const replica = await open({ location, peers: { us: null }, secret: 'a secret of the tests', ...more })
+    await replica.close()
+    return replica.status().format!.current
+  }
+
+  test('[FORMAT-1] comes at once without peers, unless it is held back', async () => {
+    const location = await temporary()
+    await (await open({ location, maxFormat: 4 })).close()
+    expect(await formatAt(location)).toBe(4)
+    expect((await open({ location })).status().format).toEqual({ current: 5, reasons: [] })
+  })
+
+  test('[FORMAT-3] stays after a crash, a close, a rekey, and in every copy', async () => {
+    const keys = { first: Buffer.alloc(32, 1), second: Buffer.alloc(32, 2) }
+    const encryption = { keys: { second: keys.second }, active: 'second' }
+    const [location, crashed] = [await temporary(), await temporary()]
+    const replica = await open({ location, encryption: { keys, active: 'first' } })
+    await replica.create({})
+    await cp(location, crashed, { recursive: true, filter: (path) => !path.includes('owner.') })
+    expect(await formatAt(crashed, { encryption: { keys, active: 'first' } })).toBe(5)
+    for (const isForeign of [false, true]) {
+      const copy = await temporary()
+      await fillStore(levelEngine, copy, replica.rows(), { isForeign })
+      expect(await formatAt(copy)).toBe(5)
+    }
+    await replica.rekey({ keys, active: 'second' })
+    await replica.close()
+    expect(await formatAt(location, { encryption })).toBe(5)
+  })
+
+  test.each([4, 5])('[FORMAT-3] a store of bare records of format %i, as from a topic, has it', async (maxFormat) => {
+    const replica = await open({ maxFormat })
+    await replica.update((await replica.create({})).id, { step: 'a' })
+    const records = []
+    for await (const rows of replica.rows()) records.push(...recordsIn(rows))
+    const location = await temporary()
+    await fillStore(levelEngine, location, copyOfRecords(records), { isForeign: true })
+    expect(await formatAt(location)).toBe(maxFormat)
+  })
+
+  test('[FORMAT-1] [FORMAT-2] waits for every process of the region, and no command brings it', async () => {
+    const place = { region: 'eu', location: join(await temporary(), 'eu'), shards: 2 }
+    await (await openRegion({ ...place, maxFormat: 4 })).close()
+    await (await visitRegion(place)).close()
+    const held = await openRegion({ ...place, maxFormat: 4 })
+    await using other = await openRegion(place)
+    const formats = () => [...other.replicas.values()].map((replica) => replica.status().format!)
+    await until(async () => {
+      await held.refresh()
+      return formats().length === 1
+    }, 'a shard to move')
+    expect(formats()).toEqual([{ current: 4, reasons: [`process ${held.member.id} has a lower maxFormat`] }])
+    await held.close()
+    await until(() => formats().filter(({ current }) => current === 5).length === 2, 'both shards to switch')
+  })
+})

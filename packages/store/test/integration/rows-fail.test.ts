@@ -1,0 +1,50 @@
+/** An engine whose asynchronous reads fail: only the caller gets the error. */
+import { SojournError, type StorageEngine } from '@sojourn/core/internal'
+import { levelEngine } from '@sojourn/store'
+import { afterEach, expect, it } from 'vitest'
+import { closeOpened, open, temporary } from '../../../../test/support/regions/replica.js'
+
+afterEach(closeOpened)
+
+const subjectKey = 'a key for subjects, of the tests'
+
+it('[ALL-1] calls during an end of all fail, and the process goes on', async () => {
+  const location = await temporary()
+  const before = await open({ location, subjectKey })
+  const { id } = await before.create({}, { subject: 'ada' })
+  await before.close()
+
+  let isBroken = false
+  const engine: StorageEngine = {
+    async open(...place) {
+      const storage = await levelEngine.open(...place)
+      const { rows } = storage
+      const broken = async () => {
+        throw new SojournError('STORE_FAILED', 'the disk is gone')
+      }
+      return {
+        journal: storage.journal,
+        rows: {
+          get: (key) => (isBroken ? broken() : rows.get(key)),
+          write: (...args) => rows.write(...args),
+          scan: () => rows.scan(),
+        },
+        close: () => storage.close(),
+      }
+    },
+  }
+  const eu = await open({ location, subjectKey, ports: { storage: engine } })
+  isBroken = true
+  const unheard: unknown[] = []
+  const listener = (error: unknown) => void unheard.push(error)
+  process.on('unhandledRejection', listener)
+  try {
+    const calls = await Promise.allSettled([eu.endOthers(id), eu.endAll(), eu.get(id), eu.get(id)])
+    for (const call of calls) expect(call).toMatchObject({ reason: { code: 'STORE_FAILED' } })
+    await new Promise((resolve) => setImmediate(resolve))
+    expect(unheard).toEqual([])
+  } finally {
+    process.off('unhandledRejection', listener)
+    isBroken = false
+  }
+})

@@ -1,0 +1,103 @@
+/** Checkpoints on request, together with automatic ones. */
+import { DEFAULT_LIMITS, type Journal, type Rows } from '@sojourn/core/internal'
+import { RegionWorld } from '@sojourn/sim'
+import { expect, it, onTestFinished } from 'vitest'
+import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
+import { WorldTime } from '../../../sim/src/machine/time.js'
+import { Checkpoint } from '../../src/journal/checkpoint.js'
+
+const MINUTE = 60_000
+const MAX_BYTES = 10_000
+
+/** Rows that need a minute for each write. */
+const slow = () => {
+  const time = new WorldTime()
+  const writes = { underWay: 0, most: 0 }
+  const sleep = (ms: number) => new Promise<void>((resolve) => void time.schedule(ms, resolve))
+  const journal = { head: 1, bytes: 0, sync: async () => {}, drop: async () => {} } as unknown as Journal
+  const rows = {
+    async write() {
+      writes.most = Math.max(writes.most, ++writes.underWay)
+      await sleep(MINUTE)
+      writes.underWay--
+    },
+  } as unknown as Rows
+  const checkpoint = new Checkpoint(
+    {
+      journal,
+      rows,
+      clock: {
+        now: () => time.wall,
+        monotonic: () => time.now,
+        after: (delayMs, callback) => time.schedule(delayMs, callback),
+        soon: (callback) => void time.schedule(0, callback),
+        endOfTurn: (callback) => void time.schedule(0, callback),
+      },
+      limits: { ...DEFAULT_LIMITS, maxUncheckpointedBytes: MAX_BYTES },
+      writer: { head: 1, fenced: undefined, fence: (error) => expect.unreachable(String(error)) },
+      doubts: { save: () => undefined },
+      readers: { isKeeping: false, noted: () => [], drop: async () => {} },
+      state: (through) => ({
+        ...{ actor: '0'.repeat(32), lineage: [], vector: [], head: 0, expiredThrough: 0 },
+        ...{ checkpoint: through, indexRows: 0, isIndexCurrent: true },
+      }),
+      failed: (error) => expect.unreachable(String(error)),
+    },
+    0,
+  )
+  const change = (key: number) => {
+    checkpoint.put(key.toString(16).padStart(32, '0'), undefined)
+    checkpoint.poll()
+  }
+  return { time, writes, journal, checkpoint, change }
+}
+
+it('[KEEP-1] none begins by itself while one that was asked for is under way', async () => {
+  const { time, writes, checkpoint, change } = slow()
+  change(1)
+  await time.advance(4.5 * MINUTE)
+  const asked = checkpoint.now()
+  await time.advance(2 * MINUTE)
+  await asked
+  expect(writes.most).toBe(1)
+  expect(checkpoint.count).toBe(0)
+})
+
+it('[BOUND-2] what came during one that was asked for is written, though nothing more may come', async () => {
+  const { time, checkpoint, change } = slow()
+  const asked = checkpoint.now()
+  for (let key = 0; checkpoint.room() === undefined; key++) change(key)
+  expect(() => checkpoint.admit()).toThrow()
+  await time.advance(MINUTE)
+  await asked
+  await time.advance(10 * MINUTE)
+  expect(checkpoint.count).toBe(0)
+})
+
+it('[PROC-2] one comes early if many commits have changed few records, so that a takeover has little to replay', () => {
+  const { journal, checkpoint, change } = slow()
+  Object.assign(journal, { bytes: 1_000_000 })
+  change(1)
+  expect(checkpoint.running).toBeUndefined()
+  Object.assign(journal, { bytes: 3_000_000 })
+  change(1)
+  expect(checkpoint.running).toBeDefined()
+})
+
+it('[PROC-2] commits from before a crash count toward the next one, so that crashes do not lengthen the replay', async () => {
+  const world = new RegionWorld({ ...calmPlan(['eu'], {}), options: { eu: { limits: { checkpointBytes: 30_000 } } } })
+  onTestFinished(() => world.kill())
+  world.start()
+  const eu = world.regions.get('eu')!
+  const replayed: number[] = []
+  for (let crash = 0; crash < 6; crash++) {
+    await world.time.advance(2_000)
+    replayed.push(eu.replica!.status().store.uncheckpointed.records)
+    await world.during(eu.replica!.create({ text: 'x'.repeat(20_000) }))
+    await world.time.advance(2_000)
+    eu.kill(true)
+    await world.time.advance(2_000)
+    eu.start()
+  }
+  expect(Math.max(...replayed)).toBe(1)
+})

@@ -1,0 +1,42 @@
+import type { CompleteStorage } from '@sojourn/store'
+import { expect, it } from 'vitest'
+import { WorldTime } from '../../../sim/src/machine/time.js'
+import { Erasure } from '../../src/records/erasure.js'
+
+const HOUR = 3_600_000
+
+it('[ERASE-1] a clock that is set back while data is erased does not put off the next time', async () => {
+  const time = new WorldTime()
+  let ahead = 240 * HOUR
+  let erased = 0
+  const rows = {
+    get: () => undefined,
+    write: async () => {},
+    async compact() {
+      erased++
+      ahead = 0
+      erasure.replaced()
+    },
+  } as unknown as CompleteStorage['rows']
+  const erasure = new Erasure({
+    rows,
+    clock: {
+      now: () => time.wall + ahead,
+      monotonic: () => time.now,
+      after: (delayMs, callback) => time.schedule(delayMs, callback),
+      soon: (callback) => void time.schedule(0, callback),
+      endOfTurn: (callback) => void time.schedule(0, callback),
+    },
+    intervalMs: 12 * HOUR,
+    checkpoint: async () => {},
+    readers: { release: async () => {}, isKeeping: false },
+    head: () => 1,
+    failed: (error) => expect.unreachable(String(error)),
+  })
+  await erasure.start()
+  await time.advance(HOUR)
+  expect(erased).toBe(1)
+  await time.advance(13 * HOUR)
+  erasure.close()
+  expect(erased).toBe(2)
+})

@@ -1,0 +1,96 @@
+/** Converts unusual documents of version 0.1.0, which result from concurrent edits. */
+import { hash } from 'node:crypto'
+import {
+  decodeRecord,
+  encodeRecord,
+  type Fold,
+  joinRecords,
+  type LiveOp,
+  type LiveRecord,
+  materialize,
+  OWN_LIMITS,
+  type Scalar,
+} from '@sojourn/core/internal'
+import { describe, expect, test } from 'vitest'
+import { nestedDocument } from '../../src/migration/flat-document.js'
+
+const [ADA, BOB] = ['a'.repeat(32), 'b'.repeat(32)]
+const OBJECT = Uint8Array.of(2)
+const op = (counter: number, actor: string, value: Scalar, increments?: LiveOp['increments']): LiveOp => ({
+  counter,
+  actor,
+  value,
+  increments,
+  time: 0,
+})
+const counterOf = (path: string) => hash('sha256', `sojourn counter\0${path}`, 'hex').slice(0, 32)
+
+const flat = (registers: Record<string, readonly LiveOp[]>): Fold => {
+  const seen = new Map([ADA, BOB].map((actor) => [actor, { seq: 9, maxOp: 20 }]))
+  for (const path of Object.keys(registers)) seen.set(counterOf(path), { seq: 1, maxOp: 1 })
+  return { seen, heads: [], registers: new Map(Object.entries(registers)) }
+}
+
+/** The document after storing and reading it. */
+const recordOf = (fold: Fold): LiveRecord => {
+  const lease = { stamp: { time: 1, count: 0, actor: ADA }, idleTimeoutMs: 1, deadline: 2, horizon: 2 }
+  const limit = { createdAt: 1, deadline: 2, horizon: 2 }
+  const record = { kind: 'live', lease, limit, document: nestedDocument(fold) } as const
+  return decodeRecord(encodeRecord(record), OWN_LIMITS) as LiveRecord
+}
+
+describe('a flat document', () => {
+  test.each<[what: string, registers: Record<string, readonly LiveOp[]>, data: object]>([
+    [
+      'a counter that is older than the object that it is in',
+      { '/cart': [op(9, ADA, OBJECT)], '/cart/tea': [op(1, counterOf('/cart/tea'), 0, new Map([[ADA, 2]]))] },
+      { cart: { tea: 2 } },
+    ],
+    [
+      'a field whose object somebody deleted meanwhile, and the object around that',
+      { '/a/b/c': [op(7, ADA, 'kept')], '/a/d': [op(8, BOB, 1)] },
+      { a: { b: { c: 'kept' }, d: 1 } },
+    ],
+    [
+      'an object that was made after the one in it, by one change',
+      { '/a': [op(6, ADA, OBJECT)], '/a/b': [op(5, ADA, OBJECT)], '/a/b/c': [op(4, ADA, true)] },
+      { a: { b: { c: true } } },
+    ],
+    [
+      'an object with fields beside a later scalar, and a scalar beside an empty object',
+      {
+        '/a': [op(2, ADA, OBJECT), op(5, BOB, 's')],
+        '/a/b': [op(3, ADA, 1)],
+        '/c': [op(4, ADA, OBJECT), op(6, BOB, 's')],
+      },
+      { a: { b: 1 }, c: 's' },
+    ],
+    [
+      'objects that were made at one time',
+      { '/a': [op(2, ADA, OBJECT), op(2, BOB, OBJECT)], '/a/b': [op(3, ADA, 1)], '/a/c': [op(3, BOB, 2)] },
+      { a: { b: 1, c: 2 } },
+    ],
+  ])('shows what it showed: %s', (_, registers, data) => {
+    expect(materialize(recordOf(flat(registers)).document).data).toEqual(data)
+  })
+
+  test('first increments of one field add up, in regions that convert on their own', () => {
+    const cart = { '/cart': [op(1, ADA, OBJECT)] }
+    const counted = (actor: string, by: number): Fold => {
+      const fold = flat({ ...cart, '/cart/tea': [op(1, counterOf('/cart/tea'), 0, new Map([[actor, by]]))] })
+      const other = actor === ADA ? BOB : ADA
+      return { ...fold, seen: new Map(fold.seen).set(other, { seq: 1, maxOp: 1 }) }
+    }
+    const [a, b] = [recordOf(counted(ADA, 2)), recordOf(counted(BOB, 5))]
+    for (const joined of [joinRecords(a, b), joinRecords(b, a)])
+      expect(materialize((joined as LiveRecord).document).data).toEqual({ cart: { tea: 7 } })
+  })
+
+  test.each([
+    ['a field named by no pointer', { cart: [op(1, ADA, 1)] }],
+    ['a stored array that is malformed', { '/a': [op(1, ADA, Uint8Array.of(1, 0x7b))] }],
+    ['a field nested too deep', { [`/${Array(129).fill('a').join('/')}`]: [op(1, ADA, 1)] }],
+  ])('is refused with %s', (_, registers) => {
+    expect(() => nestedDocument(flat(registers))).toThrow(expect.objectContaining({ code: 'STORE_CORRUPT' }))
+  })
+})

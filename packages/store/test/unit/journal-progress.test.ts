@@ -1,0 +1,36 @@
+/** Progress entries, which the journal gets once a second. */
+import { expect, it } from 'vitest'
+import { keyOf, StoreWorld } from '../../../../test/support/stores/store-world.js'
+
+const opened = async (appendMs: number) => {
+  const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs, isRemote: false })
+  await world.open()
+  return world
+}
+
+const progressAfterKill = async (world: StoreWorld) => {
+  await world.time.advance(10_000)
+  await world.stop('kill')
+  await world.open()
+  return world.store.recovered.progress.expiredThrough
+}
+
+it('[SYNC-1] progress that falls due during an append reaches the journal', async () => {
+  // One of these appends is under way at the end of the second.
+  for (let startMs = 0; startMs < 1_000; startMs += 50) {
+    const world = await opened(200)
+    world.store.advanceExpired(7)
+    await world.time.advance(startMs)
+    void world.create(keyOf(1), 10)
+    expect(await progressAfterKill(world)).toBe(7)
+  }
+})
+
+it('[SYNC-1] progress that a full disk refuses is written when it has space again', async () => {
+  const world = await opened(0)
+  world.disk.full.add('journal')
+  world.store.advanceExpired(7)
+  await world.time.advance(1_500)
+  world.disk.full.clear()
+  expect(await progressAfterKill(world)).toBe(7)
+})

@@ -1,0 +1,147 @@
+/** Named readers of the journal: the entries that a checkpoint keeps for them, and how they learn of lost ones. */
+import { type SessionKey, systemClock } from '@sojourn/core/internal'
+import { completeStorage, IN_MEMORY, type JournalPart, type JournalReader, levelEngine } from '@sojourn/store'
+import { describe, expect, it } from 'vitest'
+import { keyOf, StoreWorld, type StoreWorldOptions } from '../../../../test/support/stores/store-world.js'
+// Internal to the package.
+import { encodeEntry } from '../../src/journal/entry.js'
+import { JournalReaders } from '../../src/journal/readers.js'
+import { READERS_KEY } from '../../src/records/row.js'
+
+const HOUR = 3_600_000
+
+const newWorld = async (options: Partial<StoreWorldOptions> = {}): Promise<StoreWorld> => {
+  const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs: 0, isRemote: false, ...options })
+  await world.open()
+  return world
+}
+
+/** Creates sessions, each in its own entry. */
+const create = async (world: StoreWorld, from: number, count: number): Promise<SessionKey[]> => {
+  const keys = Array.from({ length: count }, (_, index) => keyOf(from + index))
+  for (const key of keys) {
+    await world.create(key, 100)
+    await world.time.advance(1)
+  }
+  return keys
+}
+
+const read = async (world: StoreWorld, reader: JournalReader): Promise<JournalPart[]> => {
+  const parts: JournalPart[] = []
+  await world.settled(
+    (async () => {
+      for await (const part of reader.read()) parts.push(part)
+    })(),
+  )
+  return parts
+}
+
+const keysOf = (parts: readonly JournalPart[]): SessionKey[] =>
+  parts.flatMap(({ commits }) => (commits ?? []).map(({ key }) => key))
+
+const follow = async (world: StoreWorld, name = 'events'): Promise<JournalReader> =>
+  (await world.settled(world.store.readers.follow(name)))!
+
+describe('[STORE-8] whoever follows the journal under a name', () => {
+  it.each(['close', 'kill', 'power'] as const)(
+    'gets every commit once, in order, across checkpoints and a %s',
+    async (how) => {
+      const world = await newWorld()
+      await create(world, 0, 3)
+      const reader = await follow(world)
+      const first = await create(world, 3, 5)
+      await world.time.advance(2 * HOUR)
+      const parts = await read(world, reader)
+      expect(keysOf(parts)).toEqual(first)
+      reader.done(parts.at(-1)!.through)
+      expect(await read(world, reader)).toEqual([])
+      // Stored by the next checkpoint.
+      await create(world, 8, 1)
+      await world.time.advance(HOUR)
+      const unread = await create(world, 9, 4)
+      await world.time.advance(HOUR)
+      await world.stop(how)
+      await world.open()
+      expect(keysOf(await read(world, await follow(world)))).toEqual([keyOf(8), ...unread])
+    },
+  )
+
+  it('reads what comes under the numbers of entries that were lost', async () => {
+    const world = await newWorld()
+    const reader = await follow(world)
+    await create(world, 0, 5)
+    reader.done((await read(world, reader)).at(-1)!.through)
+    await world.time.advance(HOUR)
+    const { head } = world.journal!
+    await world.stop('kill')
+    while (world.journal!.head === head) world.disk.tear()
+    await world.open()
+    const created = await create(world, 10, 5)
+    await world.stop('kill')
+    await world.open()
+    expect(keysOf(await read(world, await follow(world)))).toEqual(created)
+  })
+
+  it('keeps a bounded part of the journal, and learns what it has missed', async () => {
+    const world = await newWorld({ limits: { maxHeldJournalBytes: 4_000, checkpointBytes: 1_000 } })
+    const [slow, quick] = [await follow(world, 'slow'), await follow(world, 'quick')]
+    for (let from = 0; from < 100; from += 10) {
+      const created = await create(world, from, 10)
+      await world.time.advance(HOUR)
+      const parts = await read(world, quick)
+      expect(keysOf(parts)).toEqual(created)
+      quick.done(parts.at(-1)!.through)
+      expect(world.store.figures.journalBytes).toBeLessThan(8_000)
+    }
+    const [missed, ...rest] = await read(world, slow)
+    expect(missed!.commits).toBeUndefined()
+    expect(missed!.through).toBeGreaterThan(50)
+    expect(keysOf(rest).at(-1)).toEqual(keyOf(99))
+    // From now on, entries are kept again.
+    slow.done(rest.at(-1)!.through)
+    const created = await create(world, 100, 5)
+    await world.time.advance(HOUR)
+    expect(keysOf(await read(world, slow))).toEqual(created)
+  })
+
+  it('holds up neither a rekey nor the erasure of deleted data', async () => {
+    const world = await newWorld({ isSealed: true })
+    const reader = await follow(world)
+    await create(world, 0, 5)
+    world.rekey()
+    await world.time.advance(HOUR)
+    expect(world.rekeys.done).toBe(1)
+    expect((await read(world, reader))[0]!.commits).toBeUndefined()
+    await create(world, 5, 5)
+    await world.end(keyOf(5))
+    // Two intervals, and the time that the erasure takes.
+    await world.time.advance(24 * HOUR + 60_000)
+    expect(world.store.figures.journalBytes).toBeLessThan(1_000)
+    expect(world.failures).toEqual([])
+  })
+
+  it('keeps nothing any more once its name is removed, and names are few and short', async () => {
+    const world = await newWorld()
+    for (let count = 0; count < 16; count++) await follow(world, `reader ${count}`)
+    await expect(follow(world)).rejects.toMatchObject({ code: 'OVERLOADED' })
+    await world.settled((await follow(world, 'reader 3')).remove())
+    await follow(world)
+    await expect(follow(world, 'x'.repeat(65))).rejects.toMatchObject({ code: 'INVALID_OPTION' })
+  })
+
+  it('reads all that there is where the positions are corrupt, and learns that more may be missing', async () => {
+    const storage = completeStorage(await levelEngine.open(IN_MEMORY))
+    await storage.rows.write([{ type: 'put', key: READERS_KEY, value: Buffer.from('no checksum') }], true)
+    const entry = encodeEntry({ incarnation: undefined, commits: [], progress: undefined })
+    for (let after = 0; after < 4; after++) await storage.journal.append(after, entry)
+    await storage.journal.drop(2)
+    const readers = await JournalReaders.open({ storage, clock: systemClock, head: () => 4, maxBytes: 1_000 })
+    const parts: JournalPart[] = []
+    for await (const part of (await readers.follow('events')).read()) parts.push(part)
+    expect(parts).toEqual([
+      { through: 2, commits: undefined },
+      { through: 3, commits: [] },
+      { through: 4, commits: [] },
+    ])
+  })
+})

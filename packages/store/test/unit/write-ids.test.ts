@@ -1,0 +1,53 @@
+import { systemClock, type WriteId } from '@sojourn/core/internal'
+import { describe, expect, it } from 'vitest'
+// Internal to their package.
+import { decodeEntry, encodeEntry } from '../../src/journal/entry.js'
+import { WriteIds } from '../../src/journal/write-ids.js'
+
+const caller = 'ab'.repeat(8)
+const idOf = (number: number, settled = 1): WriteId => ({ caller, number, settled, isRepeated: true })
+
+let now = 0
+const clock = { ...systemClock, monotonic: () => now }
+
+/** The ids of the next owner, whose checkpoint is at this entry. */
+const next = (ids: WriteIds, notedAt: number, checkpoint = notedAt): WriteIds => {
+  const noted = ids.noted(notedAt)
+  const loaded = new WriteIds(clock)
+  loaded.load(noted.type === 'put' ? noted.value : undefined, checkpoint)
+  return loaded
+}
+
+describe('[PROC-6] ids of writes', () => {
+  it('survive a checkpoint only if the journal has them', () => {
+    const ids = new WriteIds(clock)
+    for (const number of [1, 2, 3]) ids.add(idOf(number), number === 1)
+    ids.refused(idOf(3))
+    expect([1, 2, 3].map((number) => ids.has(idOf(number)))).toEqual([true, true, false])
+    expect([1, 2, 3].map((number) => next(ids, 7).has(idOf(number)))).toEqual([true, false, false])
+  })
+
+  it('are dropped when their caller has the answers, and a late attempt is refused', () => {
+    const ids = new WriteIds(clock)
+    for (let number = 1; number <= 1_000; number++) ids.add(idOf(number, number), true)
+    expect(ids.noted(1)).toMatchObject({ value: { length: 19 } })
+    expect(() => ids.has(idOf(999))).toThrow('CONNECTION_LOST')
+  })
+
+  it('are doubted for a minute after a checkpoint without them, also by the next owner', () => {
+    const ids = new WriteIds(clock)
+    ids.add(idOf(1), true)
+    const doubting = next(next(ids, 7, 9), 12)
+    expect([doubting.has(idOf(1)), doubting.has({ ...idOf(2), isRepeated: false })]).toEqual([true, false])
+    expect(() => doubting.has(idOf(2))).toThrow('CONNECTION_LOST')
+    now += 60_000
+    expect(doubting.has(idOf(2))).toBe(false)
+  })
+
+  it('have the bytes of a purge in the journal, which earlier versions read', () => {
+    const writeIds = [{ caller, number: 0x0102, settled: 0x0100 }]
+    const entry = encodeEntry({ incarnation: undefined, commits: [], writeIds, progress: undefined })
+    expect(Buffer.from(entry).toString('hex')).toBe(`040400${caller}0000000001020002`)
+    expect(decodeEntry(entry)).toMatchObject({ commits: [], writeIds })
+  })
+})

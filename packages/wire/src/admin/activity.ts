@@ -1,0 +1,71 @@
+/** Figures over time in the admin API. Times are milliseconds since the epoch. */
+
+import { figure, type JsonOf, list, maybe, record, struct, text, whole } from '../json.js'
+import { adminStatus } from './status.js'
+
+const count = whole()
+
+/** Sessions that began, were ended or expired in a period, in any region. */
+const turnover = { created: count, ended: count, expired: count }
+
+const callFigures = struct({
+  count,
+  errors: count,
+  /** Calls by duration. A name is the upper bound of a bucket in seconds; empty buckets are left out. */
+  seconds: record(count),
+})
+
+/** One second of a region. */
+const sample = struct({
+  /** The end of the second. */
+  at: count,
+  /** By the name of the call. */
+  calls: record(callFigures),
+  /** The age of the oldest commit that each peer has not acknowledged, milliseconds. */
+  lag: record(figure),
+  ...turnover,
+})
+
+const resources = struct({
+  /** The name of the machine, and the number of the process. */
+  host: text(),
+  /** Resident memory, and the memory of the container or machine. */
+  memory: struct({ bytes: count, limitBytes: count }),
+  /** The store, and its file system. Undefined without a data directory. */
+  disk: maybe(struct({ bytes: count, freeBytes: figure, totalBytes: figure })),
+})
+
+export const activity = struct({ samples: list(sample), servers: list(resources) })
+
+export const sessionFigures = struct({ live: count, ...turnover })
+
+export const history = struct({
+  stepMs: count,
+  /** The steps of the last 24 hours, oldest first. */
+  steps: list(
+    struct({
+      /** The end of the step. */
+      at: count,
+      /** Undefined if no server recorded the whole step. */
+      figures: maybe(sessionFigures),
+      /** The range within half an hour of the same time a week earlier. */
+      lastWeek: maybe(struct({ low: sessionFigures, high: sessionFigures })),
+    }),
+  ),
+})
+
+/** An event of `/live`. */
+const regionUpdate = struct({
+  region: text(),
+  status: maybe(adminStatus),
+  /** The samples since the previous event. Undefined if the region runs a version without them. */
+  activity: maybe(activity),
+  /** The reason for a missing status. */
+  why: maybe(text()),
+})
+
+export type Activity = JsonOf<typeof activity>
+export type ActivitySample = JsonOf<typeof sample>
+export type CallFigures = JsonOf<typeof callFigures>
+export type SessionFigures = JsonOf<typeof sessionFigures>
+export type RegionUpdate = JsonOf<typeof regionUpdate>

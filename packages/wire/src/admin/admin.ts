@@ -1,0 +1,385 @@
+/** The routes of the admin API, each with its scope, request and answer. */
+import {
+  END_REASONS,
+  type EndReason,
+  HANDLE_RULE,
+  MAX_EXCEPT,
+  MAX_ID_CHARS,
+  SUBJECT_RULE,
+  wholeRule,
+} from '@sojourn/core/internal'
+import {
+  anything,
+  call,
+  checkJson,
+  either,
+  exactly,
+  figure,
+  flag,
+  type JsonOf,
+  type JsonShape,
+  list,
+  maybe,
+  nothing,
+  record,
+  ruled,
+  struct,
+  text,
+  whole,
+  word,
+} from '../json.js'
+import { activity, history } from './activity.js'
+import { adminStatus, member } from './status.js'
+
+/** Keys are listed and compared in slices by their first byte. */
+export const DIGEST_SLICES = 256
+
+/** The default reason of ends over the admin API. */
+export const ADMIN_END_REASON: EndReason = 'revoked'
+
+/** An answer as a stream of JSON lines. A line with `error` is the last, and is an {@link adminError}. */
+export interface Lines<L> {
+  readonly line: JsonShape<L>
+}
+
+export interface AdminRoute<Q = unknown, A = unknown> {
+  readonly method: 'GET' | 'POST'
+  readonly path: string
+  /**
+   * The permission that the token needs. `read` is also granted to local requests; `open` needs no token, for probes.
+   */
+  readonly scope: 'open' | 'read' | 'admin'
+  /** For `GET`, the query, whose values are whole numbers; for `POST`, the JSON body. */
+  readonly request: JsonShape<Q>
+  /** Set for routes whose calls appear in the log: those that show or end sessions, or change the region. */
+  readonly isLogged?: true
+  /** JSON, a stream of JSON lines, text, a stream of bytes, or Server-Sent Events. */
+  readonly answer: JsonShape<A> | Lines<unknown> | 'text' | 'bytes' | 'events'
+}
+
+const NONE = struct({})
+const lines = <L>(line: JsonShape<L>): Lines<L> => ({ line })
+
+const level = maybe(either(word('local', 'majority', 'all'), whole(), 'local, majority, all, or a number of regions'))
+const ending = {
+  /**
+   * The number of regions that must hold the end; otherwise the call fails. Default: the server's `consistency.write`.
+   */
+  write: level,
+  /** Default: `revoked`. */
+  reason: maybe(word(...END_REASONS)),
+}
+
+/** The login of a session. Times are milliseconds since the epoch. */
+const login = {
+  device: maybe(text()),
+  auth: maybe(struct({ time: figure, acr: maybe(text()), amr: maybe(list(text())) })),
+}
+
+/** A live session in a list, without its id and data. */
+const listed = {
+  handle: text(),
+  createdAt: figure,
+  lastUsedAt: figure,
+  expiresAt: figure,
+  ...login,
+  /** The region of the login. */
+  region: maybe(text()),
+}
+
+/** The sessions in a page of `recent`. */
+export const RECENT_SESSIONS = { usual: 20, max: 200 } as const
+
+/** The longest time that a request may ask the server to wait: an hour. */
+export const MAX_ADMIN_WAIT_MS = 3_600_000
+
+/** A region with `pending` receives the end when it is linked. */
+const holders = record(word('held', 'pending'))
+
+const receipt = struct({
+  /** Sessions ended by this call that were live in the answering region. */
+  ended: whole(),
+  regions: holders,
+})
+
+export const ADMIN_ROUTES = {
+  /** Answers as long as the process runs. */
+  livez: { method: 'GET', path: '/livez', scope: 'open', request: NONE, answer: 'text' },
+  /** Answers 503 with one reason per line if the server should not receive requests. */
+  readyz: { method: 'GET', path: '/readyz', scope: 'open', request: NONE, answer: 'text' },
+  /** Metrics for Prometheus. */
+  metrics: { method: 'GET', path: '/metrics', scope: 'read', request: NONE, answer: 'text' },
+  status: { method: 'GET', path: '/status', scope: 'read', request: NONE, answer: adminStatus },
+  /** Calls and lags of each second after a time, for ten minutes at most, and the memory and disk of each server. */
+  activity: {
+    method: 'GET',
+    path: '/activity',
+    scope: 'read',
+    request: struct({ after: maybe(whole()) }),
+    answer: activity,
+  },
+  /** Session figures of the last day, and their range a week earlier. */
+  history: { method: 'GET', path: '/history', scope: 'read', request: NONE, answer: history },
+  /** The status and new activity of each region, about every second. `Last-Event-ID` resumes the activity. */
+  live: { method: 'GET', path: '/live', scope: 'read', request: NONE, answer: 'events' },
+  /** Describes the session with a handle, and why it is no longer live. Times are milliseconds since the epoch. */
+  inspect: {
+    method: 'POST',
+    path: '/inspect',
+    scope: 'admin',
+    isLogged: true,
+    request: exactly({ handle: ruled(HANDLE_RULE) }),
+    answer: struct({
+      state: word('live', 'ended', 'expired', 'unknown', 'corrupt'),
+      cause: maybe(text<EndReason | 'idle' | 'absolute'>()),
+      endedAt: maybe(figure),
+      createdAt: maybe(figure),
+      lastUsedAt: maybe(figure),
+      expiresAt: maybe(figure),
+      subject: maybe(text()),
+      ...login,
+      /** The region of the login. */
+      region: maybe(text()),
+      /** The fields in `console.showData` of a live session, by pointer. Undefined if that list is empty. */
+      data: maybe(record(anything)),
+    }),
+  },
+  /** Makes one call of the session API. The answer does not repeat the id. */
+  session: {
+    method: 'POST',
+    path: '/session',
+    scope: 'admin',
+    isLogged: true,
+    request: exactly({
+      call: word('get', 'touch', 'end'),
+      id: text(1, MAX_ID_CHARS),
+      level,
+      /** For `end` only. Default: `revoked`. */
+      reason: maybe(word(...END_REASONS)),
+    }),
+    answer: struct({
+      /** True if the session was live. */
+      found: flag,
+      /** Absent for `end`. Times are milliseconds since the epoch. */
+      session: maybe(
+        struct({
+          data: anything,
+          createdAt: figure,
+          expiresAt: figure,
+          handle: maybe(text()),
+          lastUsedAt: maybe(figure),
+          subject: maybe(text()),
+          ...login,
+        }),
+      ),
+    }),
+  },
+  /** Lists the live sessions of a subject in this region, without ids, one per line. */
+  sessions: {
+    method: 'POST',
+    path: '/sessions',
+    scope: 'admin',
+    isLogged: true,
+    request: exactly({ subject: ruled(SUBJECT_RULE) }),
+    answer: lines(struct(listed)),
+  },
+  /** Lists a page of this region's live sessions, those that were written last first. `before` takes a page's `next`. */
+  recent: {
+    method: 'POST',
+    path: '/recent',
+    scope: 'admin',
+    isLogged: true,
+    request: exactly({ before: maybe(text()), limit: maybe(ruled(wholeRule(1, RECENT_SESSIONS.max))) }),
+    answer: struct({ sessions: list(struct({ ...listed, subject: maybe(text()) })), next: maybe(text()) }),
+  },
+  /** Ends the sessions of a subject in all regions, or the session with a handle. */
+  end: {
+    method: 'POST',
+    path: '/end',
+    scope: 'admin',
+    isLogged: true,
+    request: call({
+      subject: {
+        subject: ruled(SUBJECT_RULE),
+        /** Handles of sessions to keep. */
+        except: maybe(list(ruled(HANDLE_RULE), MAX_EXCEPT)),
+        ...ending,
+      },
+      handle: { handle: ruled(HANDLE_RULE), ...ending },
+    }),
+    answer: receipt,
+  },
+  /** Ends all sessions in the region. The lines report how many are left, and the last is the receipt. */
+  endAll: {
+    method: 'POST',
+    path: '/end-all',
+    scope: 'admin',
+    isLogged: true,
+    request: exactly(ending),
+    answer: lines(either(receipt, struct({ left: whole() }), 'a receipt, or how many sessions are left')),
+  },
+  /** Reports which regions hold all that this one has committed so far, until all do or `waitMs` have passed. */
+  receipt: {
+    method: 'GET',
+    path: '/receipt',
+    scope: 'admin',
+    request: struct({ waitMs: maybe(whole(MAX_ADMIN_WAIT_MS)) }),
+    answer: lines(struct({ regions: holders })),
+  },
+  /** Compares the records of all regions, which are asked with the caller's token. Answers as `sojourn verify --json`. */
+  verify: {
+    method: 'POST',
+    path: '/verify',
+    scope: 'admin',
+    isLogged: true,
+    request: exactly({ repair: maybe(flag), waitMs: maybe(whole(60_000)) }),
+    answer: struct({
+      agree: flag,
+      complete: flag,
+      records: record(whole()),
+      differ: list(struct({ key: text(), versions: record(text()) })),
+      /** Records that differ because writes are in flight. */
+      moving: whole(),
+      /** The reason for each region that did not answer. */
+      absent: record(text()),
+    }),
+  },
+  /** The number of records and a checksum for each slice, at a given wall-clock time in milliseconds. */
+  digests: {
+    method: 'GET',
+    path: '/digests',
+    scope: 'admin',
+    request: struct({ asOf: maybe(whole()) }),
+    answer: struct({ region: text(), asOf: figure, slices: list(struct({ records: whole(), digest: text() })) }),
+  },
+  /** The keys and version hashes of the records in a slice, without ids or data. */
+  versions: {
+    method: 'GET',
+    path: '/versions',
+    scope: 'admin',
+    request: struct({ slice: whole(DIGEST_SLICES - 1), asOf: whole() }),
+    answer: struct({ versions: list(struct({ key: text(), version: text() })) }),
+  },
+  /** Streams the events of all regions as this one sees them, after `Last-Event-ID` or from `from`. Default: from now. */
+  events: {
+    method: 'GET',
+    path: '/events',
+    scope: 'admin',
+    isLogged: true,
+    request: struct({ from: maybe(either(text(), whole(), 'a position or a time')), types: maybe(text()) }),
+    answer: 'events',
+  },
+  /** Sends past events to a sink of the server, or without `sink` in the answer. Other lines report the progress. */
+  replay: {
+    method: 'POST',
+    path: '/events/replay',
+    scope: 'admin',
+    isLogged: true,
+    request: exactly({ from: text(), types: maybe(text()), sink: maybe(text()) }),
+    answer: lines(
+      either(
+        struct({ events: whole(), gaps: whole(), position: text() }),
+        struct({ event: struct({}) }),
+        'progress or an event',
+      ),
+    ),
+  },
+  /** Compares all keys with the peers, and repairs differences. */
+  repair: { method: 'POST', path: '/repair', scope: 'admin', isLogged: true, request: NONE, answer: struct({}) },
+  /**
+   * Reloads the key ring and seals the store anew under its active key, in the background. The status shows the
+   * progress.
+   */
+  rekey: { method: 'POST', path: '/rekey', scope: 'admin', isLogged: true, request: NONE, answer: struct({}) },
+  /** Streams a backup of all records. */
+  backup: {
+    method: 'GET',
+    path: '/backup',
+    scope: 'admin',
+    isLogged: true,
+    request: struct({
+      /**
+       * `ring`: sealed if the store is encrypted. `none`: not sealed, for callers that encrypt the backup themselves.
+       * Default: `ring`.
+       */
+      seal: maybe(word('ring', 'none')),
+      /** `fail`: the answer breaks off if a record is corrupt. `skip`: such records are left out. Default: `fail`. */
+      corrupt: maybe(word('fail', 'skip')),
+    }),
+    answer: 'bytes',
+  },
+  /** Adds or removes a region, in all regions. */
+  members: {
+    method: 'POST',
+    path: '/members',
+    scope: 'admin',
+    isLogged: true,
+    request: call({
+      add: {
+        region: text(),
+        url: either(text(), nothing, 'an address, or null'),
+        admin: maybe(text()),
+        /** Adds the region only if a peer answers at `url`. Default: false. */
+        check: maybe(flag),
+      },
+      remove: { region: text() },
+    }),
+    answer: struct({
+      /** False if there was nothing to change. */
+      changed: flag,
+      members: list(member),
+      /** The result of notifying each other region. */
+      notified: record(word('notified', 'unreachable', 'refused', 'dials this region')),
+      /** @deprecated The former name of `notified`, whose first word was `told`. */
+      told: maybe(record(text())),
+    }),
+  },
+} as const satisfies { readonly [name: string]: AdminRoute }
+
+type Routes = typeof ADMIN_ROUTES
+export type AdminCall = keyof Routes
+export type AdminRequest<N extends AdminCall> = JsonOf<Routes[N]['request']>
+/** The type of a JSON answer; never for other routes. */
+export type AdminAnswer<N extends AdminCall> = JsonOf<Routes[N]['answer']>
+/** The type of a streamed line; never for other routes. */
+export type AdminLine<N extends AdminCall> = Routes[N]['answer'] extends Lines<infer L> ? L : never
+/** The routes that answer in lines. */
+export type AdminLines = { [N in AdminCall]: Routes[N]['answer'] extends Lines<unknown> ? N : never }[AdminCall]
+export type Inspection = AdminAnswer<'inspect'>
+export type RecentSession = AdminAnswer<'recent'>['sessions'][number]
+/** The result of an end. */
+export type AdminReceipt = JsonOf<typeof receipt>
+/** The result of notifying a region. */
+export type Notice = AdminAnswer<'members'>['notified'][string]
+
+/** The body of an error, sent with its HTTP status. */
+export const adminError = struct({
+  error: struct({
+    /** A code of the error table, `NOT_FOUND` or `BUG`. The error's details are further fields. */
+    code: text(),
+    message: text(),
+  }),
+})
+
+/**
+ * The path and query of a request.
+ * @example adminTarget('versions', { slice: 7, asOf: 1_700_000_000_000 }) // '/versions?slice=7&asOf=1700000000000'
+ */
+export const adminTarget = <N extends AdminCall>(name: N, request: AdminRequest<N>): string => {
+  const { method, path } = ADMIN_ROUTES[name]
+  const given = method === 'GET' ? Object.entries(request).filter(([, value]) => value !== undefined) : []
+  const query = new URLSearchParams(given as [string, string][]).toString()
+  return query === '' ? path : `${path}?${query}`
+}
+
+/**
+ * Parses and checks a request.
+ * @param query unknown parameters are ignored
+ * @param body the parsed body of a `POST`
+ * @throws INVALID_OPTION
+ */
+export const adminRequest = ({ method, request }: AdminRoute, query: URLSearchParams, body: unknown): unknown => {
+  if (method === 'POST') return checkJson(request, body, 'INVALID_OPTION', 'the body')
+  const given = [...query].map(([name, value]) => [name, /^\d+$/.test(value) ? Number(value) : value] as const)
+  return checkJson(request, Object.fromEntries(given), 'INVALID_OPTION', 'the query')
+}

@@ -1,0 +1,46 @@
+/** Computes rates and latencies from activity samples, for the console and the command line. */
+import type { ActivitySample, CallFigures } from './activity.js'
+
+export interface CallRate {
+  readonly perSecond: number
+  readonly errorsPerSecond: number
+  /** Upper bounds: this share of the calls took at most so long. Undefined without calls. */
+  readonly p50Ms: number | undefined
+  readonly p99Ms: number | undefined
+}
+
+const quantileMs = (all: readonly CallFigures[], share: number): number | undefined => {
+  const buckets = all.flatMap(({ seconds }) => Object.entries(seconds)).sort(([a], [b]) => Number(a) - Number(b))
+  let left = share * buckets.reduce((sum, [, count]) => sum + count, 0)
+  for (const [bound, count] of buckets) {
+    left -= count
+    if (left <= 0) return Number(bound) * 1_000
+  }
+  return undefined
+}
+
+/**
+ * The rate of one call, or of all calls together.
+ * @example callRate(samples.slice(-60), 'get').p99Ms
+ */
+export const callRate = (samples: readonly ActivitySample[], call?: string): CallRate => {
+  const all = samples.flatMap(({ calls }) => (call === undefined ? Object.values(calls) : (calls[call] ?? [])))
+  // A stalled server skips samples, so their number is not the duration.
+  const seconds = 1 + ((samples.at(-1)?.at ?? 0) - (samples[0]?.at ?? 0)) / 1_000
+  const perSecond = (name: 'count' | 'errors') => all.reduce((sum, each) => sum + each[name], 0) / seconds
+  return {
+    perSecond: perSecond('count'),
+    errorsPerSecond: perSecond('errors'),
+    p50Ms: quantileMs(all, 0.5),
+    p99Ms: quantileMs(all, 0.99),
+  }
+}
+
+/**
+ * The rate of each call that was made, ordered by name.
+ * @example callRates(samples).map(({ call, perSecond }) => `${call}: ${perSecond}`)
+ */
+export const callRates = (samples: readonly ActivitySample[]): (CallRate & { readonly call: string })[] =>
+  [...new Set(samples.flatMap(({ calls }) => Object.keys(calls)))]
+    .sort()
+    .map((call) => ({ call, ...callRate(samples, call) }))

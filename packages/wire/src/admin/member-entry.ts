@@ -1,0 +1,31 @@
+/** Regions that were added or removed with `sojourn region`, as servers send them to each other. */
+import { isAddress, textRule, wholeRule } from '@sojourn/core/internal'
+import { exactly, flag, type JsonOf, list, maybe, ruled } from '../json.js'
+import { isRegionName, REGION_NAMES } from '../region-name.js'
+
+/** The number of regions that may ever have been added or removed. */
+export const MAX_MEMBERS = 64
+export const MAX_URL_CHARS = 256
+
+export const isPeerUrl = (text: unknown): text is string =>
+  isAddress(text, /^wss?:$/) && String(text).length <= MAX_URL_CHARS
+export const isAdminUrl = (text: unknown): text is string =>
+  isAddress(text, /^https?:$/) && String(text).length <= MAX_URL_CHARS
+
+const entry = exactly({
+  region: ruled(textRule(REGION_NAMES, isRegionName)),
+  /** Rises with each change. The entry with the higher version wins. */
+  version: ruled(wholeRule(1, Number.MAX_SAFE_INTEGER - 1)),
+  /** False if the region was removed. */
+  present: flag,
+  /** The address of its peer listener; `null` if it dials the others. */
+  url: ruled<string | null>({
+    allowed: 'an address with ws:// or wss://, or null',
+    takes: (value) => value === null || isPeerUrl(value),
+  }),
+  /** The address of its admin listener, if known. */
+  admin: maybe(ruled<string>({ allowed: 'an address with http:// or https://', takes: isAdminUrl })),
+})
+
+export type MemberEntry = JsonOf<typeof entry>
+export const memberEntries = list(entry, MAX_MEMBERS)

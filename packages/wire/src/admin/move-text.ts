@@ -1,0 +1,20 @@
+/** Describes the progress of a move for people. */
+import type { MoveStatus } from './status.js'
+
+const stateText = ({ state, to, copied, total, keptUntil }: MoveStatus): string => {
+  if (keptUntil !== undefined)
+    return `has arrived, and keeps the old place until ${new Date(keptUntil).toISOString()}, or until \`sojourn move release\``
+  if (state === 'erasing') return 'has arrived, and erases the old place'
+  if (state === 'done') return to === undefined ? 'is done' : 'is done, so movedFrom can be removed'
+  if (state === 'switching') return 'switches'
+  const share = total > 0 ? ` has copied ${Math.floor((100 * copied) / total)}% of ${total} records` : ''
+  return state === 'waiting' ? `${share && `${share.trim()}, and `}waits` : share.trim() || 'has begun'
+}
+
+/** @example moveText(status) // 'the move to 16 shards has copied 40% of 1000 records' */
+export const moveText = (status: MoveStatus): string => {
+  const { shards, to, reasons } = status
+  const count = `${shards} ${shards === 1 ? 'shard' : 'shards'}`
+  const subject = to === undefined ? `the move to ${count}` : `the move to ${count} in ${to}`
+  return `${subject} ${stateText(status)}${reasons.length > 0 ? `: ${reasons.join('; ')}` : ''}`
+}

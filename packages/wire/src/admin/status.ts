@@ -1,0 +1,331 @@
+/** The server status of the admin API, field by field. */
+import type { ConnectionFault, ErrorCode } from '@sojourn/core/internal'
+import { either, figure, flag, type JsonOf, list, maybe, nothing, record, struct, text, whole, word } from '../json.js'
+
+const count = whole()
+
+const address = struct({ host: text(), port: count })
+
+const unauthenticated = struct({
+  /** Open now. */
+  connections: count,
+  /** Closed to make room for newer ones, since the listener started. */
+  evicted: count,
+})
+
+/** The reason of a failed connection: a network fault or an error code. */
+export type LinkReason = ConnectionFault | ErrorCode
+
+const linkFailure = struct({
+  code: text<ErrorCode>(),
+  reason: text<LinkReason>(),
+  /** A description for people, from the system or from one of the sides. */
+  why: text(),
+  /** Milliseconds since the epoch. */
+  at: figure,
+})
+
+const link = struct({
+  /** `live`: commits are sent as they are made. `lagging`: the feed is read from the disk. `down`: no link. */
+  state: word('live', 'lagging', 'down'),
+  /** Commits that the peer has not acknowledged. */
+  unacked: count,
+  /** @deprecated The former name of `unacked`. */
+  behind: maybe(count),
+  /** Age of the oldest unacknowledged commit in milliseconds, as far as it is known. */
+  lag: figure,
+  /** Round trip, milliseconds; undefined before the first. */
+  rtt: maybe(figure),
+  /** How far the peer's clock is ahead of ours, milliseconds. */
+  skew: figure,
+  /** Bytes that wait to be sent. */
+  bufferedBytes: count,
+  /** Commits of the peer that are missing here; undefined until the peer has reported its feed. */
+  toReceive: maybe(count),
+  /** The last sequence of the peer's feed that is held here; undefined without a link. */
+  held: maybe(count),
+  /** The agreed version of the link protocol; undefined without a link. */
+  version: maybe(count),
+  /** The capabilities that both sides have. */
+  capabilities: list(text()),
+  /** Options that must be the same in all regions, and differ there; undefined if they were not compared. */
+  differingOptions: maybe(list(text())),
+  /** Bytes of frames since the replica was opened. */
+  bytes: struct({ sent: count, received: count }),
+  /** The last failed or lost connection with the peer since the replica was opened. */
+  lastError: maybe(linkFailure),
+  /** The time of the next attempt to dial, milliseconds since the epoch; undefined if no attempt is planned. */
+  nextTryAt: maybe(figure),
+  /** Failed connections by reason, since the replica was opened. */
+  failures: record(count),
+})
+
+/** The counters start at 0 when the store is opened. */
+const sink = struct({
+  delivered: count,
+  /** Attempts that failed. */
+  failures: count,
+  /** Events that the sink has rejected. */
+  deadLetters: count,
+  /** Times that the sink has missed events. */
+  gaps: count,
+  /** Events that this region has delivered for another. */
+  takenOver: count,
+  /** Commits whose events the sink has not confirmed. */
+  behind: count,
+  /** How long ago the sink had all events, milliseconds; 0 if nothing waits. */
+  lagMs: figure,
+  /** Set while attempts fail. */
+  lastError: maybe(text()),
+})
+
+const events = struct({
+  sinks: record(sink),
+  /** The longest current wait of a purge for the archive, its bound, and the records that were purged at the bound. */
+  archive: maybe(struct({ purgeDelayMs: figure, maxPurgeDelayMs: figure, purgedUnarchived: count })),
+})
+
+const replica = struct({
+  region: text(),
+  /** The feed of this incarnation, which is also the actor of its changes. */
+  replica: text(),
+  isolated: flag,
+  /** False from the opening until it holds the sessions of every peer that it can reach. Undefined for earlier versions. */
+  isCaughtUp: maybe(flag),
+  /** Peers that refuse this replica because another process runs as the same region. */
+  takenAt: list(text()),
+  /** Live sessions. */
+  sessions: count,
+  /** Expired sessions that are not purged yet. */
+  expired: count,
+  tombstones: count,
+  /** Subjects whose sessions were all ended, remembered for sessions that have yet to arrive. */
+  cutoffs: maybe(count),
+  /** The last sequence of the feed on the disk. */
+  head: count,
+  /** The last sequence held here of each other feed. */
+  vector: record(count),
+  links: record(link),
+  /**
+   * `isTrusted`: the wall clock has not jumped and agrees with most peers. `offBy`: otherwise, how far it is ahead of
+   * them, milliseconds.
+   */
+  clock: struct({ isTrusted: flag, offBy: figure }),
+  /** Calls that found their record in memory (`hits`) or did not (`misses`), since the replica was opened. */
+  cache: struct({ entries: count, bytes: count, hits: count, misses: count }),
+  recentBytes: count,
+  /** Bytes of the index in memory and of the journal, and records that wait to be written to the rows. */
+  store: struct({
+    indexBytes: count,
+    journalBytes: count,
+    uncheckpointed: struct({ records: count, bytes: count }),
+    checkpoints: struct({ checkpoints: count, rows: count, failed: count }),
+  }),
+  /** Data that was lost before the store was opened and that no other region has, described for people. */
+  losses: maybe(list(text())),
+  /** Undefined for earlier versions, and for a process that runs no shard. */
+  format: maybe(
+    struct({
+      /** The format of the store. From 5 on, arrays merge and the later write wins. */
+      current: count,
+      /** The reasons why it is not the newest, for people. */
+      reasons: list(text()),
+    }),
+  ),
+  /** Lost edits since the replica was opened, for the pointers with the most. */
+  conflicts: maybe(record(count)),
+  /** Undefined without the options `events` and `archive`. */
+  events: maybe(events),
+  /** Undefined for a store without encryption. */
+  encryption: maybe(
+    struct({
+      /** The id of the key that wraps the current data key. */
+      active: text(),
+      /** The keys that are needed to open the store. */
+      ringKeys: list(text()),
+      dataKeys: count,
+      /** Records that may still be sealed with older data keys, until a rekey. */
+      waiting: count,
+      isRekeying: flag,
+      /** The reason why the last rekey failed, if it did, since the store was opened. */
+      failure: maybe(text()),
+    }),
+  ),
+  /** Unauthenticated connections to the peer listener. */
+  unauthenticated,
+  /**
+   * Expiry of the certificate of `openReplica({ tls })`, milliseconds since the epoch. A server reports the
+   * certificates of its listeners separately.
+   */
+  certificateExpiresAt: maybe(figure),
+  /** Commits that wait for the disk, and writes and reads that wait for other regions. */
+  pending: struct({ commits: count, writes: count, reads: count }),
+  /** Requests that have a turn (`lock`) or wait for one; since opening, those refused by a limit, and those that fell silent. */
+  turns: maybe(struct({ held: count, waiting: count, refused: count, expired: count })),
+  /** Since the replica was opened. */
+  totals: struct({
+    commits: count,
+    /** Refused or abandoned connections, by code. */
+    refused: record(count),
+    /** Repaired records, by how the fault was found. */
+    repaired: struct({ read: count, digest: count, corrupt: count }),
+    /** Invalid items of peers that were ignored. */
+    refusedItems: count,
+    /** Links that fell back to reading the feed from the disk. */
+    catchUps: count,
+    /** Catch-ups that read the whole feed. */
+    fullCatchUps: count,
+    /** Records that failed their checksum. */
+    corrupt: count,
+    /** @deprecated The former name of `corrupt`. */
+    rotten: maybe(count),
+    /** Edits that concurrent writes have overwritten or dropped. */
+    conflicts: maybe(count),
+    /** Uses of a superseded id after its grace. */
+    reused: maybe(count),
+    /** Sessions that expired younger than twice their idle timeout. */
+    expiredYoung: maybe(count),
+  }),
+})
+
+const kept = struct({
+  frames: count,
+  requests: count,
+  quorums: count,
+  answers: count,
+  replies: count,
+  watches: count,
+  scans: count,
+})
+
+const clients = struct({
+  connections: count,
+  unauthenticated,
+  /** Unanswered requests. */
+  inFlight: count,
+  /** Answers to writes, kept for repeated requests. */
+  remembered: count,
+  /** Sessions in clients' near caches, counted once for each client. */
+  watched: count,
+  /** Memory kept for clients, in bytes; `quorums` counts requests that may wait for other regions. */
+  kept,
+  /** How often a limit of these was reached, so that something was refused, forgotten or not watched. */
+  exceeded: kept,
+  /** Since the listener started. */
+  totals: struct({
+    accepted: count,
+    /** Refused or abandoned connections, by code. */
+    refused: record(count),
+    requests: count,
+    /** Repeated writes that were answered from memory. */
+    answeredFromMemory: count,
+    /** Changes reported to clients with a near cache. */
+    invalidations: count,
+    bytesIn: count,
+    bytesOut: count,
+  }),
+})
+
+/** A region as known to another one. */
+export const member = struct({
+  region: text(),
+  /** The address of its peer listener, or null if the region only dials others. */
+  url: either(text(), nothing, 'an address, or null'),
+  /** The address of its admin listener, if known. */
+  admin: maybe(text()),
+  /** The origin: the settings, or `sojourn region add`. */
+  from: word('settings', 'added'),
+})
+
+const calls = struct({ requests: count, errors: count, seconds: figure })
+
+const protocols = struct({
+  /** By `redis` and `memcached`. Commands are counted by name, and errors by code. */
+  listeners: record(struct({ connections: count, heldBytes: count, commands: record(count), errors: record(count) })),
+  readBytes: count,
+  evictedReads: count,
+  lateWrites: count,
+})
+
+/** A process that is no server: an app, or a command that runs the shards while no app does. */
+const role = maybe(word('app', 'command'))
+
+const server = struct({
+  /** Random, and new at each start. */
+  id: text(),
+  /** The name of its machine, and the number of its process. */
+  host: text(),
+  role,
+  version: text(),
+  ready: flag,
+  reasons: list(text()),
+  uptimeSeconds: count,
+  calls,
+  /** Connected clients; undefined if it takes none, or not yet. */
+  clients: maybe(count),
+  /** Live sessions of its shards. */
+  sessions: count,
+  /** The numbers of the shards that it runs. */
+  shards: list(count),
+})
+
+const move = struct({
+  /** `waiting`: see `reasons`. `erasing`: the region has arrived, and deletes its sessions in the old place. */
+  state: word('waiting', 'copying', 'switching', 'erasing', 'done'),
+  /** The number of shards afterwards. */
+  shards: count,
+  /** The new location, without passwords. Undefined for a split, and if this process does not know it. */
+  to: maybe(text()),
+  /** Records, which include logouts. */
+  copied: count,
+  total: count,
+  /** While `erasing`: the time until which the old place keeps its sessions, in milliseconds since 1970. */
+  keptUntil: maybe(count),
+  /** The reasons why it does not go on. */
+  reasons: list(text()),
+})
+
+export const adminStatus = struct({
+  region: text(),
+  role,
+  /** The version of the build. */
+  version: text(),
+  ready: flag,
+  /** The reasons why it is not ready. */
+  reasons: list(text()),
+  uptimeSeconds: count,
+  /** Calls of the session API since the start. */
+  calls,
+  members: list(member),
+  /** All shards of the region, as one replica. */
+  replica,
+  /** The number of shards. Undefined if there is only one. */
+  shards: maybe(count),
+  /** Undefined if the process knows of no move or split. */
+  move: maybe(move),
+  /** The servers and apps of the region that answer. Undefined if there is only one. */
+  servers: maybe(list(server)),
+  /** Undefined if there is no client listener, or not yet. */
+  clients: maybe(clients),
+  /** Undefined if the server speaks neither Redis's nor Memcached's protocol, or not yet. */
+  protocols: maybe(protocols),
+  /** Unauthenticated connections by listener. */
+  unauthenticated: record(unauthenticated),
+  listeners: record(maybe(address)),
+  /** Expiry of the certificates by listener, milliseconds since the epoch. */
+  certificates: record(figure),
+})
+
+export type AdminStatus = JsonOf<typeof adminStatus>
+export type ReplicaStatus = JsonOf<typeof replica>
+export type MoveStatus = JsonOf<typeof move>
+export type EventsStatus = JsonOf<typeof events>
+export type SinkStatus = JsonOf<typeof sink>
+export type LinkStatus = JsonOf<typeof link>
+export type LinkFailure = JsonOf<typeof linkFailure>
+export type ClientsStatus = JsonOf<typeof clients>
+export type Member = JsonOf<typeof member>
+
+/** The clients of a server in all protocols; undefined if it takes none, or not yet. */
+export const connectionsOf = ({ clients, protocols }: AdminStatus): number | undefined =>
+  Object.values(protocols?.listeners ?? {}).reduce((sum, each) => (sum ?? 0) + each.connections, clients?.connections)

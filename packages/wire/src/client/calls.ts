@@ -1,0 +1,243 @@
+/** Turns calls of the session API into requests of the client protocol, and requests into calls. */
+import {
+  CALL_NAMES,
+  CALLER,
+  CALLS,
+  Call,
+  type CallDeclaration,
+  type CallName,
+  type ElevateOptions,
+  IF_KNOWN,
+  MAX_AMR,
+  MAX_EXCEPT,
+  parseDuration,
+  READ_AT,
+  type ReplaceOptions,
+  refuseOption,
+  SHARD,
+  tokensIn,
+  WRITE_ID,
+  withLabels,
+} from '@sojourn/core/internal'
+import { NOTHING } from '../shape.js'
+import { decodeData, encodeData } from './data.js'
+import { editedPart, type FieldEdit } from './field-edits.js'
+import type { ClientRequest, EditRequest } from './message.js'
+import { takeRead } from './reads.js'
+import {
+  type CreateChoices,
+  type EndReadChoices,
+  MAX_ASSIGNED,
+  MAX_ATOMIC,
+  MAX_COUNTERS,
+  type ReadChoices,
+  type ReplaceChoices,
+  type RotateChoices,
+  type SubjectEndChoices,
+  type TurnChoices,
+} from './shapes.js'
+
+type RequestType = ClientRequest['type']
+
+/** Requests whose name differs from the call's. */
+const OTHERS: { readonly [type in Exclude<RequestType, CallName>]: CallName } = {
+  patch: 'update',
+  edit: 'replace',
+  scan: 'sessions',
+  step: 'sessions',
+  stepOf: 'sessionsOf',
+}
+
+const BY_TYPE: { readonly [type: string]: CallDeclaration } = Object.fromEntries([
+  ...CALL_NAMES.map((name) => [name, CALLS[name]]),
+  ...Object.entries(OTHERS).map(([type, name]) => [type, CALLS[name]]),
+])
+
+/** The declaration of the call that a request makes. */
+export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaration => BY_TYPE[type]!
+
+/** The number of a request that has none yet. */
+export const UNNUMBERED = 0
+
+/** The choices of all requests. */
+export type Choices = ReadChoices &
+  CreateChoices &
+  ReplaceChoices &
+  RotateChoices &
+  SubjectEndChoices &
+  TurnChoices &
+  EndReadChoices
+
+/** The choices of a request, if its type has any. */
+export const choicesIn = (request: ClientRequest): Choices => ('choices' in request ? request.choices : NOTHING)
+
+/** The form of an option in a request, if it differs from the option itself. */
+interface Encoding {
+  readonly choice: string
+  /** Returns undefined for what is left out. */
+  readonly encode: (given: never) => unknown
+}
+
+/** @throws INVALID_OPTION */
+const atMost = <T>(option: string, max: number, what: string, items: readonly T[]): readonly T[] =>
+  items.length > max ? refuseOption(option, `has ${items.length} ${what}. Give at most ${max}`) : items
+
+const pointersIn = (option: string, max: number, given: readonly string[]): readonly string[] =>
+  atMost(option, max, 'pointers', given)
+
+const authOf = (auth: CreateChoices['auth']) => {
+  atMost('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
+  return withLabels({ auth }).auth
+}
+
+const duration = (option: string): Encoding => ({
+  choice: `${option}Ms`,
+  encode: (given) => parseDuration(given, option),
+})
+
+const ENCODINGS: { readonly [option: string]: Encoding } = {
+  timeout: duration('timeout'),
+  idleTimeout: duration('idleTimeout'),
+  maxLifetime: duration('maxLifetime'),
+  // Without a grace, servers of all versions use zero.
+  grace: { choice: 'graceMs', encode: (grace: unknown) => (grace === 0 ? undefined : parseDuration(grace, 'grace')) },
+  touch: { choice: 'touch', encode: (touch: boolean) => (touch ? undefined : false) },
+  sid: { choice: 'sid', encode: (sid: string) => sid || undefined },
+  except: {
+    choice: 'except',
+    encode: (except: string[]) => atMost('except', MAX_EXCEPT, 'handles', [...new Set(except)]),
+  },
+  atomic: { choice: 'atomic', encode: (paths: string[]) => pointersIn('atomic', MAX_ATOMIC, paths) },
+  merge: {
+    choice: 'merge',
+    encode: (paths: string[]) => (paths.length === 0 ? undefined : pointersIn('merge', MAX_ATOMIC, paths)),
+  },
+  assigned: {
+    choice: 'assigned',
+    encode: (paths: string[]) => (paths.length === 0 ? undefined : pointersIn('assigned', MAX_ASSIGNED, paths)),
+  },
+  within: {
+    choice: 'within',
+    encode: (within: NonNullable<ReplaceChoices['within']>) => within.slice(0, MAX_ASSIGNED),
+  },
+  // These have fields of their own.
+  base: { choice: 'base', encode: () => undefined },
+  counters: { choice: 'counters', encode: () => undefined },
+  device: { choice: 'device', encode: (device: string) => withLabels({ device }).device },
+  auth: { choice: 'auth', encode: authOf },
+}
+
+/** The choices of the options that apps cannot give. */
+const INTERNAL: readonly (readonly [choice: string, option: symbol])[] = [
+  ['ifKnown', IF_KNOWN],
+  ['unlessAfter', READ_AT],
+  ['writeId', WRITE_ID],
+  ['shard', SHARD],
+]
+
+/**
+ * Encodes the options of a call.
+ * @param options have passed {@link checkCall}
+ * @throws INVALID_OPTION for more than a request can hold
+ */
+export const choicesOf = (options: object | undefined): Choices => {
+  if (options === undefined) return NOTHING
+  const choices: { [name: string]: unknown } = {}
+  for (const name in options) {
+    const given = (options as { readonly [name: string]: unknown })[name]
+    if (given === undefined) continue
+    const encoding = ENCODINGS[name]
+    if (encoding === undefined) choices[name] = given
+    else choices[encoding.choice] = encoding.encode(given as never)
+  }
+  for (const [choice, symbol] of INTERNAL) if (symbol in options) choices[choice] = (options as Fields)[symbol]
+  return choices as Choices
+}
+
+/** A request, or options, by the names of their fields. */
+type Fields = { [field: string | symbol]: unknown }
+
+const isData = (parameter: string): boolean => parameter === 'data' || parameter === 'patch' || parameter === 'next'
+
+/**
+ * Makes the request of a call. Its arguments, and a few options, are fields of the same names.
+ * @param args checked, without the options
+ * @param given the options, checked
+ * @throws INVALID_OPTION for more than a request can hold
+ */
+export const requestOf = (
+  { name, takes, options }: CallDeclaration,
+  args: readonly unknown[],
+  given?: object,
+): ClientRequest => {
+  const request: Fields = { type: name === 'update' ? 'patch' : name, number: UNNUMBERED }
+  for (let at = 0; at < takes.length; at++)
+    request[takes[at]!] = isData(takes[at]!) ? encodeData(args[at] as object) : args[at]
+  if (options.rules.size === 0) return request as ClientRequest
+  const { subject, base, counters = [] } = (given ?? NOTHING) as ElevateOptions & ReplaceOptions
+  if (name === 'elevate') request.subject = subject
+  else if (name === 'replace') {
+    request.base = base === undefined || base === null ? undefined : encodeData(base)
+    request.counters = pointersIn('counters', MAX_COUNTERS, counters)
+  }
+  request.choices = choicesOf(given)
+  return request as ClientRequest
+}
+
+/**
+ * Makes the request of a `replace` that changes a few scalars.
+ * @param at the position of `base`, if the client has that whole state
+ * @throws INVALID_OPTION for more than a request can hold
+ */
+export const editRequestOf = (
+  id: string,
+  base: object,
+  at: string | undefined,
+  edits: readonly FieldEdit[],
+  options: ReplaceOptions | undefined,
+): EditRequest => {
+  const counters = pointersIn('counters', MAX_COUNTERS, options?.counters ?? [])
+  let choices = choicesOf(options)
+  if (choices.assigned || edits.some(({ path }) => path.length > 1)) {
+    const within = tokensIn(base, editedPart(edits, 'was')).map(([path, object]) => ({ path, object }))
+    choices = Object.assign({}, choices, { assigned: undefined, within })
+  }
+  return { type: 'edit', number: UNNUMBERED, id, at, edits, counters, choices }
+}
+
+/** Options by the names of their choices. */
+const OPTIONS: { readonly [choice: string]: string | symbol } = Object.fromEntries([
+  ...Object.entries(ENCODINGS).map(([option, { choice }]) => [choice, option]),
+  ...INTERNAL,
+])
+
+/**
+ * Builds the call that a request makes.
+ * @param caller marks a call that may wait for other regions
+ * @throws FRAME_INVALID for data that is none
+ */
+export const callIn = (request: ClientRequest, caller: object | undefined): Call => {
+  const { name, takes } = callOf(request)
+  const fields = request as Fields
+  const args =
+    request.type === 'edit'
+      ? [request.id, editedPart(request.edits, 'is')]
+      : takes.map((parameter) => (isData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter]))
+  if (!('choices' in request)) return new Call(name, args)
+  const choices: Choices = request.choices
+  const options: Fields = {}
+  for (const choice in choices)
+    if (choice !== 'within' && choice !== 'lists') options[OPTIONS[choice] ?? choice] = choices[choice as keyof Choices]
+  if (caller !== undefined) options[CALLER] = caller
+  if (request.type === 'elevate') options.subject = request.subject
+  else if (request.type === 'replace' || request.type === 'edit') {
+    options.counters = request.counters
+    if (request.type === 'edit') options.base = editedPart(request.edits, 'was')
+    else if (request.base !== undefined) options.base = decodeData(request.base)
+    Object.assign(options, takeRead(options.base, choices))
+  }
+  // Only its `sid` says whose sessions end.
+  else if (request.type === 'endSubject' && request.subject === '' && choices.sid !== undefined) args[0] = undefined
+  args.push(options)
+  return new Call(name, args)
+}

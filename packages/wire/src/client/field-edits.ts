@@ -1,0 +1,168 @@
+/** The usual change of a session, a few scalars that are set or deleted, as a list that is cheap to send and to apply. */
+import { childOf, type Data, identifyAs, isPlainObject, type Pointer } from '@sojourn/core/internal'
+import { list, refuse, type Shape, single, struct } from '../shape.js'
+
+/** Other changes are sent as data. */
+const MAX_EDITS = 32
+const MAX_DEPTH = 8
+
+/** Undefined for a field that is not there. */
+export type Field = string | number | boolean | null | undefined
+
+export interface FieldValue {
+  /** The keys from the top down. */
+  readonly path: readonly string[]
+  readonly is: Field
+}
+
+export interface FieldEdit extends FieldValue {
+  readonly was: Field
+}
+
+const BYTE_ORDER_MARK = 0xfeff
+
+/** True for the scalars that msgpackr returns unchanged. */
+const isScalar = (value: unknown): value is Exclude<Field, undefined> => {
+  if (typeof value === 'string') return value.charCodeAt(0) !== BYTE_ORDER_MARK && value.isWellFormed()
+  if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0)
+  return typeof value === 'boolean' || value === null
+}
+
+const isKey = (key: unknown): boolean => typeof key === 'string' && key !== '__proto__' && isScalar(key)
+
+/** An empty array stands for a field that is not there. */
+const ABSENT: readonly never[] = []
+
+const field = single<Field>(
+  (value) => {
+    if (Array.isArray(value) && value.length === 0) return undefined
+    return isScalar(value) ? value : refuse('a field is not a scalar')
+  },
+  (value) => (value === undefined ? ABSENT : value),
+)
+
+const path = single<readonly string[]>((keys) =>
+  Array.isArray(keys) && keys.length > 0 && keys.length <= MAX_DEPTH && keys.every(isKey)
+    ? keys
+    : refuse('a path is not a list of keys'),
+)
+
+export const fieldValues: Shape<readonly FieldValue[]> = list(struct({ path, is: field }), MAX_EDITS)
+export const fieldEdits: Shape<readonly FieldEdit[]> = list(struct({ path, was: field, is: field }), MAX_EDITS)
+
+type Plain = Record<string, unknown>
+
+/** Compares the objects and arrays of two states. */
+export interface Comparison {
+  /** True if an object is the previous one, perhaps with other fields. */
+  continues(is: object, was: object, pointer: Pointer): boolean
+  /** True if any other value is unchanged. */
+  isSame(is: unknown, was: unknown): boolean
+}
+
+/** Undefined if the states differ in more than a few scalars. */
+export const editsBetween = (base: object, next: object, comparison: Comparison): FieldEdit[] | undefined => {
+  const edits: FieldEdit[] = []
+  return compare(base as Plain, next as Plain, [], '', comparison, edits) ? edits : undefined
+}
+
+const compare = (
+  base: Plain,
+  next: Plain,
+  keys: readonly string[],
+  pointer: Pointer,
+  comparison: Comparison,
+  edits: FieldEdit[],
+): boolean => {
+  let kept = 0
+  for (const key of Object.keys(next)) {
+    const is = next[key]
+    if (is === undefined) return false
+    const was = Object.hasOwn(base, key) ? base[key] : undefined
+    if (was !== undefined) kept++
+    if (Object.is(was, is)) continue
+    if (typeof is !== 'object' || is === null) {
+      if (!addEdit(edits, keys, key, was, is)) return false
+      continue
+    }
+    const at = isPlainObject(is) && isPlainObject(was) && isKey(key) ? childOf(pointer, key) : undefined
+    const isInPlace = at !== undefined && keys.length + 1 < MAX_DEPTH && comparison.continues(is, was as object, at)
+    const isListed = isInPlace
+      ? compare(was as Plain, is as Plain, [...keys, key], at, comparison, edits)
+      : comparison.isSame(is, was)
+    if (!isListed) return false
+  }
+  const before = Object.keys(base)
+  if (kept < before.length)
+    for (const key of before) if (!Object.hasOwn(next, key) && !addEdit(edits, keys, key, base[key])) return false
+  return Object.getOwnPropertySymbols(next).length === 0
+}
+
+/** Returns false if the list cannot hold the edit. */
+const addEdit = (edits: FieldEdit[], keys: readonly string[], key: string, was: unknown, is?: unknown): boolean =>
+  isKey(key) &&
+  (was === undefined ? isScalar(is) : isScalar(was) && (is === undefined || isScalar(is))) &&
+  edits.push({ path: [...keys, key], was: was as Field, is: is as Field }) <= MAX_EDITS
+
+/**
+ * The part of the data that edits concern, before or after them.
+ * @throws FRAME_INVALID if a path leads through a scalar
+ */
+export const editedPart = (edits: readonly FieldEdit[], side: 'was' | 'is'): Plain => {
+  const part: Plain = {}
+  for (const edit of edits) {
+    const { path } = edit
+    let object = part
+    for (let depth = 0; depth < path.length - 1; depth++) {
+      const key = path[depth]!
+      if (!Object.hasOwn(object, key)) object[key] = {}
+      object = objectAt(object, key)
+    }
+    const value = side === 'was' ? edit.was : edit.is
+    if (value !== undefined) object[path[path.length - 1]!] = value
+  }
+  return part
+}
+
+const objectAt = (object: Plain, key: string): Plain => {
+  const inner = Object.hasOwn(object, key) ? object[key] : undefined
+  return isPlainObject(inner) ? inner : refuse('a path does not lead to an object')
+}
+
+/**
+ * Returns frozen data with sorted keys, as a replica shows it. Objects keep their identities.
+ * @throws FRAME_INVALID if a path does not fit the data
+ */
+export const withValues = (data: Data, values: readonly FieldValue[]): Data => {
+  let made = data as Plain
+  for (const { path, is } of values) made = withValue(made, path, 0, is)
+  return made as Data
+}
+
+const withValue = (object: Plain, path: readonly string[], depth: number, is: Field): Plain => {
+  const key = path[depth]!
+  const value = depth === path.length - 1 ? is : withValue(objectAt(object, key), path, depth + 1, is)
+  const names = Object.hasOwn(object, key) ? Object.keys(object) : [...Object.keys(object), key].sort()
+  const made: Plain = {}
+  for (const name of names)
+    if (name !== key) made[name] = object[name]
+    else if (value !== undefined) made[name] = value
+  if (depth > 0) identifyAs(made, object)
+  return Object.freeze(made)
+}
+
+/** The size of the texts of edits. */
+export const editBytes = (edits: readonly FieldEdit[]): number => {
+  let bytes = 0
+  for (const { path, was, is } of edits) {
+    for (const key of path) bytes += Buffer.byteLength(key)
+    bytes += fieldBytes(was) + fieldBytes(is)
+  }
+  return bytes
+}
+
+/** That of a number. */
+const SCALAR_BYTES = 9
+
+export const fieldBytes = (value: unknown): number =>
+  typeof value === 'string' ? Buffer.byteLength(value) : SCALAR_BYTES

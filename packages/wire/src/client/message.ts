@@ -1,0 +1,329 @@
+/** The messages between clients and servers. Their types follow from their shapes. */
+import type { ByteWriter } from '@sojourn/core/internal'
+import { MAX_URL_CHARS } from '../admin/member-entry.js'
+import { messagesIn, writeMessage } from '../frame.js'
+import { agreement, type Dialect, type Speech, speech } from '../meeting.js'
+import { MAX_REGION_BYTES } from '../region-name.js'
+import { flag, int, list, type MessageOf, optional, struct, text, uint, union } from '../shape.js'
+import { MAX_SHARDS } from '../shard-of.js'
+import { fieldEdits } from './field-edits.js'
+import { MAX_TOKEN_BYTES } from './json-calls.js'
+import {
+  answered,
+  code,
+  creates,
+  data,
+  details,
+  elevations,
+  endedHandles,
+  endReads,
+  ends,
+  holders,
+  id,
+  instance,
+  key,
+  MAX_ATOMIC,
+  MAX_COUNTERS,
+  message,
+  number,
+  patches,
+  path,
+  positions,
+  reads,
+  replacements,
+  revision,
+  rotations,
+  shown,
+  subject,
+  subjectEnds,
+  subjectSession,
+  turns,
+  updates,
+  who,
+  written,
+} from './shapes.js'
+
+/**
+ * A frame contains one or more messages.
+ *
+ * Requests are numbered for the whole life of the client, across connections, and each answer has the number of its
+ * request. So the server can tell a repeated write from a new one: see `resumes`.
+ */
+
+/** The client protocol. Version 1 has no capabilities. */
+export const CLIENT_DIALECT = {
+  oldest: 1,
+  newest: 9,
+  capabilities: {
+    /** Writes can name subtrees that are one register, and new objects (`atomic`, `assigned`). */
+    objects: 2,
+    /** Subjects, logins, handles, and superseded ids. */
+    identity: 3,
+    /** Logins and ends can name the session of an identity provider (`sid`). */
+    providerSessions: 4,
+    /** Lists of a subject's sessions have the times of the logins (`loggedInAt`). */
+    loginTimes: 5,
+    /** Sessions show their idle timeout, so that a renewal that would write nothing needs no call. */
+    timeouts: 5,
+    /** New sessions can have an earlier login (`loggedInAt`). */
+    formerLogins: 5,
+    /** The server tells the client which server runs each shard. */
+    shards: 6,
+    /** The client uses another server, too, and opened this connection because that one told it the address. */
+    direct: 6,
+    /** Requests of a session can take turns. */
+    turns: 7,
+    /** Writes can change arrays by element (`lists`, `merge`). */
+    lists: 7,
+    /** A write of a few scalars and its answer contain only those (`edit`, `revised`). */
+    edits: 8,
+    /** The server lists the sessions that have ended since the client's last question. */
+    recentEnds: 9,
+  },
+} as const satisfies Dialect<string>
+
+/**
+ * A capability between the processes of one region, which ordinary clients and servers do not name. The client confirms
+ * changes, the server delays answers until then, and a write can require that the session is as it was read.
+ */
+export const GRANTS = 'grants'
+/** Another one: a write has an id that survives a takeover, and an end of many sessions names its shard. */
+export const ROUTING = 'routing'
+/** Another one, on a directory: the client checks its copies in the server's file of marks, and confirms no changes. */
+export const MARKS = 'marks'
+export type ClientCapability = keyof typeof CLIENT_DIALECT.capabilities | typeof GRANTS | typeof ROUTING | typeof MARKS
+
+/**
+ * With {@link GRANTS}, a client uses a cached session for less than this time after it sent the last answered ping, and
+ * a server that lost touch with the client waits as long after that ping arrived. Milliseconds.
+ */
+export const GRANT_MS = 500
+
+/** Adds the capabilities of processes to what a build speaks. */
+export const spokenInRegion = (speech: Speech, hasMarks: boolean): Speech => ({
+  ...speech,
+  capabilities: [...speech.capabilities, GRANTS, ROUTING, ...(hasMarks ? [MARKS] : [])],
+})
+
+/** The WebSocket subprotocol of clients. */
+export const CLIENT_PROTOCOL = 'sojourn-client'
+
+/** "sojc": the first bytes of a connection, which tell clients of another version from other callers. */
+export const CLIENT_MAGIC = 0x736f6a63
+
+/** The limit for frames of unauthenticated clients. */
+export const MAX_GREETING_BYTES = 2_048
+
+const fromClient = union({
+  /** The client's first message. Its form is the same in all versions. */
+  join: [
+    1,
+    {
+      magic: uint,
+      ...speech,
+      /** 128 random bits, new for each client. With the token, they give access to this client's remembered answers. */
+      client: instance,
+      token: text(MAX_TOKEN_BYTES),
+    },
+  ],
+
+  /** Sent periodically, even on an idle connection. */
+  ping: [2, { number }],
+
+  /** All requests with lower numbers are answered or abandoned, so the server may forget their answers. */
+  settled: [3, { below: uint }],
+
+  /** `watch`: the client caches the answer, and wants to be notified of changes. */
+  get: [4, { number, id, watch: flag, choices: reads }],
+
+  create: [5, { number, data, choices: creates }],
+
+  /** A JSON merge patch (RFC 7396). */
+  patch: [6, { number, id, patch: data, choices: patches }],
+
+  replace: [
+    7,
+    {
+      number,
+      id,
+      /**
+       * The data that the caller had read, or the part that differs from `next`. If undefined, the server's state
+       * counts.
+       */
+      base: optional(data),
+      next: data,
+      counters: list(path, MAX_COUNTERS),
+      choices: replacements,
+    },
+  ],
+
+  increment: [8, { number, id, path, by: int, choices: updates }],
+
+  touch: [9, { number, id, choices: updates }],
+
+  end: [10, { number, id, choices: ends }],
+
+  rotate: [11, { number, id, choices: rotations }],
+
+  count: [12, { number }],
+
+  endAll: [13, { number, choices: ends }],
+
+  /** Starts a scan of all sessions, and returns its first page. */
+  scan: [14, { number }],
+
+  /** Returns the next page of the scan that request `scan` started. */
+  step: [15, { number, scan: uint }],
+
+  /** Ends a scan. Has no answer. */
+  leave: [16, { scan: uint }],
+
+  /** Logs a user in. */
+  elevate: [17, { number, id, subject, choices: elevations }],
+
+  isLive: [18, { number, handle: key }],
+
+  endHandle: [19, { number, handle: key, choices: ends }],
+
+  endOthers: [20, { number, id, choices: ends }],
+
+  /** `subject` is empty if `sid` alone selects the sessions. */
+  endSubject: [21, { number, subject, choices: subjectEnds }],
+
+  /** Starts a scan of a subject's sessions, and returns its first page. */
+  sessionsOf: [22, { number, subject }],
+
+  /** Returns the next page of such a scan. */
+  stepOf: [23, { number, scan: uint }],
+
+  /** The client has dropped the sessions of so many `changed` messages of this connection. */
+  dropped: [24, { changes: uint }],
+
+  /** See `TurnCalls` of @sojourn/core. */
+  turn: [25, { number, handle: key, choices: turns }],
+
+  /** A `replace` of a few scalars. `at`: the position of a state that the client has, for the answer `revised`. */
+  edit: [
+    26,
+    { number, id, at: optional(written), edits: fieldEdits, counters: list(path, MAX_COUNTERS), choices: replacements },
+  ],
+
+  /** See `RecentEndsCall` of @sojourn/core. */
+  recentEnds: [27, { number, choices: endReads }],
+})
+
+const fromServer = union({
+  /** Accepts the client. */
+  welcome: [
+    1,
+    {
+      ...agreement,
+      /** New each time that a server starts to listen. Remembered answers are valid for the same instance only. */
+      server: instance,
+      region: text(MAX_REGION_BYTES),
+      /**
+       * The highest request number that this server has received from the client; undefined for an unknown client.
+       * After a reconnect, higher numbers are new, and answers to lower ones are remembered, so the client can repeat
+       * writes safely.
+       */
+      resumes: optional(uint),
+      /** The limit of unanswered requests per client; further ones fail with OVERLOADED. */
+      maxInFlight: uint,
+      maxFrameBytes: uint,
+      /** The default idle timeout and the longest life of sessions. */
+      idleTimeoutMs: uint,
+      maxLifetimeMs: uint,
+      /** JSON pointers of objects that are written as a whole. */
+      atomic: list(path, MAX_ATOMIC),
+    },
+  ],
+
+  /**
+   * Answers a ping. Everything that the server sent before has arrived. `clock`: the server's wall clock in
+   * milliseconds.
+   */
+  pong: [2, { number, clock: uint }],
+
+  /** These sessions have changed, and leave the client's cache. */
+  changed: [3, { keys: list(key) }],
+
+  /** A session under the requested id. `watched`: the server will report changes. */
+  found: [4, { number, watched: flag, ...shown }],
+
+  /** A session with a new id. */
+  made: [5, { number, id, ...shown }],
+
+  /** The session does not exist. */
+  none: [6, { number }],
+
+  /** A number of sessions; for `end`, 1 if the session was live, otherwise 0. */
+  counted: [7, { number, count: uint }],
+
+  page: [8, { number, sessions: list(struct({ key, ...answered })), isLast: flag }],
+
+  /** A SojournError of the server. The message does not contain the code. */
+  failed: [9, { number, code, message, details }],
+
+  /**
+   * The server is about to stop: the client must send no new requests, and disconnect when the pending ones are
+   * answered.
+   */
+  drain: [10, {}],
+
+  /** Replace `found` and `made` for clients with the capability `identity`. */
+  foundWho: [11, { number, watched: flag, ...shown, who }],
+  madeWho: [12, { number, id, ...shown, who }],
+
+  /** A page of a subject's sessions. */
+  pageOf: [13, { number, sessions: list(subjectSession), isLast: flag }],
+
+  /** The number of ended sessions, and the regions that hold the end. */
+  receipt: [14, { number, ended: uint, regions: holders }],
+
+  /**
+   * The servers that run the shards, after `welcome` and after each change. `owners`: for each shard, the place of its
+   * server in `urls`, counted from 1; 0 if calls should go to the server that sends this.
+   */
+  shards: [15, { urls: list(text(MAX_URL_CHARS), MAX_SHARDS), owners: list(uint, MAX_SHARDS) }],
+
+  /** Replaces `foundWho` after an `edit`: the session, as its difference from the state at `at`. */
+  revised: [16, { number, watched: flag, opensUntil: optional(uint), revision }],
+
+  /** With {@link MARKS}: another process has changed a session, whose copy may be at the position `from`. */
+  pushed: [17, { key, from: written, revision }],
+
+  /** Answers `recentEnds`. */
+  ends: [18, { number, positions, handles: optional(endedHandles) }],
+})
+
+export type FromClient = MessageOf<typeof fromClient>
+export type FromServer = MessageOf<typeof fromServer>
+type Asked<T extends FromClient['type']> = Extract<FromClient, { type: T }>
+type Said<T extends FromServer['type']> = Extract<FromServer, { type: T }>
+export type Join = Asked<'join'>
+export type GetRequest = Asked<'get'>
+export type EditRequest = Asked<'edit'>
+export type ClientRequest = Exclude<FromClient, { type: 'join' | 'ping' | 'settled' | 'leave' | 'dropped' }>
+export type Welcome = Said<'welcome'>
+export type ShardOwners = Omit<Said<'shards'>, 'type'>
+export type Found = Said<'found' | 'foundWho'>
+export type Pushed = Said<'pushed'>
+export type MadeAnswer = Said<'made' | 'madeWho'>
+export type PageAnswer = Said<'page'>
+export type SubjectPageAnswer = Said<'pageOf'>
+export type ReceiptAnswer = Said<'receipt'>
+export type FailedAnswer = Said<'failed'>
+export type Answer = Exclude<FromServer, { type: 'welcome' | 'pong' | 'changed' | 'pushed' | 'drain' | 'shards' }>
+
+/** Appends a message to a frame. */
+export const writeFromClient = (out: ByteWriter, said: FromClient): void => writeMessage(out, fromClient, said)
+export const writeFromServer = (out: ByteWriter, said: FromServer): void => writeMessage(out, fromServer, said)
+
+/**
+ * Reads the messages of a frame, and checks each when it is its turn.
+ * @throws FRAME_TOO_LARGE or FRAME_INVALID only
+ */
+export const readFromClient = (frame: Uint8Array, maxFrameBytes: number): Generator<FromClient, undefined> =>
+  messagesIn(fromClient, frame, maxFrameBytes)
+export const readFromServer = (frame: Uint8Array, maxFrameBytes: number): Generator<FromServer, undefined> =>
+  messagesIn(fromServer, frame, maxFrameBytes)

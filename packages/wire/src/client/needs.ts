@@ -1,0 +1,127 @@
+/** Says what a request needs of its server: capabilities, and room. */
+import { boundedId, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
+import { NOTHING } from '../shape.js'
+import type { Choices } from './calls.js'
+import { encodeData } from './data.js'
+import { editBytes, editedPart } from './field-edits.js'
+import type { ClientCapability, ClientRequest, EditRequest, FromClient } from './message.js'
+
+const IDENTITY_REQUESTS: ReadonlySet<string> = new Set<ClientRequest['type']>([
+  'elevate',
+  'isLive',
+  'endHandle',
+  'endOthers',
+  'endSubject',
+  'sessionsOf',
+  'stepOf',
+])
+const IDENTITY_REASONS: ReadonlySet<unknown> = new Set(['displaced', 'reused'])
+
+/** The capability that a server must have to know a choice. */
+const CHOICES: { readonly [choice in keyof Choices]: ClientCapability } = {
+  atomic: 'objects',
+  assigned: 'objects',
+  within: 'objects',
+  merge: 'lists',
+  lists: 'lists',
+  subject: 'identity',
+  device: 'identity',
+  auth: 'identity',
+  after: 'identity',
+  graceMs: 'identity',
+  sid: 'providerSessions',
+  loggedInAt: 'formerLogins',
+  unlessAfter: 'grants',
+  ifKnown: 'grants',
+  writeId: 'routing',
+  shard: 'routing',
+}
+
+/** True if a server needs the capability for this message. */
+export const needs = (said: FromClient, capability: ClientCapability): boolean => {
+  if (capability === 'identity' && IDENTITY_REQUESTS.has(said.type)) return true
+  if (said.type === 'turn') return capability === 'turns'
+  if (said.type === 'recentEnds') return capability === 'recentEnds'
+  if (said.type === 'edit' && capability === 'edits') return true
+  if (!('choices' in said) || said.choices === NOTHING) return false
+  const choices: Choices = said.choices
+  if (capability === 'identity' && IDENTITY_REASONS.has(choices.reason)) return true
+  if (capability === 'providerSessions' && choices.auth?.sid !== undefined) return true
+  for (const name in choices)
+    if (CHOICES[name as keyof Choices] === capability && choices[name as keyof Choices] !== undefined) return true
+  return false
+}
+
+/** Removes the choices that need a capability, for a server without it. */
+export const without = (said: FromClient, capability: ClientCapability): FromClient => {
+  const { auth, ...others } = (said as { readonly choices: Choices }).choices
+  const choices = Object.entries(others).filter(([name]) => CHOICES[name as keyof Choices] !== capability)
+  const { sid, ...proof } = auth ?? {}
+  const known = capability === 'providerSessions' ? proof : { ...proof, sid }
+  return { ...said, choices: { ...Object.fromEntries(choices), ...(auth && { auth: known }) } } as FromClient
+}
+
+/** The same write for a server without `edits`. */
+const asReplace = ({ number, id, edits, counters, choices }: EditRequest): FromClient => {
+  const [base, next] = [encodeData(editedPart(edits, 'was')), encodeData(editedPart(edits, 'is'))]
+  return { type: 'replace', number, id, base, next, counters, choices }
+}
+
+const DISPENSABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerSessions', 'formerLogins', 'routing']
+
+/**
+ * Adapts a message to the server's limits and capabilities. Overlong ids are shortened, because the server would refuse
+ * the whole frame.
+ * @param can returns true for the server's capabilities. Without `objects`, the server tells objects apart by itself; without
+ * `lists`, it writes arrays whole; without
+ * `providerSessions`, all sessions of the subject end; without `formerLogins`, the login counts as new; without `routing`, a
+ * write is not repeated
+ */
+export const withinBounds = (said: FromClient, can: (capability: ClientCapability) => boolean): FromClient => {
+  if (!('choices' in said)) return said
+  let known: FromClient = said.type === 'edit' && !can('edits') ? asReplace(said) : said
+  for (const capability of DISPENSABLE)
+    if (!can(capability) && needs(known, capability)) known = without(known, capability)
+  return 'id' in known && boundedId(known.id) !== known.id ? { ...known, id: boundedId(known.id) } : known
+}
+
+/** The size of the parts of a request that may be long: data and pointers. */
+export const dataBytes = (request: ClientRequest): number => {
+  switch (request.type) {
+    case 'create':
+      return request.data.length + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
+    case 'patch':
+      return request.patch.length + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
+    case 'replace': {
+      const { base, next, counters, choices } = request
+      const pointers = textBytes(counters) + textBytes(choices.atomic) + textBytes(choices.assigned)
+      return (base?.length ?? 0) + next.length + pointers + textBytes(choices.merge) + listBytes(choices.lists)
+    }
+    case 'edit': {
+      const { edits, counters, choices } = request
+      return editBytes(edits) + textBytes(counters) + textBytes(choices.atomic) + textBytes(choices.merge)
+    }
+    case 'increment':
+      return Buffer.byteLength(request.path)
+    case 'endSubject':
+      return Buffer.byteLength(request.subject) + KEY_BYTES * (request.choices.except?.length ?? 0)
+    default:
+      return 0
+  }
+}
+
+/** A token with its header, and the longest index. */
+const LISTED_TOKEN_BYTES = TOKEN_BYTES + 2
+const INDEX_BYTES = 3
+
+const listBytes = (lists: Choices['lists']): number =>
+  lists?.origins.reduce(
+    (bytes, { path, from }) => bytes + Buffer.byteLength(path) + INDEX_BYTES * from.length,
+    LISTED_TOKEN_BYTES * lists.tokens.length,
+  ) ?? 0
+
+const textBytes = (texts: readonly string[] = []): number => {
+  let bytes = 0
+  for (const text of texts) bytes += Buffer.byteLength(text)
+  return bytes
+}

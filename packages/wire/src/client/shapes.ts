@@ -1,0 +1,239 @@
+/** The shapes that messages of the client protocol share. */
+import {
+  CALLER_BYTES,
+  END_REASONS,
+  ERROR_CODES,
+  type ErrorCode,
+  KEY_BYTES,
+  type Level,
+  MAX_ACR_BYTES,
+  MAX_AMR,
+  MAX_AMR_BYTES,
+  MAX_DEVICE_BYTES,
+  MAX_EXCEPT,
+  MAX_ID_CHARS,
+  MAX_POINTER_BYTES,
+  MAX_RECENT_ENDS,
+  MAX_SID_CHARS,
+  MAX_SUBJECT_CHARS,
+  TOKEN_BYTES,
+  TURN_STEPS,
+} from '@sojourn/core/internal'
+import { MAX_REGION_BYTES } from '../region-name.js'
+import {
+  bytes,
+  flag,
+  hex,
+  list,
+  numbered,
+  type Of,
+  optional,
+  refuse,
+  type Shape,
+  sparse,
+  struct,
+  text,
+  uint,
+  word,
+} from '../shape.js'
+import { MAX_SHARDS } from '../shard-of.js'
+import { fieldValues } from './field-edits.js'
+
+/** One UTF-16 code unit takes at most 3 bytes of UTF-8. */
+const MAX_ID_BYTES = 4 * MAX_ID_CHARS
+const MAX_SUBJECT_BYTES = 4 * MAX_SUBJECT_CHARS
+/** A position: a feed in hex, a dot, and a sequence. */
+const MAX_WRITTEN_BYTES = 64
+/** Senders cut longer error messages. */
+export const MAX_MESSAGE_BYTES = 64 * 1_024
+const MAX_PATH_BYTES = MAX_POINTER_BYTES
+/** Regions in one answer. */
+const MAX_REGIONS = 1_024
+
+/** Pointers in one `replace` (counters, assigned) and in one write (atomic, merge). */
+export const MAX_COUNTERS = 1_024
+export const MAX_ASSIGNED = 1_024
+export const MAX_ATOMIC = 64
+
+const LEVELS: readonly Level[] = ['local', 'majority', 'all']
+
+/** Named levels are 0 to 2, and a number of regions is sent plus 3. */
+const level = numbered<Level>(
+  (value) => (typeof value === 'number' ? value + LEVELS.length : LEVELS.indexOf(value)),
+  (number) => LEVELS[number] ?? number - LEVELS.length,
+)
+
+const name = text(64)
+export const code: Shape<ErrorCode> = {
+  ...name,
+  check: (values, at, tail) => {
+    const value = name.check(values, at, tail)
+    return Object.hasOwn(ERROR_CODES, value) ? (value as ErrorCode) : refuse('an unknown error code')
+  },
+}
+
+export const id = text(MAX_ID_BYTES)
+/** Encoded by `packData`; limited by the frame. */
+export const data = bytes
+export const message = text(MAX_MESSAGE_BYTES)
+export const path = text(MAX_PATH_BYTES)
+export const instance = hex(16)
+export const key = hex(KEY_BYTES)
+export const number = uint
+
+const write = { write: level, timeoutMs: uint }
+const update = { ...write, touch: flag, idleTimeoutMs: uint }
+/** Subtrees that are one register each. */
+const atomic = list(path, MAX_ATOMIC)
+/** Subtrees in which everything merges. */
+const merge = list(path, MAX_ATOMIC)
+export const written = text(MAX_WRITTEN_BYTES)
+export const subject = text(MAX_SUBJECT_BYTES)
+const device = text(MAX_DEVICE_BYTES)
+const acr = text(MAX_ACR_BYTES)
+const amr = list(text(MAX_AMR_BYTES), MAX_AMR)
+/** The login that a caller reports. */
+const sid = text(4 * MAX_SID_CHARS)
+const login = { device, auth: sparse({ time: uint, acr, amr, sid }) }
+
+/** Between the processes of a region: see `WriteId` of @sojourn/core. */
+const writeId = struct({
+  caller: hex(CALLER_BYTES),
+  number,
+  settled: uint,
+  isRepeated: optional(flag),
+  newId: optional(id),
+})
+
+export const reads = sparse({ read: level, timeoutMs: uint, after: written })
+const writes = sparse(write)
+export const updates = sparse({ ...update, writeId })
+export const patches = sparse({ ...update, atomic, writeId, merge })
+/** An object's identity: see `tokensOf` of @sojourn/core. */
+export const object = hex(TOKEN_BYTES)
+/**
+ * `assigned`: objects that are new, not changed in place. `within`: the objects of the base, as the client read them.
+ */
+export const replacements = sparse({
+  ...update,
+  atomic,
+  assigned: list(path, MAX_ASSIGNED),
+  within: list(struct({ path, object }), MAX_ASSIGNED),
+  /** The position of the session as it was read. If it has changed since, the write fails with SESSION_CHANGED. */
+  unlessAfter: written,
+  writeId,
+  merge,
+  /**
+   * `tokens`: the arrays of the base, as the client read them. `origins`: the arrays that were changed by element, with
+   * the place in the base of each element, counted from 1; 0 if the client does not know it.
+   */
+  lists: struct({ tokens: list(object), origins: list(struct({ path, from: list(uint) })) }),
+})
+/** `shard`: between the processes of a region, the shard whose sessions `endAll` ends. */
+export const ends = sparse({ ...write, reason: word(END_REASONS), shard: uint })
+export const creates = sparse({
+  ...write,
+  id,
+  idleTimeoutMs: uint,
+  maxLifetimeMs: uint,
+  atomic,
+  subject,
+  ...login,
+  loggedInAt: uint,
+  writeId,
+  merge,
+})
+export const elevations = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId })
+export const rotations = sparse({ ...write, graceMs: uint, writeId })
+/**
+ * `except`: handles of sessions to keep. `sid`: ends only sessions of this provider session. `ifKnown`: fails if it is
+ * not known.
+ */
+export const subjectEnds = sparse({
+  ...write,
+  reason: word(END_REASONS),
+  except: list(key, MAX_EXCEPT),
+  sid,
+  ifKnown: flag,
+  shard: uint,
+})
+export const turns = sparse({ step: word(TURN_STEPS), ticket: instance, pollMs: uint, place: uint })
+export const positions = list(written, MAX_SHARDS)
+export const endedHandles = list(key, MAX_RECENT_ENDS)
+export const endReads = sparse({ since: positions })
+export type EndReadChoices = Of<typeof endReads>
+export type TurnChoices = Of<typeof turns>
+export type ReadChoices = Of<typeof reads>
+export type WriteChoices = Of<typeof writes>
+export type UpdateChoices = Of<typeof updates>
+export type PatchChoices = Of<typeof patches>
+export type ReplaceChoices = Of<typeof replacements>
+export type CreateChoices = Of<typeof creates>
+export type ElevateChoices = Of<typeof elevations>
+export type RotateChoices = Of<typeof rotations>
+export type EndChoices = Of<typeof ends>
+export type SubjectEndChoices = Of<typeof subjectEnds>
+
+export const answered = { createdAt: uint, expiresAt: uint, data }
+/** `objects`: the identities of the objects and arrays in the data: see `tokensOf` of @sojourn/core. */
+export const shown = { ...answered, objects: list(object) }
+
+const auth = struct({ time: uint, acr: optional(acr), amr })
+
+/** The login of a session, and the state of its id. */
+export const who = sparse({
+  // Fields that are nearly always present come first.
+  lastUsedAt: uint,
+  written,
+  subject,
+  device,
+  auth,
+  /**
+   * The time from which the id no longer opens the session, milliseconds since the epoch; undefined for a current id.
+   */
+  opensUntil: uint,
+  idleTimeoutMs: uint,
+  /** The server's time, milliseconds since the epoch. */
+  now: uint,
+  /** With the capability `marks`: the copy is valid while the session has this mark. */
+  mark: uint,
+})
+export type Who = Of<typeof who>
+
+/** A state of a session, as its difference from one that the client has. The login and the ids are the same. */
+export const revision = struct({
+  written,
+  expiresAt: uint,
+  lastUsedAt: uint,
+  idleTimeoutMs: uint,
+  now: uint,
+  mark: optional(uint),
+  values: fieldValues,
+})
+export type Revision = Of<typeof revision>
+
+/** A session as shown to the subject's other devices. */
+export const subjectSession = struct({
+  handle: key,
+  createdAt: uint,
+  lastUsedAt: uint,
+  expiresAt: uint,
+  more: sparse({ device, auth, region: text(MAX_REGION_BYTES), loggedInAt: uint }),
+})
+
+/** The regions that hold an end. */
+export const holders = list(struct({ region: text(MAX_REGION_BYTES), isHeld: flag }), MAX_REGIONS)
+
+export const details = sparse({
+  option: message,
+  path,
+  need: uint,
+  got: uint,
+  regions: list(text(MAX_REGION_BYTES), MAX_REGIONS),
+  mayHaveApplied: flag,
+  limit: uint,
+  state: word(['live', 'ended', 'expired']),
+  session: struct({ id, ...shown }),
+  /** The login of that session. */
+  who,
+})

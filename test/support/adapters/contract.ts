@@ -1,0 +1,195 @@
+/** The contract of sessions in web frameworks: each adapter keeps it, in the oldest and newest version it supports. */
+import type { Server } from 'node:http'
+import { type SessionApi, SojournError } from '@sojourn/core/internal'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { openRegions } from '../regions/region.js'
+import { type SteppedClock, steppedClock } from '../regions/regions.js'
+import { Browser } from './browser.js'
+
+/** The options of the adapter that each app passes on, besides `sessions`. */
+export const CONTRACT_OPTIONS = {
+  subject: (session: { user?: string }) => session.user,
+  counters: ['/views'],
+  cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
+}
+
+/**
+ * Starts an app with the framework that answers every path by `answer(url, session)` of `test/frameworks/routes.mjs`,
+ * as JSON, and errors with their status.
+ * @returns its address, and a function that stops it
+ */
+export type StartApp = (
+  sessions: SessionApi,
+) => Promise<{ readonly url: string; readonly server?: Server; stop(): Promise<unknown> }>
+
+const MINUTE_MS = 60_000
+const DAY_MS = 1_440 * MINUTE_MS
+
+/** A session API that a test can take away. */
+const awayable = (sessions: SessionApi) => {
+  const state = { isAway: false }
+  const api = new Proxy(sessions, {
+    get(target, name) {
+      const value = Reflect.get(target, name, target)
+      if (typeof value !== 'function') return value
+      return (...args: unknown[]) => {
+        if (state.isAway && name !== 'lifetimes' && name !== 'now')
+          throw new SojournError('UNAVAILABLE', 'no server can be reached')
+        return value.apply(target, args)
+      }
+    },
+  })
+  return { api, state }
+}
+
+/** @param name the framework and its version */
+export const describeFramework = (name: string, start: StartApp): void => {
+  describe(name, () => {
+    const clock: SteppedClock = steppedClock()
+    let regions: Awaited<ReturnType<typeof openRegions<'eu'>>>
+    let store: ReturnType<typeof awayable>
+    let app: Awaited<ReturnType<StartApp>>
+
+    beforeAll(async () => {
+      regions = await openRegions(['eu'], { ports: { clock }, session: { idleTimeout: '30m' } })
+      store = awayable(regions.eu)
+      app = await start(store.api)
+    })
+    afterAll(async () => {
+      await app?.stop()
+      await regions?.close()
+    })
+    const get = (browser: Browser, path: string) => browser.json('GET', app.url + path)
+    const loggedIn = async () => {
+      const browser = new Browser()
+      await get(browser, '/login?name=ada')
+      return browser
+    }
+
+    it('[WEB-2] a visitor without a session costs nothing: no record, no cookie', async () => {
+      const before = await regions.eu.count()
+      const response = await new Browser().request('GET', app.url)
+      expect(response.status).toBe(200)
+      expect(response.headers.getSetCookie()).toEqual([])
+      expect(await regions.eu.count()).toBe(before)
+    })
+
+    it('[WEB-1] three requests that each write one field keep all three', async () => {
+      const browser = await loggedIn()
+      await Promise.all(['a', 'b', 'c'].map((field) => get(browser.copy(), `/add?name=${field}&of=3`)))
+      expect((await get(browser, '/')).before).toMatchObject({ user: 'ada', fields: { a: 1, b: 1, c: 1 } })
+    })
+
+    it('[WEB-1] counters add up', async () => {
+      const browser = await loggedIn()
+      await Promise.all([1, 2, 3].map(() => get(browser.copy(), '/count?of=3')))
+      expect((await get(browser, '/')).before.views).toBe(3)
+    })
+
+    it('[WEB-1] an assigned object stays whole', async () => {
+      const browser = await loggedIn()
+      await Promise.all(['x', 'y'].map((by) => get(browser.copy(), `/assign?name=${by}&of=2`)))
+      const { profile } = (await get(browser, '/')).before
+      expect(profile).toEqual({ [profile.by]: profile.by, by: profile.by })
+    })
+
+    it('[WEB-3] a login gives the session a new id, which belongs to the user', async () => {
+      const browser = new Browser()
+      await get(browser, '/add?name=tea')
+      const guest = browser.copy()
+      await get(browser, '/login?name=grace')
+      const { before, handle } = await get(browser, '/')
+      expect(before).toMatchObject({ user: 'grace', fields: { tea: 1 } })
+      expect((await get(guest, '/')).before).toEqual({})
+      const handles: string[] = []
+      for await (const each of regions.eu.sessionsOf('grace')) handles.push(each.handle)
+      expect(handles).toEqual([handle])
+    })
+
+    it('regenerate keeps the fields that it names, under a new id', async () => {
+      const browser = await loggedIn()
+      await get(browser, '/add?name=tea')
+      const old = browser.copy()
+      await get(browser, '/regenerate?name=fields')
+      expect((await get(browser, '/')).before).toEqual({ fields: { tea: 1 } })
+      expect((await get(old, '/')).before).toEqual({})
+    })
+
+    it('[WEB-13] a write to the object that the handler holds counts after regenerate, also of the same value', async () => {
+      const browser = await loggedIn()
+      await get(browser, '/add?name=tea')
+      for (const name of ['ada', 'grace']) {
+        await get(browser, `/enter?name=${name}`)
+        expect((await get(browser, '/')).before).toEqual({ user: name, since: name })
+      }
+    })
+
+    it('[WEB-7] reading the id after a logout begins no session', async () => {
+      const browser = await loggedIn()
+      const before = await regions.eu.count()
+      await get(browser, '/logout-logged')
+      await get(browser, '/logout-logged')
+      expect(await regions.eu.count()).toBe(before - 1)
+    })
+
+    it('[WEB-1] a logout beside a slow request stays a logout', async () => {
+      const browser = await loggedIn()
+      const { handle } = await get(browser, '/')
+      const slow = get(browser.copy(), '/add?name=late&of=2&gate=here,go')
+      await get(new Browser(), '/?of=2&gate=here')
+      await get(browser, '/logout')
+      await get(new Browser(), '/?of=2&gate=go')
+      await slow
+      expect(await regions.eu.isLive(handle)).toBe(false)
+      expect((await get(browser, '/')).before).toEqual({})
+    })
+
+    it('[WEB-3] a session expires, and "remember me" keeps it', async () => {
+      const [browser, remembered] = [await loggedIn(), new Browser()]
+      const response = await remembered.request('GET', `${app.url}/remember`)
+      expect(response.headers.getSetCookie().join()).toMatch(/Max-Age=2592000/i)
+      clock.advance(DAY_MS)
+      expect((await get(browser, '/')).before).toEqual({})
+      expect((await get(remembered, '/')).before).toEqual({ user: 'ada' })
+    })
+
+    it('[WEB-11] a response that renews the cookie is private', async () => {
+      const browser = await loggedIn()
+      clock.advance(10 * MINUTE_MS)
+      const { headers } = await browser.request('GET', app.url)
+      expect([headers.has('set-cookie'), headers.get('cache-control')]).toEqual([
+        true,
+        expect.stringMatching(/private/),
+      ])
+    })
+
+    it('a flash message is shown once', async () => {
+      const browser = await loggedIn()
+      await get(browser, '/tell?name=Saved')
+      expect((await get(browser, '/hear')).heard).toEqual(['Saved'])
+      expect((await get(browser, '/hear')).heard).toEqual([])
+    })
+
+    it('[WEB-2] while the store is away, visitors are served and users get status 503', async () => {
+      const browser = await loggedIn()
+      store.state.isAway = true
+      try {
+        expect((await new Browser().request('GET', app.url)).status).toBe(200)
+        expect((await browser.request('GET', app.url)).status).toBe(503)
+      } finally {
+        store.state.isAway = false
+      }
+      expect((await get(browser, '/')).before).toEqual({ user: 'ada' })
+    })
+
+    it('[WEB-4] a page of another site cannot write with the cookie', async () => {
+      const browser = await loggedIn()
+      const response = await browser.request('POST', `${app.url}/add?name=evil`, undefined, {
+        'sec-fetch-site': 'cross-site',
+        origin: 'https://evil.example',
+      })
+      expect(response.status).toBe(403)
+      expect((await get(browser, '/')).before).toEqual({ user: 'ada' })
+    })
+  })
+}

@@ -1,0 +1,183 @@
+/** Apps whose framework must be installed and built. They get the packages of this checkout as npm publishes them. */
+import { spawn } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { existsSync, readFileSync } from 'node:fs'
+import { cp, mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { basename, dirname, join } from 'node:path'
+import type { Replica } from '@sojourn/replica'
+import { listenForClients } from '@sojourn/server'
+import { describe, inject, it } from 'vitest'
+import { freePort } from '../free-port.js'
+import { outputOf } from '../processes/child-output.js'
+import { output, run } from '../processes/program.js'
+import { ANYBODY } from '../regions/entry-point.js'
+import { EVERYTHING } from '../runs.js'
+import { filesBelow, ROOT } from '../sources.js'
+import { until } from '../until.js'
+import { describeFramework } from './contract.js'
+
+/** Exact versions or ranges, by package. */
+export type Versions = { readonly [name: string]: string }
+
+/** Texts by file name, for settings that only some versions of a framework accept. */
+type Files = { readonly [name: string]: string }
+
+interface Manifest {
+  readonly name: string
+  readonly private?: boolean
+  readonly dependencies?: Versions
+}
+
+/** For frameworks that refuse Node.js 20. The scripts of a project find the commands of its packages first. */
+export const NODE_24: Versions = {
+  [`node-${process.platform === 'darwin' ? 'bin-darwin' : 'linux'}-${process.arch}`]: '24',
+}
+
+/** Installed frameworks, kept between runs. */
+const CACHE = join(tmpdir(), 'sojourn-frameworks')
+const NPM = { npm_config_update_notifier: 'false', npm_config_fund: 'false', npm_config_audit: 'false' }
+const NO_REGISTRY = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ENETUNREACH|ETIMEDOUT|ERR_SOCKET_TIMEOUT)\b/
+
+const manifestOf = (folder: string): Manifest => JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
+
+/** Fills a folder unless it exists. It appears whole or not at all, also if another process makes it meanwhile. */
+const madeOnce = async (folder: string, fill: (place: string) => Promise<void>): Promise<string> => {
+  if (existsSync(folder)) return folder
+  await mkdir(dirname(folder), { recursive: true })
+  const place = await mkdtemp(`${folder}-unfinished-`)
+  try {
+    await fill(place)
+    await rename(place, folder)
+  } catch (error) {
+    await rm(place, { recursive: true })
+    if (!existsSync(folder)) throw error
+  }
+  return folder
+}
+
+/**
+ * Installs packages that are too large or too old for this repository's own node_modules.
+ * @returns the folder, or undefined after a message that the tests are skipped, if the registry cannot be reached
+ */
+export const install = async (name: string, dependencies: Versions): Promise<string | undefined> => {
+  const text = JSON.stringify({ private: true, dependencies })
+  const key = createHash('sha256').update(process.version).update(text).digest('hex').slice(0, 16)
+  try {
+    return await madeOnce(join(CACHE, `${name}-${key}`), async (place) => {
+      await writeFile(join(place, 'package.json'), text)
+      await output('npm', ['install'], { cwd: place, env: NPM })
+    })
+  } catch (error) {
+    if (!NO_REGISTRY.test(String(error))) throw new Error(`${name} needs ${text}`, { cause: error })
+    process.stderr.write(`SKIPPED: ${name} is not tested, because the package registry cannot be reached\n`)
+    return undefined
+  }
+}
+
+/** Our packages as `npm install sojourn` unpacks them. A run packs them once. @returns their node_modules */
+const ourModules = (): Promise<string> =>
+  madeOnce(join(inject('scratch'), 'ours'), async (place) => {
+    const folders = filesBelow('packages', 'package.json')
+      .map((path) => path.slice(0, -'/package.json'.length))
+      .filter((folder) => !manifestOf(join(ROOT, folder)).private)
+    const workspaces = folders.flatMap((folder) => ['--workspace', folder])
+    const packing = ['pack', '--offline', '--ignore-scripts', '--json', '--pack-destination', place, ...workspaces]
+    const packed = JSON.parse(await output('npm', packing, { cwd: ROOT, env: NPM }))
+    for (const { name, filename } of packed as readonly { name: string; filename: string }[]) {
+      const unpacked = join(place, 'node_modules', name)
+      await mkdir(unpacked, { recursive: true })
+      await output('tar', ['-xzf', join(place, filename), '--strip-components', '1', '-C', unpacked])
+    }
+  }).then((place) => join(place, 'node_modules'))
+
+/**
+ * Makes a project of a folder, with these versions in place of the ranges in its package.json, and builds it. It takes
+ * longer than a hook may.
+ * @returns its place, or undefined if the registry cannot be reached
+ */
+export const buildProject = async (
+  folder: string,
+  versions: Versions,
+  files: Files = {},
+): Promise<string | undefined> => {
+  const name = basename(folder)
+  const { sojourn: _, ...dependencies } = { ...manifestOf(join(ROOT, folder)).dependencies, ...versions }
+  // The package at the top depends on what `sojourn` needs.
+  const installed = await install(name, { ...manifestOf(ROOT).dependencies, ...dependencies })
+  if (installed === undefined) return undefined
+  const project = await mkdtemp(join(tmpdir(), `sojourn-${name}-`))
+  // Hard links are much faster than copies. Not every `cp` makes them.
+  for (const modules of [join(installed, 'node_modules'), await ourModules()])
+    if ((await run('cp', ['-al', modules, project])).code !== 0) await output('cp', ['-R', modules, project])
+  await cp(join(ROOT, folder), project, { recursive: true })
+  await cp(join(ROOT, 'test/frameworks/routes.mjs'), join(project, 'routes.mjs'))
+  for (const [file, text] of Object.entries(files)) {
+    await mkdir(dirname(join(project, file)), { recursive: true })
+    await writeFile(join(project, file), text)
+  }
+  await output('npm', ['run', 'build', '--if-present'], { cwd: project, env: NPM })
+  return project
+}
+
+/** Runs the script `start` of a project, which listens on PORT. */
+export const startProject = async (project: string, more: NodeJS.ProcessEnv = {}) => {
+  const port = await freePort()
+  // Astro serves no pages if it finds VITEST.
+  const env = { ...process.env, VITEST: undefined, ...NPM, PORT: String(port), ...more }
+  // In a group of its own, because npm and frameworks start further processes.
+  const child = spawn('npm', ['start'], { cwd: project, env, detached: true, stdio: ['ignore', 'pipe', 'pipe'] })
+  const said = outputOf(child)
+  const address = `http://localhost:${port}`
+  const isUp = () => {
+    if (child.exitCode !== null) throw new Error(`the app ended`)
+    return fetch(address).then(
+      () => true,
+      () => false,
+    )
+  }
+  const stop = async () => {
+    const ended = child.exitCode === null ? once(child, 'close') : undefined
+    if (ended) process.kill(-child.pid!, 'SIGKILL')
+    await ended
+    await rm(project, { recursive: true })
+  }
+  await until(isUp, 'the app to listen').catch(async (error: Error) => {
+    await stop()
+    throw new Error(`${error.message}: ${said.stdout}${(await said.ended).stderr}`)
+  })
+  return { url: address, stop }
+}
+
+/**
+ * Tests the contract of frameworks with an app of `test/frameworks`, which reaches the test's region at SOJOURN_URL.
+ * @param versions those of the framework
+ */
+export const describeProject = async (
+  name: string,
+  folder: string,
+  versions: Versions,
+  files?: Files,
+): Promise<void> => {
+  const project = await buildProject(`test/frameworks/${folder}`, versions, files)
+  if (project === undefined) describe.skip(name, () => it('keeps the contract', () => {}))
+  else
+    describeFramework(name, async (sessions) => {
+      const listener = await listenForClients({ replica: sessions as Replica, tokens: ANYBODY, listen: { port: 0 } })
+      const app = await startProject(project, { SOJOURN_URL: `ws://127.0.0.1:${listener.address.port}` })
+      return {
+        url: app.url,
+        async stop() {
+          await app.stop()
+          await listener.close()
+        },
+      }
+    })
+}
+
+/** For older versions and second builds of a framework, which only `npm run test:all` installs. */
+export const inFullRun = async (name: string, declare: () => Promise<void>): Promise<void> => {
+  if (EVERYTHING) await declare()
+  else it.skip(name, () => {})
+}

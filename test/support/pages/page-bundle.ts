@@ -1,0 +1,24 @@
+/** Bundles test code for a page. */
+import { join } from 'node:path'
+import { build, type Rolldown } from 'vite'
+import { ROOT } from '../sources.js'
+
+const FOR_NODE = ['vitest', 'node:util', 'node:fs/promises', '/entry-point.js']
+
+/** Bundles a test file as the demo is bundled: with its configuration, and so with its ports. */
+export const bundled = async (file: string): Promise<string> => {
+  const handler = (id: string, importer = '') =>
+    /\/test\//.test(importer.replace(ROOT, '')) && FOR_NODE.some((name) => id.endsWith(name))
+      ? join(ROOT, 'test/support/pages/vitest-in-page.mjs')
+      : null
+  const built = await build({
+    configFile: join(ROOT, 'packages/console/vite.config.mjs'),
+    configLoader: 'native',
+    mode: 'demo',
+    logLevel: 'error',
+    define: { 'import.meta.url': 'location.href' },
+    plugins: [{ name: 'vitest-in-page', resolveId: { order: 'pre', handler } }],
+    build: { write: false, rolldownOptions: { input: join(ROOT, file), output: { format: 'iife', strict: true } } },
+  })
+  return (built as Rolldown.RolldownOutput).output[0].code
+}

@@ -1,0 +1,28 @@
+/** Real builds of earlier commits, from the git history. */
+import { existsSync } from 'node:fs'
+import { mkdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { inject } from 'vitest'
+import { ROOT } from '../sources.js'
+import { output } from './program.js'
+
+export const BUILDING_MS = 900_000
+
+/**
+ * Builds a commit, unless SOJOURN_EARLIER_BUILDS names a directory that has a built checkout under the commit's name.
+ * @returns a function that gives the URL of a package's module
+ */
+export const buildOf = async (commit: string): Promise<(name: string) => string> => {
+  const checkout = join(process.env.SOJOURN_EARLIER_BUILDS ?? inject('scratch'), commit)
+  if (!existsSync(checkout)) {
+    await mkdir(checkout)
+    await output('git', ['archive', '--output', `${checkout}.tar`, commit], { cwd: ROOT })
+    await output('tar', ['-xf', `${checkout}.tar`], { cwd: checkout })
+    await output('npm', ['ci', '--ignore-scripts', '--no-audit'], { cwd: checkout })
+    // The build reads the options of all these.
+    const packages = ['region', 'express', 'identity', 'engines'].map((name) => `packages/${name}`)
+    await output('npm', ['run', 'build', '--', ...packages], { cwd: checkout })
+  }
+  return (name) => pathToFileURL(join(checkout, `packages/${name}/dist/index.js`)).href
+}

@@ -1,0 +1,47 @@
+import { describe, expect, it } from 'vitest'
+import { PARTS } from '../suite/src/parts.js'
+import { type FileReport, showReports } from '../suite/src/reports.js'
+import { testFiles } from '../support/sources.js'
+
+const file = (path: string, status: string, ...tests: string[]): FileReport => ({
+  name: `${process.cwd()}/${path}`,
+  status,
+  assertionResults: tests.map((each, index) => ({ status: each, fullName: `case ${index}` })),
+})
+
+describe('[CI-1] a run', () => {
+  it('ends with what ran and what was skipped, and counts a file that did not load as failed', () => {
+    const files = [
+      file('test/services-sinks/kafka.test.ts', 'passed', 'passed', 'skipped', 'skipped', 'skipped'),
+      file('packages/core/test/unit/a.test.ts', 'failed', 'passed', 'failed'),
+      file('packages/core/test/unit/b.test.ts', 'failed'),
+    ]
+    expect(
+      showReports(
+        files,
+        [['install kafka', 'SKIPPED', '3']],
+        ['packages/core/test/unit/a.test.ts', 'test/long/rot.test.ts'],
+      ),
+    ).toBe(`Skipped:
+  test/services-sinks/kafka.test.ts
+    case 1
+    case 2
+    and 1 more
+  test/long/rot.test.ts: the whole file
+
+tests                 passed  failed  skipped
+packages/core/             1       2        0
+test/services-sinks/       1       0        3
+
+step           result   seconds
+install kafka  SKIPPED        3
+
+2 passed, 2 failed, 3 skipped`)
+  })
+
+  it('of `npm run test:all` has a part for every folder of tests', () => {
+    const filters = Object.values(PARTS).flatMap(({ commands }) => commands.join(' ').split(' '))
+    const isRun = (path: string) => filters.some((filter) => filter.startsWith('test/') && path.includes(filter))
+    expect(testFiles('.test.ts').filter((path) => !isRun(path))).toEqual([])
+  })
+})
