@@ -7,7 +7,8 @@
 export const noteOf = (changeset) => changeset.replace(/^---\n[\s\S]*?\n---\n/, '').trim()
 
 /**
- * The changelog after a release: the unreleased part and the notes are under the new version.
+ * The changelog after a release: the unreleased part is under the new version. The notes go to the end of its first
+ * section, which says what is new.
  * @param {string} changelog
  * @param {readonly string[]} notes
  * @param {string} version
@@ -20,6 +21,10 @@ export const released = (changelog, notes, version) => {
   const next = changelog.indexOf('\n## ', begin)
   const end = next === -1 ? changelog.length : next
   const items = notes.map((note) => (/^[-*] /.test(note) ? note : `- ${note.replaceAll('\n', '\n  ')}`))
-  const body = [changelog.slice(begin, end).trim(), ...items].filter(Boolean).join('\n')
+  const [first = '', ...others] = changelog
+    .slice(begin, end)
+    .trim()
+    .split(/\n+(?=### )/)
+  const body = [[first, ...items].filter(Boolean).join('\n'), ...others].join('\n\n')
   return `${changelog.slice(0, begin)}\n## ${version}\n\n${body}\n${changelog.slice(end)}`
 }
