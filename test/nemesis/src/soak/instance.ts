@@ -1,0 +1,132 @@
+/** One process of the app in examples/production, which the soak starts, stops and measures. */
+import { type ChildProcess, fork } from 'node:child_process'
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { Agent, request } from 'node:http'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { text } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
+import { pause } from '../pause.js'
+import type { Addresses, Usage } from './probe.js'
+
+const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))
+const REGION_LINE = "region: 'eu',"
+const TIMEOUT_MS = 30_000
+const HEALTH_EVERY_MS = 250
+
+/**
+ * Copies the app into an empty directory, adds the probe, and returns the file.
+ * @param hasOptions lets the variable `OPTIONS` replace the name of the region with options of `openRegion`
+ */
+export const installApp = (directory: string, hasOptions: boolean): string => {
+  const app = readFileSync(join(ROOT, 'examples/production/app.js'), 'utf8')
+  if (!app.includes(REGION_LINE)) throw new Error(`examples/production/app.js has no line ${REGION_LINE}`)
+  const probe = JSON.stringify(join(ROOT, 'test/nemesis/dist/soak/probe.js'))
+  const code = hasOptions ? app.replace(REGION_LINE, '...JSON.parse(process.env.OPTIONS),') : app
+  const file = join(directory, 'app.mjs')
+  writeFileSync(file, `${code}import { probe } from ${probe}\nprobe(server, sessions)\n`)
+  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
+  return file
+}
+
+export interface Request {
+  readonly method: 'GET' | 'POST' | 'DELETE'
+  readonly path: string
+  readonly cookie?: string | undefined
+  readonly body?: object
+}
+
+export interface Response {
+  readonly status: number
+  readonly text: string
+  /** The name and value of the first cookie that it sets. */
+  readonly cookie: string | undefined
+}
+
+export class Instance {
+  /** Resolves with the exit code or the signal. */
+  readonly ended: Promise<number | string>
+  readonly #child: ChildProcess
+  // A shorter time than the server's, so that it never closes a connection that is about to be used.
+  readonly #agent = new Agent({ keepAlive: true, timeout: 2000 })
+  #addresses: Addresses | undefined
+  #onUsage: ((usage: Usage | undefined) => void) | undefined
+  #isHealthy = false
+  #isRunning = true
+
+  /** @param print gets each line of the app's output */
+  constructor(file: string, env: NodeJS.ProcessEnv, print: (line: string) => void) {
+    // Detached, so that an interrupt in the terminal reaches only the soak.
+    this.#child = fork(file, {
+      cwd: join(file, '..'),
+      env: { ...env, NODE_ENV: 'production', HOST: '127.0.0.1', PORT: '0' },
+      execArgv: ['--expose-gc', '--heapsnapshot-signal=SIGUSR2'],
+      silent: true,
+      detached: true,
+    })
+    for (const input of [this.#child.stdout!, this.#child.stderr!]) createInterface({ input }).on('line', print)
+    this.#child.on('message', (message: Addresses | Usage) => {
+      if ('port' in message) this.#addresses = message
+      else this.#onUsage?.(message)
+    })
+    this.ended = new Promise((resolve) =>
+      this.#child.once('close', (code, signal) => {
+        this.#isRunning = this.#isHealthy = false
+        this.#onUsage?.(undefined)
+        this.#agent.destroy()
+        resolve(code ?? signal!)
+      }),
+    )
+  }
+
+  /** True while a load balancer would send it requests. */
+  get isHealthy(): boolean {
+    return this.#isHealthy
+  }
+
+  get links(): Addresses['links'] {
+    return this.#addresses?.links
+  }
+
+  /** Resolves with true when its health check passes, and with false if it ends before. */
+  async ready(): Promise<boolean> {
+    while (this.#isRunning && !(await this.#check())) await pause(HEALTH_EVERY_MS)
+    return this.#isHealthy
+  }
+
+  /** Sends the signal, and keeps it in the load balancer until its health check fails. */
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<number | string> {
+    this.#child.kill(signal)
+    while (await this.#check()) await pause(HEALTH_EVERY_MS)
+    return this.ended
+  }
+
+  async #check(): Promise<boolean> {
+    const response = this.#addresses && (await this.send({ method: 'GET', path: '/health' }).catch(() => undefined))
+    this.#isHealthy = this.#isRunning && response?.status === 200
+    return this.#isHealthy
+  }
+
+  /** Rejects if there is no complete response in time. */
+  send({ method, path, cookie, body }: Request): Promise<Response> {
+    const headers = { 'sec-fetch-site': 'same-origin', 'content-type': 'application/json', ...(cookie && { cookie }) }
+    const target = { host: '127.0.0.1', port: this.#addresses!.port, agent: this.#agent }
+    return new Promise((resolve, reject) => {
+      request({ ...target, method, path, headers, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
+        const cookie = response.headers['set-cookie']?.[0]?.split(';')[0]
+        text(response).then((text) => resolve({ status: response.statusCode!, text, cookie }), reject)
+      })
+        .on('error', reject)
+        .end(body && JSON.stringify(body))
+    })
+  }
+
+  /** Resolves with undefined if it is not serving. */
+  measure(): Promise<Usage | undefined> {
+    return new Promise((resolve) => {
+      this.#onUsage = resolve
+      if (this.#isHealthy) this.#child.send('measure', (error) => error && resolve(undefined))
+      else resolve(undefined)
+    })
+  }
+}

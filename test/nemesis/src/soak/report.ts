@@ -1,0 +1,128 @@
+/** The log of the soak: faults and failures as they happen, a line of figures each minute, and a closing table. */
+import pg from 'pg'
+import { REGIONS, type RegionName } from '../schedule.js'
+import { type Fleet, LASTING } from './fleet.js'
+import type { Instance, Request } from './instance.js'
+import type { Observer } from './shoppers.js'
+import { percentile, Trends } from './trends.js'
+
+const MB = 1024 * 1024
+/** Of violations, and of the instances' output. Further lines of a minute are left out. */
+const MAX_LINES_A_MINUTE = 200
+
+const SIZES = `select (select sum(pg_total_relation_size(relid)) from pg_stat_user_tables)::float8 as tables,
+  (select sum(size) from pg_ls_waldir())::float8 as wal`
+
+const count = (counts: Map<string, number>, key: string) => counts.set(key, (counts.get(key) ?? 0) + 1)
+const listOf = (counts: ReadonlyMap<string, number>) => [...counts].map(([key, times]) => `${times} × ${key}`).sort()
+const sum = (values: Iterable<number>) => [...values].reduce((a, b) => a + b, 0)
+
+const sizesOf = async (connectionString: string): Promise<{ readonly tables: number; readonly wal: number }> => {
+  const client = new pg.Client({ connectionString }).on('error', () => {})
+  try {
+    await client.connect()
+    return (await client.query(SIZES)).rows[0]
+  } catch {
+    return { tables: Number.NaN, wal: Number.NaN }
+  } finally {
+    await client.end()
+  }
+}
+
+/** The sessions and remembered logouts that the metrics of these instances count. */
+const recordsIn = async (instances: readonly (Instance | undefined)[]): Promise<number> => {
+  const countOf = async (instance: Instance | undefined) => {
+    const { text } = await instance!.send({ method: 'GET', path: '/metrics' })
+    const lines = text.matchAll(/^sojourn_(?:sessions|tombstones)(?:\{.*\})? (\d+)$/gm)
+    return sum([...lines].map(([, value]) => Number(value)))
+  }
+  return Promise.all(instances.map(countOf)).then(sum, () => Number.NaN)
+}
+
+export class Report implements Observer {
+  violations = 0
+  readonly #start = performance.now()
+  readonly #phase: () => Fleet['phase']
+  readonly #trends = new Trends()
+  readonly #failures = new Map<string, number>()
+  readonly #cpuMs = new WeakMap<Instance, number>()
+  #answers = 0
+  #minute = Report.#newMinute()
+
+  constructor(phase: () => Fleet['phase']) {
+    this.#phase = phase
+  }
+
+  static #newMinute() {
+    const latencies = { read: [] as number[], write: [] as number[] }
+    return { start: performance.now(), lines: 0, latencies, failures: new Map<string, number>() }
+  }
+
+  #print(text: string): void {
+    const elapsed = new Date(performance.now() - this.#start).toISOString().slice(11, 19)
+    process.stdout.write(`${elapsed} ${text}\n`)
+  }
+
+  readonly note = (text: string): void => {
+    if (this.#minute.lines++ < MAX_LINES_A_MINUTE) this.#print(`  ${text}`)
+  }
+
+  readonly violated = (text: string): void => {
+    this.violations++
+    this.note(`VIOLATION ${text}`)
+  }
+
+  answered(method: Request['method'], ms: number): void {
+    this.#answers++
+    this.#minute.latencies[method === 'GET' ? 'read' : 'write'].push(ms)
+  }
+
+  failed(region: RegionName, why: string): void {
+    count(this.#failures, `${why} during ${this.#phase()}`)
+    count(this.#minute.failures, `${why} in ${region} during ${this.#phase()}`)
+  }
+
+  /** Measures, and prints the line of the minute that has passed. */
+  async sample({ instances }: Fleet, databaseUrl: string): Promise<void> {
+    const { start, latencies, failures } = this.#minute
+    this.#minute = Report.#newMinute()
+    const elapsedMs = this.#minute.start - start
+    const add = this.#trends.add.bind(this.#trends)
+    const lasting = LASTING.map((name) => instances.get(name))
+    const usages = await Promise.all(lasting.map((instance) => instance?.measure()))
+    const each = (figure: string, of: (usage: NonNullable<(typeof usages)[number]>, at: number) => number) =>
+      usages.map((usage, at) => add(`${figure} of ${LASTING[at]}`, usage && of(usage, at))).join('/')
+    const cpuShare = ({ cpuMs }: { readonly cpuMs: number }, at: number) => {
+      const before = this.#cpuMs.get(lasting[at]!) ?? 0
+      this.#cpuMs.set(lasting[at]!, cpuMs)
+      return (100 * (cpuMs - before)) / elapsedMs
+    }
+    const latency = (kind: 'read' | 'write') =>
+      [50, 99].map((rank) => add(`${kind} p${rank} ms`, percentile(latencies[kind], rank / 100))).join('/')
+    const { tables, wal } = await sizesOf(databaseUrl)
+    const records = await recordsIn([instances.get('ap1'), instances.get('ap2')])
+    const figures = [
+      `${latencies.read.length + latencies.write.length} answers, ${sum(failures.values())} unknown`,
+      `read ${latency('read')} ms, write ${latency('write')} ms`,
+      `heap ${each('heap MB', ({ heapBytes }) => heapBytes / MB)} MB`,
+      `rss ${each('rss MB', ({ rssBytes }) => rssBytes / MB)} MB`,
+      `fds ${each('descriptors', ({ descriptors }) => descriptors)}`,
+      `cpu ${each('cpu %', cpuShare)} %`,
+      `${add('records of a region', records)} records`,
+      `tables ${add('tables MB', tables / MB)} MB, WAL ${add('WAL MB', wal / MB)} MB`,
+      `${this.violations} violations`,
+    ]
+    this.#print(figures.join(' | '))
+    if (failures.size > 0) this.#print(`  unknown: ${listOf(failures).join(', ')}`)
+  }
+
+  legend(): string {
+    return `Latencies are p50/p99. Heap, rss, fds and cpu are those of ${LASTING.join('/')}, which never stop. Tables are those of all ${REGIONS.length} regions.`
+  }
+
+  summary(): string {
+    const unknown = `${sum(this.#failures.values())} requests with an unknown outcome`
+    const totals = `${this.#answers} answers checked, ${this.violations} violations, ${unknown}`
+    return ['', this.#trends.table(), '', totals, ...listOf(this.#failures).map((line) => `  ${line}`), ''].join('\n')
+  }
+}
