@@ -13,8 +13,8 @@ import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
 const EXAMPLES = join(ROOT, 'examples')
-/** Tests of their frameworks run these, which need packages that this repository does not have. */
-const ELSEWHERE = ['astro', 'better-auth', 'next', 'oidc', 'react-router', 'sveltekit']
+/** Other tests run these, which need a database, or packages that this repository does not have. */
+const ELSEWHERE = ['astro', 'better-auth', 'next', 'oidc', 'production', 'react-router', 'sveltekit']
 const names = readdirSync(EXAMPLES, { withFileTypes: true })
   .filter((entry) => entry.isDirectory() && !ELSEWHERE.includes(entry.name))
   .map(({ name }) => name)
