@@ -110,7 +110,7 @@ const endOfNegative = (bytes: Uint8Array, at: number, count: number, above: numb
 }
 
 /**
- * Numbers that are not 32-bit integers. Minus zero has another form (`client-data.ts`), because msgpackr loses its
+ * Numbers that are not 32-bit integers. Minus zero has another form (`client/data.ts`), because msgpackr loses its
  * sign.
  */
 const endOfDouble = (bytes: Uint8Array, at: number): number => {

@@ -79,7 +79,7 @@ export interface TransactOptions {
   readonly checkSize?: (bytes: number, next: SessionRecord, before: Reading, view: View | undefined) => void
 }
 
-/** Called with each commit before it is appended: see `journal-notes.ts`. */
+/** Called with each commit before it is appended: see `notes.ts`. */
 export type Annotator = (commit: Commit, before: Reading, options: TransactOptions) => void
 
 export interface NextState {

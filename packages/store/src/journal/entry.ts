@@ -32,7 +32,7 @@ export interface JournalCommit {
   readonly origin: Origin | undefined
 }
 
-/** The notes of an entry: see `journal-notes.ts`. */
+/** The notes of an entry: see `notes.ts`. */
 export interface Notes {
   /** When the entry was written, milliseconds since the epoch; 0 if unknown. */
   readonly time: number

@@ -1,6 +1,6 @@
 /**
  * Replaces the text of a top-level field in an encoded document, as every `SET` of the Redis port does. The change and
- * the document are written side by side in one pass, and are identical to those of document-splice.ts.
+ * the document are written side by side in one pass, and are identical to those of encoded/splice.ts.
  */
 import { hash } from 'node:crypto'
 import { BLOCK_BYTES } from '../../encoding/bytes.js'
