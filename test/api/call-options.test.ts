@@ -28,8 +28,8 @@ const CALLS: { readonly [call: string]: (on: Replica, id: string, options: never
   endAll: (on, _, options) => on.endAll(options),
 }
 
-describe('options of calls', () => {
-  it.each(Object.entries(CALLS))('[OPT-2] of %s that are none are refused, and nothing is done', async (name, call) => {
+describe('the options of session calls', () => {
+  it.each(Object.entries(CALLS))('[OPT-2] %s refuses invalid options and changes nothing', async (name, call) => {
     const eu = await open()
     const { id } = await eu.create({ n: 0 })
     const { head } = eu.status()
@@ -51,7 +51,7 @@ describe('options of calls', () => {
     await call(eu, id, { timeout: undefined, [level]: undefined } as never)
   })
 
-  it('[OPT-2] the error has the name, the value, what is allowed, and what was probably meant', async () => {
+  it('[OPT-2] an error names the option, its value, the allowed values and the likely intended name', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     expect(await messageOf(() => eu.update(id, {}, { wirte: 'all' } as WriteOptions))).toBe(
@@ -76,7 +76,7 @@ describe('options of calls', () => {
     expect(await messageOf(() => eu.get(id, (() => {}) as never))).toMatch(/the options of get are a function/)
   })
 
-  it('[OPT-2] ids, secrets, and what could be one are not repeated', async () => {
+  it('[OPT-2] an error never repeats an id, a secret or a value that could be one', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     for (const call of [
@@ -98,7 +98,7 @@ describe('options of calls', () => {
   })
 })
 
-describe('what a replica is opened with', () => {
+describe('the options of openReplica', () => {
   const base = { region: 'eu', location: ':memory:' }
   it.each<[object, string]>([
     [
@@ -122,11 +122,11 @@ describe('what a replica is opened with', () => {
     [{ ...base, peers: { us: 'us:7400' } }, `peers.us is "us:7400"; give an address such as 'ws://`],
     [{ ...base, ports: { clok: {} } }, 'Did you mean ports.clock?'],
     [{ ...base, ports: { clock: Date } }, 'ports.clock is a function; give an object with now, monotonic'],
-  ])('[OPT-2] %j', async (options, says) => {
+  ])('[OPT-2] are refused with a message that names the mistake: %j', async (options, says) => {
     expect(await messageOf(() => openReplica(options as never))).toContain(says)
   })
 
-  it('[OPT-2] no options at all, and those of a transport', async () => {
+  it('[OPT-2] are refused if they are missing, or if a transport has invalid options', async () => {
     expect(await messageOf(() => openReplica(undefined as never))).toMatch(/the options of openReplica are undefined/)
     const clock = {
       now: () => 0,
@@ -147,8 +147,8 @@ describe('what a replica is opened with', () => {
   })
 })
 
-describe('events', () => {
-  it('[OPT-2] a name that none has is refused, and what is no listener', async () => {
+describe('event listeners', () => {
+  it('[OPT-2] on and off refuse an unknown event name, and a listener that is not a function', async () => {
     const eu = await open()
     for (const method of ['on', 'off'] as const) {
       expect(await messageOf(() => eu[method]('endedd' as never, () => {}))).toBe(
@@ -161,7 +161,7 @@ describe('events', () => {
 })
 
 describe('durations', () => {
-  it('[OPT-1] what is none does not compile either', async () => {
+  it('[OPT-1] an invalid duration is refused by the compiler and at run time', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     // @ts-expect-error there is no such unit

@@ -1,3 +1,4 @@
+/** `endSignal`, `recentEnds`, and the detection of a stolen refresh token. */
 import { MAX_RECENT_ENDS } from '@sojourn/core/internal'
 import { endSignal } from 'sojourn'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -42,7 +43,7 @@ describe('endSignal', () => {
     await aborted(sockets[5]!.signal)
   })
 
-  it('[SIGNAL-1] aborts if the session has ended since the request read it, and is aborted without a session', async () => {
+  it('[SIGNAL-1] aborts if the session has ended since the request read it, and is already aborted if there is no session', async () => {
     const eu = await open()
     const socket = socketsOf(eu)
     const [other, { id }] = [await socket((await eu.create({})).id), await eu.create({})]
@@ -55,7 +56,7 @@ describe('endSignal', () => {
     expect([later, other.signal.aborted]).toEqual([{}, false])
   })
 
-  it('[SIGNAL-1] refuses other arguments', async () => {
+  it("[SIGNAL-1] refuses arguments that are not a request's session and a socket", async () => {
     const eu = await open()
     const made = await eu.create({})
     for (const wrong of [undefined, null, made.id, made, {}])
@@ -65,8 +66,8 @@ describe('endSignal', () => {
   })
 })
 
-describe('recent ends', () => {
-  it('[SIGNAL-2] are those since the given positions, and unknown for any other position', async () => {
+describe('recentEnds', () => {
+  it('[SIGNAL-2] lists the sessions that ended since the given positions, and returns no list for an unknown position', async () => {
     const eu = await open()
     const first = await eu.recentEnds()
     expect(first.handles).toBeUndefined()
@@ -84,17 +85,20 @@ describe('recent ends', () => {
 })
 
 describe('a stolen refresh token', () => {
-  it.each([0, 10_000])('[CRED-4] is reported when both holders have rotated after a grace of %i ms', async (grace) => {
-    const [eu, clock] = await openStepped()
-    const reported: string[] = []
-    eu.on('reused', ({ key }) => reported.push(key))
-    const { id, handle } = await eu.create({})
-    const [owner, thief] = [await eu.rotate(id, { grace: '10s' }), await eu.rotate(id, { grace: '10s' })]
-    clock.advance(10_100)
-    const next = await eu.rotate(thief.id, { grace })
-    expect(reported).toEqual([])
-    await eu.rotate(owner.id, { grace })
-    expect(reported).toEqual([handle])
-    expect(await eu.get(next.id)).toBeDefined()
-  })
+  it.each([0, 10_000])(
+    '[CRED-4] is reported once the owner and the thief have both rotated it again, with a grace of %i ms',
+    async (grace) => {
+      const [eu, clock] = await openStepped()
+      const reported: string[] = []
+      eu.on('reused', ({ key }) => reported.push(key))
+      const { id, handle } = await eu.create({})
+      const [owner, thief] = [await eu.rotate(id, { grace: '10s' }), await eu.rotate(id, { grace: '10s' })]
+      clock.advance(10_100)
+      const next = await eu.rotate(thief.id, { grace })
+      expect(reported).toEqual([])
+      await eu.rotate(owner.id, { grace })
+      expect(reported).toEqual([handle])
+      expect(await eu.get(next.id)).toBeDefined()
+    },
+  )
 })

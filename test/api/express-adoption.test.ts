@@ -1,4 +1,4 @@
-/** Sessions that a store takes over from the one that an app used before. */
+/** Sessions that `SojournStore` adopts from an app's previous store. */
 import { type LegacyStore, SojournStore } from '@sojourn/express'
 import { sessionKey } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
@@ -26,8 +26,8 @@ const loggedIn = async (legacy: MemoryStore) => {
   return { browser, id }
 }
 
-describe('[EXPR-15] with adoptFrom', () => {
-  it('a login moves at its first request, with id, data, user and idle timeout, and stays there', async () => {
+describe('[EXPR-15] SojournStore with adoptFrom', () => {
+  it('moves a login from the previous store at its first request, with its id, data, user and idle timeout', async () => {
     const legacy = new MemoryStore()
     const { browser, id } = await loggedIn(legacy)
     const clock = steppedClock()
@@ -52,7 +52,7 @@ describe('[EXPR-15] with adoptFrom', () => {
     expect(await browser.json('GET', url)).not.toHaveProperty('user')
   })
 
-  it('a logout stays one, although the previous store still has the session', async () => {
+  it('keeps a user logged out, although the previous store still has the session', async () => {
     const legacy = new MemoryStore()
     const { browser, id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -65,7 +65,7 @@ describe('[EXPR-15] with adoptFrom', () => {
     expect(store.adoption).toMatchObject({ adopted: 1, failed: 0 })
   })
 
-  it('`destroy` ends a session that has not moved yet, also for an import', async () => {
+  it('`destroy` ends a session that has not moved yet, so that an import cannot bring it back', async () => {
     const legacy = new MemoryStore()
     const { id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -75,7 +75,7 @@ describe('[EXPR-15] with adoptFrom', () => {
     await expect(eu.create({}, { id })).rejects.toMatchObject({ code: 'SESSION_EXISTS', state: 'ended' })
   })
 
-  it('`clear` warns that it leaves the sessions that have not moved', async () => {
+  it('`clear` warns that sessions remain in the previous store', async () => {
     const { eu } = await regionsOf(['eu'])
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warned.mockRestore())
@@ -96,7 +96,7 @@ describe('[EXPR-15] with adoptFrom', () => {
     expect(store.adoption).toMatchObject({ adopted: 0, failed: 0 })
   })
 
-  it('concurrent requests to two processes take a session once, and each gets it', async () => {
+  it('adopts a session once when two processes request it concurrently, and both receive it', async () => {
     const legacy = new MemoryStore()
     const { id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -108,7 +108,7 @@ describe('[EXPR-15] with adoptFrom', () => {
     expect(stores.reduce((sum, { adoption }) => sum + adoption.adopted, 0)).toBe(1)
   })
 
-  it('a session that another region has taken a moment ago is not taken again', async () => {
+  it('does not adopt a session that another region has just adopted', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'])
     const adoptFrom = { get: async () => ({ cookie: new session.Cookie(), views: 1 }) }
     await new SojournStore({ sessions: eu, adoptFrom }).get('a')
@@ -127,14 +127,14 @@ describe('[EXPR-15] with adoptFrom', () => {
     expect(store.adoption.adopted).toBe(0)
   })
 
-  it('a session whose stored cookie looks expired moves, for its store renewed it without the cookie', async () => {
+  it('adopts a session whose stored cookie looks expired, because stores renew sessions without updating the cookie', async () => {
     const { eu } = await regionsOf(['eu'])
     const cookie = { originalMaxAge: MINUTE_MS, expires: '2020-01-01T00:00:00.000Z', path: '/' }
     const store = new SojournStore({ sessions: eu, adoptFrom: { get: async () => ({ cookie, user: 'ada' }) } })
     expect(await store.get('a')).toMatchObject({ user: 'ada', cookie: { originalMaxAge: MINUTE_MS } })
   })
 
-  it.each(FRAMEWORKS)('a login with %s moves, and logs out', async (_, framework) => {
+  it.each(FRAMEWORKS)('adopts a login made with %s, which can then log out', async (_, framework) => {
     const [{ eu: before }, { eu }] = [await regionsOf(['eu']), await regionsOf(['eu'])]
     const routes: Record<string, Route> = {
       '/login': ({ fields }) => {
@@ -160,7 +160,7 @@ describe('[EXPR-15] with adoptFrom', () => {
     ['throws', () => expect.fail('away')],
     ['rejects', async () => expect.fail('away')],
     ['calls back with an error', (_, done) => done(new Error('away'))],
-  ])('a request fails if the previous store %s, and the user is logged in when it is back', async (_, get) => {
+  ])('fails a request if the previous store %s, and finds the login once that store is back', async (_, get) => {
     const legacy = new MemoryStore()
     const { browser } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -180,7 +180,7 @@ describe('[EXPR-15] with adoptFrom', () => {
     ['promises nothing, and ignores its callback', async (_id, _done) => undefined, 0],
     ['has a damaged session', async () => JSON.parse('{'), 1],
     ['has a session that does not fit', async () => ({ cookie: new session.Cookie(), user: 'x'.repeat(100_000) }), 1],
-  ])('a request goes on as a guest if the previous store %s', async (_, get, failed) => {
+  ])('treats the visitor as a guest if the previous store %s', async (_, get, failed) => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, adoptFrom: { get }, adoptTimeout: '20ms' })
     expect(await store.get('a')).toBeNull()

@@ -1,4 +1,4 @@
-/** The life of a session follows that of its cookie. */
+/** The lifetime of a session follows that of its cookie. */
 import { SojournStore } from '@sojourn/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
@@ -47,8 +47,8 @@ const warnings = (): Error[] => {
   return heard
 }
 
-describe('a cookie that changes', () => {
-  it('[EXPR-6] a changed maxAge alone is kept: for the session, and for the requests after it', async () => {
+describe('when the app changes the session cookie', () => {
+  it('[EXPR-6] a new maxAge is saved even if no data changed, and applies to later requests', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock } })
     const { url } = await serve(
@@ -90,7 +90,7 @@ describe('a cookie that changes', () => {
     ['reads', () => {}],
     ['writes', (fields: SessionData) => void Object.assign(fields, { views: 1 })],
   ])(
-    '[EXPR-6] a request that began before “remember me” and %s leaves the new lifetime as it is',
+    '[EXPR-6] a slow request that began before “remember me” and %s does not undo the new lifetime',
     async (_name, act) => {
       const clock = steppedClock()
       const { eu } = await regionsOf(['eu'], { ports: { clock } })
@@ -121,7 +121,7 @@ describe('a cookie that changes', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-3] a changed cookie and a changed field, in two requests at one time, are both kept', async () => {
+  it('[EXPR-3] a cookie change and a field change from two concurrent requests are both kept', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const data = { cookie: { originalMaxAge: 60_000 }, views: 1 } as unknown as SessionData
@@ -136,18 +136,21 @@ describe('a cookie that changes', () => {
     [59_700, 60_000],
     [58_000, 58_000],
     [60_300, 60_300],
-  ])('[EXP-6] only a lifetime that a pause has shortened is no new choice: %i ms', async (asked, stored) => {
-    const { eu } = await regionsOf(['eu'])
-    const store = new SojournStore({ sessions: eu })
-    await store.set('sid', { cookie: { originalMaxAge: 60_000 } } as SessionData)
-    const read = (await store.get('sid'))!
-    read.cookie.originalMaxAge = asked
-    await store.touch('sid', read)
-    expect((await store.get('sid'))?.cookie.originalMaxAge).toBe(stored)
-  })
+  ])(
+    '[EXP-6] a maxAge of %i ms is saved as a new lifetime, unless it only reflects a short pause',
+    async (asked, stored) => {
+      const { eu } = await regionsOf(['eu'])
+      const store = new SojournStore({ sessions: eu })
+      await store.set('sid', { cookie: { originalMaxAge: 60_000 } } as SessionData)
+      const read = (await store.get('sid'))!
+      read.cookie.originalMaxAge = asked
+      await store.touch('sid', read)
+      expect((await store.get('sid'))?.cookie.originalMaxAge).toBe(stored)
+    },
+  )
 })
 
-describe('cookies as express-session’s own store takes them', () => {
+describe('SojournStore reads cookies as express-session’s MemoryStore does', () => {
   const get = async (cookie: unknown) => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock } })
@@ -156,7 +159,7 @@ describe('cookies as express-session’s own store takes them', () => {
     return { found: await store.get('sid'), store, clock }
   }
 
-  it('[EXPR-6] a session without a cookie has none', async () => {
+  it('[EXPR-6] a session saved without a cookie is returned without one', async () => {
     const { found, store } = await get(undefined)
     expect(found).toEqual({ user: 'ada' })
     await store.set('sid', { ...found!, views: 1 })
@@ -164,14 +167,14 @@ describe('cookies as express-session’s own store takes them', () => {
     expect(await store.get('sid')).toEqual({ user: 'ada', views: 1 })
   })
 
-  it('[EXPR-6] an expiry that has passed, without originalMaxAge: the session is not there', async () => {
+  it('[EXPR-6] a session whose cookie has a past expiry and no originalMaxAge is not found', async () => {
     const { found, store } = await get({ expires: new Date(Date.now() - 1_000) })
     expect(found).toBeNull()
     expect(await store.length()).toBe(0)
     expect((await get({ expires: new Date(0).toISOString() })).found).toBeNull()
   })
 
-  it('[EXPR-6] an expiry to come, without originalMaxAge: the session is there until then, and no longer', async () => {
+  it('[EXPR-6] a session whose cookie has a future expiry and no originalMaxAge ends at that time', async () => {
     const expires = new Date(Date.now() + 20 * MINUTE_MS)
     const { found, store, clock } = await get({ expires })
     expect(found?.cookie.expires).toEqual(expires)
@@ -186,7 +189,7 @@ describe('cookies as express-session’s own store takes them', () => {
     ['no date', 'soon'],
     ['null', null],
     ['false', false],
-  ])('[EXPR-6] an expiry that is %s: the session lives as long as sessions do', async (_name, expires) => {
+  ])('[EXPR-6] a session gets the default lifetime if its cookie’s expiry is %s', async (_name, expires) => {
     const { found, store, clock } = await get({ expires, originalMaxAge: expires instanceof Date ? Number.NaN : null })
     expect(found).toMatchObject({ user: 'ada' })
     clock.advance(29 * MINUTE_MS)
@@ -197,7 +200,7 @@ describe('cookies as express-session’s own store takes them', () => {
 })
 
 describe('a cookie that outlives session.maxLifetime', () => {
-  it('[EXPR-6] is cut, with one warning that names both numbers, and the browser is sent the cut one', async () => {
+  it('[EXPR-6] is shortened in the store and in the browser, with one warning that names both durations', async () => {
     const heard = warnings()
     const { eu } = await regionsOf(['eu'], { session: { maxLifetime: '1h' } })
     const { url, errors } = await serve(
@@ -219,7 +222,7 @@ describe('a cookie that outlives session.maxLifetime', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-6] is not sent a later end by a later request', async () => {
+  it('[EXPR-6] is not extended past that limit by a later request', async () => {
     warnings()
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { maxLifetime: '1h' } })
@@ -239,7 +242,7 @@ describe('a cookie that outlives session.maxLifetime', () => {
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-6] an expiry in the year 9999 is cut likewise', async () => {
+  it('[EXPR-6] is shortened even if it expires in the year 9999', async () => {
     const heard = warnings()
     const { eu } = await regionsOf(['eu'])
     const forEver: RequestHandler = (req, res, next) => {
@@ -255,7 +258,7 @@ describe('a cookie that outlives session.maxLifetime', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-6] “remember me for 30 days” is remembered for 30 days, out of the box', async () => {
+  it('[EXPR-6] “remember me for 30 days” works with the default options', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock } })
     const store = new SojournStore({ sessions: eu, clock })

@@ -32,8 +32,8 @@ const count: Route = ({ fields }) => {
   fields.views = ((fields.views as number) ?? 0) + 1
 }
 
-describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('under %s', (_name, framework) => {
-  it('[EXPR-1] four requests at one time with one field each: four fields are left', async () => {
+describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_name, framework) => {
+  it('[EXPR-1] keeps all four fields when four concurrent requests each write one', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(4)
     const writes = Object.fromEntries(
@@ -56,7 +56,7 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('under %s', (_name, framewor
     expect(await browser.json('GET', url)).toEqual({ a: 'a', b: 'b', c: 'c', d: 'd', cart })
   })
 
-  it('[EXPR-1] a counter reaches 12 of 12', async () => {
+  it('[EXPR-1] counts all 12 concurrent increments of a counter', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(12)
     const counting: Route = async (held) => {
@@ -70,7 +70,7 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('under %s', (_name, framewor
     expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 12 })
   })
 
-  it('[EXPR-1] a logout while a request is under way: the session stays dead, and the request gets no error', async () => {
+  it('[EXPR-1] keeps a session ended after a logout during a slow request, which gets no error', async () => {
     const { eu } = await regionsOf(['eu'])
     const slow = pause()
     const late: Route = async ({ fields }) => {
@@ -86,8 +86,8 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('under %s', (_name, framewor
   })
 })
 
-describe.each(FRAMEWORKS)('under the newest %s', (_name, framework) => {
-  it('[EXPR-1] a regenerated session is another one, and the one before is dead', async () => {
+describe.each(FRAMEWORKS)('SojournStore under the newest %s', (_name, framework) => {
+  it('[EXPR-1] regenerate starts a new session and ends the previous one', async () => {
     const { eu } = await regionsOf(['eu'])
     const regenerate: Route = async (held) => {
       await held.regenerate()
@@ -105,7 +105,7 @@ describe.each(FRAMEWORKS)('under the newest %s', (_name, framework) => {
     expect(await eu.count()).toBe(1)
   })
 
-  it('[EXPR-1] the lifetime of the cookie is how long a session may be idle', async () => {
+  it("[EXPR-1] uses the cookie's lifetime as the session's idle timeout", async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '5m' } })
     const url = await framework(eu, { '/login': login, '/': show })
@@ -119,7 +119,7 @@ describe.each(FRAMEWORKS)('under the newest %s', (_name, framework) => {
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-1] a cookie that outlives session.maxLifetime is cut', async () => {
+  it('[EXPR-1] shortens a cookie that outlives session.maxLifetime', async () => {
     const { eu } = await regionsOf(['eu'], { session: { maxLifetime: '1h' } })
     const url = await framework(eu, { '/login': login }, { maxAge: 90 * MINUTE_MS })
     const [cookie] = (await fetch(`${url}/login`)).headers.getSetCookie()
@@ -129,8 +129,8 @@ describe.each(FRAMEWORKS)('under the newest %s', (_name, framework) => {
   })
 })
 
-describe('what is peculiar to one of them', () => {
-  it('[EXPR-1] @fastify/session: a reload takes what others wrote; what is saved twice is counted once', async () => {
+describe('behavior specific to one framework', () => {
+  it("[EXPR-1] @fastify/session: reload picks up other requests' writes, and an increment that is saved twice counts once", async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, counters: ['/views'] })
     const app = await fastifyApp(store, { cookie: { secure: false } })
@@ -150,7 +150,7 @@ describe('what is peculiar to one of them', () => {
     expect((await app.inject({ url: '/', cookies: { [name]: value } })).json()).toMatchObject({ views: 4, other: 1 })
   })
 
-  it('[EXPR-1] koa-session: a session that is replaced by an object has what that has, and what others wrote', async () => {
+  it('[EXPR-1] koa-session: replacing the session with an object keeps its fields and those that other requests wrote', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const context = {}
@@ -165,14 +165,14 @@ describe('what is peculiar to one of them', () => {
     expect(await eu.count()).toBe(0)
   })
 
-  it('[EXPR-1] koa-session: a session for as long as the browser is open has the default idle timeout', async () => {
+  it('[EXPR-1] koa-session: a browser-session cookie gets the default idle timeout', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '5m' } })
     const url = await underKoa()(eu, { '/login': login, '/': show }, { maxAge: 'session' })
     await expectIdleTimeout(url, clock, 5 * MINUTE_MS)
   })
 
-  it('[EXPR-7] @fastify/session: a handler that answers twice ends no process, also where the save fails', async () => {
+  it('[EXPR-7] @fastify/session: a handler that replies twice does not crash the process, even if the save fails', async () => {
     const { eu } = await regionsOf(['eu'])
     const uncaught = vi.fn()
     process.on('uncaughtExceptionMonitor', uncaught)

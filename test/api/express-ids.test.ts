@@ -1,4 +1,4 @@
-/** Saves under an id that has ended. */
+/** Saves under the id of a session that has ended. */
 import { SojournStore } from '@sojourn/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
@@ -23,7 +23,7 @@ const logout: RequestHandler = (req, res, next) => req.session.destroy((error) =
 const ofAda = { genid: () => 'the id of ada' }
 const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields }) as unknown as SessionData
 
-it('[EXPR-8] a login under an id of the application’s choice that has ended is answered with an error; it is not swallowed', async () => {
+it('[EXPR-8] a login under an app-chosen id whose session has ended fails with SESSION_EXISTS', async () => {
   const { eu } = await regionsOf(['eu'])
   const saving: RequestHandler = (req, res, next) => {
     req.session.user = 'ada'
@@ -39,7 +39,7 @@ it('[EXPR-8] a login under an id of the application’s choice that has ended is
   expect(await eu.get('the id of ada')).toBeUndefined()
 })
 
-it('[EXPR-8] so is a session that is regenerated under the same id', async () => {
+it('[EXPR-8] regenerating a session under the same id fails with SESSION_EXISTS', async () => {
   const { eu } = await regionsOf(['eu'])
   const again: RequestHandler = (req, res, next) =>
     req.session.regenerate(() => {
@@ -54,7 +54,7 @@ it('[EXPR-8] so is a session that is regenerated under the same id', async () =>
   expect(errors).toEqual([expect.objectContaining({ code: 'SESSION_EXISTS', state: 'ended' })])
 })
 
-it('[EXPR-8] an id whose session has expired is answered with an error while it is remembered', async () => {
+it('[EXPR-8] saving under the id of an expired session fails until that session is purged', async () => {
   const clock = steppedClock()
   const { eu } = await regionsOf(['eu'], { ports: { clock }, purgeGrace: '1d' })
   const store = new SojournStore({ sessions: eu, clock })
@@ -63,7 +63,7 @@ it('[EXPR-8] an id whose session has expired is answered with an error while it 
   await expect(store.set('sid', dataOf({ n: 2 }))).rejects.toMatchObject({ code: 'SESSION_EXISTS', state: 'expired' })
 })
 
-it('[EXPR-8] a slow request that had read the session brings nothing back after a logout, and gets no error', async () => {
+it('[EXPR-8] a slow request that read the session before a logout does not revive it, and gets no error', async () => {
   const { eu } = await regionsOf(['eu'])
   const slow = pause()
   const late: RequestHandler = async (req, res, next) => {
@@ -78,7 +78,7 @@ it('[EXPR-8] a slow request that had read the session brings nothing back after 
   expect(await eu.get('the id of ada')).toBeUndefined()
 })
 
-it('[EXPR-8] whoever began the session in this request, and saves it again after its end, gets no error', async () => {
+it('[EXPR-8] a request that created a session and saves it again after its end gets no error', async () => {
   const { eu } = await regionsOf(['eu'])
   const store = new SojournStore({ sessions: eu })
   const begun = dataOf({ n: 1 })
@@ -93,7 +93,7 @@ it('[EXPR-8] whoever began the session in this request, and saves it again after
   expect([await eu.get('sid'), await eu.get('other')]).toEqual([undefined, undefined])
 })
 
-it('[EXPR-8] what was read under one id and is saved under another one begins a session', async () => {
+it('[EXPR-8] data read under one id and saved under another starts a new session', async () => {
   const { eu } = await regionsOf(['eu'])
   const store = new SojournStore({ sessions: eu })
   await store.set('one', dataOf({ views: 1 }))

@@ -1,3 +1,4 @@
+/** Express requests with `SojournStore`: concurrent writes, regenerate, save and reload. */
 import type { RequestHandler } from 'express'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Browser } from '../support/adapters/browser.js'
@@ -15,8 +16,8 @@ import {
 
 afterEach(closeOpened)
 
-describe('requests at the same time', () => {
-  it('[EXPR-1] three requests that each write one field: all three fields are there afterwards', async () => {
+describe('concurrent Express requests', () => {
+  it('[EXPR-1] three requests that each write one field keep all three fields', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(3)
     const write: RequestHandler = async (req, res) => {
@@ -35,7 +36,7 @@ describe('requests at the same time', () => {
     ['a writing request', {}, true],
     ['a reading request that is resaved', { resave: true }, false],
     ['a reading request of a rolling session', { rolling: true, cookie: { maxAge: MINUTE_MS } }, false],
-  ])('[EXPR-2] a logout while %s is under way: the session stays dead', async (_name, options, writes) => {
+  ])('[EXPR-2] a logout during %s keeps the session ended', async (_name, options, writes) => {
     const { eu } = await regionsOf(['eu'])
     const slow = pause()
     const late: RequestHandler = async (req, res) => {
@@ -63,7 +64,7 @@ describe('requests at the same time', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-3] what requests add to a counter adds up', async () => {
+  it('[EXPR-3] increments of a counter add up', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(5)
     const add: RequestHandler = async (req, res, next) => {
@@ -77,7 +78,7 @@ describe('requests at the same time', () => {
     expect(await browser.json('GET', url)).toMatchObject({ views: 5 })
   })
 
-  it('[EXPR-1] the apps of two regions: fields survive, counters add up, a logout is final in both', async () => {
+  it('[EXPR-1] in two regions, fields merge, counters add up, and a logout is final in both', async () => {
     const regions = await regionsOf(['eu', 'us'])
     const write: RequestHandler = (req, res) => {
       req.session.fields ??= {}
@@ -110,8 +111,8 @@ describe('requests at the same time', () => {
   })
 })
 
-describe('one request', () => {
-  it('[EXPR-2] a regenerated session has a new id; the old id is dead in every region', async () => {
+describe('a single Express request', () => {
+  it('[EXPR-2] regenerate gives the session a new id, and ends the old id in every region', async () => {
     const regions = await regionsOf(['eu', 'us'])
     const regenerate: RequestHandler = (req, res, next) =>
       req.session.regenerate((error) => {
@@ -137,7 +138,7 @@ describe('one request', () => {
   it.each([
     ['waits for the save', true],
     ['does not wait for the save', false],
-  ])('[EXPR-3] it saves, changes more, and %s: all is there, and counted once', async (_name, waits) => {
+  ])('[EXPR-3] that saves, makes more changes and %s stores every change once', async (_name, waits) => {
     const { eu } = await regionsOf(['eu'])
     const twice: RequestHandler = async (req, res) => {
       req.session.views = (req.session.views ?? 0) + 1
@@ -156,7 +157,7 @@ describe('one request', () => {
     }
   })
 
-  it('[EXPR-1] a reload takes what others wrote meanwhile, and the changes after it are written', async () => {
+  it("[EXPR-1] sees other requests' writes after a reload, and its later changes are saved", async () => {
     const { eu } = await regionsOf(['eu'])
     const reload: RequestHandler = async (req, res) => {
       await eu.update(req.sessionID, { fields: { other: 1 } })
@@ -177,7 +178,7 @@ describe('one request', () => {
       [false, true].map((saveUninitialized) => ({ resave, rolling, saveUninitialized })),
     ),
   )
-  it.each(flags)('[EXPR-4] reads and writes with %o', async (options) => {
+  it.each(flags)('[EXPR-4] reads and writes its session with the options %o', async (options) => {
     const { eu } = await regionsOf(['eu'])
     const { url, errors } = await serve(
       eu,

@@ -1,3 +1,4 @@
+/** What `SojournStore` saves, when its sessions expire, and how it reports failures. */
 import { SojournStore } from '@sojourn/express'
 import type { SessionApi } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
@@ -17,7 +18,7 @@ import { steppedClock } from '../support/regions/region.js'
 
 afterEach(closeOpened)
 
-describe('what is kept', () => {
+describe('the data that SojournStore saves', () => {
   class Money {
     readonly amount: number
     readonly unit: string
@@ -27,7 +28,7 @@ describe('what is kept', () => {
     }
   }
 
-  it('[EXPR-5] undefined is left out, instances become plain, toJSON is asked; dates and bytes stay', async () => {
+  it('[EXPR-5] drops undefined, turns instances into plain objects, calls toJSON, and keeps dates and bytes', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const since = new Date(1_700_000_000_000)
@@ -51,7 +52,7 @@ describe('what is kept', () => {
     })
   })
 
-  it('[EXPR-5] a cycle is refused by an error that names the place, and nothing is written', async () => {
+  it('[EXPR-5] is refused if it has a cycle: the error names the path, and nothing is written', async () => {
     const { eu } = await regionsOf(['eu'])
     const save: RequestHandler = (req, res, next) => {
       const fields: Record<string, unknown> = { good: 1 }
@@ -75,8 +76,8 @@ describe('what is kept', () => {
   })
 })
 
-describe('deadlines', () => {
-  it('[EXPR-6] the lifetime of the cookie is how long a session may be idle; use renews it', async () => {
+describe('the deadlines of an Express session', () => {
+  it("[EXPR-6] the cookie's lifetime is the idle timeout, and each request renews it", async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock } })
     const { url } = await serve(eu, { '/login': login, '/': show }, { session: { cookie: { maxAge: 10 * MINUTE_MS } } })
@@ -91,7 +92,7 @@ describe('deadlines', () => {
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-6] no use extends a session past session.maxLifetime, however long its cookie lives', async () => {
+  it('[EXPR-6] no request extends a session past session.maxLifetime, however long its cookie lives', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { maxLifetime: '1h' } })
     const { url } = await serve(eu, { '/login': login, '/': show }, { session: { cookie: { maxAge: 90 * MINUTE_MS } } })
@@ -105,7 +106,7 @@ describe('deadlines', () => {
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-6] a cookie that lasts as long as the browser: session.idleTimeout says how long', async () => {
+  it('[EXPR-6] a browser-session cookie expires after session.idleTimeout', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '5m' } })
     const { url } = await serve(eu, { '/login': login, '/': show })
@@ -113,8 +114,8 @@ describe('deadlines', () => {
   })
 })
 
-describe('faults', () => {
-  it('[EXPR-7] sessions that never answer: an error within the timeout, for reads and writes', async () => {
+describe('failures behind SojournStore', () => {
+  it('[EXPR-7] reads and writes fail with TIMEOUT if the session API never answers', async () => {
     const { eu } = await regionsOf(['eu'])
     const never = () => new Promise<never>(() => {})
     const { id } = await eu.create({})
@@ -136,7 +137,7 @@ describe('faults', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-3] a quorum that is not met is an error, and what was written is here and counted once', async () => {
+  it('[EXPR-3] an unmet quorum fails the save, but the write is applied locally and counted once', async () => {
     const regions = await regionsOf(['eu', 'us'], { each: { eu: { consistency: { write: 'all', timeout: 50 } } } })
     const errors: unknown[] = []
     const twice: RequestHandler = async (req, res) => {

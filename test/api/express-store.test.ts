@@ -1,3 +1,4 @@
+/** The methods of `SojournStore`, called with callbacks and with promises. */
 import { SojournStore } from '@sojourn/express'
 import { isSojournError, sessionKey } from '@sojourn/replica'
 import session, { type SessionData } from 'express-session'
@@ -20,8 +21,8 @@ const ways = {
 
 const data = (fields: Record<string, unknown>) => ({ cookie: new session.Cookie(), fields }) as SessionData
 
-describe.each(Object.entries(ways))('the store by %s', (_name, by) => {
-  it('[EXPR-7] set and get; length and all, which has no ids; destroy; clear', async () => {
+describe.each(Object.entries(ways))('SojournStore called by %s', (_name, by) => {
+  it('[EXPR-7] implements set, get, length, destroy, clear, and an `all` that returns no ids', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     expect(await by((done) => store.get('a', done))).toBeNull()
@@ -42,7 +43,7 @@ describe.each(Object.entries(ways))('the store by %s', (_name, by) => {
     expect(await by((done) => store.length(done))).toBe(0)
   })
 
-  it('[EXPR-6] touch renews a session that lives, and makes none', async () => {
+  it('[EXPR-6] touch renews a live session, and never creates one', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '10m' } })
     const store = new SojournStore({ sessions: eu })
@@ -57,7 +58,7 @@ describe.each(Object.entries(ways))('the store by %s', (_name, by) => {
     expect(await by((done) => store.all(done))).toEqual([])
   })
 
-  it('[EXPR-7] errors arrive the same way, with their code', async () => {
+  it('[EXPR-7] delivers errors in the same way, with their code', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     await eu.close()
@@ -66,11 +67,11 @@ describe.each(Object.entries(ways))('the store by %s', (_name, by) => {
   })
 })
 
-describe('[EXPR-7] what a callback throws', () => {
+describe('[EXPR-7] an exception in a store callback', () => {
   const failure = new Error('of the application')
 
   it.each(['get', 'touch', 'destroy', 'length'] as const)(
-    'comes to the same callback as its error: %s',
+    'is passed to the same callback as its error: %s',
     async (name) => {
       const { eu } = await regionsOf(['eu'])
       const store = new SojournStore({ sessions: eu })
@@ -90,7 +91,7 @@ describe('[EXPR-7] what a callback throws', () => {
     },
   )
 
-  it('a second time is uncaught, and is not called again', async () => {
+  it('is uncaught the second time, and the callback is not called again', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const thrown: unknown[] = []

@@ -56,17 +56,20 @@ const ODD: readonly (readonly [what: string, saved: unknown, found: unknown])[] 
 
 const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields }) as unknown as SessionData
 
-describe('odd values', () => {
-  it.each(ODD)('[EXPR-5] %s costs no save, and becomes what JSON makes of it', async (_what, odd, found) => {
-    const { eu } = await regionsOf(['eu'])
-    const store = new SojournStore({ sessions: eu })
-    await store.set('sid', dataOf({ user: 'ada', fields: { odd } }))
-    const { user, fields } = (await store.get('sid'))!
-    expect({ user, fields }).toEqual({ user: 'ada', fields: found === undefined ? {} : { odd: found } })
-    expect((fields?.odd as { isAdmin?: unknown } | null | undefined)?.isAdmin).toBeUndefined()
-  })
+describe('values that JSON cannot represent', () => {
+  it.each(ODD)(
+    '[EXPR-5] %s does not fail the save, and is stored as JSON would convert it',
+    async (_what, odd, found) => {
+      const { eu } = await regionsOf(['eu'])
+      const store = new SojournStore({ sessions: eu })
+      await store.set('sid', dataOf({ user: 'ada', fields: { odd } }))
+      const { user, fields } = (await store.get('sid'))!
+      expect({ user, fields }).toEqual({ user: 'ada', fields: found === undefined ? {} : { odd: found } })
+      expect((fields?.odd as { isAdmin?: unknown } | null | undefined)?.isAdmin).toBeUndefined()
+    },
+  )
 
-  it('[EXPR-5] a login with one of each of them is a login', async () => {
+  it('[EXPR-5] a login succeeds with all of these values in its session', async () => {
     const { eu } = await regionsOf(['eu'])
     const oddLogin: RequestHandler = (req, res, next) => {
       // express-session's own JSON conversion refuses a bigint.
@@ -84,7 +87,7 @@ describe('odd values', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-5] the keys constructor and prototype at the top of a session are there in the next request, and stay', async () => {
+  it('[EXPR-5] the top-level keys constructor and prototype survive later requests', async () => {
     const { eu } = await regionsOf(['eu'])
     const write: RequestHandler = (req, res) => {
       Object.assign(req.session, { constructor: 'mine', prototype: { a: 1 }, toString: 'kept' })
@@ -105,7 +108,7 @@ describe('odd values', () => {
     expect((await eu.get(seen.id))?.data).toMatchObject({ constructor: 'mine', toString: 'kept', views: 2 })
   })
 
-  it('[EXPR-5] whatever JSON can write is kept as JSON writes it, but for the key __proto__', async () => {
+  it('[EXPR-5] any value is stored as JSON would write it, except for the key __proto__', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const odd = fc.constantFrom(
@@ -142,8 +145,8 @@ describe('odd values', () => {
 /** A session distinguishes -0 from 0, and JSON does not. */
 const positiveZero = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
 
-describe('too much', () => {
-  it('[EXPR-5] a session beyond its limit is refused by an error with the largest fields and their sizes', async () => {
+describe('the size limit', () => {
+  it('[EXPR-5] a session that is too large is refused with an error that lists its largest fields and their sizes', async () => {
     const { eu } = await regionsOf(['eu'], { limits: { maxSessionBytes: 4_000 } })
     const save: RequestHandler = (req, res) => {
       Object.assign(req.session, {

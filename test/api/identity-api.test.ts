@@ -1,3 +1,4 @@
+/** Handles, logins, id rotation and the sessions of a subject, through the session API. */
 import { systemClock } from '@sojourn/core/internal'
 import { type Replica, type SessionApi, type SubjectSession, sessionKey } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -24,7 +25,7 @@ const handlesOf = async (sessions: Replica, subject: string): Promise<string[]> 
   (await listed(sessions, subject)).map(({ handle }) => handle)
 
 describe('handles and ids', () => {
-  it('[API-1] an id that the store makes is a locator and a secret; the handle is the hash of the locator, in all answers', async () => {
+  it("[API-1] a generated id has a locator and a secret, and every call returns the locator's hash as the handle", async () => {
     const eu = await open()
     const made = await eu.create({ n: 1 })
     expect(made.id).toMatch(/^[\w-]{22}\.[\w-]{22}$/)
@@ -38,7 +39,7 @@ describe('handles and ids', () => {
     expect(chosen.handle).toBe(sessionKey('chosen by middleware'))
   })
 
-  it('[API-1] another secret at the same locator opens nothing, whatever is called', async () => {
+  it('[API-1] an id with the right locator and a wrong secret opens the session in no call', async () => {
     const eu = await open({ subjectKey })
     const { id, handle } = await eu.create({ n: 1 }, { subject: 'ada' })
     const wrong = `${id.slice(0, 22)}.${'A'.repeat(22)}`
@@ -54,7 +55,7 @@ describe('handles and ids', () => {
     expect(await eu.get(id)).toMatchObject({ data: { n: 1 }, subject: 'ada' })
   })
 
-  it('[SUBJ-1] an integer names the same user as its text, and no other number names any', async () => {
+  it('[SUBJ-1] an integer subject equals its text form, and other numbers are refused', async () => {
     const eu = await open({ subjectKey })
     const { handle } = await eu.create({}, { subject: '7' })
     expect(await listed(eu, 7)).toMatchObject([{ handle }])
@@ -62,7 +63,7 @@ describe('handles and ids', () => {
     expect(await eu.endSubject(7)).toMatchObject({ ended: 1 })
   })
 
-  it('[API-1] a session says when it was used last, and nothing of a subject where there is none', async () => {
+  it('[API-1] a session reports its last use, and has no login fields without a subject', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const made = await eu.create({})
     expect([made.subject, made.device, made.auth]).toEqual([undefined, undefined, undefined])
@@ -73,7 +74,7 @@ describe('handles and ids', () => {
     expect((await eu.get(made.id))!.lastUsedAt).toBe(touched.lastUsedAt)
   })
 
-  it('[API-1] isLive says of a handle whether its session lives here', async () => {
+  it('[API-1] isLive tells whether the session with a given handle is live in this region', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const [one, other] = [await eu.create({}), await eu.create({}, { idleTimeout: '1m' })]
     expect([await eu.isLive(one.handle), await eu.isLive(other.handle)]).toEqual([true, true])
@@ -88,7 +89,7 @@ describe('handles and ids', () => {
 })
 
 describe('create with a subject', () => {
-  it('[API-1] is shown with device and authentication', async () => {
+  it('[API-1] stores the subject, the device and the authentication details', async () => {
     const eu = await open({ subjectKey })
     const time = Date.now() - 5_000
     const auth = { time, acr: 'aal2', amr: ['pwd', 'otp'] }
@@ -96,7 +97,7 @@ describe('create with a subject', () => {
     expect(await eu.get(id)).toMatchObject({ subject: 'ada@example.net', device: 'Firefox on Linux', auth })
   })
 
-  it('[API-1] the time of the authentication is now where nobody says; it is never later', async () => {
+  it('[API-1] sets auth.time to now by default, and never to a future time', async () => {
     const [eu, clock] = await openStepped({ subjectKey })
     const before = clock.now()
     const { auth } = await eu.create({}, { subject: 'ada' })
@@ -110,7 +111,7 @@ describe('create with a subject', () => {
     expect(ahead.auth!.time).toBeLessThanOrEqual(clock.now())
   })
 
-  it('[API-1] what can be no subject, device or method is refused, and no message repeats a subject', async () => {
+  it('[API-1] refuses an invalid subject, device or method, without repeating the subject in the message', async () => {
     const eu = await open({ subjectKey })
     const subject = 'x'.repeat(257)
     await refuses(eu.create({}, { subject: 'x\ud800' }), 'INVALID_OPTION', { option: 'subject' })
@@ -131,7 +132,7 @@ describe('create with a subject', () => {
     expect(await eu.count()).toBe(0)
   })
 
-  it('[OPT-2] an id in the place of a handle or of a `written` is refused, and no message repeats it', async () => {
+  it('[OPT-2] an id passed as a handle or as a write position is refused, and the message does not repeat it', async () => {
     const eu = await open({ subjectKey })
     const { id } = await eu.create({}, { subject: 'ada' })
     const calls = [
@@ -150,7 +151,7 @@ describe('create with a subject', () => {
     }
   })
 
-  it('[API-1] without a key for subjects there are none', async () => {
+  it('[API-1] calls with a subject are refused if no subject key is configured', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     await refuses(eu.create({}, { subject: 'ada' }), 'INVALID_OPTION', { option: 'subject' })
@@ -161,7 +162,7 @@ describe('create with a subject', () => {
 })
 
 describe('elevate', () => {
-  it('[API-1] binds a subject, gives a new id and a new limit; the handle stays, and the old id is dead at once', async () => {
+  it('[API-1] binds a subject, issues a new id and a new lifetime, keeps the handle, and invalidates the old id at once', async () => {
     const [eu, clock] = await openStepped({ subjectKey, session: IDLE })
     const made = await eu.create({ cart: { tea: 1 } })
     clock.advance(15 * MINUTE)
@@ -184,7 +185,7 @@ describe('elevate', () => {
     expect(await eu.get(login.id)).toBeUndefined()
   })
 
-  it('[API-1] of an id that middleware chose goes on under another handle', async () => {
+  it('[API-1] moves a session with a middleware-chosen id to a new handle', async () => {
     const eu = await open({ subjectKey })
     const made = await eu.create({ n: 1 }, { id: 'chosen by middleware' })
     const login = await eu.elevate(made.id, { subject: 'ada' })
@@ -194,7 +195,7 @@ describe('elevate', () => {
     expect(await handlesOf(eu, 'ada')).toEqual([login.handle])
   })
 
-  it('[API-1] logs in anew: as somebody else, with nothing left of who it was', async () => {
+  it('[API-1] to another user keeps nothing of the previous login', async () => {
     const eu = await open({ subjectKey })
     const first = await eu.create({}, { subject: 'ada', device: 'phone' })
     const second = await eu.elevate(first.id, { subject: 'eve' })
@@ -207,7 +208,7 @@ describe('elevate', () => {
 })
 
 describe('rotate', () => {
-  it('[CRED-2] gives each tab an id that works, and refuses more tabs than a session keeps ids', async () => {
+  it('[CRED-2] gives each tab a working id, and refuses more ids than a session can hold', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     const tabs = await Promise.all(Array.from({ length: 128 }, () => eu.rotate(id, { grace: '10m' })))
@@ -215,7 +216,7 @@ describe('rotate', () => {
     expect(await Promise.all([id, ...tabs.map((tab) => tab.id)].map((each) => eu.get(each)))).not.toContain(undefined)
   })
 
-  it('[API-1] gives a new id of the same session, and the old one is dead at once where nobody says', async () => {
+  it('[API-1] issues a new id for the same session, and by default invalidates the old one at once', async () => {
     const eu = await open()
     const old = await eu.create({ n: 1 })
     const emitted = listen(eu, 'reused')
@@ -229,7 +230,7 @@ describe('rotate', () => {
     expect(await eu.count()).toBe(1)
   })
 
-  it('[API-1] with a grace, both ids open the session until it is over; what the old one writes is kept', async () => {
+  it('[API-1] with a grace lets both ids open the session until the grace ends, and keeps writes under the old id', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const old = await eu.create({ n: 0 })
     const emitted = listen(eu, 'reused')
@@ -245,7 +246,7 @@ describe('rotate', () => {
     expect(await eu.get(rotated.id)).toMatchObject({ data: { n: 2 } })
   })
 
-  it('[API-1] a rotation under the old id cannot make its grace longer', async () => {
+  it("[API-1] with the old id cannot extend that id's grace", async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const { id } = await eu.create({})
     await eu.rotate(id, { grace: '10s' })
@@ -256,7 +257,7 @@ describe('rotate', () => {
     expect(await eu.get(second.id)).toBeDefined()
   })
 
-  it('[API-1] a superseded id that is shown after its grace ends the session, where the replica was told so', async () => {
+  it('[API-1] with reuse: end, using a superseded id after its grace ends the session', async () => {
     const eu = await open({ reuse: 'end' })
     const { id, handle } = await eu.create({})
     const ended = listen(eu, 'ended')
@@ -270,7 +271,7 @@ describe('rotate', () => {
 })
 
 describe('the sessions of a subject', () => {
-  it('[API-1] are listed with what its other devices may know: no id, and no data', async () => {
+  it('[API-1] are listed with device, region and times, but without ids or data', async () => {
     const eu = await open({ subjectKey })
     const auth = { time: systemClock.now() - HOUR, acr: 'aal2', amr: ['pwd'] }
     const one = await eu.create({ secret: 1 }, { subject: 'ada', device: 'phone', auth })
@@ -289,26 +290,23 @@ describe('the sessions of a subject', () => {
   })
 
   // Shards have no common order within a millisecond.
-  it.skipIf(isSharded)(
-    '[SUBJ-1] are listed in the order of their logins, wherever between two of them a millisecond begins',
-    async () => {
-      for (const callsAMillisecond of [1, 2, 3, 4, 5, 6, 7, 40]) {
-        let calls = 0
-        const start = systemClock.now()
-        const clock = { ...systemClock, now: () => start + Math.floor(calls++ / callsAMillisecond) }
-        const eu = await open({ subjectKey, ports: { clock } })
-        const handles = []
-        for (let n = 0; n < 20; n++) {
-          const { id, handle } = await eu.create({ n }, n % 2 === 0 ? { subject: 'ada' } : {})
-          handles.push(handle)
-          if (n % 2 === 1) await eu.elevate(id, { subject: 'ada' })
-        }
-        expect(await handlesOf(eu, 'ada'), `${callsAMillisecond} calls a millisecond`).toEqual(handles)
+  it.skipIf(isSharded)('[SUBJ-1] are listed in login order, even if the logins share a millisecond', async () => {
+    for (const callsAMillisecond of [1, 2, 3, 4, 5, 6, 7, 40]) {
+      let calls = 0
+      const start = systemClock.now()
+      const clock = { ...systemClock, now: () => start + Math.floor(calls++ / callsAMillisecond) }
+      const eu = await open({ subjectKey, ports: { clock } })
+      const handles = []
+      for (let n = 0; n < 20; n++) {
+        const { id, handle } = await eu.create({ n }, n % 2 === 0 ? { subject: 'ada' } : {})
+        handles.push(handle)
+        if (n % 2 === 1) await eu.elevate(id, { subject: 'ada' })
       }
-    },
-  )
+      expect(await handlesOf(eu, 'ada'), `${callsAMillisecond} calls a millisecond`).toEqual(handles)
+    }
+  })
 
-  it('[API-1] are many, and listed all, also by who does not read to the end', async () => {
+  it('[API-1] are listed completely if there are 600, and the caller may stop early', async () => {
     const eu = await open({ subjectKey })
     for (let n = 0; n < 600; n++) await eu.create({}, { subject: 'ada' })
     expect(new Set(await handlesOf(eu, 'ada')).size).toBe(600)
@@ -317,7 +315,7 @@ describe('the sessions of a subject', () => {
     expect(seen).toBe(3)
   })
 
-  it('[API-1] endHandle ends one of them, for the reason given', async () => {
+  it('[API-1] endHandle ends one of them with the given reason', async () => {
     const eu = await open({ subjectKey })
     const ended = listen(eu, 'ended')
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
@@ -343,7 +341,7 @@ describe('the sessions of a subject', () => {
     await refuses(eu.endOthers('nobody has it'), 'SESSION_NOT_FOUND')
   })
 
-  it('[API-1] endSubject ends all but those that it names, and no login that comes after it', async () => {
+  it('[API-1] endSubject ends all but the listed exceptions, and no later login', async () => {
     const eu = await open({ subjectKey })
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
     expect(await eu.endSubject('ada', { except: [other.handle] })).toEqual({ ended: 1, regions: { eu: 'held' } })
@@ -362,8 +360,8 @@ describe('the sessions of a subject', () => {
 
 const handle = (_: string, n: number) => n.toString(16).padStart(32, '0')
 
-describe('more sessions than a subject may have', () => {
-  it('[API-1] the oldest login goes', async () => {
+describe('at the limit of sessions per subject', () => {
+  it('[API-1] atLimit: endOldest ends the oldest login', async () => {
     const [eu, clock] = await openStepped({ subjectKey, session: { maxPerSubject: 2, atLimit: 'endOldest' } })
     const ended = listen(eu, 'ended')
     const sessions = []
@@ -377,7 +375,7 @@ describe('more sessions than a subject may have', () => {
     expect(await eu.get(sessions[0]!.id)).toBeUndefined()
   })
 
-  it('[API-1] or one more is refused, by SUBJECT_LIMIT; a session that is one of them may log in again', async () => {
+  it('[API-1] atLimit: refuse fails a new login with SUBJECT_LIMIT, but lets an existing session log in again', async () => {
     const eu = await open({ subjectKey, session: { maxPerSubject: 2, atLimit: 'refuse' } })
     const one = await eu.create({}, { subject: 'ada' })
     await eu.create({}, { subject: 'ada' })
@@ -391,8 +389,8 @@ describe('more sessions than a subject may have', () => {
   })
 })
 
-describe('over regions', () => {
-  it('[API-1] a receipt says which regions hold an end; what is cut off gets it when it is back', async () => {
+describe('logins across regions', () => {
+  it('[API-1] a receipt lists the regions that have an end, and a disconnected region gets it on its return', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu, us, ap } = regions
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await us.create({}, { subject: 'ada' })]
@@ -411,7 +409,7 @@ describe('over regions', () => {
     for (const region of regions.all) expect(await handlesOf(region, 'ada')).toEqual([one.handle])
   })
 
-  it('[API-1] a level above what can be had refuses the end, which is made all the same', async () => {
+  it('[API-1] an end whose quorum cannot be met fails, but still applies locally', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu } = regions
     const { handle, id } = await eu.create({}, { subject: 'ada' })
@@ -420,7 +418,7 @@ describe('over regions', () => {
     expect(await eu.get(id)).toBeUndefined()
   })
 
-  it('[API-1] get with `after` shows what was written in another region', async () => {
+  it('[API-1] get with `after` sees a write made in another region', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const made = await eu.create({ n: 0 })

@@ -91,7 +91,7 @@ test('[CRED-3] [CUT-1] [SUBJ-1] a user logs in on two devices, again, and change
   for (const region of regions.all) expect(await region.get(back.id)).toMatchObject({ subject: 'ada' })
 })
 
-test('[JWT-2] a token is verified beside a replica, and refused within the lag when another region ends the session', async () => {
+test('[JWT-2] a token that a replica verifies is refused soon after another region ends its session', async () => {
   await using regions = await openRegions(['eu', 'us', 'ap'])
   const { privateKey } = generateKeyPairSync('ed25519')
   const common = { issuer: 'https://shop.example', audience: 'https://api.shop.example' }

@@ -11,7 +11,7 @@ const subjectKey = 'a key for subjects, of the tests'
 describe('an id from a forged cookie', () => {
   const ODD = ['', 'x'.repeat(600), 'x'.repeat(200_000), '漢'.repeat(513), '\0', '\ud800', 'a\udc00b', 'é\n']
 
-  it.each(ODD.map((id) => [JSON.stringify(id).slice(0, 20), id]))('%s names no session', async (_shown, id) => {
+  it.each(ODD.map((id) => [JSON.stringify(id).slice(0, 20), id]))('%s finds no session', async (_shown, id) => {
     const eu = await open({ subjectKey })
     const { data } = await eu.create({ n: 1 }, { id: 'one' })
     expect(await eu.get(id)).toBeUndefined()
@@ -33,13 +33,13 @@ describe('an id from a forged cookie', () => {
     expect(await eu.count()).toBe(1)
   })
 
-  it('is refused where a session would be made under it', async () => {
+  it('is refused by create', async () => {
     const eu = await open()
     for (const id of ODD.slice(0, -1)) await refuses(eu.create({}, { id }), 'INVALID_OPTION', { option: 'id' })
     expect((await eu.create({}, { id: 'é\n' })).id).toBe('é\n')
   })
 
-  it('is no handle, and whoever takes an id for one is told', async () => {
+  it('is not a live handle, and isLive refuses a real id as a handle', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     expect(await eu.isLive('A'.repeat(32))).toBe(false)
@@ -47,7 +47,7 @@ describe('an id from a forged cookie', () => {
   })
 })
 
-describe('labels of a login', () => {
+describe('the device and authentication labels of a login', () => {
   const login = async (eu: Replica, options: object) => {
     const guest = await eu.create({})
     const { id } = await eu.elevate(guest.id, { subject: 'ada', ...options })
@@ -61,7 +61,7 @@ describe('labels of a login', () => {
     return elevated!
   }
 
-  it('are cut to what is kept, in whole characters', async () => {
+  it('are truncated to their limits, at a character boundary', async () => {
     const eu = await open({ subjectKey })
     const agent = `Mozilla/5.0 (iPhone) ${'[FBAN/FBIOS;FBAV/490]'.repeat(20)}`
     expect((await login(eu, { device: agent })).device).toBe(agent.slice(0, 256))
@@ -77,14 +77,14 @@ describe('labels of a login', () => {
   it.each([
     ['empty', ''],
     ['null, as `headers.get` has it', null],
-  ])('are none where they are %s', async (_name, none) => {
+  ])('are omitted if they are %s', async (_name, none) => {
     const eu = await open({ subjectKey })
     const session = await login(eu, { device: none, auth: { acr: none, amr: [''] } })
     expect([session.device, session.auth!.acr, session.auth!.amr]).toEqual([undefined, undefined, undefined])
   })
 })
 
-it('the auth_time of an ID token, in seconds, is refused as the time of a login', async () => {
+it('an auth.time in seconds, as ID tokens have it, is refused', async () => {
   const eu = await open({ subjectKey })
   const seconds = Math.floor(systemClock.now() / 1_000)
   const { id } = await eu.create({})
@@ -99,7 +99,7 @@ it('the auth_time of an ID token, in seconds, is refused as the time of a login'
   expect((await eu.elevate(id, { subject: 'ada', auth: { time: seconds * 1_000 } })).auth!.time).toBe(seconds * 1_000)
 })
 
-it('a cycle in the data that was read, and is given back, changes nothing', async () => {
+it('replace writes nothing if the data equals its base, even if both have a cycle', async () => {
   const eu = await open()
   const { id } = await eu.create({ n: 1 })
   const cycle: Record<string, unknown> = {}

@@ -11,11 +11,11 @@ afterEach(closeOpened)
 const subjectKey = 'a key for subjects, of the tests'
 const auth = { sid: '08a5019c-17e1-4977' }
 
-describe('a logout by the sid of the provider', () => {
+describe("a logout by the identity provider's sid", () => {
   it.each([
     ['with the subject', 'ada'],
     ['alone', undefined],
-  ] as const)('%s ends the sessions that have it, and no other', async (_how, subject) => {
+  ] as const)('%s ends the sessions with that sid, and no others', async (_how, subject) => {
     const eu = await open({ subjectKey })
     const guest = await eu.create({})
     const [created, elevated, laptop, bob] = [
@@ -38,7 +38,7 @@ describe('a logout by the sid of the provider', () => {
     expect(await eu.get((await eu.create({}, { subject: 'ada', auth: { sid: 'a third' } })).id)).toBeDefined()
   })
 
-  it('that nobody gave ends all sessions of the subject, and none without one', async () => {
+  it('that is unknown ends all sessions of the given subject, and none without a subject', async () => {
     const eu = await open({ subjectKey })
     const { handle } = await eu.create({}, { subject: 'ada' })
     expect(await eu.endSubject(undefined, { sid: 'unknown' })).toMatchObject({ ended: 0 })
@@ -49,7 +49,7 @@ describe('a logout by the sid of the provider', () => {
     await refuses(eu.endSubject(undefined, { sid: '' }), 'INVALID_OPTION', { option: 'subject' })
   })
 
-  it('counts for the last login: an earlier one of the session is over', async () => {
+  it('matches only the latest login of a session', async () => {
     const eu = await open({ subjectKey })
     const first = await eu.create({}, { subject: 'ada', auth })
     const again = await eu.elevate(first.id, { subject: 'ada', auth: { sid: 'later' } })
@@ -61,7 +61,7 @@ describe('a logout by the sid of the provider', () => {
     expect([await eu.isLive(rotated.handle), await eu.isLive(plain.handle)]).toEqual([false, true])
   })
 
-  it('that has overtaken the login on its way refuses it', async () => {
+  it('that arrives before its login makes that login fail', async () => {
     const eu = await open({ subjectKey })
     const time = systemClock.now() - 5_000
     await eu.endSubject(undefined, { sid: auth.sid })
@@ -71,13 +71,13 @@ describe('a logout by the sid of the provider', () => {
   })
 })
 
-describe('[NET-16] calls that are made at one time take effect in their order', () => {
+describe('[NET-16] calls that are not awaited take effect in order', () => {
   it.each([
     ['created', undefined],
     ['elevated', undefined],
     ['created', 'ada'],
     ['elevated', 'ada'],
-  ] as const)('a session is %s, and ended by sid, subject %s', async (how, subject) => {
+  ] as const)('a session is %s, then ended by sid with subject %s', async (how, subject) => {
     const eu = await open({ subjectKey })
     const { id } = await eu.create({})
     const made = how === 'created' ? eu.create({}, { subject: 'ada', auth }) : eu.elevate(id, { subject: 'ada', auth })
@@ -86,7 +86,7 @@ describe('[NET-16] calls that are made at one time take effect in their order', 
     expect(await ended).toMatchObject({ ended: 1 })
   })
 
-  it('a user logs in after an end, and all sessions are ended', async () => {
+  it('a login after endSubject is ended by a following endAll', async () => {
     const eu = await open({ subjectKey })
     const ended = eu.endSubject('ada')
     const made = eu.create({}, { subject: 'ada' })
@@ -95,14 +95,14 @@ describe('[NET-16] calls that are made at one time take effect in their order', 
     await ended
   })
 
-  it('a user logs in, ends the other sessions, and then this one', async () => {
+  it('a user logs in, ends the other sessions, and then ends this one', async () => {
     const eu = await open({ subjectKey })
     const [phone, laptop] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
     const ended = [eu.elevate(phone.id, { subject: 'ada' }), eu.endOthers(laptop.id), eu.endHandle(laptop.handle)]
     expect(await Promise.all(ended)).toMatchObject([{}, { ended: 1 }, { ended: 1 }])
   })
 
-  it.each([undefined, 'ada'])('a session is ended by sid, subject %s, and read', async (subject) => {
+  it.each([undefined, 'ada'])('a read after an end by sid with subject %s finds nothing', async (subject) => {
     const eu = await open({ subjectKey })
     const { id } = await eu.create({}, { subject: 'ada', auth })
     const ended = eu.endSubject(subject, auth)
@@ -113,7 +113,7 @@ describe('[NET-16] calls that are made at one time take effect in their order', 
   it.each([
     ['ada', {}],
     [undefined, auth],
-  ])('sessions are ended, and the user logs in again', async (subject, options) => {
+  ])('a login that follows an end of sessions survives it', async (subject, options) => {
     const eu = await open({ subjectKey })
     const ended = eu.endSubject(subject, options)
     const { id } = await eu.create({}, { subject: 'ada', auth })
@@ -122,8 +122,8 @@ describe('[NET-16] calls that are made at one time take effect in their order', 
   })
 })
 
-describe('in another region, a logout by sid alone', () => {
-  it('ends a session that was made elsewhere', async () => {
+describe('a logout by sid alone in another region', () => {
+  it('ends a session that was created elsewhere', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id, handle } = await eu.create({}, { subject: 'ada', auth })
@@ -137,7 +137,7 @@ describe('in another region, a logout by sid alone', () => {
     expect([await eu.count(), await us.count(), await eu.isLive(other.handle)]).toEqual([1, 1, true])
   })
 
-  it('ends a session that has not arrived there, as soon as the regions are linked again', async () => {
+  it('ends a session that has not replicated yet, once the regions reconnect', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     await regions.cutAll()
@@ -152,7 +152,7 @@ describe('in another region, a logout by sid alone', () => {
     expect([await eu.isLive(other.handle), await us.isLive(other.handle)]).toEqual([true, true])
   })
 
-  it('or with the subject ends no other session, although the region has only just started', async () => {
+  it('ends no other session, with or without the subject, even if the region has just started', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu } = regions
     await regions.shut('us')
@@ -166,7 +166,7 @@ describe('in another region, a logout by sid alone', () => {
     expect([await eu.isLive(phone.handle), await eu.isLive(laptop.handle)]).toEqual([false, true])
   })
 
-  it('at a majority is seen by each majority read after it, whoever has the session', async () => {
+  it('at level majority is seen by every later majority read, whichever region has the session', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu, us, ap } = regions
     await regions.cut('eu', 'us')

@@ -1,3 +1,4 @@
+/** The events that a replica emits, and writes that reach a second region. */
 import type { Row, Storage, StorageEngine } from '@sojourn/core/internal'
 import { sessionKey } from '@sojourn/replica'
 import { levelEngine } from '@sojourn/store'
@@ -8,8 +9,8 @@ import { until } from '../support/until.js'
 
 afterEach(closeOpened)
 
-describe('events', () => {
-  it('[API-1] come in every region, with where they came from, and without ids', async () => {
+describe('the events of a replica', () => {
+  it('[API-1] are emitted in every region, with their origin and without ids', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const [atEu, atUs] = [eu, us].map((replica) => listen(replica, 'created', 'updated', 'ended'))
@@ -35,7 +36,7 @@ describe('events', () => {
     expect(JSON.stringify([atEu, atUs])).not.toContain(id)
   })
 
-  it('[API-1] an expiry is emitted, and counted, in every region soon after it', async () => {
+  it('[API-1] every region emits and counts an expiry soon after it happens', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const [atEu, atUs] = [eu, us].map((replica) => listen(replica, 'expired'))
@@ -56,7 +57,7 @@ describe('events', () => {
     expect(await us.count()).toBe(0)
   })
 
-  it('[API-1] an expiry is emitted soon, at whatever moment of a collection the session was made', async () => {
+  it('[API-1] an expiry is emitted soon, even if the session was created while the reaper ran', async () => {
     const turn = () => new Promise<void>((resolve) => setImmediate(resolve))
     await Promise.all(
       Array.from({ length: 25 }, async (_, index) => {
@@ -71,7 +72,7 @@ describe('events', () => {
     )
   })
 
-  it('[EXP-4] what expired, and what is left of an end, is purged by itself with every row, a grace after it is due', async () => {
+  it('[EXP-4] expired sessions and tombstones are purged with all their rows after purgeGrace', async () => {
     let storage: Storage | undefined
     const kept: StorageEngine = {
       async open(location) {
@@ -116,7 +117,7 @@ describe('events', () => {
     expect(eu.status().store.journalBytes).toBeLessThan(4_096)
   })
 
-  it('[API-1] changes of links are emitted, and a listener can be taken off', async () => {
+  it('[API-1] link changes are emitted, and a listener can be removed', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu } = regions
     const emitted = listen(eu, 'link')
@@ -138,7 +139,7 @@ describe('events', () => {
 })
 
 describe('two regions', () => {
-  it('[API-1] every write is seen in the other region', async () => {
+  it('[API-1] each see every write of the other', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const both = async (id: string) => {
@@ -166,7 +167,7 @@ describe('two regions', () => {
     expect(regions.faults).toEqual([])
   })
 
-  it('[API-1] a renewal finds a session again that the other region has purged', async () => {
+  it('[API-1] a renewal restores a session that the other region has purged', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us'], { disk: true, maxClockSkew: '1d', ports: { clock } })
     const { id } = await regions.eu.create({ n: 1 }, { idleTimeout: '30m' })

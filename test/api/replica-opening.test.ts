@@ -1,3 +1,4 @@
+/** Opening, reopening and closing a replica. */
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openReplica, type Replica, type ReplicaOptions, sessionKey } from '@sojourn/replica'
@@ -9,8 +10,8 @@ import { all, closeOpened, EVERYTHING, open, refuses, temporary } from '../suppo
 
 afterEach(closeOpened)
 
-describe('the disk', () => {
-  it('[API-1] a directory that is opened again has its sessions and its ends', async () => {
+describe("a replica's directory", () => {
+  it('[API-1] keeps its sessions and tombstones when it is reopened', async () => {
     const location = await temporary()
     const first = await open({ location })
     const kept = await first.create(EVERYTHING)
@@ -32,7 +33,7 @@ describe('the disk', () => {
     expect((await second.get(kept.id))?.data).toStrictEqual({ ...EVERYTHING, more: true })
   })
 
-  it('[API-1] a directory can be open once', async () => {
+  it('[API-1] cannot be opened twice at once', async () => {
     const location = await temporary()
     const first = await open({ location })
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
@@ -40,7 +41,7 @@ describe('the disk', () => {
     await open({ location })
   })
 
-  it('[API-1] ids never reach it, nor what they can be found from', async () => {
+  it('[API-1] never contains a session id or a part of one', async () => {
     await using regions = await openRegions(['eu', 'us'], { disk: true })
     const { eu, us } = regions
     const ids: string[] = []
@@ -78,8 +79,8 @@ describe('the disk', () => {
   })
 })
 
-describe.runIf(isEmbedded)('closing', () => {
-  it('[API-1] every call on a closed replica is refused', async () => {
+describe.runIf(isEmbedded)('closing a replica', () => {
+  it('[API-1] makes every later call fail with REPLICA_CLOSED', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     await eu.close()
@@ -105,7 +106,7 @@ describe.runIf(isEmbedded)('closing', () => {
     expect(eu.status()).toMatchObject({ region: 'eu', sessions: 1, head: 1 })
   })
 
-  it('[API-1] writes that were made before it are on the disk', async () => {
+  it('[API-1] first stores the writes that were already made', async () => {
     const location = await temporary()
     const eu = await open({ location })
     const made = Array.from({ length: 100 }, (_, n) => eu.create({ n }, { id: `id ${n}` }))
@@ -114,7 +115,7 @@ describe.runIf(isEmbedded)('closing', () => {
     expect(await (await open({ location })).count()).toBe(100)
   })
 
-  it('[API-1] `await using` closes', async () => {
+  it('[API-1] happens at the end of `await using`', async () => {
     let kept: Replica
     {
       await using eu = await openReplica({ region: 'eu', location: ':memory:' })
@@ -184,7 +185,7 @@ describe.runIf(isEmbedded)('openReplica', () => {
       await refuses(openReplica(options as ReplicaOptions), 'INVALID_OPTION', { option })
     })
 
-  it('[API-1] a port that is taken is refused, and the directory is left unlocked', async () => {
+  it('[API-1] refuses a port that is in use, and leaves the directory unlocked', async () => {
     const location = await temporary()
     const first = await open({ ...linked, listen: { port: 0 } })
     const { port } = first.address!
@@ -192,7 +193,7 @@ describe.runIf(isEmbedded)('openReplica', () => {
     await open({ location })
   })
 
-  it('[API-1] a peer that is down is no reason not to serve', async () => {
+  it('[API-1] serves even if a peer is down', async () => {
     const eu = await open({
       ...linked,
       peers: { us: `ws://127.0.0.1:${await freePort()}` },
@@ -203,7 +204,7 @@ describe.runIf(isEmbedded)('openReplica', () => {
     expect(eu.status().links.us!.state).toBe('down')
   })
 
-  it('[API-1] a location that is no directory is refused with a code', async () => {
+  it('[API-1] refuses a location that is not a directory with STORE_FAILED', async () => {
     const location = await temporary()
     await writeFile(join(location, 'file'), 'x')
     await refuses(openReplica({ ...base, location: join(location, 'file') }), 'STORE_FAILED')

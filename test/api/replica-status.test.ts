@@ -1,3 +1,4 @@
+/** The status of a replica, and its limits on pending writes. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions, SECRET } from '../support/regions/region.js'
 import { all, closeOpened, open } from '../support/regions/replica.js'
@@ -5,8 +6,8 @@ import { until } from '../support/until.js'
 
 afterEach(closeOpened)
 
-describe('status', () => {
-  it('[API-1] reports what the replica is, holds and hears', async () => {
+describe('the status of a replica', () => {
+  it('[API-1] reports its identity, its session counts and its links', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id } = await eu.create({ a: 1 })
@@ -84,7 +85,7 @@ describe('status', () => {
     await until(() => eu.status().links.us!.unacked === 0, 'the acks')
   })
 
-  it('[API-1] reports a peer that is away, and how far it lags', async () => {
+  it('[API-1] reports a disconnected peer and how far it lags', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu } = regions
     await regions.cut('eu', 'us')
@@ -95,7 +96,7 @@ describe('status', () => {
     await until(() => eu.status().links.us!.unacked === 0, 'the acks')
   })
 
-  it('[API-1] counts bytes, hits and misses, and whether a catch-up read the whole feed', async () => {
+  it('[API-1] counts bytes, cache hits and misses, and catch-ups that read the whole feed', async () => {
     await using regions = await openRegions(['eu', 'us'], { limits: { maxRecentCommits: 2, maxCacheEntries: 1 } })
     const { eu } = regions
     const ids: string[] = []
@@ -124,7 +125,7 @@ describe('status', () => {
     expect(eu.status().totals.fullCatchUps).toBe(before.totals.fullCatchUps + 1)
   })
 
-  it('[API-1] a region can be isolated and rejoin', async () => {
+  it('[API-1] shows that a region is isolated, until it rejoins', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     eu.isolate()
@@ -138,7 +139,7 @@ describe('status', () => {
     expect(await eu.get(id)).toBeDefined()
   })
 
-  it('[API-1] names its region and where it listens', async () => {
+  it('[API-1] names the region and its listening address', async () => {
     const eu = await open({ listen: { port: 0 }, secret: SECRET })
     expect(eu.region).toBe('eu')
     expect(eu.address).toEqual({ host: '127.0.0.1', port: expect.any(Number) })
@@ -147,8 +148,8 @@ describe('status', () => {
   })
 })
 
-describe('bounds', () => {
-  it('[API-1] commits that wait for the disk are bounded: one more is refused, and nothing of it is written', async () => {
+describe('the limits on pending writes', () => {
+  it('[API-1] a commit beyond maxPendingCommits is refused with OVERLOADED and not written', async () => {
     const eu = await open({ limits: { maxPendingCommits: 3 } })
     const { id } = await eu.create({ n: 0 })
     const results = await Promise.allSettled(Array.from({ length: 10 }, () => eu.increment(id, '/n')))
@@ -160,7 +161,7 @@ describe('bounds', () => {
     await eu.increment(id, '/n')
   })
 
-  it('[API-1] so are their bytes, and those of sessions whose writes wait for regions', async () => {
+  it('[API-1] maxPendingBytes bounds pending commits, and writes that wait for a quorum', async () => {
     const text = 'x'.repeat(2_000)
     const eu = await open({ limits: { maxPendingBytes: 5_000 } })
     const results = await Promise.allSettled(Array.from({ length: 10 }, () => eu.create({ text })))
@@ -183,7 +184,7 @@ describe('bounds', () => {
     expect(await lonely.count()).toBe(3)
   })
 
-  it('[API-1] reads and refused calls need no room', async () => {
+  it('[API-1] reads and refused calls do not count against the limits', async () => {
     const eu = await open({ limits: { maxPendingCommits: 1 } })
     const { id } = await eu.create({ n: 0 })
     const write = eu.increment(id, '/n')

@@ -1,4 +1,4 @@
-/** Carts that are arrays, through every way to a session. */
+/** Arrays in sessions, through every way to reach a session. */
 import { connect as connectByFetch } from '@sojourn/client/edge'
 import type { SessionApi } from '@sojourn/core'
 import { SojournError } from '@sojourn/core/internal'
@@ -80,75 +80,84 @@ const overlap = async (browser: Browser, ...handlers: ((session: Draft) => unkno
 
 const line = (name: string, quantity = 1, tags: string[] = []) => ({ name, quantity, tags })
 
-describe.each(Object.keys(WAYS))('through %s', (way) => {
-  it.each(['middleware', 'SojournStore'] as const)('[LIST-6] declared arrays merge with %s', async (app) => {
-    const declared = { counters: ['/cart/*/quantity'], merge: ['/cart', '/seen'] }
-    const browser = await APPS[app](await WAYS[way]!(), { cart: [line('tea'), line('cup')] }, declared)
-    // The first round edits an array that is one value, the second one a list.
-    const first = await overlap(
-      browser,
-      (session) => session.cart.unshift(line('pot')),
-      (session) => session.cart[0].quantity++ && session.cart[0].tags.push('green'),
-      (session) => session.cart[0].quantity++ && session.cart[0].tags.push('loose'),
-      (session) => Object.assign(session, { cart: [...session.cart, line('tray')], seen: [1] }),
-      (session) => Object.assign(session, { seen: [2] }),
-    )
-    expect(first.cart).toEqual([line('pot'), line('tea', 3, ['green', 'loose']), line('cup'), line('tray')])
-    expect(first.seen).toEqual([1, 2])
-    const second = await overlap(
-      browser,
-      (session) => session.cart.reverse()[2].quantity++,
-      (session) => Object.assign(session, { cart: session.cart.filter(({ name }: Draft) => name !== 'cup') }),
-      (session) => session.cart[1].tags.shift() && session.cart[2].quantity++,
-    )
-    expect(second.cart).toEqual([line('tray'), line('tea', 4, ['loose']), line('pot')])
-    const paid = await overlap(
-      browser,
-      (session) => Object.assign(session, { cart: [] }),
-      (session) => session.cart.push(line('late')),
-    )
-    expect(paid.cart).toEqual([line('late')])
-    const home = (street: string, city: string) => ({ id: 1, street, city })
-    await overlap(browser, (session) => Object.assign(session, { cart: [home('Oak', 'Bonn')] }))
-    const assigned = await overlap(
-      browser,
-      (session) => Object.assign(session, { cart: [home('Pine', 'Ulm')] }),
-      (session) => Object.assign(session, { cart: [home('Elm', 'Bonn')] }),
-    )
-    expect(assigned.cart).toEqual([home('Elm', 'Bonn')])
-  })
+describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
+  it.each(['middleware', 'SojournStore'] as const)(
+    '[LIST-6] declared arrays merge concurrent edits with %s',
+    async (app) => {
+      const declared = { counters: ['/cart/*/quantity'], merge: ['/cart', '/seen'] }
+      const browser = await APPS[app](await WAYS[way]!(), { cart: [line('tea'), line('cup')] }, declared)
+      // The first round edits an array that is one value, the second one a list.
+      const first = await overlap(
+        browser,
+        (session) => session.cart.unshift(line('pot')),
+        (session) => session.cart[0].quantity++ && session.cart[0].tags.push('green'),
+        (session) => session.cart[0].quantity++ && session.cart[0].tags.push('loose'),
+        (session) => Object.assign(session, { cart: [...session.cart, line('tray')], seen: [1] }),
+        (session) => Object.assign(session, { seen: [2] }),
+      )
+      expect(first.cart).toEqual([line('pot'), line('tea', 3, ['green', 'loose']), line('cup'), line('tray')])
+      expect(first.seen).toEqual([1, 2])
+      const second = await overlap(
+        browser,
+        (session) => session.cart.reverse()[2].quantity++,
+        (session) => Object.assign(session, { cart: session.cart.filter(({ name }: Draft) => name !== 'cup') }),
+        (session) => session.cart[1].tags.shift() && session.cart[2].quantity++,
+      )
+      expect(second.cart).toEqual([line('tray'), line('tea', 4, ['loose']), line('pot')])
+      const paid = await overlap(
+        browser,
+        (session) => Object.assign(session, { cart: [] }),
+        (session) => session.cart.push(line('late')),
+      )
+      expect(paid.cart).toEqual([line('late')])
+      const home = (street: string, city: string) => ({ id: 1, street, city })
+      await overlap(browser, (session) => Object.assign(session, { cart: [home('Oak', 'Bonn')] }))
+      const assigned = await overlap(
+        browser,
+        (session) => Object.assign(session, { cart: [home('Pine', 'Ulm')] }),
+        (session) => Object.assign(session, { cart: [home('Elm', 'Bonn')] }),
+      )
+      expect(assigned.cart).toEqual([home('Elm', 'Bonn')])
+    },
+  )
 
-  it.each(['middleware', 'SojournStore'] as const)('[LIST-7] %s decides as a region does', async (app) => {
-    const sessions = await WAYS[way]!()
-    const random = seeded(way.length + app.length)
-    for (let round = 0; round < runs(50); round++) {
-      const data = anySession(random)
-      const handlers = Array.from({ length: 3 }, () => anyHandler(random))
-      const [region] = listRegions(data)
-      const base = region.data
-      for (const { run } of handlers) region.write(run, {}, base)
-      const browser = await APPS[app](sessions, structuredClone(data), {})
-      const { cookie: _, ...result } = await overlap(browser, ...handlers.map(({ run }) => run))
-      expect(result, handlers.map(({ name }) => name).join(' | ')).toEqual(region.data)
-    }
-  })
+  it.each(['middleware', 'SojournStore'] as const)(
+    '[LIST-7] %s merges overlapping requests exactly as a region does',
+    async (app) => {
+      const sessions = await WAYS[way]!()
+      const random = seeded(way.length + app.length)
+      for (let round = 0; round < runs(50); round++) {
+        const data = anySession(random)
+        const handlers = Array.from({ length: 3 }, () => anyHandler(random))
+        const [region] = listRegions(data)
+        const base = region.data
+        for (const { run } of handlers) region.write(run, {}, base)
+        const browser = await APPS[app](sessions, structuredClone(data), {})
+        const { cookie: _, ...result } = await overlap(browser, ...handlers.map(({ run }) => run))
+        expect(result, handlers.map(({ name }) => name).join(' | ')).toEqual(region.data)
+      }
+    },
+  )
 
-  it.each([{}, { merge: ['/cart'] }])('[LIST-2] a removal after a save counts, with %j', async (declared) => {
-    const browser = await APPS.middleware(await WAYS[way]!(), { cart: [line('tea'), line('jam')] }, declared)
-    const { session, save } = await browser()
-    await overlap(
-      browser,
-      ({ cart }) => cart[0].quantity++,
-      ({ cart }) => cart.push(line('cup')),
-    )
-    session.cart.push(line('pot'))
-    await save()
-    session.cart.shift()
-    await save()
-    expect((await browser()).session.cart).toEqual([line('jam'), line('cup'), line('pot')])
-  })
+  it.each([{}, { merge: ['/cart'] }])(
+    '[LIST-2] a removal after an earlier save in the same request is applied, with %j',
+    async (declared) => {
+      const browser = await APPS.middleware(await WAYS[way]!(), { cart: [line('tea'), line('jam')] }, declared)
+      const { session, save } = await browser()
+      await overlap(
+        browser,
+        ({ cart }) => cart[0].quantity++,
+        ({ cart }) => cart.push(line('cup')),
+      )
+      session.cart.push(line('pot'))
+      await save()
+      session.cart.shift()
+      await save()
+      expect((await browser()).session.cart).toEqual([line('jam'), line('cup'), line('pot')])
+    },
+  )
 
-  it('[LIST-1] [LIST-4] [DOC-9] drafts and replacements merge or replace, as they say', async () => {
+  it('[LIST-1] [LIST-4] [DOC-9] update and replace merge or overwrite as their options say', async () => {
     const sessions = await WAYS[way]!()
     const { id, data: base } = await sessions.create({ cart: [line('tea')], total: 4 })
     await Promise.all(['pot', 'cup'].map((name) => sessions.update(id, (draft) => void draft.cart.push(line(name)))))
@@ -161,8 +170,8 @@ describe.each(Object.keys(WAYS))('through %s', (way) => {
   })
 })
 
-describe('one request', () => {
-  it('[LIST-3] saves twice, and keeps what others did before and between', async () => {
+describe('a request that edits an array', () => {
+  it("[LIST-3] keeps other requests' edits made before and between its two saves", async () => {
     const browser = await APPS.middleware(await WAYS['a replica']!(), { cart: [line('tea')] }, {})
     const { session, save } = await browser()
     await overlap(browser, ({ cart }) => cart.push(line('cup')))
@@ -174,7 +183,7 @@ describe('one request', () => {
     expect((await browser()).session.cart).toEqual([line('tray'), line('tea'), line('cup'), line('pot', 2)])
   })
 
-  it('[LIST-3] inserts an element once if the answer to its save is lost', async () => {
+  it('[LIST-3] inserts an element once, even if the reply to its save is lost', async () => {
     const { replica } = await opened.serve()
     let isLost = true
     const replace: SessionApi['replace'] = async (...args) => {
@@ -197,7 +206,7 @@ describe('one request', () => {
 it.each([
   ['a list takes more room than its array', 300, 'x'.repeat(80), 1_000_000],
   ['a list would not fit into a record', 2_000, '', 130_000],
-])('[DATA-3] a session that is too large can shrink, although %s', async (_, length, title, maxRecordBytes) => {
+])('[DATA-3] can shrink an oversized session, although %s', async (_, length, title, maxRecordBytes) => {
   const location = await temporary()
   const region = (maxSessionBytes: number) => open({ location, limits: { maxSessionBytes, maxRecordBytes } })
   const before = await region(65_000)
@@ -209,7 +218,7 @@ it.each([
   await refuses(after.update(id, { more: 1 }), 'SESSION_TOO_LARGE')
 })
 
-it('[LIST-5] an array does not become too large by being edited', async () => {
+it('[LIST-5] does not make the session too large just by editing the array', async () => {
   const { replica } = await opened.serve()
   const { id } = await replica.create({ cart: Array.from({ length: 1_000 }, (_, at) => line(`line ${at}`)) })
   const { data } = await replica.update(id, (draft) => void draft.cart.push(line('tea')))

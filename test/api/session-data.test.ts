@@ -1,3 +1,4 @@
+/** The data that a session can hold, and the calls that change it. */
 import { runInNewContext, runInThisContext } from 'node:vm'
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions } from '../support/regions/api-regions.js'
@@ -34,8 +35,8 @@ const cycle = (): object => {
   return data
 }
 
-describe('data', () => {
-  it('[API-1] comes back as it went in', async () => {
+describe('session data', () => {
+  it('[API-1] is read back exactly as it was written', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { id, data } = await regions.eu.create(EVERYTHING)
     expect(data).toStrictEqual(EVERYTHING)
@@ -50,7 +51,7 @@ describe('data', () => {
     expect(copy.data).toStrictEqual(EVERYTHING)
   })
 
-  it('[DATA-2] of another realm is what it would be of this one', async () => {
+  it('[DATA-2] from another realm is stored like data from this one', async () => {
     const eu = await open()
     const make =
       '({ at: new Date(5), in: { list: [{ a: new Date(6) }], raw: Uint8Array.of(7), none: Object.create(null) } })'
@@ -75,7 +76,7 @@ describe('data', () => {
     )
   })
 
-  it('[DATA-2] and what is no data there is none here', async () => {
+  it('[DATA-2] of an unsupported type is refused, whichever realm created it', async () => {
     const eu = await open()
     for (const what of [
       'new Map()',
@@ -92,14 +93,14 @@ describe('data', () => {
         await refuses(eu.create({ made }), 'INVALID_DATA', { path: '/made' }, what)
   })
 
-  it('[DATA-1] comes back with the keys of each object sorted', async () => {
+  it('[DATA-1] is returned with the keys of each object sorted', async () => {
     const eu = await open()
     const { id, data } = await eu.create({ b: 1, a: { d: 1, c: 2 }, B: 3, list: [{ z: 1, y: 2 }] })
     expect(JSON.stringify(data)).toBe('{"B":3,"a":{"c":2,"d":1},"b":1,"list":[{"y":2,"z":1}]}')
     expect(JSON.stringify((await eu.get(id))!.data)).toBe(JSON.stringify(data))
   })
 
-  it('[API-1] is deep-frozen, and nobody else’s', async () => {
+  it('[API-1] is deep-frozen, and shares nothing with the caller’s objects', async () => {
     const eu = await open()
     const mine = { list: [1, { a: 1 }], object: { x: 1 }, date: new Date(5), bytes: Uint8Array.of(1) }
     const { id, data } = await eu.create(mine)
@@ -129,7 +130,7 @@ describe('data', () => {
     expect([first.data.n, second.data.n, (await eu.get(first.id))?.data.n]).toEqual([1, 2, 3])
   })
 
-  it('[API-1] what a session cannot hold is refused by every write, with a pointer to it, and nothing is written', async () => {
+  it('[API-1] that is invalid is refused by every write, with a pointer to the value, and nothing is written', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 'before' })
     const { head } = eu.status()
@@ -152,7 +153,7 @@ describe('data', () => {
     expect((await eu.get(id))?.data).toEqual({ a: 'before' })
   })
 
-  it('[API-1] a session that would grow too large is refused, with the limit, and nothing is written', async () => {
+  it('[API-1] that would exceed the size limit is refused, with the limit in the error, and nothing is written', async () => {
     const eu = await open({ limits: { maxSessionBytes: 2_000 } })
     const { id } = await eu.create({ a: 'x'.repeat(1_000) })
     const tooLarge = ['SESSION_TOO_LARGE', { limit: 2_000 }] as const
@@ -163,7 +164,7 @@ describe('data', () => {
     await eu.update(id, { a: null, b: 'x'.repeat(1_000) })
   })
 
-  it('[API-1] of a session that is too large, everything is taken but growth', async () => {
+  it('[API-1] an oversized session accepts every write that does not make it grow', async () => {
     // Two regions add data at the same time, each within the limit.
     await using regions = await openRegions(['eu', 'us'], { limits: { maxSessionBytes: 2_000 } })
     const { eu, us } = regions
@@ -196,7 +197,7 @@ describe('data', () => {
     expect(await us.end(moved.id)).toBe(true)
   })
 
-  it('[API-1] a rotation is taken whole, or not at all, where one commit may wait', async () => {
+  it('[API-1] a rotation is atomic, even if only one commit may be pending', async () => {
     const eu = await open({ limits: { maxPendingCommits: 1 } })
     const { id } = await eu.create({ a: 1 })
     const next = await eu.rotate(id)
@@ -205,7 +206,7 @@ describe('data', () => {
     expect((await eu.get(next.id))?.data).toEqual({ a: 1 })
   })
 
-  it('[API-1] nesting is bounded', async () => {
+  it('[API-1] that is nested deeper than maxDepth is refused', async () => {
     const eu = await open({ limits: { maxDepth: 3 } })
     const { id } = await eu.create({ a: { b: { c: 1 } } })
     await refuses(eu.create({ a: { b: { c: { d: 1 } } } }), 'INVALID_DATA')
@@ -220,7 +221,7 @@ describe('update', () => {
     return { eu, id }
   }
 
-  it('[API-1] changes a draft in place, or takes what the function returns', async () => {
+  it('[API-1] saves changes to the draft, or the value that the function returns', async () => {
     const { eu, id } = await fresh({ cart: { items: { x: 1 } }, list: [1] })
     const changed = await eu.update(id, (draft) => {
       draft.cart.items.y = 2
@@ -258,7 +259,7 @@ describe('update', () => {
     }
   })
 
-  it('[API-1] renews the session, unless an option says no', async () => {
+  it('[API-1] renews the session, unless touch is false', async () => {
     const [eu, clock] = await openStepped()
     const { id, expiresAt } = await eu.create({ n: 0 })
     clock.advance(10 * MINUTE)
@@ -276,7 +277,7 @@ describe('update', () => {
     }
   })
 
-  it('[API-1] writes nothing where nothing changes', async () => {
+  it('[API-1] writes nothing if nothing changes', async () => {
     const { eu, id } = await fresh({ a: { b: [1, { c: 2 }] }, date: new Date(1), bytes: Uint8Array.of(1) })
     const { head } = eu.status()
     const untouched = { touch: false }
@@ -288,7 +289,7 @@ describe('update', () => {
     expect(eu.status().head).toBeLessThanOrEqual(head + 1)
   })
 
-  it('[API-1] never creates: SESSION_NOT_FOUND for what is unknown, ended or expired', async () => {
+  it('[API-1] fails with SESSION_NOT_FOUND for an unknown, ended or expired session', async () => {
     const [eu, clock] = await openStepped()
     const ended = await eu.create({})
     await eu.end(ended.id)
@@ -315,7 +316,7 @@ describe('update', () => {
     expect(Object.keys((await eu.get(id))!.data).length).toBe(50)
   })
 
-  it('[API-1] what the function throws is thrown, and nothing is written', async () => {
+  it("[API-1] rethrows the function's error and writes nothing", async () => {
     const { eu, id } = await fresh({ n: 0 })
     const boom = new Error('boom')
     await expect(
@@ -338,7 +339,7 @@ describe('update', () => {
 })
 
 describe('replace', () => {
-  it('[API-1] writes what differs from what the caller had read, and nothing else', async () => {
+  it('[API-1] writes only the differences from the base that the caller read', async () => {
     const eu = await open()
     const { id, data: read } = await eu.create({ a: 1, b: { x: 1, y: 1 }, gone: 1 })
     await eu.update(id, { a: 2, b: { z: 1 }, c: 1 })
@@ -346,13 +347,13 @@ describe('replace', () => {
     expect(data).toEqual({ a: 2, b: { x: 2, y: 1, z: 1 }, c: 1 })
   })
 
-  it('[API-1] without a base replaces all that there is', async () => {
+  it('[API-1] overwrites all data if no base is given', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 1, b: { x: 1 } })
     expect((await eu.replace(id, { b: { y: 1 } })).data).toEqual({ b: { y: 1 } })
   })
 
-  it('[API-1] writes the change of a counter as an increment', async () => {
+  it('[API-1] writes a change of a counter as an increment', async () => {
     const eu = await open()
     const counters = ['/views', '/deep/er']
     const { id, data: read } = await eu.create({ views: 1, deep: { er: 5 } })
@@ -361,7 +362,7 @@ describe('replace', () => {
     expect(data).toEqual({ views: 5, deep: { er: 5 } })
   })
 
-  it('[API-1] refuses counters that are no pointers', async () => {
+  it('[API-1] refuses counters that are not JSON pointers', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 1 })
     for (const bad of ['views', '', '/~2', '/__proto__/x', 7])
@@ -371,7 +372,7 @@ describe('replace', () => {
 })
 
 describe('increment', () => {
-  it('[API-1] adds, by 1 unless an amount is given, and makes the field where there is none', async () => {
+  it('[API-1] adds 1 or the given amount, and creates a missing field', async () => {
     const eu = await open()
     const { id } = await eu.create({ n: 5, 'a/b': 1 })
     expect((await eu.increment(id, '/n')).data.n).toBe(6)
@@ -382,7 +383,7 @@ describe('increment', () => {
     expect((await eu.get(id))?.data.n).toBe(16)
   })
 
-  it('[COUNT-2] never replaces what it would be in: refused with the pointer, and what is there', async () => {
+  it('[COUNT-2] refuses a path through a value that is not an object, and names the pointer and the value', async () => {
     const eu = await open()
     const data = {
       list: [1, [2]],
@@ -423,7 +424,7 @@ describe('increment', () => {
     expect((await eu.increment(id, '/toString/valueOf')).data.toString).toEqual({ valueOf: 1 })
   })
 
-  it('[COUNT-1] a counter that two regions took past 2^53 shows 2^53 - 1, and goes on towards 0', async () => {
+  it('[COUNT-1] shows 2^53 - 1 for a counter that two regions pushed past 2^53, and can still decrease it', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const max = Number.MAX_SAFE_INTEGER
@@ -446,7 +447,7 @@ describe('increment', () => {
     expect((await us.get(id))!.data).toEqual({ n: max })
   })
 
-  it('[API-1] refuses what cannot be added, and what cannot be added to', async () => {
+  it('[API-1] refuses an invalid amount, an invalid path, and a field that is not an integer', async () => {
     const eu = await open()
     const { id } = await eu.create({ text: 'x', half: 0.5, list: [], object: {}, max: Number.MAX_SAFE_INTEGER })
     const { head } = eu.status()

@@ -33,7 +33,7 @@ describe('objects in two regions', () => {
   const ada = { id: 1, name: 'ada', admin: true }
   const bob = { id: 2, name: 'bob' }
 
-  it('[DOC-6] two logins at one time: one user, whole', async () => {
+  it('[DOC-6] two concurrent logins leave one complete user object', async () => {
     const login = (user: typeof bob) => (draft: Held) => {
       draft.user = user
     }
@@ -41,7 +41,7 @@ describe('objects in two regions', () => {
     expect([ada, bob]).toContainEqual((await atOneTime({ user: { id: 9, seen: 1 } }, login(ada), login(bob))).user)
   })
 
-  it('[DOC-7] an edit of a user who is deleted or replaced meanwhile goes with the user', async () => {
+  it('[DOC-7] an edit of a user object is dropped if that object is concurrently deleted or replaced', async () => {
     const see = (draft: Held) => {
       draft.user!.seen = 5
     }
@@ -54,7 +54,7 @@ describe('objects in two regions', () => {
     })
   })
 
-  it('[DOC-8] first carts that are made at one time are one cart', async () => {
+  it('[DOC-8] carts that are created concurrently merge into one', async () => {
     const add = (item: string) => (draft: Held) => {
       draft.cart ??= {}
       draft.cart[item] = 1
@@ -62,7 +62,7 @@ describe('objects in two regions', () => {
     expect(await atOneTime({}, add('tea'), add('milk'))).toEqual({ cart: { tea: 1, milk: 1 } })
   })
 
-  it('[DOC-9] an atomic object is one value: of edits anywhere inside of it one wins', async () => {
+  it('[DOC-9] an atomic object is one value: only one of two concurrent edits inside it wins', async () => {
     const regions = await regionsOf(['eu', 'us'], { session: { atomic: ['/user'] } })
     const { eu, us } = regions
     const { id } = await eu.create<Held>({ user: ada })
@@ -89,7 +89,7 @@ describe('objects in two regions', () => {
   })
 })
 
-describe('objects in one region, in requests at one time', () => {
+describe('objects in concurrent requests of one region', () => {
   type User = NonNullable<Held['user']>
   const held = (req: Parameters<RequestHandler>[0]) =>
     req.session as unknown as { fields: { user?: User; cart?: object } }
@@ -98,7 +98,7 @@ describe('objects in one region, in requests at one time', () => {
     res.json({})
   }
 
-  it('[DOC-7] a slow request that saw the user before: what it sets in it shows in nobody else', async () => {
+  it("[DOC-7] a slow request's edit of the previous user does not appear in the new user", async () => {
     const { eu } = await regionsOf(['eu'])
     const slow = pause()
     const see: RequestHandler = async (req, res) => {
@@ -116,7 +116,7 @@ describe('objects in one region, in requests at one time', () => {
     expect(errors).toEqual([])
   })
 
-  it('[DOC-6] a user that a slow request assigns is there whole, also where another one was assigned meanwhile', async () => {
+  it('[DOC-6] two requests that each assign a user leave one complete user, not a mixture', async () => {
     const { eu } = await regionsOf(['eu'])
     const both = gate(2)
     const switchTo: RequestHandler = async (req, res) => {
@@ -135,7 +135,7 @@ describe('objects in one region, in requests at one time', () => {
     ]).toContainEqual(user)
   })
 
-  it('[DOC-8] first carts of requests at one time are one cart', async () => {
+  it('[DOC-8] carts that the requests create merge into one', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(3)
     const add: RequestHandler = async (req, res) => {

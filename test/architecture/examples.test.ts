@@ -28,14 +28,14 @@ const hasExample = (name: string): boolean => {
   return sources.some(({ text }) => declared.exec(text)?.[1]?.includes('@example'))
 }
 
-describe('[FACE-3] what a package shows has an example', () => {
-  it.each(Object.entries(FACES))('of @sojourn/%s', (_name, face) => {
+describe('[FACE-3] the docstring has an example', () => {
+  it.each(Object.entries(FACES))('for every public function of @sojourn/%s', (_name, face) => {
     const functions = Object.entries(face).filter(([, value]) => typeof value === 'function')
     expect(functions.length).toBeGreaterThan(0)
     expect(functions.map(([name]) => name).filter((name) => !hasExample(name))).toEqual([])
   })
 
-  it('of the session API, each method, too', () => {
+  it('for every method of the session API', () => {
     const { text } = readSource('packages/core/src/api/session.ts')
     const api = text.slice(text.indexOf('export interface SessionApi'))
     const methods = [...api.matchAll(/^ {2}(\w+)(?:<[^>]*>)?\(/gm)].map(([, name]) => name!)

@@ -49,40 +49,40 @@ const exportedBy = (code: string): string[] =>
       .filter((name) => name !== ''),
   )
 
-describe('[FACE-1] core shows apps a small face', () => {
+describe('[FACE-1] the public entry point of core', () => {
   const index = readSource('packages/core/src/index.ts').code
 
-  it('which is this list', () => {
+  it('exports exactly the listed names', () => {
     expect(index).not.toMatch(/export \*/)
     expect(exportedBy(index).sort()).toEqual([...FACE].sort())
   })
 
-  it('of which nothing stands in the other one again', () => {
+  it('has no name that the internal entry point lists again', () => {
     const inner = readSource('packages/core/src/internal.ts').code
     expect(inner).toMatch(/^export \* from '.\/index.js'$/m)
     expect(exportedBy(inner).filter((name) => FACE.includes(name))).toEqual([])
   })
 })
 
-describe('[FACE-2] what is internal stays so', () => {
+describe('[FACE-2] the internals of core', () => {
   const hidden = new Map(
     Object.entries(internal)
       .filter(([name, value]) => !(name in face) && /^(object|function)$/.test(typeof value))
       .map(([name, value]) => [value, name]),
   )
 
-  it.each(Object.entries(APPS))('%s exports none of it', (_name, door) => {
+  it.each(Object.entries(APPS))('are not exported by %s', (_name, door) => {
     expect(hidden.size).toBeGreaterThan(50)
     expect(Object.values(door).flatMap((value) => hidden.get(value) ?? [])).toEqual([])
   })
 
-  it('no file hands it on, types among it', () => {
+  it('are not re-exported by any file, not even as types', () => {
     const sources = sourceFiles().map(readSource)
     expect(sources.filter(({ code }) => INTERNAL.test(code)).map(({ path }) => path)).toEqual([])
     expect("export { a } from '@sojourn/core/internal'").toMatch(INTERNAL)
   })
 
-  it('no app imports it', () => {
+  it('are not imported by any app', () => {
     const apps = ['demo', 'examples', 'packages/sojourn/src'].flatMap((folder) => filesOf(folder))
     expect(apps.length).toBeGreaterThan(3)
     const strays = apps.filter(({ imports }) => imports.some((target) => target.endsWith('/internal')))
@@ -95,7 +95,7 @@ describe('[FACE-2] an entry point that once exported a whole package', () => {
     ['region', 11],
     ['replica', 11],
     ['client', 5],
-  ])('sojourn/%s lists its exports, and keeps the former ones', async (name, count) => {
+  ])('sojourn/%s lists its exports, and keeps the deprecated ones', async (name, count) => {
     expect(readSource(`packages/sojourn/src/${name}.ts`).code).not.toContain(`export * from '@sojourn/${name}'`)
     const names = Object.keys(await import(`../../packages/sojourn/src/${name}.ts`))
     expect(names.filter((each) => !(each in face))).toHaveLength(count)

@@ -128,8 +128,8 @@ const namedIn = (code: string): string[] =>
     /\bregionsNeeded\([^()]*(?:\([^()]*\)[^()]*)*,\s*'([\w.]+)'/g,
   ].flatMap((pattern) => [...code.matchAll(pattern)].map((match) => match[1]!))
 
-describe('[ARCH-5] an option is declared once', () => {
-  it('defaults stand in declarations', () => {
+describe('[ARCH-5] each option is declared once', () => {
+  it('defaults appear only in the declarations', () => {
     const declaring = sources.filter(isDeclaration).map(({ path }) => path)
     expect(declaring).toEqual([
       'packages/core/src/api/call-options.ts',
@@ -161,14 +161,14 @@ describe('[ARCH-5] an option is declared once', () => {
     ).toEqual([...OTHER_NAMES, ...UNSET])
   })
 
-  it('what checks and refuses names declared options', () => {
+  it('validation code and errors name only declared options', () => {
     const known = new Set([...declared.keys(), ...OTHERS])
     const named = sources.flatMap(({ path, code }) => namedIn(code).map((name) => [path, name] as const))
     expect(named.length).toBeGreaterThan(20)
     expect(named.filter(([, name]) => !known.has(name)).map(([path, name]) => `${path}: ${name}`)).toEqual([])
   })
 
-  it('a bound says its unit in its name', () => {
+  it('every limit has its unit in its name', () => {
     const UNITS = [
       [/^(Encoded )?[Bb]ytes\b/, /Bytes(InAll)?$/],
       [/^Milliseconds\b/, /Ms$/],
@@ -180,7 +180,7 @@ describe('[ARCH-5] an option is declared once', () => {
     expect(wrong.map(([path]) => path)).toEqual([])
   })
 
-  it('and no option is declared twice with two texts', () => {
+  it('an option of both server and replica has the same description', () => {
     const server = new Map(pathsOf(SERVER_OPTIONS))
     for (const [path, option] of pathsOf(REPLICA_OPTIONS)) {
       const setting = server.get(path)
@@ -189,7 +189,7 @@ describe('[ARCH-5] an option is declared once', () => {
     }
   })
 
-  it('and the search finds what it looks for', () => {
+  it('the search patterns of these tests match their samples', () => {
     expect(defaultsIn("parseDuration(given.timeout ?? '5s', 'timeout')")).toEqual(["'5s'", ".timeout ?? '5"])
     expect(defaultsIn('const { maxEntries = 10_000, other = 5 } = given')).toEqual(['{ maxEntries = 10_000'])
     expect(defaultsIn("settings.fsync ?? 'always'")).toEqual([".fsync ?? 'a"])
@@ -199,7 +199,7 @@ describe('[ARCH-5] an option is declared once', () => {
   })
 })
 
-it('a server can be set to what an embedded replica can', () => {
+it('a server has a setting for every option of an embedded replica', () => {
   const otherwiseNamed = ['listen', 'tls', 'encryption', 'ports']
   expect(Object.keys(REPLICA_OPTIONS).filter((name) => !Object.hasOwn(SERVER_OPTIONS, name))).toEqual(otherwiseNamed)
 })

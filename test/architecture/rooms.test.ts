@@ -1,3 +1,4 @@
+/** The direction of imports, the use of ports, dead code and error codes. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -73,8 +74,8 @@ const sourcesOf = (name: string): Source[] => filesBelow(`packages/${name}/src`,
 const all = packages.flatMap(sourcesOf)
 const product = packages.filter((name) => !(name in TOOLS)).flatMap(sourcesOf)
 
-describe('[ARCH-1] imports point one way', () => {
-  it.each(packages)('of @sojourn/%s', (name) => {
+describe('[ARCH-1] imports point in one direction', () => {
+  it.each(packages)('@sojourn/%s imports only its own files and its declared dependencies', (name) => {
     const manifest = JSON.parse(readFileSync(join(ROOT, `packages/${name}/package.json`), 'utf8'))
     // A package of Sojourn that is only a peer may be missing, so nothing may import it.
     const peers = Object.entries(manifest.peerDependencies ?? {}).filter(([peer]) => !peer.startsWith('@sojourn/'))
@@ -108,7 +109,7 @@ const isTypeOnly = (source: Source, target: string): boolean => {
 }
 
 describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
-  it('in every file but the one with the real ones', () => {
+  it('in every file except the one that implements the system ports', () => {
     const strays = all
       .filter(({ path }) => path !== SYSTEM && !OUTSIDE.includes(path))
       .flatMap(({ path, code }) =>
@@ -117,7 +118,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
     expect(strays).toEqual([])
   })
 
-  it('and the ban finds what it looks for', () => {
+  it('and the banned patterns do match that file', () => {
     const system = readSource(SYSTEM)
     for (const [pattern, what] of BANNED) {
       if (what === 'entropy') expect(system.code).toMatch(/randomBytes/)
@@ -125,7 +126,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
     }
   })
 
-  it('and only net touches sockets; others know their types', () => {
+  it('and only the net package opens sockets', () => {
     const doors = ['ws', 'node:http', 'node:https', 'node:http2', 'node:tls', 'node:net', 'node:dgram']
     const users = product.filter((source) =>
       doors.some((door) => source.imports.includes(door) && !isTypeOnly(source, door)),
@@ -138,7 +139,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
     expect(fetchers).toEqual(['packages/net/src/fetch.ts'])
   })
 
-  it('and only these rooms touch disks', () => {
+  it('and only the listed files access the disk', () => {
     const doors: Record<string, readonly string[]> = {
       level: ['packages/store/src/engines/level-rows.ts', 'packages/store/src/engines/level-module.ts'],
       'node:fs': [
@@ -184,8 +185,8 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
   })
 })
 
-describe('[ARCH-3] nothing is dead', () => {
-  it.each(packages)('every file of @sojourn/%s is reached from its door', (name) => {
+describe('[ARCH-3] there is no dead code', () => {
+  it.each(packages)('every file of @sojourn/%s is reachable from an entry point', (name) => {
     const byPath = new Map(sourcesOf(name).map((source) => [source.path, source]))
     const reached = new Set<string>()
     const visit = (path: string): void => {
@@ -215,24 +216,24 @@ describe('[ARCH-3] nothing is dead', () => {
     expect(unused).toEqual([])
   })
 
-  it('every file opens with what it is, in a sentence', () => {
+  it('every file starts with a comment that describes it', () => {
     const opens = /^(#![^\n]*\n)?(\/\/\/ <reference[^\n]*\n)?\/\*\*/
     const plain = all.filter(({ path }) => !path.endsWith('.generated.ts'))
     expect(plain.filter(({ text }) => !opens.test(text)).map(({ path }) => path)).toEqual([])
   })
 })
 
-describe('[ARCH-4] errors have a code from the one table', () => {
+describe('[ARCH-4] errors have a code from the error table', () => {
   const table = readSource('packages/core/src/errors/errors.ts')
   const codes = [...table.code.matchAll(/^ {2}([A-Z_]+):/gm)].map((match) => match[1]!)
 
-  it('every code of the table is thrown somewhere', () => {
+  it('every code in the table is used somewhere', () => {
     const elsewhere = all.filter(({ path }) => path !== table.path)
     expect(codes.length).toBeGreaterThan(20)
     expect(codes.filter((code) => !elsewhere.some((source) => source.code.includes(code)))).toEqual([])
   })
 
-  it('nothing else is thrown', () => {
+  it('the product throws only SojournError, apart from listed exceptions', () => {
     const strays = product.flatMap(({ path, code }) =>
       [...code.matchAll(/throw new (\w+)/g)]
         .filter(([, name]) => name !== 'SojournError')

@@ -37,35 +37,32 @@ const NIST = [
 
 const LISTS = { thefts: tableOf('thefts'), asvs: tableOf('asvs'), nist: tableOf('nist') }
 
-describe('[README-7] the page about security', () => {
+describe('[README-7] docs/security.md', () => {
   /** A row may answer several requirements. */
   const numbersOf = (rows: readonly string[][]): string[] => rows.flatMap(([numbers]) => numbers!.split(', '))
 
-  it('answers each requirement of ASVS, in its order', () => {
+  it('answers each ASVS requirement, in order', () => {
     const numbers = ASVS.flatMap(([section, count]) => Array.from({ length: count }, (_, n) => `${section}.${n + 1}`))
     expect(numbersOf(LISTS.asvs)).toEqual(numbers)
   })
 
-  it('answers each of NIST, and none twice', () => {
+  it('answers each NIST requirement once', () => {
     expect(numbersOf(LISTS.nist).sort()).toEqual([...NIST].sort())
   })
 
-  it.each(Object.entries(LISTS))(
-    'names in each row of %s the tests that show it, or says why there is none',
-    (_, rows) => {
-      expect(rows.length).toBeGreaterThan(10)
-      const silent = rows.filter((cells) => {
-        const shown = cells.at(-1)!
-        return rulesIn(shown).length === 0 && !/^none: .{10,}/.test(shown)
-      })
-      expect(silent).toEqual([])
-      // Every requirement that Sojourn meets has a test.
-      const idle = rows.filter((cells) => cells.at(-1)!.startsWith('none') && cells.at(-2) !== 'nothing')
-      expect(idle).toEqual([])
-    },
-  )
+  it.each(Object.entries(LISTS))('names the tests for each row of %s, or says why there are none', (_, rows) => {
+    expect(rows.length).toBeGreaterThan(10)
+    const silent = rows.filter((cells) => {
+      const shown = cells.at(-1)!
+      return rulesIn(shown).length === 0 && !/^none: .{10,}/.test(shown)
+    })
+    expect(silent).toEqual([])
+    // Every requirement that Sojourn meets has a test.
+    const idle = rows.filter((cells) => cells.at(-1)!.startsWith('none') && cells.at(-2) !== 'nothing')
+    expect(idle).toEqual([])
+  })
 
-  it('names no rule that no test carries, or that SPEC.md does not state', () => {
+  it('names only rules that SPEC.md states and a test carries', () => {
     const [carried, stated] = [carriedRules(), new Set(statedRules())]
     const named = [...new Set(rulesIn(page))]
     expect(named.length).toBeGreaterThan(30)

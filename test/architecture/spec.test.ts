@@ -1,20 +1,21 @@
+/** Every rule of the specification has a test, and every test names a known rule. */
 import { describe, expect, it } from 'vitest'
 import { carriedRules, statedRules } from '../support/pages/rules.js'
 
 const stated = statedRules()
 const carried = carriedRules()
 
-describe('[SPEC-1] the rules and the tests know each other', () => {
+describe('[SPEC-1] the rule IDs of the specification and of the tests agree', () => {
   it('no rule is stated twice', () => {
     expect(stated.filter((rule, index) => stated.indexOf(rule) !== index)).toEqual([])
   })
 
-  it('every stated rule is carried by a test', () => {
+  it('every stated rule appears in a test title', () => {
     expect(stated.length).toBeGreaterThan(200)
     expect(stated.filter((rule) => !carried.has(rule))).toEqual([])
   })
 
-  it('every rule that a test carries is stated', () => {
+  it('every rule in a test title is stated', () => {
     expect([...carried].filter((rule) => !stated.includes(rule)).sort()).toEqual([])
   })
 })

@@ -16,7 +16,7 @@ const app = snippetsOfPage('docs/getting-started.md')
   .find(({ mark }) => mark === 'run: app')!
   .code.replace("'./data/eu'", "'postgres://shop:tea@database/shop', secret: 'the secret of all three containers'")
 
-describe.skipIf(without !== undefined)('the app of the manual in containers', () => {
+describe.skipIf(without !== undefined)("the manual's app in containers", () => {
   const containers: string[] = []
   const start = async (...args: readonly string[]) => {
     const container = await output('docker', ['run', '--detach', '--network', NETWORK, ...args])
@@ -35,7 +35,7 @@ describe.skipIf(without !== undefined)('the app of the manual in containers', ()
     await run('docker', ['network', 'rm', NETWORK])
   })
 
-  it('[PROC-1] [PROC-2] counts right, and logs nobody out when each container is killed in turn', async () => {
+  it('[PROC-1] [PROC-2] counts correctly and logs nobody out while the containers are killed one by one', async () => {
     await output('docker', ['network', 'create', NETWORK])
     const login = ['--env', 'POSTGRES_USER=shop', '--env', 'POSTGRES_PASSWORD=tea']
     const database = await start('--network-alias', 'database', ...login, POSTGRES_IMAGE)

@@ -1,3 +1,4 @@
+/** Three regions in Docker containers, under network, process and disk faults. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Client, connect, isSojournError } from '@sojourn/client'
@@ -71,7 +72,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
     )
 
   it(
-    '[CLUSTER-1] a region that is disconnected from the others goes on, and all agree afterwards',
+    '[CLUSTER-1] a disconnected region keeps serving, and all regions agree after it reconnects',
     async () => {
       await workThrough(['eu', 'ap'], 'local', async (workload) => {
         await cluster.disconnect('ap')
@@ -87,7 +88,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-1] while a region is paused, majority writes go on elsewhere; it has them when it wakes',
+    '[CLUSTER-1] majority writes continue while a region is paused, and reach it when it resumes',
     async () => {
       await workThrough(['eu', 'us'], 'majority', async (workload) => {
         await cluster.docker('pause', 'server-ap')
@@ -107,7 +108,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-1] a region that is killed while it is written to has all that it acknowledged when it is back',
+    '[CLUSTER-1] a region that is killed under load has every acknowledged write after its restart',
     async () => {
       const workload = await workThrough(['eu', 'ap'], 'local', async (running) => {
         await cluster.kill('ap')
@@ -121,7 +122,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-1] a region whose volume is deleted while it is written to is filled by the others; a majority holds what it acknowledged',
+    '[CLUSTER-1] a region whose volume is deleted under load is refilled by its peers, and no majority write is lost',
     async () => {
       await workThrough(['eu', 'ap'], 'majority', async (running) => {
         const before = (await cluster.status('ap')).replica.replica
@@ -134,7 +135,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-1] regions are restarted with a newer image, one after another, while they are written to',
+    '[CLUSTER-1] regions are upgraded to a newer image one at a time, under load',
     async () => {
       const image = await buildNewer('99.0.0')
       await workThrough(['eu', 'ap'], 'local', async (running) => {
@@ -149,7 +150,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-2] one session in the shops of all regions; a shop whose server is gone asks the next region, and goes back',
+    '[CLUSTER-2] the shops of all regions share a session, and a shop fails over to the next region and back',
     async () => {
       const [eu, us, ap] = (await Promise.all(REGIONS.map((region) => cluster.shop(region)))) as [
         string,
@@ -180,7 +181,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-3] nobody gets in without a token: a client, the status, the metrics',
+    '[CLUSTER-3] clients, status and metrics all need a token',
     async () => {
       const { url } = clients.eu.status()
       await expect(connect({ url: url!, token: 'not-a-token-of-this-cluster' })).rejects.toMatchObject({
@@ -203,7 +204,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-3] the image has no secret and no root, is well by its own check, and stops when it is asked to',
+    '[CLUSTER-3] the image has no secrets, does not run as root, passes its health check, and stops cleanly',
     async () => {
       const server = await cluster.inspect('server-us')
       const { Config, State } = server as unknown as {
@@ -234,7 +235,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-4] a disk that is full, and has space again',
+    '[CLUSTER-4] a server refuses writes while its disk is full, and accepts them once there is space',
     async () => {
       await using server = await runServer(24 * MEBIBYTE)
       const { client } = server

@@ -1,3 +1,4 @@
+/** The nginx configuration that balances requests between the demo's shops. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -102,7 +103,7 @@ describe.skipIf(!isThere)(`[DEPLOY-3] the balancer${isThere ? '' : ' (skipped: n
     return regions
   }
 
-  it('any region: goes round all of them, and past one that is gone', async () => {
+  it('in round-robin mode uses all regions, and skips one that is down', async () => {
     await start()
     expect(await regionsOf(new Browser(), anyRegion, 9)).toEqual(new Set(['eu', 'us', 'ap']))
     shops.get('us')!.closeAllConnections()
@@ -110,7 +111,7 @@ describe.skipIf(!isThere)(`[DEPLOY-3] the balancer${isThere ? '' : ' (skipped: n
     expect(await regionsOf(new Browser(), anyRegion, 9)).toEqual(new Set(['eu', 'ap']))
   })
 
-  it('sticky: a user stays, through a login, too; another one may be elsewhere; who stood at a shop that goes, moves on', async () => {
+  it('in sticky mode keeps a user at one shop, even across a login, and moves the user if that shop goes down', async () => {
     await start()
     const ada = new Browser()
     const [home] = await regionsOf(ada, sticky, 1)
@@ -129,8 +130,8 @@ describe.skipIf(!isThere)(`[DEPLOY-3] the balancer${isThere ? '' : ' (skipped: n
   })
 })
 
-describe('[DEPLOY-3] the template of the balancer', () => {
-  it('is filled in with what docker-compose.yml gives', () => {
+describe("[DEPLOY-3] the balancer's configuration template", () => {
+  it('uses exactly the variables that docker-compose.yml sets', () => {
     const { environment } = parse(readSource('docker-compose.yml').text, { merge: true }).services.balancer
     const names = new Set([...readSource(TEMPLATE).text.matchAll(/\$\{(\w+)\}/g)].map((match) => match[1]!))
     expect([...names].sort()).toEqual(Object.keys(environment).sort())

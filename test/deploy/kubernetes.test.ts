@@ -1,3 +1,4 @@
+/** The Kubernetes manifests are valid, and agree with the server's settings. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -23,9 +24,9 @@ beforeEach(async () => {
 })
 afterEach(() => rm(directory, { recursive: true, force: true }))
 
-describe('[DEPLOY-1] the manifests for Kubernetes', () => {
+describe('[DEPLOY-1] the Kubernetes manifests', () => {
   it.each(manifests.map((manifest) => [`${manifest.kind} ${manifest.metadata.name}`, manifest] as const))(
-    'are what the schemas of Kubernetes allow: %s',
+    'match the Kubernetes schemas: %s',
     (_, manifest) => {
       expect(unknownNames(manifest)).toEqual([])
       // The check itself works: it finds these mistakes.
@@ -35,19 +36,19 @@ describe('[DEPLOY-1] the manifests for Kubernetes', () => {
     },
   )
 
-  it('are not misspelt anywhere', () => {
+  it('are checked by a validator that detects misspelled fields', () => {
     const wrong = structuredClone(server)
     wrong.spec.template.spec.containers[0].livenesProbe = {}
     wrong.spec.replicaz = 3
     expect(unknownNames(wrong)).toEqual(['spec.template.spec.containers.0.livenesProbe', 'spec.replicaz'])
   })
 
-  it('are all applied', () => {
+  it('are all listed in kustomization.yaml', () => {
     const files = filesBelow(FOLDER, '.yaml').map((path) => path.replace(`${FOLDER}/`, ''))
     expect(files.sort()).toEqual([...resources, 'kustomization.yaml'].sort())
   })
 
-  it('select what they mean: services, budget and scaler find pods, ports and workloads that there are', () => {
+  it('have services, a disruption budget and an autoscaler that select existing pods, ports and workloads', () => {
     const workloads = manifests.filter(({ kind }) => kind === 'StatefulSet' || kind === 'Deployment')
     for (const { spec } of workloads) expect(spec.template.metadata.labels).toMatchObject(spec.selector.matchLabels)
     const selected = (labels: Record<string, string>) =>
@@ -73,7 +74,7 @@ describe('[DEPLOY-1] the manifests for Kubernetes', () => {
     expect(container.env).toContainEqual({ name: 'REPLICAS', value: String(server.spec.replicas) })
   })
 
-  it('let in whom they mean: the policy selects the servers, opens ports that they have, and to pods that there are', () => {
+  it('have a network policy that selects the servers, and opens only existing ports to existing pods', () => {
     const { podSelector, policyTypes, ingress, egress } = find('NetworkPolicy', 'sojourn').spec
     expect(policyTypes).toEqual(['Ingress', 'Egress'])
     const workloads = manifests.filter(({ kind }) => kind === 'StatefulSet' || kind === 'Deployment')
@@ -111,7 +112,7 @@ describe('[DEPLOY-1] the manifests for Kubernetes', () => {
     expect(peers.ports.map(({ port }: Manifest) => port)).toEqual(['peers', 'admin'])
   })
 
-  it('are scraped by a job that finds them', () => {
+  it('match the Prometheus job that scrapes them', () => {
     const { scrape_configs } = parse(readSource('deploy/observability/prometheus-kubernetes.yml').text)
     const [{ job_name, authorization, relabel_configs }] = scrape_configs
     expect([job_name, authorization.type]).toEqual(['sojourn', 'Bearer'])
@@ -121,7 +122,7 @@ describe('[DEPLOY-1] the manifests for Kubernetes', () => {
     expect(relabel_configs[0].regex).toBe(`${name};${port}`)
   })
 
-  it('mount what there is, and name no secret', () => {
+  it('mount only existing volumes, and contain no secret', () => {
     for (const { spec } of manifests.filter(({ kind }) => kind === 'StatefulSet' || kind === 'Deployment')) {
       const { volumes, containers } = spec.template.spec
       const there = [...volumes, ...(spec.volumeClaimTemplates ?? []).map(({ metadata }: Manifest) => metadata)]
@@ -135,7 +136,7 @@ describe('[DEPLOY-1] the manifests for Kubernetes', () => {
     for (const name of ['sojourn', 'shop']) expect(readme).toContain(`kubectl create secret generic ${name} `)
   })
 
-  it('give a server settings that it takes, on the ports that they name', async () => {
+  it('give the server valid settings, with the ports that the manifests declare', async () => {
     const secrets = join(directory, 'secrets')
     await output('sh', ['deploy/make-secrets.sh', secrets])
     const mounted = config['sojourn.yaml']
@@ -179,7 +180,7 @@ describe('[DEPLOY-1] the manifests for Kubernetes', () => {
       ).toBe(true)
   })
 
-  it('probe what a server answers without a token', async () => {
+  it('probe paths that a server answers without a token', async () => {
     await using servers = await openServers(['eu'])
     for (const probe of ['startupProbe', 'livenessProbe', 'readinessProbe']) {
       const { path, port } = container[probe].httpGet

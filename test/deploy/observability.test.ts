@@ -1,3 +1,4 @@
+/** The dashboard, the alerts and the manual agree with the server's metrics. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
@@ -46,8 +47,8 @@ const exposed = async (): Promise<Set<string>> => {
   return names
 }
 
-describe('[DEPLOY-4] what is watched', () => {
-  it('the dashboard and the alerts ask for metrics that a server reports', async () => {
+describe('[DEPLOY-4] monitoring', () => {
+  it('the dashboard and the alerts use only metrics that a server reports', async () => {
     const names = await exposed()
     // Prometheus adds this one itself.
     names.add('up')
@@ -62,7 +63,7 @@ describe('[DEPLOY-4] what is watched', () => {
     expect(shown.length).toBeGreaterThan(30)
   })
 
-  it('counters are there from the start, so that an alert sees the first failure', async () => {
+  it('counters start at zero, so that an alert sees the first failure', async () => {
     const text = await (await servers.get('eu').ask('/metrics', { token: TOKENS.read })).text()
     const samples = text.split('\n').filter((line) => !line.startsWith('#'))
     const missing = [...text.matchAll(/^# TYPE (sojourn_\w+) counter$/gm)].filter(
@@ -82,11 +83,11 @@ describe('[DEPLOY-4] what is watched', () => {
       expect(samples).toContain(first)
   })
 
-  it('the dashboard looks back as far as the scrape interval needs', () => {
+  it('the dashboard has no fixed query ranges, so it follows the scrape interval', () => {
     for (const [title, expr] of shown) expect(expr, title).not.toMatch(/\[\d+\w\]/)
   })
 
-  it('the operations page says of every metric and every alert what to do about it, and of none that is not', async () => {
+  it('the operations page documents every metric and alert, and no others', async () => {
     const page = readSource('docs/operations.md').text
     const documented = new Set([...page.matchAll(/`(sojourn_[a-z_]+)/g)].map((match) => match[1]!))
     const names = [...(await exposed())].filter((name) => name.startsWith('sojourn_'))
@@ -96,7 +97,7 @@ describe('[DEPLOY-4] what is watched', () => {
     for (const [alert] of alerts) expect(page, alert).toContain(`\`${alert}\``)
   })
 
-  it('the operations page names the labels that a metric has', async () => {
+  it('the operations page lists the labels of each metric correctly', async () => {
     const text = await (await servers.get('eu').ask('/metrics', { token: TOKENS.read })).text()
     const wrong = [...readSource('docs/operations.md').text.matchAll(/`(sojourn_\w+)(?:\{([\w,]+)\})?`/g)].filter(
       ([, name, labels = '']) => {
@@ -108,7 +109,7 @@ describe('[DEPLOY-4] what is watched', () => {
     expect(wrong.map(([documented]) => documented)).toEqual([])
   })
 
-  it('the dashboard has a place for each panel, and takes the data source that is provisioned', () => {
+  it("the dashboard's panels do not overlap, and use the provisioned data source", () => {
     const { datasources } = parse(readSource(`${FOLDER}/grafana/provisioning/datasources/prometheus.yml`).text)
     const { providers } = parse(readSource(`${FOLDER}/grafana/provisioning/dashboards/sojourn.yml`).text)
     const { grafana, prometheus } = parse(readSource('docker-compose.yml').text, { merge: true }).services
@@ -153,7 +154,7 @@ describe.skipIf(!isThere)(`[DEPLOY-4] Prometheus${isThere ? '' : ' (skipped: no 
   })
   afterEach(() => rm(directory, { recursive: true, force: true }))
 
-  it.for(['prometheus.yml', 'prometheus-kubernetes.yml'])('takes %s', async (name, { skip }) => {
+  it.for(['prometheus.yml', 'prometheus-kubernetes.yml'])('accepts %s', async (name, { skip }) => {
     const file = join(directory, name)
     const config = await readFile(file, 'utf8')
     await writeFile(file, config.replace('/run/secrets/metrics_token', join(directory, 'metrics_token')))
@@ -165,13 +166,13 @@ describe.skipIf(!isThere)(`[DEPLOY-4] Prometheus${isThere ? '' : ' (skipped: no 
     expect(code, stderr).toBe(0)
   })
 
-  it('takes its rules, which fire when they should', async () => {
+  it('accepts the alert rules, which fire when they should', async () => {
     expect(await output('promtool', ['check', 'rules', join(directory, 'alerts.yml')])).toContain('SUCCESS')
     for (const file of ['alerts.test.yml', 'alerts-events.test.yml'])
       expect(await output('promtool', ['test', 'rules', join(directory, file)])).toContain('SUCCESS')
   })
 
-  it('scrapes servers with its token, and answers all that the dashboard asks', async () => {
+  it('scrapes the servers with its token, and answers every query of the dashboard', async () => {
     const probe = createServer().listen(0, '127.0.0.1')
     await once(probe, 'listening')
     const { port } = probe.address() as AddressInfo

@@ -1,3 +1,4 @@
+/** The page on which users see and log out their devices. */
 import { once } from 'node:events'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -12,7 +13,7 @@ import { openRegions } from '../support/regions/region.js'
 const FIREFOX = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0'
 const PAGE = { accept: 'text/html' }
 
-describe('the page of devices', () => {
+describe('the devices page', () => {
   let sessions: Replica
   let server: Server
   let url: string
@@ -45,7 +46,7 @@ describe('the page of devices', () => {
   }
   const listed = (browser: Browser) => browser.json('GET', `${url}/devices`)
 
-  it('names browsers, marks the own one, and shows any label as text', async () => {
+  it('names each browser, marks the current one, and escapes HTML in labels', async () => {
     const browser = await loggedIn('ada', FIREFOX)
     await loggedIn('ada', '<script>alert(1)</script>')
     const response = await browser.request('GET', `${url}/devices`, undefined, PAGE)
@@ -74,7 +75,7 @@ describe('the page of devices', () => {
     expect((await listed(here)).sessions).toHaveLength(1)
   })
 
-  it("ends no session of another user, whose handle may stand in a log, and none for another site's page", async () => {
+  it("refuses to end another user's session by its handle, and refuses cross-site requests", async () => {
     const [eve, carol] = [await loggedIn('eve', 'eve'), await loggedIn('carol', 'carol')]
     const { current } = await listed(carol)
     expect((await eve.request('POST', `${url}/devices?end=${current}`)).status).toBe(404)
@@ -83,7 +84,7 @@ describe('the page of devices', () => {
     expect((await listed(carol)).current).toBe(current)
   })
 
-  it('answers the same in frameworks on the Fetch standard', async () => {
+  it('gives the same responses in frameworks that use the Fetch API', async () => {
     const { id, handle } = await sessions.create({}, { subject: 'dan' })
     const answer = devicesHandler({ sessions })
     const response = await answer(new Request('https://shop.example/devices'), { id })
@@ -92,7 +93,7 @@ describe('the page of devices', () => {
     expect([ended.status, ended.headers.get('location')]).toEqual([303, '?'])
   })
 
-  it('asks visitors to log in', async () => {
+  it('answers 401 to a visitor who is not logged in', async () => {
     expect((await new Browser().request('GET', `${url}/devices`)).status).toBe(401)
   })
 })

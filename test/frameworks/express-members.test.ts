@@ -20,8 +20,8 @@ const visitor = async (...setup: Parameters<typeof sessionApp>) => {
   return Object.assign((path: string) => browser.json('GET', app.url + path), app, { browser, status })
 }
 
-describe('[WEB-7] the id', () => {
-  it('is made when it is first read, and stays with the browser', async () => {
+describe('[WEB-7] req.sessionID', () => {
+  it('is created when it is first read, and stays the same for that browser', async () => {
     const get = await visitor({ '/id': (req) => [req.sessionID, req.session.id] })
     await get('/')
     expect(await get.sessions.count()).toBe(0)
@@ -30,7 +30,7 @@ describe('[WEB-7] the id', () => {
     expect(await new Browser().json('GET', `${get.url}/id`)).not.toContain(id)
   })
 
-  it('is already the new one when it is read after a login, and the previous one after a logout', async () => {
+  it('is the new id right after a login, and still the previous id after a logout', async () => {
     const get = await visitor({
       '/id': (req) => req.sessionID,
       '/enter': (req) => Object.assign(req.session, { user: 'ada' }) && req.sessionID,
@@ -41,7 +41,7 @@ describe('[WEB-7] the id', () => {
     expect([await get('/id'), await get('/leave'), await get.sessions.count()]).toEqual([user, user, 0])
   })
 
-  it('is never that of a login if a guest had it', async () => {
+  it("changes at a login, even if the guest's id was read in the same request", async () => {
     const get = await visitor({
       '/both': (req) => {
         const guest = req.sessionID
@@ -54,7 +54,7 @@ describe('[WEB-7] the id', () => {
     expect([await get.sessions.get(guest), (await get.sessions.get(user))?.subject]).toEqual([undefined, 'ada'])
   })
 
-  it('binds the tokens of csrf-csrf to a guest without data', async () => {
+  it('binds csrf-csrf tokens to a guest who has no session data', async () => {
     const csrf = doubleCsrf({
       getSecret: () => 'a secret',
       getSessionIdentifier: (req) => req.sessionID,
@@ -73,7 +73,7 @@ describe('[WEB-7] the id', () => {
   })
 })
 
-describe('[WEB-7] other members', () => {
+describe("[WEB-7] other members of express-session's API", () => {
   it('cookie.maxAge and cookie.expires set the lifetime', async () => {
     const get = await visitor({
       '/life': ({ session }) => session.cookie.maxAge,
@@ -91,7 +91,7 @@ describe('[WEB-7] other members', () => {
     expect([await get('/over'), await get('/')]).toEqual([null, {}])
   })
 
-  it('reload reads what others wrote, and sessionStore ends a session by its id', async () => {
+  it("reload reads other requests' writes, and sessionStore ends a session by its id", async () => {
     const get = await visitor({
       '/reload': async (req) => {
         await get.sessions.update(req.sessionID, { theme: 'dark' })
@@ -109,14 +109,14 @@ describe('[WEB-7] other members', () => {
   })
 })
 
-describe('[WEB-8] a field that is named like a member', () => {
-  it.each(['id', 'handle', 'remember', 'flash', 'touch', 'cookie'])('is kept: %s', async (name) => {
+describe('[WEB-8] a data field with the name of a session method', () => {
+  it.each(['id', 'handle', 'remember', 'flash', 'touch', 'cookie'])('is stored like any other: %s', async (name) => {
     const get = await visitor({ '/set': sloppy(`req.session.${name} = 'mine'`), '/get': (req) => req.session[name] })
     await get('/set')
     expect([await get('/get'), await get('/')]).toEqual(['mine', { [name]: 'mine' }])
   })
 
-  it('is kept if the app adds to flash, and refused if it adds to another method', async () => {
+  it('is stored if the app adds properties to flash, and refused for other methods', async () => {
     const get = await visitor({
       '/flash': sloppy('const box = (req.session.flash ||= {}); (box.notes ||= []).push("welcome")'),
       '/notes': ({ session }) => [session.flash.notes, { ...session.flash }, session.flash],
@@ -130,7 +130,7 @@ describe('[WEB-8] a field that is named like a member', () => {
     expect(await get.status('/remember')).toBe(500)
   })
 
-  it('is undefined until it is set, with the option fields', async () => {
+  it('is undefined until it is set, if the option `fields` lists it', async () => {
     const types: Handler = ({ session }) => [typeof session.flash, typeof session.remember]
     const set: Handler = ({ session }) => void Object.assign(session, { flash: {} })
     const get = await visitor({ '/types': types, '/set': set }, { fields: ['flash'] })
@@ -171,14 +171,14 @@ describe('[WEB-8] flash messages', () => {
     expect(await get('/all')).toEqual(['object', {}])
   })
 
-  it('that connect-flash has left are shown by session.flash', async () => {
+  it('that connect-flash stored are returned by session.flash', async () => {
     const left: Handler = ({ session }) => void Object.assign(session, { flash: { errors: ['Earlier'] } })
     const get = await visitor({ ...routes, '/left': left }, { use: [own] })
     await get('/left')
     expect([await get('/errors'), await get('/errors')]).toEqual([['Earlier'], []])
   })
 
-  it('of a slow request outlast a page that shows earlier ones', async () => {
+  it('from a slow request survive a concurrent page that shows earlier ones', async () => {
     const get = await visitor({
       '/first': ({ session }) => session.flash('info', 'Saved'),
       '/show': ({ session }) => session.flash('info'),

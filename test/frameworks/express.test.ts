@@ -1,3 +1,4 @@
+/** The adapter contract for Express and for plain Node.js servers. */
 import { createServer, type RequestListener } from 'node:http'
 import { Readable } from 'node:stream'
 import { session } from '@sojourn/express'

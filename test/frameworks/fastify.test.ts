@@ -1,3 +1,4 @@
+/** The adapter contract for Fastify. */
 import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { session } from 'sojourn/fastify'

@@ -1,3 +1,4 @@
+/** The adapter contract for Hono and for Fetch API handlers. */
 import type { SessionApi } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
 import { Hono } from 'hono'
@@ -34,7 +35,7 @@ describeFramework('Hono 4', underHono('hono'))
 describeFramework('Fetch over HTTP/2', overHttp2(underFetch))
 describeFramework('Hono 4 over HTTP/2', overHttp2(underHono('hono')))
 
-describe('a handler of the Fetch standard', () => {
+describe('a Fetch API handler', () => {
   type Shop = { user?: string; cart?: string }
   let sessions: SessionApi
   let close: () => Promise<unknown>
@@ -54,7 +55,7 @@ describe('a handler of the Fetch standard', () => {
     return { response, data: found?.data }
   }
 
-  it('gives a redirect the cookie, whose headers are immutable', async () => {
+  it('adds the cookie to a redirect, whose headers are immutable', async () => {
     const { response, data } = await answered((_request, session) => {
       session.user = 'ada'
       return Response.redirect('http://localhost/home', 302)
@@ -77,7 +78,7 @@ describe('a handler of the Fetch standard', () => {
     expect(await text).toBe('late')
   })
 
-  it('keeps its session object when the session ends', async () => {
+  it('keeps the same session object after regenerate', async () => {
     const { data } = await answered(async (_request, session) => {
       session.cart = 'tea'
       await session.save()
@@ -89,7 +90,7 @@ describe('a handler of the Fetch standard', () => {
     expect(data).toEqual({ user: 'ada' })
   })
 
-  it('returns nothing if its handler does, as Bun wants it for an upgrade to a WebSocket', async () => {
+  it("returns undefined if the app's handler does, as Bun requires for a WebSocket upgrade", async () => {
     const upgrade = sessionHandler({ sessions }, (_request, session) => {
       session.cart = 'tea'
       return undefined
@@ -97,12 +98,12 @@ describe('a handler of the Fetch standard', () => {
     expect(await upgrade(new Request('http://localhost'))).toBe(undefined)
   })
 
-  it('knows the type of its data, in Hono, too', async () => {
+  it("types the session's data, also in Hono", async () => {
     const app = new Hono().use(session<Shop>({ sessions })).get('/', (c) => c.text(c.var.session.user ?? 'guest'))
     expect(await (await app.request('/')).text()).toBe('guest')
   })
 
-  it('passes on the arguments of the server, and errors of the app', async () => {
+  it("passes the server's arguments to the app, and the app's errors to the server", async () => {
     const fail = sessionHandler({ sessions }, (_request, _session, { why }: { why: string }) => {
       throw new Error(why)
     })

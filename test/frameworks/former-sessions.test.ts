@@ -31,8 +31,8 @@ const moved = async (options: Parameters<typeof session>[0]) => {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-describe('[EXPR-15] with adoptFrom, the middleware without express-session', () => {
-  it('takes a login over with its first request, under a cookie of its own, and logs it out for good', async () => {
+describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
+  it('adopts a login at its first request under a new cookie, and a logout is then final', async () => {
     const store = new MemoryStore()
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store } })
@@ -54,7 +54,7 @@ describe('[EXPR-15] with adoptFrom, the middleware without express-session', () 
     expect(adoptFrom).toMatchObject({ adopted: 1, failed: 0 })
   })
 
-  it('ends a login that has not moved yet by `req.sessionStore.destroy`', async () => {
+  it('lets `req.sessionStore.destroy` end a login that has not moved yet', async () => {
     const store = new MemoryStore()
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store } })
@@ -65,7 +65,7 @@ describe('[EXPR-15] with adoptFrom, the middleware without express-session', () 
     expect((await browser.json('GET', url)).before).toEqual({})
   })
 
-  it('warns of an adopted field that hides a method', async () => {
+  it('warns about an adopted field that hides a method', async () => {
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store: new MemoryStore() } })
     const browser = new Browser()
@@ -95,7 +95,7 @@ describe('[EXPR-15] with adoptFrom, the middleware without express-session', () 
     ['that of its cookie', 120 * MINUTE_MS, 120],
     ['the default for a cookie without one', null, 30],
   ])(
-    'finds an imported login without the previous store, and gives it its idle timeout: %s',
+    'finds an imported login without the previous store, and sets its idle timeout: %s',
     async (_, maxAge, minutes) => {
       const { eu } = await regionsOf(['eu'], { session: { idleTimeout: '30m', touchGranularity: 0 } })
       const legacy = await serve(eu, { '/login': login }, { session: { store: new MemoryStore() } })
@@ -109,7 +109,7 @@ describe('[EXPR-15] with adoptFrom, the middleware without express-session', () 
     },
   )
 
-  it('takes a secret of bytes, as express-session does', async () => {
+  it('accepts a Buffer as the secret, as express-session does', async () => {
     const { eu } = await regionsOf(['eu'])
     const [store, secret] = [new MemoryStore(), Buffer.alloc(32, 0xff)]
     const legacy = await serve(eu, { '/login': login }, { session: { store, secret } })
@@ -119,7 +119,7 @@ describe('[EXPR-15] with adoptFrom, the middleware without express-session', () 
     expect((await browser.json('GET', url)).before).toEqual({ user: 'ada' })
   })
 
-  it('asks the previous store for ids only that one of its secrets has signed', async () => {
+  it('asks the previous store only for ids with a valid signature', async () => {
     const { eu } = await regionsOf(['eu'])
     const asked: string[] = []
     const store = { get: async (id: string) => void asked.push(id) }

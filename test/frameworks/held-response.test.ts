@@ -1,4 +1,4 @@
-/** Other middleware and the app see a response that waits for its session as they see any other. */
+/** A response that waits for its session's save looks like any other to the app and to other middleware. */
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { Readable } from 'node:stream'
@@ -67,7 +67,7 @@ const onError: ErrorRequestHandler = (error, _req, res, _next) => {
   if (!res.headersSent) res.status(error.status).send(error.code)
 }
 
-describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression: %s the session', (place) => {
+describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression %s the session middleware', (place) => {
   let regions: Awaited<ReturnType<typeof openRegions<'eu'>>>
   let server: Awaited<ReturnType<typeof serving>>
 
@@ -102,12 +102,12 @@ describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression: %s 
   describe.each(Object.entries(ROUTES))('%s', (path, [, body]) => {
     const answer = { status: 200, encoding: place === 'without' ? null : 'gzip', body }
 
-    it('is the same with and without a save', async () => {
+    it('gives the same response with and without a save', async () => {
       expect(await get(path)).toEqual({ ...answer, cookies: 0 })
       expect(await get(`${path}?change=/login`)).toEqual({ ...answer, cookies: 1 })
     })
 
-    it('is the error of a failed save', async () => {
+    it('gives an error response if the save fails', async () => {
       const failed = await get(`${path}?change=/large`).catch(() => ({ status: 'closed' }))
       // After `next()`, the page of Express for unknown paths competes with the error.
       expect(path === '/then-next' ? [413, 404, 'closed'] : [413]).toContain(failed.status)
@@ -118,7 +118,7 @@ describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression: %s 
 it.each<[string, ErrorRequestHandler]>([
   ['status', ({ code }, _req, res, _next) => void res.status(503).send(code)],
   ['writeHead', ({ code }, _req, res, _next) => void res.writeHead(503).end(code)],
-])('[WEB-5] [WEB-10] a logout that fails twice keeps the answer of the error handler: %s', async (_, handler) => {
+])("[WEB-5] [WEB-10] the error handler's response is sent if a logout fails twice: %s", async (_, handler) => {
   const { sessions } = await regionOfTest()
   const { id } = await sessions.create({ user: 'ada' }, { subject: 'ada' })
   vi.spyOn(sessions, 'end').mockRejectedValue(new SojournError('UNAVAILABLE', 'away'))

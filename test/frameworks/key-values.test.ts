@@ -8,7 +8,7 @@ import { until } from '../support/until.js'
 
 const MINUTE_MS = 60_000
 
-describe('[KV-1] values by key, in two regions', () => {
+describe('[KV-1] key-value storage in two regions', () => {
   const clock = steppedClock()
   let regions: Awaited<ReturnType<typeof openRegions<'eu' | 'us'>>>
   beforeAll(async () => {
@@ -45,7 +45,7 @@ describe('[KV-1] values by key, in two regions', () => {
     }
   }
 
-  it('of Better Auth list first logins that come at once, also in two regions', async () => {
+  it("Better Auth's session list has all concurrent first logins, also from two regions", async () => {
     const [eu, us] = [userOf('bob'), userOf('bob', 'us')]
     await regions.cut('eu', 'us')
     await Promise.all([eu.list('a', []), eu.list('b', []), us.list('c', [])])
@@ -53,7 +53,7 @@ describe('[KV-1] values by key, in two regions', () => {
     for (const { names } of [eu, us]) await until(async () => (await names()).join('') === 'abc', 'all logins')
   })
 
-  it('of Better Auth list a login whose session is not stored yet, for its own time to live', async () => {
+  it("Better Auth's session list keeps a login whose session is not stored yet, until its ttl ends", async () => {
     const user = userOf('cyd')
     await user.list('a', [], 600)
     await user.list('b', [], 60)
@@ -62,7 +62,7 @@ describe('[KV-1] values by key, in two regions', () => {
     expect(await user.names()).toEqual(['a'])
   })
 
-  it('of Better Auth list a renewed login once, and a login beside the last logout', async () => {
+  it("Better Auth's session list has a renewed login once, and keeps a login that overlaps the last logout", async () => {
     const user = userOf('dan')
     await user.list('a', [], 60)
     await user.store('a')
@@ -75,7 +75,7 @@ describe('[KV-1] values by key, in two regions', () => {
     expect(await user.names()).toEqual(['b', 'c'])
   })
 
-  it('can be set again after they were deleted or have expired', async () => {
+  it('a key can be set again after it was deleted or has expired', async () => {
     const driver = sojournDriver({ sessions: regions.eu })
     await driver.setItem('again', '1')
     await driver.removeItem('again')
@@ -88,7 +88,7 @@ describe('[KV-1] values by key, in two regions', () => {
     expect(await driver.getItem('again')).toBe('3')
   })
 
-  it('live for their ttl, or as long as they are used', async () => {
+  it('a value lives for its ttl, or without one for as long as it is used', async () => {
     const driver = sojournDriver({ sessions: regions.eu })
     await Promise.all([driver.setItem('used', '1'), driver.setItem('timed', '1', { ttl: 45 * 60 })])
     for (const timed of ['1', '1', null]) {
@@ -97,7 +97,7 @@ describe('[KV-1] values by key, in two regions', () => {
     }
   })
 
-  it('merge where regions change different fields, and a delete wins over a change', async () => {
+  it('changes of different fields merge, and a delete wins over a change', async () => {
     const [eu, us] = [sojournDriver({ sessions: regions.eu }), sojournDriver({ sessions: regions.us })]
     for (const key of ['merged', 'gone']) await eu.setItem(key, '{"a":0,"b":0}')
     await until(async () => (await us.hasItem('merged')) && (await us.hasItem('gone')), 'the values in us')
@@ -111,7 +111,7 @@ describe('[KV-1] values by key, in two regions', () => {
     }
   })
 
-  it('are one whole value after concurrent writes, and no other comes back', async () => {
+  it('concurrent writes leave one whole value, and the other one never returns', async () => {
     const driver = sojournDriver({ sessions: regions.eu })
     const write = (values: string[]) => Promise.all(values.map((value) => driver.setItem('whole', value)))
     await write(['{"a":0,"b":0}', '{"a":0,"b":0}'])
@@ -121,7 +121,7 @@ describe('[KV-1] values by key, in two regions', () => {
     expect(values).toContain(await driver.getItem('whole'))
   })
 
-  it('that two regions set first are taken once', async () => {
+  it('a key that two regions create concurrently is returned by getAndDelete only once', async () => {
     const [eu, us] = [secondaryStorage({ sessions: regions.eu }), secondaryStorage({ sessions: regions.us })]
     await regions.cut('eu', 'us')
     await Promise.all([eu.set('code', 'eu', 60), us.set('code', 'us', 60)])
@@ -131,7 +131,7 @@ describe('[KV-1] values by key, in two regions', () => {
     expect(await eu.getAndDelete('code')).toBe(null)
   })
 
-  it('stay deleted beside a concurrent write, whichever step of it comes first', async () => {
+  it('a delete wins over a concurrent write, however their steps interleave', async () => {
     const driver = sojournDriver({ sessions: regions.eu, deletedFor: '1m' })
     for (let turns = 0; turns < 12; turns++) {
       const key = `beside-${turns}`
@@ -143,7 +143,7 @@ describe('[KV-1] values by key, in two regions', () => {
     }
   })
 
-  it('stay deleted for a while, so that a slow request cannot undo a logout', async () => {
+  it('a key stays deleted for deletedFor, so that a slow request cannot undo a logout', async () => {
     const driver = sojournDriver({ sessions: regions.eu, deletedFor: '1m' })
     await driver.setItem('slow', '{"user":"ada"}')
     await driver.removeItem('slow')
@@ -154,14 +154,14 @@ describe('[KV-1] values by key, in two regions', () => {
     expect(await driver.getItem('slow')).toBe('{}')
   })
 
-  it('are listed only if their names may be stored', async () => {
+  it('keys can be listed only with the option `listed`', async () => {
     const driver = sojournDriver({ sessions: regions.eu, base: 'cache', listed: true })
     for (const key of ['a:1', 'a:2', 'b:1']) await driver.setItem(key, '1')
     expect((await driver.getKeys('a:')).sort()).toEqual(['a:1', 'a:2'])
     await expect(sojournDriver({ sessions: regions.eu }).getKeys('')).rejects.toMatchObject({ code: 'INVALID_OPTION' })
   })
 
-  it('are taken by one of several callers, and count up in one window of time', async () => {
+  it('only one of several callers gets a value from getAndDelete, and concurrent increments add up', async () => {
     const storage = secondaryStorage({ sessions: regions.eu })
     await storage.set('once', 'code', 60)
     const taken = await Promise.all([1, 2, 3].map(() => storage.getAndDelete('once')))
@@ -170,7 +170,7 @@ describe('[KV-1] values by key, in two regions', () => {
     expect(counts.sort()).toEqual([1, 2, 3])
   })
 
-  it('of Better Auth keep logins that come at once, and a deleted session', async () => {
+  it("Better Auth's storage keeps concurrent logins, and a deleted session stays deleted", async () => {
     const storage = secondaryStorage({ sessions: regions.eu })
     const [first, phone, laptop] = ['a', 'b', 'c'].map((letter) => ({ token: letter.repeat(32), expiresAt: 1 }))
     const logIn = async (session: object, list: object[]) => {

@@ -1,3 +1,4 @@
+/** The adapter contract for Koa. */
 import { Readable } from 'node:stream'
 import type Koa from 'koa'
 import { session } from 'sojourn/koa'

@@ -1,4 +1,4 @@
-/** Logins, logouts and cookies at the edges. browsing.test.ts combines them at random. */
+/** Edge cases of logins, logouts and cookies. browsing.test.ts combines them at random. */
 import { setImmediate } from 'node:timers/promises'
 import { type SessionApi, SojournError } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
@@ -24,7 +24,7 @@ const replacing = (sessions: SessionApi, name: string, call: (original: () => Pr
     },
   })
 
-describe('[WEB-9] a request without the session of its browser', () => {
+describe("[WEB-9] a request that arrives without its browser's session", () => {
   it.each<[string, Handler]>([
     ['assigns the user', ({ session }) => Object.assign(session, { user: 'ada' })],
     ['regenerates', (req) => req.session.regenerate().then(() => Object.assign(req.session, { user: 'ada' }))],
@@ -43,7 +43,7 @@ describe('[WEB-9] a request without the session of its browser', () => {
     expect([pairsOf(page)[0], drops]).toEqual(['sid-guest=', ['displaced']])
   })
 
-  it('begins a session if the previous one was revoked, and can log in with it', async () => {
+  it('starts a new session if the previous one was revoked, and can log in with it', async () => {
     const { url, sessions } = await sessionApp({ '/cart': cart })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
@@ -79,7 +79,7 @@ describe('[WEB-3] a login', () => {
   it.each([
     ['the usual limit', {}, 70_000],
     ['a small limit', { limits: { maxSessionBytes: 1_024 } }, 2_000],
-  ])('whose data exceeds %s leaves the cart, and no device', async (_, region, bytes) => {
+  ])('whose data exceeds %s fails, keeps the cart, and lists no device', async (_, region, bytes) => {
     const large: Handler = ({ session }) => void Object.assign(session, { user: 'ada', groups: 'x'.repeat(bytes) })
     const { url, sessions } = await sessionApp({ '/cart': cart, '/large': large }, { region })
     const browser = new Browser()
@@ -89,7 +89,7 @@ describe('[WEB-3] a login', () => {
     expect([await sessions.count(), (await sessions.endSubject('ada')).ended]).toEqual([1, 0])
   })
 
-  it('of another user keeps the data, and not "remember me"', async () => {
+  it('as another user keeps the data, but resets "remember me"', async () => {
     const { url, clock } = await sessionApp({
       '/remember': ({ session }) => session.remember('20 days'),
       '/bob': ({ session }) => Object.assign(session, { user: 'bob' }),
@@ -120,7 +120,7 @@ describe('a request whose store fails', () => {
     times-- > 0 ? Promise.reject(new SojournError('UNAVAILABLE', 'away')) : call()
   const CLEARED = [expect.stringMatching(/^__Host-sid=;/)]
 
-  it('[WEB-10] repeats a logout before its response', async () => {
+  it('[WEB-10] retries a logout before it responds', async () => {
     const { sessions, visit } = await opened('end', failing(1))
     await expect(visit.session.destroy()).rejects.toThrow('UNAVAILABLE')
     expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
@@ -133,13 +133,13 @@ describe('a request whose store fails', () => {
     expect(visit.failureCookies()).toEqual(CLEARED)
   })
 
-  it('[WEB-10] logs out a user whom it has treated as a guest', async () => {
+  it('[WEB-10] still logs out a user whom it has treated as a guest', async () => {
     const { sessions, visit } = await opened('get', failing(1), { guestsWhenAway: true })
     await visit.session.destroy()
     expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
   })
 
-  it('[WEB-3] ends the session that it could not read when another user logs in', async () => {
+  it('[WEB-3] ends the session that it could not read, when another user logs in', async () => {
     const { sessions, id, visit } = await opened('get', failing(1), { guestsWhenAway: true })
     visit.session.user = 'bob'
     await visit.close()
@@ -160,14 +160,14 @@ describe('a request whose store fails', () => {
     expect((await sessionCookie().find({ cookie }, sessions))?.subject).toBe('bob')
   })
 
-  it('[WEB-9] renews no cookie, because a login may have replaced it', async () => {
+  it('[WEB-9] does not renew the cookie, because a login may have replaced it', async () => {
     const { visit } = await opened('replace', failing(1))
     visit.session.views++
     await expect(visit.close()).rejects.toThrow('UNAVAILABLE')
     expect(visit.failureCookies()).toEqual([])
   })
 
-  it('[WEB-5] counts once if it saves again after a lost answer', async () => {
+  it('[WEB-5] counts an increment once if it saves again after a lost reply', async () => {
     let calls = 0
     const lost = async (call: () => Promise<never>) => {
       const written = await call()
@@ -182,7 +182,7 @@ describe('a request whose store fails', () => {
     expect((await sessions.get(id))?.data).toMatchObject({ views: 2, theme: 'dark' })
   })
 
-  it('[WEB-1] counts once if too few regions confirm a save', async () => {
+  it('[WEB-1] counts an increment once if too few regions confirm the save', async () => {
     const unmet = async (call: () => Promise<never>) => {
       throw new SojournError('QUORUM_UNMET', 'one region', { session: await call() })
     }
@@ -194,11 +194,11 @@ describe('a request whose store fails', () => {
   })
 })
 
-describe('the cookie', () => {
+describe('the session cookie', () => {
   it.each([
     ['signed', CONTRACT_OPTIONS.cookie],
     ['unsigned', { url: 'http://localhost' }],
-  ])('[WEB-3] is sent again, once, after a job has renewed the session: %s', async (_, cookie) => {
+  ])('[WEB-3] is sent again once after a background job has renewed the session: %s', async (_, cookie) => {
     const { url, sessions, clock } = await sessionApp({ '/id': (req) => req.sessionID }, { cookie })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
@@ -209,7 +209,7 @@ describe('the cookie', () => {
     expect([await sent(), await sent()]).toEqual([1, 0])
   })
 
-  it('[WEB-3] [WEB-9] is repeated without a touch for a client that ignores it, while its id opens the session', async () => {
+  it('[WEB-3] [WEB-9] is resent without another touch to a client that ignores it, as long as its id is valid', async () => {
     const { sessions, clock } = await regionOfTest()
     const { id } = await sessions.create({ cart: 1 })
     const middleware = new SessionMiddleware({ sessions, clock })
@@ -238,7 +238,7 @@ describe('the cookie', () => {
     [{ 'Cache-Control': 'Public, max-age=9, immutable' }, 'private, max-age=9, immutable', false],
     [{ 'cache-control': 's-maxage=60' }, 'private', false],
     [{ 'cdn-cache-control': 'max-age=60' }, 'private', false],
-  ])('[WEB-11] reaches no shared cache: %j', async (headers, control, isRenewed) => {
+  ])('[WEB-11] is never sent in a response that a shared cache may store: %j', async (headers, control, isRenewed) => {
     const { url, clock } = await sessionApp({ '/cart': cached(cart), '/file': cached(() => {}) })
     const browser = new Browser()
     const get = (path: string) => browser.request('GET', `${url + path}?headers=${JSON.stringify(headers)}`)
@@ -252,7 +252,7 @@ describe('the cookie', () => {
     expect(pairsOf(await get('/'))).toHaveLength(Number(!isRenewed))
   })
 
-  it("[WEB-4] may write from the app's own origin, behind a proxy that changes Host", async () => {
+  it("[WEB-4] allows writes from the app's own origin behind a proxy that changes Host", async () => {
     const { url } = await sessionApp({}, { cookie: { url: 'https://shop.example/app' } })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)

@@ -1,3 +1,4 @@
+/** The session middleware that all framework adapters share. */
 import type { SessionApi } from '@sojourn/core'
 import { SojournError } from '@sojourn/core/internal'
 import { type AppSession, type MiddlewareOptions, SessionMiddleware } from '@sojourn/middleware'
@@ -42,8 +43,8 @@ const browse = (options: Omit<MiddlewareOptions, 'cookie'>) => {
 
 const all = (session: AppSession) => ({ ...session })
 
-describe('sessions of any framework', () => {
-  it('refuses unknown options, and says where those of other libraries went', async () => {
+describe('the session middleware of every framework', () => {
+  it('refuses unknown options, and names the replacement for options of other libraries', async () => {
     const { eu } = await open()
     const made = (options: object) => () => new SessionMiddleware({ sessions: eu, ...options } as MiddlewareOptions)
     expect(made({ colour: 'red' })).toThrow(/INVALID_OPTION.*colour/)
@@ -51,7 +52,7 @@ describe('sessions of any framework', () => {
     expect(() => new SessionMiddleware({} as MiddlewareOptions)).toThrow(/sessions/)
   })
 
-  it('opens the region at the first request, once, and tries again after a failure', async () => {
+  it('opens the region once, at the first request, and retries after a failure', async () => {
     const { eu } = await open()
     let opened = 0
     const sessions = async () => {
@@ -66,7 +67,7 @@ describe('sessions of any framework', () => {
     expect(opened).toBe(2)
   })
 
-  it('[WEB-2] treats users as guests while the store is away, if asked to, and saves nothing of them', async () => {
+  it('[WEB-2] with guestsWhenAway treats users as guests during an outage, and saves nothing for them', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, guestsWhenAway: true })
     await browser.visit((session) => Object.assign(session, { name: 'Ada' }))
@@ -81,7 +82,7 @@ describe('sessions of any framework', () => {
     expect(await browser.visit(all)).toEqual({ name: 'Ada' })
   })
 
-  it('reads in another region what the last request wrote, with `follow`', async () => {
+  it("with `follow` sees the previous request's write in another region", async () => {
     const { eu, us } = await open()
     const browser = browse({ sessions: eu, follow: true })
     for (const tea of [1, 2, 3]) {
@@ -105,7 +106,7 @@ describe('sessions of any framework', () => {
     expect(await browser.visit(all)).toEqual({ theme: 'dark' })
   })
 
-  it('logs in even if the session of the guest has just ended', async () => {
+  it('logs a user in even if the guest session has just ended', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, subject: (session) => session.user })
     await browser.visit((session) => Object.assign(session, { cart: { tea: 1 } }))
@@ -127,7 +128,7 @@ describe('sessions of any framework', () => {
     expect(await browser.visit((session) => [session.user, session.flash('info')])).toEqual([undefined, ['Goodbye']])
   })
 
-  it('lets no library keep data in the methods, which all sessions share', async () => {
+  it('does not let a library store data on the methods, which all sessions share', async () => {
     const browser = browse({ sessions: (await open()).eu })
     await browser.visit((session) => {
       expect(() => Object.assign(session.save, { info: ['of this user'] })).toThrow('INVALID_DATA')
@@ -136,7 +137,7 @@ describe('sessions of any framework', () => {
     expect(await browse({ sessions: regions!.eu }).visit((session) => ({ ...session.flash }))).toEqual({})
   })
 
-  it('takes an object that the app assigned for the whole session, and null as its end', async () => {
+  it('replaces the session with an assigned object, and ends it if null is assigned', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu })
     await browser.visit((session) => Object.assign(session, { a: 1, b: 2 }))
@@ -147,7 +148,7 @@ describe('sessions of any framework', () => {
     expect(await eu.count()).toBe(0)
   })
 
-  it('saves several times in a request, each on the result of the previous one', async () => {
+  it('saves several times in one request, each time on top of the previous save', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, counters: ['/views'] })
     await browser.visit(async (session) => {

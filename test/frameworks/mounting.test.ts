@@ -45,7 +45,7 @@ it.each<[string, () => RequestHandler, RegExp]>([
     () => expressSession({ secret: 'a secret', resave: false, saveUninitialized: false }),
     /express-session has already given this request a session/,
   ],
-])('after a session %s, the request is refused with the cause', async (_, first, message) => {
+])('a session middleware mounted after one %s fails the request with the cause', async (_, first, message) => {
   const show: ErrorRequestHandler = (error, _req, res, _next) => void res.send(error.message)
   const app = express().use(first(), session({ sessions: regions.eu }), show)
   const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
@@ -61,7 +61,7 @@ const handshake = async (cookie: string, response: object) => {
   return (request as unknown as { session: { [key: string]: unknown; save(): Promise<void> } }).session
 }
 
-it('a WebSocket reads and saves its session, and its stand-in for a response is left alone', async () => {
+it('a WebSocket handshake reads and saves its session without modifying the dummy response', async () => {
   const { id } = await regions.eu.create({ user: 'ada' })
   const response = Object.freeze({ writeHead() {} })
   const found = await handshake(`__Host-sid=${id}`, response)

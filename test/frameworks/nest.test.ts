@@ -1,3 +1,4 @@
+/** The adapter contract for Nest, and its session module. */
 import { Inject, Module } from '@nestjs/common'
 import { Test } from '@nestjs/testing'
 import { openRegion, type Region, type SessionApi } from 'sojourn'
@@ -13,7 +14,7 @@ describeFramework('Nest 12 on Express', async (sessions) => {
   return serving(await app.listen(0, '127.0.0.1'))
 })
 
-describe('the session module of Nest', () => {
+describe('the Nest session module', () => {
   it('opens the region when the app starts, injects it, and closes it with the app', async () => {
     class Devices {
       readonly sessions: SessionApi

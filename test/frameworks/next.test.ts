@@ -11,7 +11,7 @@ vi.mock('next/headers.js', () => ({
   headers: async () => new Headers(),
 }))
 
-it('[WEB-14] each tenant has its own sessions, and copies of its file share them', async () => {
+it("[WEB-14] each tenant has its own sessions, which all copies of the tenant's module share", async () => {
   const root = await mkdtemp(join(tmpdir(), 'sojourn-next-'))
   const opened: Replica[] = []
   onTestFinished(async () => {

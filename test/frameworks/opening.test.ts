@@ -30,8 +30,8 @@ const regionsInDirectory = async () => {
   }
 }
 
-describe('[OPEN-1] a SojournStore', () => {
-  it('calls a function at the first request, once', async () => {
+describe('[OPEN-1] the option `sessions` of SojournStore', () => {
+  it('may be a function, which is called once, at the first request', async () => {
     const { eu } = await regionsOf(['eu'])
     const sessions = vi.fn(async () => eu)
     const { url } = await serve(
@@ -48,14 +48,14 @@ describe('[OPEN-1] a SojournStore', () => {
     expect(sessions).toHaveBeenCalledTimes(1)
   })
 
-  it('waits for a promise, and keeps the order of its calls', async () => {
+  it('may be a promise, and calls keep their order while it is pending', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: Promise.resolve(eu) })
     await Promise.all([store.set('kept', DATA), store.set('ended', DATA), store.destroy('ended')])
     expect(await store.all()).toMatchObject([{ user: 'ada' }])
   })
 
-  it('fails a call with the error of the function, and tries again at the next', async () => {
+  it('may be a function that fails: the call gets its error, and the next call retries', async () => {
     const { eu } = await regionsOf(['eu'])
     const sessions = vi.fn(async () => eu).mockRejectedValueOnce(new Error('away'))
     const store = new SojournStore({ sessions: sessions.mockResolvedValueOnce(undefined as never) })
@@ -65,8 +65,8 @@ describe('[OPEN-1] a SojournStore', () => {
   })
 })
 
-describe('[OPEN-1] a function that a hot reload makes again', () => {
-  it('replaces its member of the region, also for the previous module', async () => {
+describe('[OPEN-1] a `sessions` function that a hot reload recreates', () => {
+  it('replaces its previous member of the region, and the previous module keeps working', async () => {
     vi.stubEnv('NODE_ENV', 'development')
     const open = await regionsInDirectory()
     const load = () => openOnce(() => open('eu'))
@@ -79,7 +79,7 @@ describe('[OPEN-1] a function that a hot reload makes again', () => {
     expect(await region.count()).toBe(1)
   })
 
-  it('closes no region that the app has opened itself', async () => {
+  it('does not close a region that the app opened itself', async () => {
     vi.stubEnv('NODE_ENV', 'development')
     const open = await regionsInDirectory()
     const regions = [await open('eu'), await open('eu')]
@@ -91,7 +91,7 @@ describe('[OPEN-1] a function that a hot reload makes again', () => {
   it.each([
     ['of another region', 'development', ['a', 'b']],
     ['in production', 'production', ['a', 'a']],
-  ])('closes nothing %s', async (_, mode, folders) => {
+  ])('does not close the previous member %s', async (_, mode, folders) => {
     vi.stubEnv('NODE_ENV', mode)
     const open = await regionsInDirectory()
     const regions = []
@@ -100,7 +100,7 @@ describe('[OPEN-1] a function that a hot reload makes again', () => {
   })
 })
 
-it('[OPEN-1] a function that joins a region again and again causes a warning, and one that returns it does not', async () => {
+it('[OPEN-1] a function that keeps joining a region causes a warning, and one that returns the same region does not', async () => {
   const open = await regionsInDirectory()
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warned.mockRestore())

@@ -18,7 +18,7 @@ const MOUNTS = {
     expressSession({ store: new SojournStore(options), secret: 'a secret', resave: false, saveUninitialized: false }),
 }
 
-describe.each(Object.entries(MOUNTS))('[WEB-15] %s', (_, mount) => {
+describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mount) => {
   const start = async (options: object = {}) => {
     const { sessions } = await regionOfTest()
     const app = express().use(express.json(), mount({ sessions, ...LOGINS, ...options }))
@@ -50,24 +50,27 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] %s', (_, mount) => {
     expect([await post(phone), await post(laptop)]).toEqual([null, 'ada'])
   })
 
-  describe.each(['', '/unsaved'])('at %j', (path) => {
-    it.each([{ sid: 'second' }, { acr: 'gold' }, { amr: ['pwd', 'otp'] }])('%j is a new login', async (changed) => {
-      const { sessions, post, devices } = await start()
-      const [phone, laptop] = [new Browser(), new Browser()]
-      const first = { sub: 'ada', sid: 'first', acr: 'silver', amr: ['pwd'] }
-      await post(phone, { claims: first })
-      const before = phone.copy()
-      const { sub, sid, ...auth } = { ...first, ...changed }
-      await post(phone, { claims: { sub, sid, ...auth } }, path)
-      expect([await post(before), await post(phone)]).toEqual([null, 'ada'])
-      expect(await devices()).toMatchObject([auth])
-      await post(laptop, { claims: { sub, sid: 'laptop' } })
-      await sessions.endSubject(sub, { sid })
-      expect([await post(phone), await post(laptop)]).toEqual([null, 'ada'])
-    })
+  describe.each(['', '/unsaved'])('at the path %j', (path) => {
+    it.each([{ sid: 'second' }, { acr: 'gold' }, { amr: ['pwd', 'otp'] }])(
+      'changing the claims to %j counts as a new login',
+      async (changed) => {
+        const { sessions, post, devices } = await start()
+        const [phone, laptop] = [new Browser(), new Browser()]
+        const first = { sub: 'ada', sid: 'first', acr: 'silver', amr: ['pwd'] }
+        await post(phone, { claims: first })
+        const before = phone.copy()
+        const { sub, sid, ...auth } = { ...first, ...changed }
+        await post(phone, { claims: { sub, sid, ...auth } }, path)
+        expect([await post(before), await post(phone)]).toEqual([null, 'ada'])
+        expect(await devices()).toMatchObject([auth])
+        await post(laptop, { claims: { sub, sid: 'laptop' } })
+        await sessions.endSubject(sub, { sid })
+        expect([await post(phone), await post(laptop)]).toEqual([null, 'ada'])
+      },
+    )
   })
 
-  it('claims that a refresh leaves out or reorders are no login', async () => {
+  it('a refresh that omits or reorders claims is not a new login', async () => {
     const { post, devices } = await start()
     const phone = new Browser()
     await post(phone, { claims: { sub: 'ada', sid: 'phone', acr: 'gold', amr: ['pwd', 'otp'] } })
@@ -88,12 +91,12 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] %s', (_, mount) => {
     expect(await devices()).toEqual([])
   })
 
-  it('needs `subject`', async () => {
+  it('is refused without the option `subject`', async () => {
     await expect(start({ subject: undefined })).rejects.toThrow(/auth.*Give `subject`/)
   })
 })
 
-it('[WEB-15] a session that is taken over from a previous store has its `sid`', async () => {
+it('[WEB-15] a session adopted from a previous store can be ended by its `sid`', async () => {
   const { sessions } = await regionOfTest()
   const adoptFrom = { get: async (sid: string) => ({ claims: { sub: 'ada', sid } }) }
   const store = new SojournStore({ sessions, ...LOGINS, adoptFrom })

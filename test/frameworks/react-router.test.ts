@@ -1,3 +1,4 @@
+/** The adapter contract for React Router, and its session storage. */
 import type { SessionApi } from '@sojourn/core'
 import { createContext, createStaticHandler, type MiddlewareFunction, RouterContextProvider } from 'react-router'
 import { type AppSession, createSojournSessionStorage, session } from 'sojourn/react-router'
@@ -51,7 +52,7 @@ describe('the session storage for React Router', () => {
     return (await storage.commitSession(session, options)).split(';')[0]!
   }
 
-  it('keeps what concurrent requests write', async () => {
+  it('keeps the writes of concurrent requests', async () => {
     const cookie = await requestWith('', (session) => session.set('user', 'ada'))
     const [one, other] = [await storage.getSession(cookie), await storage.getSession(cookie)]
     one.set('tea', 1)
@@ -76,7 +77,7 @@ describe('the session storage for React Router', () => {
     expect((await storage.getSession(cookie)).has('info')).toBe(false)
   })
 
-  it('ends a session for good', async () => {
+  it("keeps a destroyed session ended, even after a slow request's commit", async () => {
     const cookie = await requestWith('', (session) => session.set('user', 'ada'))
     const slow = await storage.getSession(cookie)
     expect(await storage.destroySession(await storage.getSession(cookie))).toMatch(/^sid=; .*Max-Age=0/)
@@ -85,7 +86,7 @@ describe('the session storage for React Router', () => {
     expect((await storage.getSession(cookie)).data).toEqual({})
   })
 
-  it('[WEB-10] logs nobody in again by a commit after the end', async () => {
+  it('[WEB-10] does not log the user in again when a destroyed session is committed', async () => {
     const session = await storage.getSession(await requestWith('', (session) => session.set('user', 'ada')))
     await storage.destroySession(session)
     session.flash('info', 'Goodbye')
@@ -93,7 +94,7 @@ describe('the session storage for React Router', () => {
     expect([next.get('user'), next.get('info')]).toEqual([undefined, 'Goodbye'])
   })
 
-  it('keeps a session for maxAge, or until it expires', async () => {
+  it('keeps a session for the maxAge or until the expiry of its commit', async () => {
     const write = (session: ShopSession) => session.set('tea', 1)
     const short = await requestWith('', write)
     const maxAge = await requestWith('', write, { maxAge: 3 * DAY_SECONDS })

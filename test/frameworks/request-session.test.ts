@@ -1,4 +1,4 @@
-/** The session of a request where it cannot do what express-session does, or does more. stacks.test.ts has the rest. */
+/** Where a request's session differs from express-session's. stacks.test.ts covers where they agree. */
 import { createServer } from 'node:http'
 import type { AnyData } from '@sojourn/core'
 import { SessionMiddleware } from '@sojourn/middleware'
@@ -42,7 +42,7 @@ const streaming =
 
 const set = (fields: object) => (session: AnyData) => Object.assign(session, fields)
 
-describe('[WEB-12] a change after the headers', () => {
+describe('[WEB-12] a session change after the headers were sent', () => {
   it.each<[string, object, Change, object, string[], number]>([
     ['a write is saved', { a: 1 }, set({ b: 2 }), { a: 1, b: 2 }, [], 1],
     ['a logout holds', { user: 'ada' }, (session) => delete session.user, {}, [], 0],
@@ -57,7 +57,7 @@ describe('[WEB-12] a change after the headers', () => {
     expect(await outcomeOf(start, streaming(change))).toEqual(outcome)
   })
 
-  it('breaks the body if its save fails, and reaches the error handler', async () => {
+  it('aborts the body if its save fails, and reaches the error handler', async () => {
     const onError = vi.fn((_error, _req, _res, _next) => {})
     const routes = { '/large': streaming(set({ large: TOO_LARGE })) }
     const { url } = await sessionApp(routes, { onError: (error, req, res, next) => onError(error, req, res, next) })
@@ -67,7 +67,7 @@ describe('[WEB-12] a change after the headers', () => {
     expect(onError.mock.calls.map(([error]) => error.code)).toEqual(['SESSION_TOO_LARGE'])
   })
 
-  it("is not one that an error handler saves after the request's own save has failed", async () => {
+  it("does not include an error handler's save after the request's own save has failed", async () => {
     const onError = async (_error: unknown, { session }: AnyData, res: AnyData, _next: unknown) => {
       await set({ large: 'too large' })(session).save()
       res.status(413).end()
@@ -109,7 +109,7 @@ describe('[WEB-12] a change after the headers', () => {
   })
 })
 
-describe('[WEB-13] the object that the app holds', () => {
+describe('[WEB-13] a session object that the app keeps after regenerate', () => {
   const ADA = { user: { name: 'ada' }, cart: ['tea'] }
   const upon =
     (call: string, change: Change, ...args: unknown[]): Handler =>
@@ -142,7 +142,7 @@ describe('[WEB-13] the object that the app holds', () => {
     expect((await outcomeOf({ ...ADA, user: 'ada' }, route)).slice(0, 2)).toEqual(outcome)
   })
 
-  it('brings no login back by a change inside the user', async () => {
+  it('does not revive the login through a change inside the user object', async () => {
     const { sessions } = await regionOfTest()
     const { id } = await sessions.create(ADA)
     const onDropped = vi.fn()
@@ -156,7 +156,7 @@ describe('[WEB-13] the object that the app holds', () => {
   })
 })
 
-describe('[WEB-11] a renewal of the cookie', () => {
+describe('[WEB-11] a cookie renewal', () => {
   const cached: Handler = (req, res) => res.writeHead(200, JSON.parse(req.query.headers)).end()
 
   it.each<[Record<string, string>, boolean]>([
@@ -171,7 +171,7 @@ describe('[WEB-11] a renewal of the cookie', () => {
     [{ 'x-accel-expires': '@1900000000' }, false],
     [{ 'cache-control': 'no-store', 'surrogate-control': 'max-age=600' }, false],
     [{ 'cache-control': 'public', 'cdn-cache-control': 'no-store' }, false],
-  ])('comes with %j: %s', async (headers, isRenewed) => {
+  ])('is sent with the headers %j: %s', async (headers, isRenewed) => {
     const { url, clock } = await sessionApp({ '/page': cached })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
@@ -180,7 +180,7 @@ describe('[WEB-11] a renewal of the cookie', () => {
     expect(response.headers.has('set-cookie')).toBe(isRenewed)
   })
 
-  it('is missed with a warning if all responses are public', async () => {
+  it('is skipped, with a warning, if all responses are publicly cacheable', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warned.mockRestore())
     const { url, clock } = await sessionApp({ '/page': cached })
@@ -196,7 +196,7 @@ describe('[WEB-11] a renewal of the cookie', () => {
   })
 })
 
-describe("[WEB-5] a save that fails behind the app's own status 500 is reported", () => {
+describe('[WEB-5] a failed save is reported even if the app already responds with status 500', () => {
   const fail = (session: AnyData, response: AnyData) => {
     session.large = TOO_LARGE
     response.writeHead(500).end('the fault of the app')
@@ -249,13 +249,16 @@ it.each<[string, object, number]>([
   ['a WebSocket', { method: 'GET' }, 0],
   ['a post', { method: 'POST' }, 1],
   ['a request that Node.js serves as any other', { method: 'GET', upgrade: false }, 1],
-])('[TURN-7] with the header Upgrade, only a handshake is exempt from the lock: %s', async (_, request, locks) => {
-  const { sessions } = await regionOfTest()
-  const { id } = await sessions.create({ a: 1 })
-  const lock = vi.fn(() => false)
-  await new SessionMiddleware({ sessions, lock }).open({
-    ...request,
-    headers: { cookie: `__Host-sid=${id}`, upgrade: 'WebSocket' },
-  })
-  expect(lock).toHaveBeenCalledTimes(locks)
-})
+])(
+  '[TURN-7] of the requests with an Upgrade header, only a handshake skips the lock: %s',
+  async (_, request, locks) => {
+    const { sessions } = await regionOfTest()
+    const { id } = await sessions.create({ a: 1 })
+    const lock = vi.fn(() => false)
+    await new SessionMiddleware({ sessions, lock }).open({
+      ...request,
+      headers: { cookie: `__Host-sid=${id}`, upgrade: 'WebSocket' },
+    })
+    expect(lock).toHaveBeenCalledTimes(locks)
+  },
+)

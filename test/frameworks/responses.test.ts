@@ -1,4 +1,4 @@
-/** A response that waits for its session is the one that the app would have sent without it. */
+/** Waiting for a session's save does not change the response that the app sends. */
 import { setImmediate as turn } from 'node:timers/promises'
 import type { AnyData } from '@sojourn/core'
 import fastify, { type FastifyReply } from 'fastify'
@@ -32,13 +32,13 @@ describe('[WEB-5] a save that fails while the handler streams', () => {
       res.status(status).send('failed')
     }
 
-  it.each([0, 1, 10])('gets the answer of an error handler that takes %i turns', async (turns) => {
+  it.each([0, 1, 10])('sends the response of an error handler that takes %i ticks', async (turns) => {
     const { url } = await sessionApp({ '/rows': rows }, { onError: after(turns) })
     const response = await fetch(`${url}/rows`)
     expect([response.status, await response.text()]).toEqual([413, 'failed'])
   })
 
-  it("gets Express's own error page", async () => {
+  it("sends Express's default error page", async () => {
     const { url } = await sessionApp({ '/rows': rows })
     expect((await fetch(`${url}/rows`)).status).toBe(413)
   })
@@ -89,7 +89,7 @@ describe('[WEB-5] Nitro without a socket', () => {
     ['a Response', () => new Response('made', { status: 201 }), 201, 'made'],
     ['nothing', () => null, 204, ''],
     ['a redirect', (event) => sendRedirect(event, '/me'), 302, 'url=/me'],
-  ])('brings body and cookie of %s', async (_, answer, status, body) => {
+  ])('returns the body and the cookie for %s', async (_, answer, status, body) => {
     const { handler, response } = await called(answer)
     const me = await handler(new Request('http://localhost/me', { headers: { cookie: cookieOf(response) } }))
     expect([response.status, await response.text()]).toEqual([status, expect.stringContaining(body)])
@@ -113,7 +113,7 @@ it('Hono with two cookies keeps two sessions apart', async () => {
   expect((await app.request('/')).headers.getSetCookie()).toEqual([expect.stringMatching(/^admin=/)])
 })
 
-it('[WEB-1] Hono with the session mounted twice has one session', async () => {
+it('[WEB-1] Hono has one session if the middleware is mounted twice', async () => {
   const options = await optionsOfTest()
   const inner = new Hono().use(onHono(options)).get('/', (c) => c.json(Object.assign(c.var.session, { user: 'ada' })))
   const app = new Hono().use(onHono(options)).use((c, next) => {

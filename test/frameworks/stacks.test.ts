@@ -54,35 +54,39 @@ const referenceOn = (store: MemoryStore): Middleware => {
 
 const CASES = Object.entries(HOSTS).flatMap(([name, host]) => host.protocols.map((each) => [name, each, host] as const))
 
-it.each(CASES)('[WEB-12] %s over %s does what express-session does', { timeout: 0 }, async (_, protocol, host) => {
-  const clock = stillClock()
-  const options = { session: { idleTimeout: IDLE_MS }, subjectKey: 'names the users of random stacks' }
-  const replica = await openReplica({ region: 'eu', location: ':memory:', ports: { clock }, ...options })
-  let history: History
-  const sojourn = {
-    sessions: delayed(replica, () => history?.storeTurns ?? 0),
-    cookie: CONTRACT_OPTIONS.cookie,
-    subject: (data: AnyData) => (history.hasSubject ? data.user : undefined),
-    lock: () => history.hasLock,
-    clock,
-  }
-  const store = new MemoryStore()
-  const site = await openSite(host, protocol, sojourn, clock)
-  const reference = await openSite(host, protocol, referenceOn(store), clock)
-  onTestFinished(async () => {
-    site.close()
-    reference.close()
-    await replica.close()
-  })
-  const property = fc.asyncProperty(histories, async (next) => {
-    // The middleware of a Fetch server runs before its handler, which could not flush a compression.
-    const before = [...next.before, ...next.after].filter((layer) => layer !== 'compression')
-    history = host.isFetch ? { ...next, before, after: [] } : next
-    store.clear()
-    const expected = await reference
-      .play(history)
-      .catch((cause) => Promise.reject(new Error('express-session fails', { cause })))
-    expect(await site.play(history)).toEqual(expected)
-  })
-  await fc.assert(property, { numRuns: runs(100), endOnFailure: true })
-})
+it.each(CASES)(
+  '[WEB-12] %s over %s behaves like express-session in random middleware stacks',
+  { timeout: 0 },
+  async (_, protocol, host) => {
+    const clock = stillClock()
+    const options = { session: { idleTimeout: IDLE_MS }, subjectKey: 'names the users of random stacks' }
+    const replica = await openReplica({ region: 'eu', location: ':memory:', ports: { clock }, ...options })
+    let history: History
+    const sojourn = {
+      sessions: delayed(replica, () => history?.storeTurns ?? 0),
+      cookie: CONTRACT_OPTIONS.cookie,
+      subject: (data: AnyData) => (history.hasSubject ? data.user : undefined),
+      lock: () => history.hasLock,
+      clock,
+    }
+    const store = new MemoryStore()
+    const site = await openSite(host, protocol, sojourn, clock)
+    const reference = await openSite(host, protocol, referenceOn(store), clock)
+    onTestFinished(async () => {
+      site.close()
+      reference.close()
+      await replica.close()
+    })
+    const property = fc.asyncProperty(histories, async (next) => {
+      // The middleware of a Fetch server runs before its handler, which could not flush a compression.
+      const before = [...next.before, ...next.after].filter((layer) => layer !== 'compression')
+      history = host.isFetch ? { ...next, before, after: [] } : next
+      store.clear()
+      const expected = await reference
+        .play(history)
+        .catch((cause) => Promise.reject(new Error('express-session fails', { cause })))
+      expect(await site.play(history)).toEqual(expected)
+    })
+    await fc.assert(property, { numRuns: runs(100), endOnFailure: true })
+  },
+)

@@ -35,7 +35,7 @@ const listening = async (listener: AnyData) => {
 
 const LOCKING = Object.entries(ADAPTERS).filter(([, { seesOnlyCookie }]) => !seesOnlyCookie)
 
-it.each(LOCKING)('[TURN-1] %s runs the requests of a session in their order', async (_, adapter) => {
+it.each(LOCKING)('[TURN-1] %s runs the requests of a session one at a time, in order', async (_, adapter) => {
   const { sessions, clock } = await regionOfTest()
   const first = pause()
   // Some frameworks log the fault.
@@ -82,7 +82,7 @@ const MOUNTS = {
 
 const called = (session: AnyData, name: string) => new Promise((resolve) => session[name](resolve))
 
-describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
+describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
   /** A browser with a session, whose request to `/slow` has the turn. */
   const held = async (slowly: Handler, routes: Record<string, Handler> = {}, options: Locking = {}) => {
     const { sessions } = await regionOfTest()
@@ -108,7 +108,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     return { sessions, middleware, requests, url, browser, cookie, get, answer, go: slow.go }
   }
 
-  it('[TURN-1] saves a change back to the state in which the request arrived', async () => {
+  it('[TURN-1] saves a change that restores the value from when the request arrived', async () => {
     const { sessions, get, go } = await held((req) => Object.assign(req.session, { step: 'two' }))
     const back = get('/set?step=one')
     await waiting(sessions, 1)
@@ -117,7 +117,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     expect(await get('/')).toEqual({ step: 'one' })
   })
 
-  it('[TURN-1] the holder can save and reload, and exempt requests do not wait', async () => {
+  it('[TURN-1] lets the holder save and reload, and exempt requests do not wait', async () => {
     const slowly: Handler = async (req) => {
       req.session.step = 'two'
       expect([await called(req.session, 'save'), await called(req.session, 'reload')].filter(Boolean)).toEqual([])
@@ -128,7 +128,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     expect(await (await answer).json()).toEqual({ step: 'two' })
   })
 
-  it('[TURN-2] a request that calls the app with its cookie gets an error that says so', async () => {
+  it('[TURN-2] a request that calls its own app with its cookie gets a LOCK_TIMEOUT that explains why', async () => {
     const slowly: Handler = async (req, res) => {
       const inner = await fetch(`http://${req.headers.host}`, { headers: { cookie: req.headers.cookie } })
       res.json([inner.status, await inner.json()])
@@ -152,7 +152,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     expect(await get('/')).toEqual({})
   })
 
-  it('[TURN-3] a request does not run without the body that an abort has discarded', async () => {
+  it('[TURN-3] a waiting request does not run if an abort has discarded its body', async () => {
     const { sessions, url, cookie, get, go } = await held(() => {})
     const socket = dial(Number(new URL(url).port), '127.0.0.1')
     socket.write(`POST /set?step=two HTTP/1.1\r\nhost: a\r\ncookie: ${cookie}\r\ncontent-length: 2\r\n\r\n{}`)
@@ -163,7 +163,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     expect(await get('/')).toEqual({ step: 'one' })
   })
 
-  it('[TURN-3] `save()` ends the turn, and later changes merge', async () => {
+  it('[TURN-3] `save()` releases the lock, and later changes merge', async () => {
     const rest = pause()
     const { sessions, get, go, answer } = await held(async (req) => {
       await called(Object.assign(req.session, { step: 'two' }), 'save')
@@ -230,7 +230,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     expect(await hasEnded).toBe(true)
   })
 
-  it('[TURN-7] handshakes and polls of Socket.IO read the session without a turn', async () => {
+  it('[TURN-7] Socket.IO handshakes and polls read the session without the lock', async () => {
     const { middleware, cookie, go, answer } = await held(() => {})
     const read = (fields: object, response: object) =>
       new Promise((resolve) => {
@@ -244,7 +244,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
   })
 })
 
-it('[TURN-3] [TURN-5] a streamed response ends its turn, and cannot save over a later write', async () => {
+it('[TURN-3] [TURN-5] a streamed response releases the lock, and cannot overwrite a later write', async () => {
   const { sessions } = await regionOfTest()
   const stream = pause()
   const app = express().use(session({ sessions, ...CONTRACT_OPTIONS, lock: true }))
@@ -293,7 +293,7 @@ it.each(Object.entries(MOUNTS))('[TURN-3] %s merges the changes of a stream at i
   expect(await browser.json('GET', `${url}/count`)).toMatchObject({ n: 3, note: 'late' })
 })
 
-it('[TURN-7] calls within a request of SvelteKit or Nitro do not wait for it', async () => {
+it('[TURN-7] internal fetches within a SvelteKit or Nitro request do not wait for its lock', async () => {
   const { sessions } = await regionOfTest()
   const options = { sessions, lock: true }
   const headers = { cookie: `__Host-sid=${(await sessions.create({ user: 'ada' })).id}` }
@@ -311,7 +311,7 @@ it('[TURN-7] calls within a request of SvelteKit or Nitro do not wait for it', a
   expect(await (await fetch(await listening(toNodeListener(app)), { headers })).text()).toBe('ada')
 })
 
-describe('through clients', () => {
+describe('`lock` through clients', () => {
   const counter = async (replica: Region, protocol: string, options: object = {}, server: object = {}) => {
     const listener = await listenForClients({ replica, tokens: ANYBODY, listen: { port: 0 }, ...server })
     const sessions = await connect({ url: `${protocol}://127.0.0.1:${listener.address.port}`, ...options })
@@ -323,7 +323,7 @@ describe('through clients', () => {
     return (id: string) => handler(new Request('http://localhost', { headers: { cookie: `__Host-sid=${id}` } }))
   }
 
-  it('[TURN-1] requests over sockets, with near caches, and over fetch lose no count', async () => {
+  it('[TURN-1] loses no update over sockets, with near caches, or over fetch', async () => {
     const { sessions } = await regionOfTest()
     const cached = { nearCache: {} }
     const apps = [counter(sessions, 'ws', cached), counter(sessions, 'ws', cached), counter(sessions, 'http')]
@@ -332,14 +332,14 @@ describe('through clients', () => {
     expect((await sessions.get(id))!.data).toEqual({ n: 30 })
   })
 
-  it('[TURN-2] an older server is refused, with the remedy', async () => {
+  it('[TURN-2] fails against an older server, and says to upgrade it', async () => {
     const { sessions } = await regionOfTest()
     const count = await counter(sessions, 'ws', {}, { maxVersion: 6 })
     await expect(count((await sessions.create({ n: 0 })).id)).rejects.toThrow(/LINK_VERSION.*`lock`. Upgrade/)
   })
 })
 
-it('[WEB-2] with `guestsWhenAway`, an outage during the wait makes a guest, and a full queue does not', async () => {
+it('[WEB-2] with `guestsWhenAway`, an outage during the wait makes the user a guest, but a full queue gives 503', async () => {
   const { sessions } = await regionOfTest()
   const headers = { cookie: `__Host-sid=${(await sessions.create({ user: 'ada' })).id}` }
   const handler = sessionHandler({ sessions, lock: true, guestsWhenAway: true }, (_, data) =>
@@ -353,7 +353,7 @@ it('[WEB-2] with `guestsWhenAway`, an outage during the wait makes a guest, and 
   expect((await answerAfter('OVERLOADED')).status).toBe(503)
 })
 
-it('says where `lock` does not belong', async () => {
+it('an unsupported use of `lock` is refused, and the error names the right one', async () => {
   const { sessions } = await regionOfTest()
   expect(() => new SojournStore({ sessions, lock: true } as AnyData)).toThrow('store.lock(session(')
   expect(() => new SojournStore({ sessions }).lock(undefined)).toThrow('store.lock(session(')

@@ -17,7 +17,7 @@ test.each<[string, (cart: Line[]) => unknown, number]>([
   ['a longer array', (cart) => Object.assign(cart[1]!.tags, { length: 2 }), 3],
   ['an equal object in the place of another', (cart) => Object.assign(cart[1]!, { options: { size: 'M' } }), 3],
   ['a hidden toJSON', (cart) => Object.defineProperty(cart[1]!, 'toJSON', { value: () => 1 }), 3],
-])('[LIST-5] a snapshot has %s, and shares the other items', (_, change, count) => {
+])('[LIST-5] a snapshot copies %s, and shares the unchanged items', (_, change, count) => {
   const session = { cart: [0, 1, 2, 3].map(line) }
   const base = snapshotOf(session)
   change(session.cart)
@@ -26,7 +26,7 @@ test.each<[string, (cart: Line[]) => unknown, number]>([
   expect(cart.filter((item) => (base.data.cart as Line[]).includes(item))).toHaveLength(count)
 })
 
-test('[LIST-4] a second save changes an item that the first one has written as part of a whole array', async () => {
+test('[LIST-4] a second save can change an item that the first save wrote as part of a whole array', async () => {
   const regions = await openRegions(['eu'])
   onTestFinished(() => regions.close())
   const middleware = new SessionMiddleware({

@@ -49,10 +49,10 @@ const expectOneRefresh = async (
   await released(region)
 }
 
-describe('[TURN-8] parallel requests refresh a token once', () => {
+describe('[TURN-8] parallel requests that use withLock refresh a token once', () => {
   const lockable = Object.entries(ADAPTERS).filter(([, { seesOnlyCookie }]) => !seesOnlyCookie)
   describe.each([false, true])('with lock: %s', (lock) => {
-    it.each(lockable)('%s', async (_, adapter) => {
+    it.each(lockable)('under %s', async (_, adapter) => {
       const { sessions, clock } = await regionOfTest()
       await expectOneRefresh(sessions, async (handle) => {
         const app = await adapter.start({ sessions, clock, guestsWhenAway: false, lock }, async (path, held) => {
@@ -66,7 +66,7 @@ describe('[TURN-8] parallel requests refresh a token once', () => {
     })
   })
 
-  it('@fastify/session', async () => {
+  it('under @fastify/session', async () => {
     const { sessions } = await regionOfTest()
     await expectOneRefresh(sessions, async (handle) => {
       const app = fastify().register(fastifyCookie)
@@ -118,7 +118,7 @@ const MOUNTS = {
 
 const called = (session: AnyData, name: string) => new Promise((resolve) => session[name](resolve))
 
-describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
+describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) => {
   /** A browser with a session. `/slow` runs the handler of the test, which may wait at `stop`. */
   const browsing = async (slow: (req: AnyData, stop: () => Promise<void>, res: AnyData) => unknown, options = {}) => {
     const { sessions } = await regionOfTest()
@@ -146,7 +146,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
     return { sessions, browser, get, url: server.url, stopped: stop.arrived, go: stop.go }
   }
 
-  it('keeps earlier changes, and the objects of fields that nobody else has changed', async () => {
+  it('keeps earlier changes, and the objects in fields that no other request has changed', async () => {
     const { get, stopped, go } = await browsing(async (req, stop) => {
       const { cart } = req.session
       cart.push('honey')
@@ -162,7 +162,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
     expect(await get('/')).toEqual({ step: 'two', cart: ['tea', 'honey', 'two', 'milk'] })
   })
 
-  it('saves a later change back to the state in which the request arrived', async () => {
+  it('saves a later change that restores the value from when the request arrived', async () => {
     const { get, stopped, go } = await browsing(async (req, stop) => {
       await stop()
       await withLock(req.session, () => {})
@@ -176,7 +176,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
     expect(await get('/')).toMatchObject({ step: 'one' })
   })
 
-  it('lets other requests pass, and their writes stay', async () => {
+  it('does not block requests without a lock, and keeps their writes', async () => {
     const { get, stopped, go } = await browsing((req, stop) =>
       withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'two' }))),
     )
@@ -188,7 +188,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
     expect(await get('/')).toMatchObject({ step: 'two', note: 'kept' })
   })
 
-  it('saves and releases if the function throws', async () => {
+  it('saves the session and releases the lock if the function throws', async () => {
     const { get } = await browsing(async (req, _, res) => {
       const fail = () => Promise.reject(Object.assign(req.session, { step: 'two' }) && new Error('a fault of the app'))
       const message = await withLock(req.session, fail).catch((error) => error.message)
@@ -218,7 +218,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
     expect(await answer).toEqual([404, 'SESSION_NOT_FOUND'])
   })
 
-  it('waits no longer than the timeout of the lock', async () => {
+  it("waits no longer than the lock's timeout", async () => {
     const { get, stopped, go } = await browsing((req, stop) => withLock(req.session, stop), { timeout: 300 })
     const answer = get('/slow')
     await stopped
@@ -227,7 +227,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
     await answer
   })
 
-  it('never saves over a write that followed the loss of its turn', async () => {
+  it('never overwrites a write that was made after it lost the lock', async () => {
     const { sessions, url, browser, get, stopped, go } = await browsing((req, stop) =>
       withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'stale' }))),
     )
@@ -251,7 +251,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
     expect(await sessions.count()).toBe(1)
   })
 
-  describe.each([false, true])('in a request with lock: %s', (isLocked) => {
+  describe.each([false, true])('withLock in a request with lock: %s', (isLocked) => {
     const options = { when: (req: AnyData) => isLocked && req.path === '/slow' }
 
     it('runs parallel calls in order, and nested ones at once', async () => {
@@ -289,7 +289,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
       await released(sessions)
     })
 
-    it('leaves the request its own turn, and no other', async () => {
+    it('holds the lock afterwards only if the request itself has it', async () => {
       const { sessions, get, stopped, go } = await browsing(
         (req, stop) => withLock(req.session, () => {}).then(stop),
         options,
@@ -302,7 +302,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
       await released(sessions)
     })
 
-    it.each(['before', 'in'])('follows a login %s the function', async (moment) => {
+    it.each(['before', 'in'])('follows the session through a login %s the function', async (moment) => {
       const { sessions, get } = await browsing(async (req) => {
         if (moment === 'before') req.session.user = 'ada'
         await withLock(req.session, () => Object.assign(req.session, { user: 'ada', step: 'two' }))
@@ -315,6 +315,6 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] %s', (_, mount) => {
   })
 })
 
-it.each([undefined, null, 'an id', {}])('[TURN-8] refuses %j, which is no session of a request', async (given) => {
+it.each([undefined, null, 'an id', {}])("[TURN-8] refuses %j, which is not a request's session", async (given) => {
   await expect(withLock(given as object, () => {})).rejects.toThrow(/takes the session of a request/)
 })

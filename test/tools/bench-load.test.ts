@@ -28,7 +28,7 @@ const counter = (): RequestListener => {
 /** One request of each user. */
 const visit = (browser: Browser, ports: number[], writes = 1) => browse({ browsers: [browser], ports, writes }, 0)
 
-describe('[BENCH-2] a user of the benchmarks', () => {
+describe('[BENCH-2] a simulated user of the benchmarks', () => {
   it('sends the latest value of each cookie', async () => {
     const given = [['id=1; Path=/; HttpOnly', 'other=a=b'], ['id=2'], [], ['other=; Max-Age=0'], []]
     const sent: unknown[] = []
@@ -40,7 +40,7 @@ describe('[BENCH-2] a user of the benchmarks', () => {
     expect(sent).toEqual([undefined, 'id=1; other=a=b', 'id=2; other=a=b', 'id=2; other=a=b', 'id=2'])
   })
 
-  it.each([0, 1])('goes to the workers in turn, and notices one that lacks a write (writes: %d)', async (writes) => {
+  it.each([0, 1])('alternates between workers, and notices one that lacks a write (writes: %d)', async (writes) => {
     const ports = [await serve(counter()), await serve(counter())]
     const browser = newBrowser()
     expect(flawless(await visit(browser, ports)).latencies).toHaveLength(1)

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { openRegions } from '../../../../test/support/regions/region.js'
 
 describe('exportDocument', () => {
-  it('[API-1] is an Automerge document that loads, with the data, and the same bytes in both regions', async () => {
+  it("[API-1] returns a loadable Automerge document with the session's data, and the same bytes in both regions", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id } = await eu.create({ user: 'ada', n: 1, cart: { items: ['x', { y: 1 }] }, at: new Date(5) })

@@ -10,7 +10,7 @@ import { adminClients } from '../../src/admin/admin-client.js'
 import { backUp } from '../../src/backup/backup.js'
 import { processOutput } from '../../src/terminal/output.js'
 
-it('[BACKUP-2] blames the server, not the file, for a backup that breaks off, and leaves no file', async () => {
+it('[BACKUP-2] a backup that breaks off reports the lost connection, and leaves no file', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'sojourn-broken-'))
   const server = createServer((_, response) => response.write('sojourn-backup 1\n', () => response.socket?.end()))
   onTestFinished(() => {

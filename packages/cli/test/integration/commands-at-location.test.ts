@@ -44,8 +44,8 @@ const spread = (regions: readonly Region[]) =>
 const fill = (region: Region, count: number) =>
   Promise.all(Array.from({ length: count }, (_, n) => region.create({ n })))
 
-describe('[CLI-11] beside an app', () => {
-  it('[MOVE-8] a console names the process that delays a move, and then says where the region is', async () => {
+describe('[CLI-11] commands with --location beside a running app', () => {
+  it("[MOVE-8] the console names the process that delays a move, and then the region's new location", async () => {
     const { folder, location, enter } = await place()
     const old = await enter()
     const guest = opened.add(await Guest.join({ visit: { location }, showData: [], others: () => [], failed() {} }))
@@ -62,7 +62,7 @@ describe('[CLI-11] beside an app', () => {
     await expect(status()).rejects.toMatchObject({ code: 'STORE_MOVED' })
   })
 
-  it('commands see all workers and shards, need no key for subjects, and move no shard', async () => {
+  it('commands see all workers and shards, need no subject key, and move no shard', async () => {
     const { folder, enter, run, status } = await place({ shards: 2, subjectKey: SUBJECT_KEY })
     const [one, two] = [await enter(), await enter()]
     await spread([one, two])
@@ -114,7 +114,7 @@ describe('[CLI-11] beside an app', () => {
     expect(await commandHere(['backup', join(folder, 'eu.backup')], env)).toMatchObject({ code: 0 })
   })
 
-  it('of an earlier version, sessions can be ended, and other commands ask for an upgrade', async () => {
+  it('if the app has an earlier version, `end` works, and other commands ask for an upgrade', async () => {
     const { options, run } = await place()
     const answer = () => {
       throw new SojournError('UNAVAILABLE', 'this process of the region answers no requests')
@@ -135,8 +135,8 @@ describe('[CLI-11] beside an app', () => {
   })
 })
 
-describe('[CLI-11] a wrong place', () => {
-  it('creates nothing', async () => {
+describe('[CLI-11] a command without a reachable region', () => {
+  it('creates nothing at a location that holds no region', async () => {
     const { folder, location } = await place()
     const file = join(folder, 'file')
     writeFileSync(file, '')
@@ -149,13 +149,13 @@ describe('[CLI-11] a wrong place', () => {
     expect(existsSync(':memory:')).toBe(false)
   })
 
-  it('without a server, the error mentions --location', async () => {
+  it('mentions --location if no server answers', async () => {
     const { stderr } = await commandHere(['status', '--admin', `127.0.0.1:${await freePort()}`])
     expect(stderr).toMatch(/ECONNREFUSED.*--location/)
   })
 })
 
-describe('[GUEST-3] while no app runs', () => {
+describe('[GUEST-3] commands with --location while no app runs', () => {
   it('a command counts expired sessions, and leaves their events and their purge to the app', async () => {
     const sink = memorySink({ data: ['/n'] })
     const { enter, run, status } = await place({ events: [sink] })
@@ -173,7 +173,7 @@ describe('[GUEST-3] while no app runs', () => {
     expect(sink.events.map(({ data }) => data.session)).toEqual([{ n: 1 }, { n: 2 }, { n: 2 }, { n: 1 }])
   })
 
-  it("subjects need the app's key, and peers count in receipts and quorums", async () => {
+  it("commands for a subject need the app's subject key, and receipts and quorums include the peers", async () => {
     const { enter, run } = await place({ secret: SECRET, subjectKey: SUBJECT_KEY, peers: { us: null } })
     const app = await enter()
     await app.create({}, { subject: 'ada' })
@@ -189,7 +189,7 @@ describe('[GUEST-3] while no app runs', () => {
     })
   })
 
-  it('an app that starts with another key for subjects is warned', async () => {
+  it('an app that starts with a different subject key gets a warning', async () => {
     const { enter } = await place()
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warn.mockRestore())
@@ -206,7 +206,7 @@ describe('[GUEST-3] while no app runs', () => {
     expect(await warningsAfter({ secret: SECRET }, 'ap')).toBe(1)
   })
 
-  it('an encrypted store needs its key, and gets no other', async () => {
+  it('a command needs the key of an encrypted store, and does not add another key to it', async () => {
     const { enter, run } = await place({ encryption: ENCRYPTION })
     const app = await enter()
     const [ended, kept] = await fill(app, 2)

@@ -1,3 +1,4 @@
+/** The near cache with rotated ids, logins and cutoffs. */
 import type { ReplicaOptions } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { direct, joined } from '../../../../test/support/hostile/client.js'
@@ -21,8 +22,8 @@ const cached = async (region: Partial<ReplicaOptions> = {}, connection = {}, nea
 /** The same session with a wrong secret. */
 const wrong = (id: string): string => `${id.slice(0, 22)}.${'A'.repeat(22)}`
 
-describe('ids of one session in the near cache', () => {
-  it('[NET-15] what one id was answered is never given to another one, whose secret is wrong', async () => {
+describe('several ids of one session in the near cache', () => {
+  it('[NET-15] a cached session is never returned for an id with a wrong secret', async () => {
     const { client, replica, requests, cache } = await cached()
     const { id } = await replica.create({ n: 1 })
     expect(await client.get(id)).toBeDefined()
@@ -36,7 +37,7 @@ describe('ids of one session in the near cache', () => {
     expect(requests()).toBe(before + 3)
   })
 
-  it('[NET-15] a superseded id is refused as soon as the rotation is known, and seen by the server', async () => {
+  it('[NET-15] a superseded id is refused once the rotation is known, and the server sees its reuse', async () => {
     const { client, replica, cache } = await cached()
     const reused: string[] = []
     replica.on('reused', ({ key }) => reused.push(key))
@@ -53,7 +54,7 @@ describe('ids of one session in the near cache', () => {
     expect(cache().entries).toBe(1)
   })
 
-  it('[NET-15] within a grace both are kept, each under its own id, and one change takes back both', async () => {
+  it('[NET-15] both ids are cached during a grace, and one change invalidates both', async () => {
     const { client, replica, requests, cache } = await cached()
     const { id } = await replica.create({ n: 0 })
     const rotated = await client.rotate(id, { grace: '1h' })
@@ -70,7 +71,7 @@ describe('ids of one session in the near cache', () => {
     expect((await both()).map((session) => session!.data)).toEqual([{ n: 1 }, { n: 1 }])
   })
 
-  it('[NET-15] a superseded id is not answered from it once its grace is over, though nothing changed', async () => {
+  it('[NET-15] a superseded id is not served from the cache after its grace, even if nothing changed', async () => {
     const { client, replica, clock, cache } = await cached({}, { heartbeat: '10m', timeout: '1h' }, { maxStale: '1h' })
     const { id } = await replica.create({ n: 0 }, { idleTimeout: '2h' })
     const rotated = await client.rotate(id, { grace: '10s' })
@@ -85,7 +86,7 @@ describe('ids of one session in the near cache', () => {
     expect(await client.get(rotated.id)).toMatchObject({ data: { n: 0 } })
   })
 
-  it('[NET-15] whose session it is comes from the cache as it came from the server', async () => {
+  it("[NET-15] a cached session has the same subject, device and authentication as the server's", async () => {
     const { client, replica, requests, clock } = await cached()
     const auth = { time: clock.now(), acr: 'aal2', amr: ['pwd', 'otp'] }
     const { id } = await replica.create({ n: 0 }, { subject: 'ada', device: 'phone', auth })
@@ -99,8 +100,8 @@ describe('ids of one session in the near cache', () => {
   })
 })
 
-describe('what others end', () => {
-  it('[NET-15] a cutoff is a change of every session that it ends, in the same moment', async () => {
+describe('sessions that are ended by subject or in another region', () => {
+  it('[NET-15] a cutoff reports all the sessions that it ends as changed, in one event', async () => {
     const { replica } = await cached()
     const keys = []
     for (let n = 0; n < 3; n++) keys.push((await replica.create({ n }, { subject: 'ada' })).handle)
@@ -112,7 +113,7 @@ describe('what others end', () => {
     expect(committed.flat()).not.toContain(handle)
   })
 
-  it('[NET-15] who ended the others of a subject does not find them in the cache', async () => {
+  it('[NET-15] a client that called endOthers no longer finds those sessions in its cache', async () => {
     const { client } = await cached()
     const own = await client.create({}, { subject: 'ada' })
     const others = []
@@ -123,7 +124,7 @@ describe('what others end', () => {
     expect(await client.get(own.id)).toBeDefined()
   })
 
-  it('[NET-15] an end in another region takes back what is kept here', async () => {
+  it('[NET-15] an end in another region invalidates the cached session', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { url } = await opened.serve({ on: regions.eu })
     const client = await opened.connect({ url, nearCache: true })
@@ -136,8 +137,8 @@ describe('what others end', () => {
   })
 })
 
-describe('reads after a write', () => {
-  it('[NET-15] are answered from the cache only where it has that write', async () => {
+describe('a read with `after`', () => {
+  it('[NET-15] is answered from the cache only if the cached session includes that write', async () => {
     const { client, replica, requests } = await cached()
     const made = await client.create({ n: 0 })
     const kept = (await client.get(made.id))!
@@ -152,7 +153,7 @@ describe('reads after a write', () => {
 })
 
 describe('clients of an older version', () => {
-  it('[WIRE-4] keep nothing of an id that they would look for under another key', async () => {
+  it('[WIRE-4] do not cache ids whose key they would compute differently', async () => {
     const { client, replica, requests, cache } = await cached({}, { maxVersion: 2 })
     expect(client.status()).toMatchObject({ version: 2, capabilities: ['objects'] })
     const { id } = await replica.create({ n: 0 })
@@ -162,7 +163,7 @@ describe('clients of an older version', () => {
     expect(cache()).toMatchObject({ entries: 1, hits: 1 })
   })
 
-  it('[WIRE-4] are sent no message and no field that they do not know', async () => {
+  it('[WIRE-4] are sent only messages and fields that they know', async () => {
     const { listener, replica } = await cached()
     const { id } = await replica.create({ n: 0 }, { subject: 'ada', device: 'phone' })
     const older = await joined(direct({ listener } as never), { max: 2, capabilities: ['objects'] })

@@ -1,3 +1,4 @@
+/** When the client's near cache answers a read, and when it is invalidated. */
 import type { ReplicaOptions, Session } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { codeOf } from '../../../../test/support/refusal.js'
@@ -16,7 +17,7 @@ const cached = async (region: Partial<ReplicaOptions> = {}, nearCache: object | 
 }
 
 describe('the near cache', () => {
-  it('[NET-5] answers what was read before, without asking', async () => {
+  it('[NET-5] answers a repeated read without asking the server', async () => {
     const { client, replica, requests, cache } = await cached()
     const { id } = await replica.create({ user: 'ada', deep: { list: [1] } })
     const first = (await client.get(id))!
@@ -29,7 +30,7 @@ describe('the near cache', () => {
     expect(cache()).toMatchObject({ entries: 1, hits: 2, misses: 1 })
   })
 
-  it('[NET-5] is off unless asked for', async () => {
+  it('[NET-5] is off by default', async () => {
     const { url, replica, listener } = await opened.serve()
     const client = await opened.connect({ url })
     const { id } = await replica.create({})
@@ -38,7 +39,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache).toBeUndefined()
   })
 
-  it('[NET-5] what holds a date or bytes is nobody else’s', async () => {
+  it('[NET-5] returns a separate copy of dates and bytes to each caller', async () => {
     const { client, replica } = await cached()
     const { id } = await replica.create({ at: new Date(5), bytes: Uint8Array.of(1) })
     const first = (await client.get(id))!
@@ -48,7 +49,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache!.hits).toBe(1)
   })
 
-  it('[NET-5] every change of a session takes it back: an edit, a renewal, an end, from here or another region', async () => {
+  it('[NET-5] is invalidated by every edit, renewal and end, from this region or another', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { url } = await opened.serve({ on: regions.eu })
     const client = await opened.connect({ url, nearCache: true })
@@ -68,7 +69,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache!.entries).toBe(0)
   })
 
-  it('[NET-5] a client reads what it has written', async () => {
+  it('[NET-5] lets a client read its own writes', async () => {
     const { client } = await cached()
     const { id } = await client.create({ n: 0 })
     for (let n = 1; n <= 200; n++) {
@@ -81,7 +82,7 @@ describe('the near cache', () => {
     expect(await client.get(id)).toBeUndefined()
   })
 
-  it('[NET-5] no read is older than what was written before the last ping that was answered, whatever the reads overtake', async () => {
+  it('[NET-5] never returns data older than the last answered ping, however reads and writes interleave', async () => {
     const { client, replica } = await cached()
     const { id } = await replica.create({ n: 0 })
     let written = 0
@@ -113,7 +114,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache!.hits).toBeGreaterThan(0)
   })
 
-  it('[NET-5] an answer that a change overtook is not kept', async () => {
+  it('[NET-5] does not keep a reply that a change has overtaken', async () => {
     const gate = new Gate()
     const { url, replica } = await opened.serve({ around: gate.around })
     const client = await opened.connect({ url, nearCache: true })
@@ -128,7 +129,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache!.hits).toBe(0)
   })
 
-  it('[NET-5] over a link that is stalled nothing is given out once the last ping is too old', async () => {
+  it('[NET-5] stops answering on a stalled connection once the last ping is older than maxStale', async () => {
     const { proxy, replica, url } = await opened.serve()
     const clock = steppedClock()
     const client = await opened.connect({ url, nearCache: { maxStale: '10s' }, timeout: 150, ports: { clock } })
@@ -144,7 +145,7 @@ describe('the near cache', () => {
     await until(async () => (await client.get(id).catch(() => undefined))?.data.n === 1, 'the change')
   })
 
-  it('[NET-5] a cut link empties it', async () => {
+  it('[NET-5] is emptied when the connection is lost', async () => {
     const { client, replica, proxy, cache } = await cached()
     const { id } = await replica.create({ n: 0 })
     await client.get(id)
@@ -157,7 +158,7 @@ describe('the near cache', () => {
     expect(await client.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it('[NET-5] what has expired by the server’s clock is not given out, however the client’s own goes', async () => {
+  it('[NET-5] does not return a session that has expired by the server’s clock, whatever the client’s clock says', async () => {
     const clock = steppedClock()
     const served = await opened.serve({ region: { ports: { clock } }, clock })
     const slow = { ...clock, now: () => 0 }
@@ -171,7 +172,7 @@ describe('the near cache', () => {
     await until(async () => (await client.get(id)) === undefined, 'the expiry')
   })
 
-  it('[NET-5] a read that asks other regions is never answered from it, nor by a default that does', async () => {
+  it('[NET-5] never answers a quorum read, even if that level is the default', async () => {
     await using regions = await openRegions(['eu', 'us'], { consistency: { read: 'majority' } })
     const { url, listener } = await opened.serve({ on: regions.eu })
     const client = await opened.connect({ url, nearCache: true })
@@ -189,7 +190,7 @@ describe('the near cache', () => {
     expect(listener.status().totals.requests).toBe(5)
   })
 
-  it('[NET-5] is bounded, by count and by bytes', async () => {
+  it('[NET-5] is limited in entries and in bytes', async () => {
     const few = await cached({}, { maxEntries: 3 })
     const ids: string[] = []
     for (let n = 0; n < 10; n++) ids.push((await few.replica.create({ n })).id)
@@ -201,7 +202,7 @@ describe('the near cache', () => {
     expect(small.cache().bytes).toBeLessThanOrEqual(1_000)
   })
 
-  it('[BUDGET-1] so is what a server watches for one client: the longest watched is taken back', async () => {
+  it('[BUDGET-1] the server watches at most maxWatched sessions per client, and invalidates the oldest', async () => {
     const { client, replica, listener, cache } = await cached({}, true, { maxWatched: 3 })
     for (let n = 0; n < 10; n++) await client.get((await replica.create({ n })).id)
     // It may keep fewer, if the key of an answer shares its slot with one that is taken back meanwhile.

@@ -1,3 +1,4 @@
+/** The calls of a client: batching, deadlines, retries and failover. */
 import { createServer } from 'node:https'
 import { connect, type Dial, type LinkChange } from '@sojourn/client'
 import { type openReplica, type SessionApi, SojournError } from '@sojourn/replica'
@@ -14,8 +15,8 @@ import { dialWebSocket } from '../../src/websocket.js'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-describe('what a client is answered', () => {
-  it('[NET-1] errors have the code and the details that the replica gave them, the session of an unmet quorum too', async () => {
+describe('the calls of a client', () => {
+  it("[NET-1] fail with the replica's error code and details, including the session of an unmet quorum", async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     await regions.cutOff('eu')
     const { url } = await opened.serve({ on: regions.eu })
@@ -34,7 +35,7 @@ describe('what a client is answered', () => {
     expect(await codeOf(client.update(session.id, {}, { write: 7 }))).toMatchObject({ option: 'write' })
   })
 
-  it('[NET-1] calls of one turn are answered in one go, in frames that hold many', async () => {
+  it('[NET-1] are batched into shared frames if they are made in one tick', async () => {
     const { url, listener, proxy } = await opened.serve()
     // On a busy machine a thousand calls can take longer than the default timeout.
     const client = await opened.connect({ url, connection: { timeout: '5m' } })
@@ -46,7 +47,7 @@ describe('what a client is answered', () => {
     expect(proxy.bytes.there - before).toBeLessThan(1_000 * 18)
   })
 
-  it('[NET-1] many calls of one turn go in several frames, so that the first are answered while others are on their way', async () => {
+  it('[NET-1] are split into several frames if there are many, so that the first replies come early', async () => {
     const { url } = await opened.serve()
     const sent: number[] = []
     const heard: number[] = []
@@ -91,7 +92,7 @@ describe('what a client is answered', () => {
     }
   })
 
-  it('[NET-1] a session that is read again is as it is now, and what a reader does to a Date of it is its own', async () => {
+  it("[NET-1] return the current session at each read, unaffected by a caller's changes to a Date", async () => {
     const { url, replica } = await opened.serve()
     const client = await opened.connect({ url })
     const { id } = await client.create({ n: 0, at: new Date(0) })
@@ -106,7 +107,7 @@ describe('what a client is answered', () => {
     expect((await client.touch(id))?.data).toEqual({ n: 3 })
   })
 
-  it('[DOC-2] drafts that change different fields at the same time are all kept', async () => {
+  it('[DOC-2] keep all concurrent updates of different fields', async () => {
     const { url, replica } = await opened.serve()
     const [one, other] = await Promise.all([opened.connect({ url }), opened.connect({ url })])
     const { id } = await one.create({ cart: {}, views: 0, gone: 1, list: [1] })
@@ -128,7 +129,7 @@ describe('what a client is answered', () => {
     expect('gone' in data).toBe(false)
   })
 
-  it('[DOC-2] only what differs from what was read is sent', async () => {
+  it('[DOC-2] send only the differences from the data that was read', async () => {
     const { url, proxy } = await opened.serve()
     const client = await opened.connect({ url })
     const { id, data } = await client.create({ large: 'x'.repeat(20_000), n: 1, deep: { a: 1, b: 'y'.repeat(20_000) } })
@@ -141,7 +142,7 @@ describe('what a client is answered', () => {
     expect(await client.get(id)).toMatchObject({ data: { n: 2, deep: { a: 2 } } })
   })
 
-  it('[NET-1] over TLS, with the authority that the client was given', async () => {
+  it('[NET-1] work over TLS with the given certificate authority', async () => {
     const authority = await openAuthority()
     const { cert, key } = await authority.sign('eu')
     const { listener } = await opened.serve({
@@ -154,7 +155,7 @@ describe('what a client is answered', () => {
   })
 })
 
-describe('deadlines', () => {
+describe('the deadlines of client calls', () => {
   it('[NET-2] a call that is not answered in time fails with TIMEOUT, and says whether it may have written', async () => {
     const gate = new Gate()
     const { url, replica } = await opened.serve({ around: gate.around })
@@ -171,7 +172,7 @@ describe('deadlines', () => {
     expect(client.status().inFlight).toBe(0)
   })
 
-  it('[NET-2] calls with different deadlines fail each at its own', async () => {
+  it('[NET-2] each call fails at its own deadline', async () => {
     const gate = new Gate()
     const { url, replica } = await opened.serve({ around: gate.around })
     const { id } = await replica.create({ n: 0 })
@@ -185,7 +186,7 @@ describe('deadlines', () => {
     gate.open()
   })
 
-  it('[NET-2] where there is no server nothing is sent, and UNAVAILABLE says so', async () => {
+  it('[NET-2] a call without a reachable server is not sent, and fails with UNAVAILABLE', async () => {
     const { url, proxy, replica } = await opened.serve()
     const client = await opened.connect({ url, timeout: 100 })
     proxy.cut()
@@ -201,7 +202,7 @@ describe('deadlines', () => {
     })
   })
 
-  it("[NET-2] whenUnavailable 'wait': a call made while there is no server is answered when there is one again", async () => {
+  it("[NET-2] with whenUnavailable 'wait', a call waits until a server is back", async () => {
     const { url, proxy } = await opened.serve()
     const client = await opened.connect({ url, whenUnavailable: 'wait' })
     proxy.cut()
@@ -211,7 +212,7 @@ describe('deadlines', () => {
     expect((await made).data).toEqual({ a: 1 })
   })
 
-  it('[NET-2] closing the client answers every call that waits', async () => {
+  it('[NET-2] closing the client settles every pending call', async () => {
     const gate = new Gate()
     const { url, replica } = await opened.serve({ around: gate.around })
     const { id } = await replica.create({ n: 0 })
@@ -232,7 +233,7 @@ describe('deadlines', () => {
   })
 })
 
-describe('a connection that dies', () => {
+describe("when a client's connection is lost", () => {
   /** A client whose increment has been made but not yet answered. */
   const underWay = async () => {
     const gate = new Gate()
@@ -245,7 +246,7 @@ describe('a connection that dies', () => {
     return { ...served, served, gate, id, client, call }
   }
 
-  it('[NET-3] a write that was under way is asked again, done once, and answered', async () => {
+  it('[NET-3] a write in flight is retried, applied once, and answered', async () => {
     const { served, proxy, gate, id, client, call, replica } = await underWay()
     proxy.cut()
     await until(() => client.status().url === undefined, 'the connection to be lost')
@@ -257,7 +258,7 @@ describe('a connection that dies', () => {
     expect(client.status().totals).toEqual({ connections: 2, repeated: 1 })
   })
 
-  it('[NET-2] an end that one server may have done, and the next one refuses, may have been done', async () => {
+  it('[NET-2] an end that one server may have applied, and the next one refuses, fails with mayHaveApplied', async () => {
     const gate = new Gate()
     const first = await opened.serve({ around: gate.around })
     const next = await opened.serve({
@@ -283,7 +284,7 @@ describe('a connection that dies', () => {
     expect(await codeOf(client.end(id))).not.toHaveProperty('mayHaveApplied')
   })
 
-  it('[NET-3] one that was answered while the client was away, too', async () => {
+  it("[NET-3] a write that completed during the outage is answered from the server's memory", async () => {
     const { served, proxy, gate, id, client, call, replica } = await underWay()
     proxy.cut()
     gate.open()
@@ -297,7 +298,7 @@ describe('a connection that dies', () => {
     await until(() => served.listener.status().remembered === 0, 'the server to forget')
   })
 
-  it('[NET-3] where the server has ended meanwhile nobody can know: CONNECTION_LOST, and it is not asked again', async () => {
+  it('[NET-3] a write fails with CONNECTION_LOST and is not retried if the server has restarted', async () => {
     const { served, gate, id, call, replica, client } = await underWay()
     await served.restart()
     expect(await codeOf(call)).toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
@@ -306,7 +307,7 @@ describe('a connection that dies', () => {
     expect(await replica.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it('[NET-3] the same where the server has forgotten the client', async () => {
+  it('[NET-3] a write fails with CONNECTION_LOST if the server has forgotten the client', async () => {
     const gate = new Gate()
     const limits = { maxAwayMs: 1, maxSilenceMs: 200 }
     const served = await opened.serve({ around: gate.around, limits })
@@ -324,7 +325,7 @@ describe('a connection that dies', () => {
     expect(await client.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it('[NET-3] increments under connections that are cut again and again are each done once', async () => {
+  it('[NET-3] each increment is applied once, however often the connection is cut', async () => {
     const { url, proxy, replica } = await opened.serve()
     const { id } = await replica.create({ n: 0 })
     const client = await opened.connect({ url, timeout: '30s', whenUnavailable: 'wait' })
@@ -350,7 +351,7 @@ describe('a connection that dies', () => {
     expect(client.status().totals.repeated).toBeGreaterThan(0)
   })
 
-  it('[NET-3] a scan over all sessions ends with its connection', async () => {
+  it('[NET-3] a scan of all sessions fails with CONNECTION_LOST', async () => {
     const { url, proxy, replica, listener } = await opened.serve()
     for (let n = 0; n < 600; n++) await replica.create({ n })
     const client = await opened.connect({ url, whenUnavailable: 'wait' })
@@ -371,7 +372,7 @@ describe('a connection that dies', () => {
   })
 })
 
-describe('several servers', () => {
+describe('a client with several servers', () => {
   const two = async (around?: (replica: Awaited<ReturnType<typeof openReplica>>) => SessionApi) => {
     const regions = opened.add(await openRegions(['eu', 'us']))
     const eu = await opened.serve({ on: regions.eu, ...(around && { around }) })
@@ -382,7 +383,7 @@ describe('several servers', () => {
     return { regions, eu, us, client, changes, urls }
   }
 
-  it('[NET-4] the nearest that can be reached is used; a nearer one is gone back to, and no call is lost by that', async () => {
+  it('[NET-4] uses the nearest reachable one, and returns to a nearer one without losing a call', async () => {
     const { regions, eu, us, client, changes } = await two()
     expect(client.status().region).toBe('eu')
     const { id } = await client.create({ n: 0 })
@@ -405,21 +406,21 @@ describe('several servers', () => {
     )
   })
 
-  it('[NET-4] a client that starts while the nearest is away starts with the next', async () => {
+  it('[NET-4] starts with the next one if the nearest is down', async () => {
     const { eu, urls } = await two()
     eu.proxy.cut()
     const client = await opened.connect({ urls })
     expect(client.status().region).toBe('us')
   })
 
-  it('[NET-4] a server that takes connections and says nothing is passed over', async () => {
+  it('[NET-4] skips one that accepts connections but never answers', async () => {
     const { eu, urls } = await two()
     eu.proxy.stall()
     const client = await opened.connect({ urls, connection: { timeout: 200 } })
     expect(client.status().region).toBe('us')
   })
 
-  it('[NET-3] over a fail-over a write that may have been done is not done again; what changes nothing more is', async () => {
+  it('[NET-3] retries only idempotent calls after a failover, not a write that may have been applied', async () => {
     const gate = new Gate()
     const { regions, eu, us, client } = await two(gate.around)
     const { id } = await client.create({ n: 0 })
@@ -449,7 +450,7 @@ describe('several servers', () => {
     expect(await us.replica.get(id)).toMatchObject({ data: { n: 1, a: 1 } })
   })
 
-  it('[NET-10] a server that ends asks its clients to leave, and answers what it was asked', async () => {
+  it('[NET-10] leaves a server that is shutting down, which first answers its pending calls', async () => {
     const gate = new Gate()
     const { regions, eu, client } = await two(gate.around)
     const { id } = await client.create({ n: 0 })
@@ -466,7 +467,7 @@ describe('several servers', () => {
     expect(client.status().totals.repeated).toBe(0)
   })
 
-  it('[NET-10] a client that does not leave is not waited for longer than said', async () => {
+  it('[NET-10] is disconnected after drainMs if it does not leave a server that is shutting down', async () => {
     const gate = new Gate()
     const { eu, client } = await two(gate.around)
     gate.shut()
@@ -508,7 +509,7 @@ describe('connect', () => {
     expect(await codeOf(connect(options as never))).toMatchObject({ code: 'INVALID_OPTION', option })
   })
 
-  it('[OPT-2] says what was given, what is allowed, and what was probably meant', async () => {
+  it('[OPT-2] names the given value, the allowed values and the likely intended option in its errors', async () => {
     const messageOf = async (options: object) => ((await codeOf(connect(options as never))) as Error).message
     expect(await messageOf({ url: 'ws://a', tokn: 'hush' })).toMatch(
       /^INVALID_OPTION: tokn is not an option of connect. It is a string of 4 characters\. Did you mean token\? There are url, urls, /,

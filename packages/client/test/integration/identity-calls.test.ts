@@ -1,3 +1,4 @@
+/** Logins and ends by subject through a client, also over lost connections. */
 import type { SojournError } from '@sojourn/core'
 import type { Replica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -17,8 +18,8 @@ const handlesOf = async (replica: Replica, subject: string): Promise<string[]> =
   return handles
 }
 
-describe('a connection that dies', () => {
-  it('[NET-3] a login, a new id and an end that were under way are asked again at the same server, and done once', async () => {
+describe('when the connection is lost during identity calls', () => {
+  it('[NET-3] a login, a rotation and an end in flight are retried at the same server, and applied once', async () => {
     const gate = new Gate()
     const served = await opened.serve({ around: gate.around, region: { subjectKey } })
     const { proxy, replica } = served
@@ -50,7 +51,7 @@ describe('a connection that dies', () => {
     await until(() => replica.status().totals.commits === commits + 4, 'the commits')
   })
 
-  it('[NET-3] where nobody can know whether they were done, they fail with CONNECTION_LOST, and are not done again', async () => {
+  it('[NET-3] calls with an unknown outcome fail with CONNECTION_LOST, and are not retried', async () => {
     const gate = new Gate()
     const served = await opened.serve({ around: gate.around, region: { subjectKey } })
     const client = await opened.connect({ url: served.url })
@@ -67,7 +68,7 @@ describe('a connection that dies', () => {
     expect(served.replica.status().head).toBe(head)
   })
 
-  it('[NET-3] ends of others are asked again at another server, and so is whether a session lives', async () => {
+  it('[NET-3] ends of other sessions and isLive are retried at another server', async () => {
     const gate = new Gate()
     const regions = opened.add(await openRegions(['eu', 'us']))
     const eu = await opened.serve({ on: regions.eu, around: gate.around })
@@ -95,7 +96,7 @@ describe('a connection that dies', () => {
     expect(await handlesOf(us.replica, 'ada')).toEqual([own.handle])
   })
 
-  it('[NET-3] a scan of the sessions of a subject ends with its connection', async () => {
+  it("[NET-3] a scan of a subject's sessions fails with CONNECTION_LOST", async () => {
     const { url, proxy, replica } = await opened.serve({ region: { subjectKey } })
     for (let n = 0; n < 600; n++) await replica.create({ n }, { subject: 'ada' })
     const client = await opened.connect({ url, whenUnavailable: 'wait' })
@@ -112,8 +113,8 @@ describe('a connection that dies', () => {
   })
 })
 
-describe('what a client is answered', () => {
-  it('[NET-1] the session of an unmet quorum has its new id, its handle, and whose it is', async () => {
+describe('the identity calls of a client', () => {
+  it('[NET-1] an unmet quorum at a login returns the session with its new id, handle and subject', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { url } = await opened.serve({ on: regions.eu })
     const client = await opened.connect({ url })
@@ -126,7 +127,7 @@ describe('what a client is answered', () => {
     expect(await client.get((error.session as { id: string }).id)).toMatchObject({ subject: 'ada' })
   })
 
-  it('[BUDGET-1] scans of subjects count among the scans of a connection, and are given back', async () => {
+  it("[BUDGET-1] scans of a subject count against the connection's scan limit until they end", async () => {
     const served = await opened.serve({ region: { subjectKey }, limits: { maxScans: 2 } })
     for (let n = 0; n < 300; n++) await served.replica.create({ n }, { subject: 'ada' })
     const client = await opened.connect({ url: served.url })
@@ -142,7 +143,7 @@ describe('what a client is answered', () => {
     expect(served.listener.status().kept.scans).toBe(0)
   })
 
-  it('[BUDGET-1] a read after a write, and an end by handle or subject, are counted among what waits for other regions', async () => {
+  it('[BUDGET-1] reads with `after`, and ends by handle or subject, count against maxQuorums', async () => {
     const gate = new Gate()
     const served = await opened.serve({ around: gate.around, region: { subjectKey }, limits: { maxQuorums: 4 } })
     const client = await opened.connect({ url: served.url })

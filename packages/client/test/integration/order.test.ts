@@ -1,3 +1,4 @@
+/** A client keeps the order of calls across reconnects and shard moves. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { Gate, Opened } from '../../../../test/support/regions/serve.js'
 import { until } from '../../../../test/support/until.js'
@@ -5,8 +6,8 @@ import { until } from '../../../../test/support/until.js'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-describe('calls about a session that are asked of another server', () => {
-  it('keep their order, also where the first was asked before', async () => {
+describe('calls for one session that move to another server', () => {
+  it('keep their order, even if the first one is a retry', async () => {
     const gate = new Gate()
     const first = await opened.serve({ around: gate.around })
     const second = await opened.serve({ region: { region: 'us' } })
@@ -23,7 +24,7 @@ describe('calls about a session that are asked of another server', () => {
     expect(await end).toBe(true)
   })
 
-  it('keep their order, also where the session has moved while a write was on its way', async () => {
+  it('keep their order, even if the session moves while a write is in flight', async () => {
     const first = await opened.serve()
     const second = await opened.serve({ on: first.replica })
     const client = await opened.connect({ url: first.url })
@@ -42,7 +43,7 @@ describe('calls about a session that are asked of another server', () => {
   })
 })
 
-it('[NET-16] calls that wait for a connection are not overtaken by a later change by a function', async () => {
+it('[NET-16] calls that wait for a connection are not overtaken by a later update with a function', async () => {
   const { url, proxy } = await opened.serve()
   const client = await opened.connect({ url, whenUnavailable: 'wait' })
   const { id } = await client.create({ n: 0 })
@@ -59,7 +60,7 @@ it('[NET-16] calls that wait for a connection are not overtaken by a later chang
   expect((await answers).map((session) => session?.data)).toEqual([{ n: 1 }, { n: 10 }, { n: 10 }])
 })
 
-it('[NET-16] calls that wait for a change by a function are made before a later end of all', async () => {
+it('[NET-16] calls queued behind an update with a function run before a later endAll', async () => {
   const { url } = await opened.serve()
   const client = await opened.connect({ url })
   const { id } = await client.create({ n: 0 })

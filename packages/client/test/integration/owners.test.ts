@@ -1,3 +1,4 @@
+/** A client that calls the owner of each shard directly. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { Gate, Opened, type Served, type ServeOptions } from '../../../../test/support/regions/serve.js'
 import { until } from '../../../../test/support/until.js'
@@ -18,7 +19,7 @@ const openPair = async (options: ServeOptions = {}) => {
 const requestsTo = ({ listener }: Served): number => listener.status().totals.requests
 
 describe('a client of a region with several servers', () => {
-  it('[NET-17] calls the owner of a session directly, and its own server for the others', async () => {
+  it("[NET-17] calls a session's owner directly, and its own server for other sessions", async () => {
     const { first, second, move } = await openPair()
     const client = await opened.connect({ url: first.url, nearCache: true })
     const { id } = await client.create({ n: 0 })
@@ -39,7 +40,7 @@ describe('a client of a region with several servers', () => {
     expect(requestsTo(first)).toBeGreaterThan(before)
   })
 
-  it('[NET-17] goes on through its own server while the owner is out of reach, and tries again', async () => {
+  it('[NET-17] falls back to its own server while the owner is unreachable, and reconnects later', async () => {
     const { first, second } = await openPair()
     second.proxy.cut()
     const client = await opened.connect({ url: first.url })
@@ -102,7 +103,7 @@ describe('a client of a region with several servers', () => {
     expect(client.status().direct).toEqual([])
   })
 
-  it('[NET-17] leaves a server that is full to clients that know no other one', async () => {
+  it('[NET-17] gives up its direct connection to a full server, in favor of clients that have no other server', async () => {
     const { first, second } = await openPair({ limits: { maxConnections: 1 } })
     const client = await opened.connect({ url: first.url })
     const { id } = await client.create({ n: 0 })
@@ -124,7 +125,7 @@ describe('[NET-17] the address of an owner', () => {
     ['ws://[::1]:7401', 'ws://eu.example.net', false],
     ['ws://127.0.0.1:7401', 'ws://localhost:7402', true],
     ['http://10.0.0.2', 'ws://10.0.0.1', false],
-  ])('%s that %s has told is dialed: %s', (url, toldBy, isDialed) => {
+  ])('%s, as advertised by %s, is dialed: %s', (url, toldBy, isDialed) => {
     expect(mayDial(url, toldBy)).toBe(isDialed)
   })
 

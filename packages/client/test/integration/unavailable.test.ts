@@ -21,8 +21,8 @@ const isAway = (client: Client) =>
     'it to be known',
   )
 
-describe('once a server is known to be away', () => {
-  it('[NET-12] calls fail at once with UNAVAILABLE, which says what each address answered, until it is back', async () => {
+describe('once a client knows that its server is down', () => {
+  it('[NET-12] calls fail at once with UNAVAILABLE, which gives the error of each address, until the server is back', async () => {
     const { url, proxy, replica } = await opened.serve()
     const other = opened.add(await openProxy(() => undefined))
     const refused: LinkChange[] = []
@@ -48,7 +48,7 @@ describe('once a server is known to be away', () => {
     expect(await replica.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it('[NET-12] a read that was under way fails, too; a write waits for the server that may have done it', async () => {
+  it('[NET-12] a read in flight fails, but a write waits for the server that may have applied it', async () => {
     const gate = new Gate()
     const { url, proxy, replica, listener } = await opened.serve({ around: gate.around })
     const { id } = await replica.create({ n: 0 })
@@ -65,7 +65,7 @@ describe('once a server is known to be away', () => {
     expect((await write).data).toEqual({ n: 1 })
   })
 
-  it('[NET-12] a token that one server does not know is final only where no other one may know it', async () => {
+  it('[NET-12] a refused token is final only if no other server might accept it', async () => {
     const strict = await opened.serve({ tokens: { check: () => undefined } })
     const refused = { token: 'x', connectTimeout: 300 }
     expect(await codeOf(connect({ url: strict.url, ...refused }))).toMatchObject({ code: 'TOKEN_REFUSED' })
@@ -74,7 +74,7 @@ describe('once a server is known to be away', () => {
     for (const why of ['TOKEN_REFUSED', 'ECONNREFUSED', 'within 300 ms']) expect(error.message).toContain(why)
   })
 
-  it('[NET-12] the adapter hands on what the client says, and not a TIMEOUT of its own: by default it waits longer', async () => {
+  it("[NET-12] SojournStore reports the client's error instead of its own TIMEOUT, because it waits longer by default", async () => {
     const { url, proxy, replica } = await opened.serve({ region: { consistency: { timeout: '30s' } } })
     const waits: number[] = []
     const clock: Clock = {
@@ -98,7 +98,7 @@ describe('once a server is known to be away', () => {
     expect(error.message).toContain(url)
   })
 
-  it('[NET-12] connect, by default, waits longer than a server that starts waits for its peers', () => {
+  it("[NET-12] the default connect timeout is longer than a starting server's wait for its peers", () => {
     const flags = new Map([['region', 'eu']])
     const { readyPeerWait } = loadConfig({ file: undefined, env: {}, flags }).settings
     expect(resolveOptions({ url: 'ws://x' }).connectTimeoutMs).toBeGreaterThan(readyPeerWait + 1_000)
@@ -106,7 +106,7 @@ describe('once a server is known to be away', () => {
 })
 
 describe('when a server is back', () => {
-  it('[NET-13] what waits is asked before a call that is made on hearing of the connection, and none is lost', async () => {
+  it('[NET-13] waiting calls are sent before calls made in the link listener, and none is lost', async () => {
     const { url, proxy, replica } = await opened.serve()
     const { id } = await replica.create({ n: 0 })
     const within: Promise<unknown>[] = []
@@ -131,7 +131,7 @@ describe('when a server is back', () => {
     expect(await replica.get(id)).toMatchObject({ data: { n: 20 + within.length } })
   })
 
-  it('[NET-13] what a handler throws is its own error: the connection stands', async () => {
+  it('[NET-13] an exception in a listener is uncaught, and the connection stays open', async () => {
     const { url } = await opened.serve()
     const thrown: unknown[] = []
     const before = process.listeners('uncaughtException')
@@ -151,7 +151,7 @@ describe('when a server is back', () => {
     expect(client.status().totals.connections).toBe(1)
   })
 
-  it('[NET-13] an end that a former server still has is asked anew where later calls have been answered already', async () => {
+  it('[NET-13] an end pending at the previous server is retried, even if later calls were already answered', async () => {
     const gate = new Gate()
     const regions = opened.add(await openRegions(['eu', 'us']))
     const eu = await opened.serve({ on: regions.eu, around: gate.around })

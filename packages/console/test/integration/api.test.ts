@@ -113,8 +113,8 @@ const updateOf = async (server: Server, region: string, headers: Flags) => {
   return expect.unreachable()
 }
 
-describe('[CON-1] a sign-in', () => {
-  it('is needed for every call, with the scope of the call, even where programs need no token', async () => {
+describe('[CON-1] a console sign-in', () => {
+  it("is needed for every call, with that call's scope, even if the admin API allows anyone", async () => {
     const server = await start({ 'admin.dangerouslyAllowAnyone': 'true' })
     expect(await statusOf(server, 'POST', '/console/api/sign-in', { ...OWN_PAGE, ...bearer('wrong') })).toBe(401)
     const reader = await signIn(server, TOKENS.read)
@@ -146,7 +146,7 @@ describe('[CON-1] a sign-in', () => {
     expect((await stream).join('')).toMatch(/event: failed\ndata: .*TOKEN_REFUSED.*\n\n$/)
   })
 
-  it('[CON-2] counts only for the console’s own pages and calls', async () => {
+  it('[CON-2] is valid only for the console’s own pages and calls', async () => {
     const server = await start()
     const page = await signIn(server, TOKENS.admin)
     for (const from of [{}, ...['same-site', 'cross-site', 'none'].map((site) => ({ 'sec-fetch-site': site }))])
@@ -162,14 +162,14 @@ describe('[CON-1] a sign-in', () => {
     expect(await statusOf(server, 'POST', '/console/api/session', page)).toBe(404)
   })
 
-  it('and the pages do not exist if the console is turned off', async () => {
+  it('is impossible if the console is turned off: its pages answer 404', async () => {
     const server = await start({ 'console.enabled': 'false' })
     for (const path of ['/console', '/demo', '/console/api/user'])
       expect(await statusOf(server, 'GET', path, OWN_PAGE)).toBe(404)
   })
 })
 
-describe('[CON-3] live data', () => {
+describe("[CON-3] the console's live data", () => {
   it('counts each call once, and resumes after the last event', async () => {
     const { clock, advance } = manualClock()
     const server = await start({}, { clock })
@@ -234,7 +234,7 @@ describe('[CON-3] live data', () => {
   })
 })
 
-it('[CON-4] the history replaces a damaged file, and is last week’s range after a restart a week later', async () => {
+it('[CON-4] the console replaces a damaged history file, and shows last week’s range after a restart a week later', async () => {
   const data = await temporary()
   const file = join(data, 'history.json')
   await writeFile(file, '[[1,')
@@ -258,7 +258,7 @@ it('[CON-4] the history replaces a damaged file, and is last week’s range afte
   expect(await last(later)).toEqual({ at: at + WEEK, lastWeek: { low, high: { ...low, created: 2, ended: 1 } } })
 })
 
-describe('[CON-5] an inspection', () => {
+describe('[CON-5] inspecting a session', () => {
   it.each([
     [{}, undefined],
     [{ 'console.showData': '/user/name,/a~1b/0,/missing/x,/constructor' }, { '/user/name': 'Ada', '/a~1b/0': 7 }],
@@ -270,7 +270,7 @@ describe('[CON-5] an inspection', () => {
     expect([state, data]).toEqual(['live', shown])
   })
 
-  it('is the only source of session data: the console’s events have none', async () => {
+  it('is the only way to see session data: the console’s events have none', async () => {
     const server = await start({ 'events.data': 'all' })
     const direct = await send(server, 'GET', '/events', bearer(TOKENS.admin))
     const inConsole = await send(server, 'GET', '/console/api/events', await signIn(server, TOKENS.admin))
@@ -309,7 +309,7 @@ describe('[CON-5] an inspection', () => {
   })
 })
 
-describe('[CON-8] browsing', () => {
+describe('[CON-8] browsing sessions', () => {
   const pageOf = (server: Server, request: object) => ask<AdminAnswer<'recent'>>(server, '/recent', request)
   const pagesOf = async (server: Server, limit: number, between = async () => {}) => {
     const pages = [await pageOf(server, { limit })]
@@ -318,7 +318,7 @@ describe('[CON-8] browsing', () => {
   }
 
   it.each(['1', '4'])(
-    'lists each live session of %s shards once, the latest first, while new ones begin',
+    'lists each live session of %s shards once, newest first, while new ones are created',
     async (shards) => {
       const { clock, advance } = manualClock()
       const server = await start({ shards }, { clock }, await temporary())
@@ -355,7 +355,7 @@ describe('[CON-8] browsing', () => {
   })
 })
 
-it('[CON-6] a receipt confirms a region only when it holds the end', async () => {
+it('[CON-6] a receipt confirms a region only once that region has stored the end', async () => {
   await using servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.timeout': '50ms' } } })
   const eu = servers.get('eu')
   const { handle } = await (await clientOf(eu)).create({})

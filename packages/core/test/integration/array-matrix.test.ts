@@ -1,3 +1,4 @@
+/** The results of concurrent array edits in two regions, as the manual lists them. */
 import { expect, it } from 'vitest'
 import type { Draft } from '../../../../test/support/documents/list-world.js'
 import { openRegions, steppedClock } from '../../../../test/support/simulation/virtual-regions.js'
@@ -45,7 +46,7 @@ it('[MATRIX-1] concurrent changes of an array have the results that the manual d
   expect(regions.faults).toEqual([])
 })
 
-it('[LATER-1] [LIST-6] of two creations under one id, the later wins each field, and declared arrays join', async () => {
+it('[LATER-1] [LIST-6] of two sessions created under one id, the later wins each field, and declared arrays merge', async () => {
   const clock = steppedClock()
   await using regions = await openRegions(['eu', 'us'], { maxClockSkew: '1d', ports: { clock } })
   const { eu, us } = regions

@@ -1,3 +1,4 @@
+/** Erasing a subject from the archive in a directory. */
 import { appendFile, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { archiveSink, openArchive } from 'sojourn/events'
@@ -11,7 +12,7 @@ import { entriesOf } from '../../src/archive/store.js'
 describe('the archive in a directory', () => {
   archiveCases(async () => `file:${await scratchDirectory()}`)
 
-  it('[ARCHIVE-2] erases the bytes, also of a torn line, and loses nothing that is appended meanwhile', async () => {
+  it("[ARCHIVE-2] erases a subject's bytes, even in a torn line, and keeps concurrent appends", async () => {
     const directory = await scratchDirectory()
     const to = `file:${directory}`
     const sink = await opened(archiveSink({ to }))
@@ -26,7 +27,7 @@ describe('the archive in a directory', () => {
     expect(await archive.find({ limit: 1_000 })).toHaveLength(201)
   })
 
-  it('[ARCHIVE-2] forgets an entry that is on its way', async () => {
+  it("[ARCHIVE-2] forgets a subject's entry that is still being written", async () => {
     const directory = await scratchDirectory()
     const store = new DirectoryStore(directory)
     await store.create()

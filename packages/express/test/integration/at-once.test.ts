@@ -122,8 +122,8 @@ class Requests {
   }
 }
 
-describe('sessions that answer at once', () => {
-  it('[EXPR-11] make of the same requests the same sessions as sessions that answer by promise', async () => {
+describe('a session API that answers synchronously', () => {
+  it('[EXPR-11] gives the same sessions as one that returns promises, for the same requests', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'], { pairs: [] })
     const counters = ['/n']
     const atOnce = new SojournStore({ sessions: eu, counters })
@@ -146,7 +146,7 @@ describe('sessions that answer at once', () => {
 })
 
 describe('a session object', () => {
-  it('[EXPR-1] that is saved in two stores is known to each by itself', async () => {
+  it('[EXPR-1] that is saved in two stores is tracked separately by each', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'], { pairs: [] })
     const [one, other] = [new SojournStore({ sessions: eu }), new SojournStore({ sessions: us })]
     await one.set('a', { cookie: new session.Cookie(), user: 'ada' })
@@ -161,7 +161,7 @@ describe('a session object', () => {
     expect((await us.get('a'))?.data).toMatchObject({ user: 'ada', views: 2 })
   })
 
-  it('[EXPR-1] that is frozen is known as any other', async () => {
+  it('[EXPR-1] that is frozen is tracked like any other', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const held = Object.freeze({ cookie: new session.Cookie(), user: 'ada' })
@@ -232,11 +232,11 @@ const change: express.RequestHandler = (req, res) => {
   res.send(BODY)
 }
 
-describe('an answer', () => {
+describe('a response', () => {
   it.each([
     ['reads its session', ((_req, res) => void res.send(BODY)) as express.RequestHandler],
     ['changes its session', change],
-  ])('[EXPR-12] that %s leaves in one piece, where nothing but this process is waited for', async (_what, route) => {
+  ])('[EXPR-12] that %s is sent in one piece if the save needs only this process', async (_what, route) => {
     const { eu } = await regionsOf(['eu'])
     const { ask, heard, pieces } = await appOf(eu, route)
     for (let times = 0; times < 3; times++) {
@@ -246,7 +246,7 @@ describe('an answer', () => {
     }
   })
 
-  it('[EXPR-12] begins when its turn is over, where the save takes longer, and ends with the save', async () => {
+  it('[EXPR-12] starts at the end of the tick if the save takes longer, and ends after the save', async () => {
     const { eu } = await regionsOf(['eu'])
     const save = pause()
     const { ask, heard, pieces } = await appOf(

@@ -1,4 +1,4 @@
-/** The beginning of a request with `SojournStore`: it renews the session, and a guest's empty session is there. */
+/** The start of a request with `SojournStore`: it renews the session, and finds a guest's empty session. */
 import { SojournStore } from '@sojourn/express'
 import type { RequestHandler } from 'express'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -39,7 +39,7 @@ describe('[EXPR-6] a session that is about to expire', () => {
     return { clock, eu, slow, upload }
   }
 
-  it('outlasts a request of express-session', async () => {
+  it('stays alive during a slow request of express-session', async () => {
     const { clock, eu, slow, upload } = await begin()
     const store: RequestHandler = (req, res) =>
       slow.wait().then(() => res.json(Object.assign(req.session, { views: 1 })))
@@ -48,7 +48,7 @@ describe('[EXPR-6] a session that is about to expire', () => {
     expect(await upload(url)).toMatchObject({ user: 'ada', views: 1 })
   })
 
-  it('outlasts a request of koa-session', async () => {
+  it('stays alive during a slow request of koa-session', async () => {
     const { clock, eu, slow, upload } = await begin()
     const routes: Record<string, Route> = {
       '/': ({ fields }) => ({ user: fields.user, views: fields.views }),
@@ -58,7 +58,7 @@ describe('[EXPR-6] a session that is about to expire', () => {
     expect(await upload(await underKoa()(eu, routes, { clock, maxAge }))).toEqual({ user: 'ada', views: 1 })
   })
 
-  it('is not renewed by an app that looks at it', async () => {
+  it('is not renewed when the app reads it directly from the store', async () => {
     const { clock, eu } = await begin()
     const { url } = await serve(eu, { '/login': login }, { clock, session: { cookie: { maxAge } } })
     const { id } = await new Browser().json('GET', `${url}/login`)

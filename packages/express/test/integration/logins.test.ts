@@ -69,8 +69,8 @@ const devicesOf = async (sessions: SessionApi, user: string) => {
   return found
 }
 
-describe('under Passport', () => {
-  it('[SUBJ-1] a login is listed by its user and its browser, in every region, and a logout is not', async () => {
+describe('logins with Passport', () => {
+  it('[SUBJ-1] a login is listed with its user and browser in every region, until the logout', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'])
     const { url, errors } = await passportApp(eu)
     const browser = new Browser()
@@ -90,7 +90,7 @@ describe('under Passport', () => {
     ['', undefined],
     ['[FBCR/Télékom;FBDV/iPhone]', '[FBCR/Télékom;FBDV/iPhone]'],
     ['é'.repeat(200), 'é'.repeat(128)],
-  ])('[SUBJ-1] a browser of any name can log in: %.8s', async (agent, device) => {
+  ])('[SUBJ-1] a browser with any user agent can log in: %.8s', async (agent, device) => {
     const { eu } = await regionsOf(['eu'])
     const { url } = await passportApp(eu)
     // As browsers send it: in UTF-8, where `fetch` takes each byte as a character.
@@ -122,7 +122,7 @@ describe('under Passport', () => {
 /** koa-session before 6.1 does not pass the request. */
 const NAMING = [...FRAMEWORKS, ...OLDER_FRAMEWORKS].filter(([name]) => !/^koa-session (?:5|6\.0)/.test(name))
 
-it.each(NAMING)('[SUBJ-1] a login names its browser under %s', async (_name, framework) => {
+it.each(NAMING)('[SUBJ-1] a login records its browser under %s', async (_name, framework) => {
   const { eu } = await regionsOf(['eu'])
   const logIn: Route = ({ fields }) => {
     fields.user = 'ada'
@@ -132,10 +132,10 @@ it.each(NAMING)('[SUBJ-1] a login names its browser under %s', async (_name, fra
   expect(await devicesOf(eu, 'ada')).toEqual([expect.objectContaining({ device: 'Phone' })])
 })
 
-describe('[EXPR-13] option subject', () => {
+describe('[EXPR-13] the option `subject` of SojournStore', () => {
   const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields }) as unknown as SessionData
 
-  it('refuses a login that keeps the id from before it, and stores a logout under the id', async () => {
+  it("refuses a login that keeps the guest's id, and saves a logout under the same id", async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, subject })
     await store.set('a', dataOf({ cart: {} }))
@@ -159,7 +159,7 @@ describe('[EXPR-13] option subject', () => {
       then(req, res, next)
     }
 
-  it.each(ANSWERS)('gives a login without regenerate a new id, if the app answers %s', async (_name, answer) => {
+  it.each(ANSWERS)('gives a login a new id even without regenerate, if the app answers %s', async (_name, answer) => {
     const { eu } = await regionsOf(['eu'])
     const routes = { '/guest': set({ views: 1 }), '/login': set({ user: 'ada' }, answer), '/': set({}) }
     const { url, errors } = await serve(eu, routes, { subject })
@@ -173,7 +173,7 @@ describe('[EXPR-13] option subject', () => {
   })
 
   it.each(ANSWERS)(
-    'ends a login whose user is removed, and keeps the rest, if the app answers %s',
+    'ends a login whose user is removed, and keeps the other data, if the app answers %s',
     async (_name, answer) => {
       const { eu } = await regionsOf(['eu'])
       const routes = { '/login': set({ user: 'ada', views: 1 }), '/logout': set({ user: null }, answer), '/': set({}) }
@@ -203,7 +203,7 @@ describe('[EXPR-13] option subject', () => {
     expect(await devicesOf(eu, 'ada')).toEqual([])
   })
 
-  it('ends a login whose user is removed, even if the rest cannot be stored', async () => {
+  it('ends a login whose user is removed, even if the other data cannot be stored', async () => {
     const { eu } = await regionsOf(['eu'])
     const routes = {
       '/login': set({ user: 'ada' }),
@@ -216,7 +216,7 @@ describe('[EXPR-13] option subject', () => {
     expect(await devicesOf(eu, 'ada')).toEqual([])
   })
 
-  it('names what the function may return', async () => {
+  it('refuses an invalid return value, and names the allowed ones', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, subject: (() => ({})) as never })
     await expect(store.set('a', dataOf({ user: 'ada' }))).rejects.toMatchObject({
@@ -225,7 +225,7 @@ describe('[EXPR-13] option subject', () => {
     })
   })
 
-  it('works under @fastify/session, which stores a session before the app can say whose it is', async () => {
+  it('works under @fastify/session, which saves a session before the app sets its user', async () => {
     const { eu } = await regionsOf(['eu'])
     const app = await fastifyApp(new SojournStore({ sessions: eu, subject }), { cookie: { secure: false } })
     app.get('/login', async (request) => {
@@ -237,7 +237,7 @@ describe('[EXPR-13] option subject', () => {
   })
 })
 
-it("serves a session whose data has no cookie, as Sojourn's middleware leaves it, with the app's cookie", async () => {
+it("serves a session that Sojourn's middleware stored without a cookie, using the app's cookie settings", async () => {
   const { eu } = await regionsOf(['eu'])
   const routes = { '/login': login, '/': show }
   const cookie = { maxAge: 60_000, sameSite: 'strict' } as const

@@ -20,7 +20,7 @@ afterEach(async () => {
 describe('[EXPR-14] a secure cookie', () => {
   const cookie = { secure: true }
 
-  it('that an insecure connection drops is warned of, once', async () => {
+  it('causes one warning if an insecure connection drops it', async () => {
     const { eu } = await regionsOf(['eu'])
     const { url } = await serve(eu, { '/login': login }, { session: { cookie } })
     for (let times = 0; times < 3; times++) expect((await fetch(`${url}/login`)).headers.getSetCookie()).toEqual([])
@@ -28,7 +28,7 @@ describe('[EXPR-14] a secure cookie', () => {
     expect(warned).toEqual(['SOJOURN_COOKIE_DROPPED'])
   })
 
-  it('that a trusted proxy secures is sent, without a warning', async () => {
+  it('is sent without a warning behind a trusted HTTPS proxy', async () => {
     const { eu } = await regionsOf(['eu'])
     const { url } = await serve(eu, { '/login': login }, { session: { cookie, proxy: true } })
     const response = await fetch(`${url}/login`, { headers: { 'x-forwarded-proto': 'https' } })
@@ -38,7 +38,7 @@ describe('[EXPR-14] a secure cookie', () => {
   })
 })
 
-it('a save over a live session that nobody had read is warned of, once', async () => {
+it('saving over a live session that was not read first causes one warning', async () => {
   const { eu } = await regionsOf(['eu'])
   const store = new SojournStore({ sessions: eu })
   const data = () => ({ cookie: new session.Cookie(), user: 'ada' }) as SessionData
@@ -53,7 +53,7 @@ it('a save over a live session that nobody had read is warned of, once', async (
   expect(warned).toEqual(['SOJOURN_UNREAD_SAVE'])
 })
 
-describe('[EXPR-14] option onSaveError', () => {
+describe('[EXPR-14] the option onSaveError', () => {
   it('gets the handle and the error of a save that fails after express-session has answered', async () => {
     const { eu } = await regionsOf(['eu'])
     const onSaveError = vi.fn<(failure: SaveFailure) => void>()
@@ -73,7 +73,7 @@ describe('[EXPR-14] option onSaveError', () => {
     expect((await browser.json('GET', url)).user).toBe('ada')
   })
 
-  it.each(['x'.repeat(600), '', 5 as never])('also under an id that no session can have: %s', async (sid) => {
+  it.each(['x'.repeat(600), '', 5 as never])('is also called for an invalid id: %s', async (sid) => {
     const { eu } = await regionsOf(['eu'])
     const onSaveError = vi.fn<(failure: SaveFailure) => void>()
     const store = new SojournStore({ sessions: eu, onSaveError })

@@ -25,8 +25,8 @@ const post = async ({ listener }: Served, body: unknown, given: Record<string, s
   return { status: answer.statusCode, headers: answer.headers, lines }
 }
 
-describe('[EDGE-3] requests with calls', () => {
-  it('need a token, whose scope counts for each call, and come from no web page', async () => {
+describe('[EDGE-3] requests to POST /calls', () => {
+  it('need a token whose scope allows each call, and are refused from web pages', async () => {
     const served = await serve()
     const calls = [{ call: 'count' }, { call: 'create', data: {} }, { call: 'sessions' }]
     const reader = { authorization: 'Bearer a-token-that-reads' }
@@ -45,7 +45,7 @@ describe('[EDGE-3] requests with calls', () => {
     expect(served.listener.status().totals.refused).toEqual({ TOKEN_REFUSED: 3, SCOPE_REFUSED: 1 })
   })
 
-  it('are refused if they are invalid, and only the invalid call if others are valid', async () => {
+  it('are refused if they are malformed, but an invalid call fails alone', async () => {
     const served = await serve()
     for (const body of ['', 'null', '[]', '{"calls":3}', { calls: [], other: 1 }, { calls: [], name: 'short' }])
       expect(await post(served, body)).toMatchObject({ status: 400, lines: [{ error: { code: 'FRAME_INVALID' } }] })
@@ -66,7 +66,7 @@ describe('[EDGE-3] requests with calls', () => {
     expect(lines).toContainEqual({ call: invalid.length, result: 0 })
   })
 
-  it('have limits: bytes, calls, and requests at a time', async () => {
+  it('are limited in bytes, calls and concurrency', async () => {
     const gate = new Gate()
     const limits = { maxFrameBytes: 10_000, maxInFlight: 3, maxConnections: 2 }
     const served = await serve({ limits, around: gate.around })
@@ -87,7 +87,7 @@ describe('[EDGE-3] requests with calls', () => {
     expect(served.listener.status()).toMatchObject({ inFlight: 0, kept: { requests: 0, answers: 0, frames: 0 } })
   })
 
-  it('[NET-10] are answered while the server stops, and then refused', async () => {
+  it('[NET-10] are answered if they are in flight when the server stops', async () => {
     const gate = new Gate()
     const served = await serve({ around: gate.around })
     gate.shut()

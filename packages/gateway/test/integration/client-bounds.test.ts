@@ -1,3 +1,4 @@
+/** The limits that a server and a client set on one connection. */
 import { encodeData, type FromClient } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Caller, direct, join, joined, NOTHING } from '../../../../test/support/hostile/client.js'
@@ -9,8 +10,8 @@ import { until } from '../../../../test/support/until.js'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-describe('bounds', () => {
-  it('[BUDGET-1] calls in flight: one more is refused with OVERLOADED by the client, and by the server', async () => {
+describe('the limits of client connections', () => {
+  it('[BUDGET-1] a call beyond maxInFlight is refused with OVERLOADED, by the client and by the server', async () => {
     const gate = new Gate()
     const served = await opened.serve({ around: gate.around, limits: { maxInFlight: 5 } })
     const client = await opened.connect({ url: served.url, limits: { maxInFlight: 3 } })
@@ -41,7 +42,7 @@ describe('bounds', () => {
     expect(await served.replica.count()).toBe(13)
   })
 
-  it('[BUDGET-1] a request that fits into no frame is refused, and the connection stands', async () => {
+  it('[BUDGET-1] a request that exceeds the frame size is refused, and the connection stays open', async () => {
     const { url } = await opened.serve({ limits: { maxFrameBytes: 200_000 } })
     const client = await opened.connect({ url })
     expect(await codeOf(client.create({ text: 'x'.repeat(200_000) }))).toMatchObject({ code: 'SESSION_TOO_LARGE' })
@@ -50,7 +51,7 @@ describe('bounds', () => {
     expect(client.status().totals.connections).toBe(1)
   })
 
-  it('[BUDGET-1] connections, and those of which nobody knows who it is', async () => {
+  it('[BUDGET-1] the server limits both authenticated connections and pending handshakes', async () => {
     const served = await opened.serve({ limits: { maxConnections: 3, maxHandshakes: 2, maxSilenceMs: 300 } })
     const silent = await Promise.all([new Caller(direct(served)).open(), new Caller(direct(served)).open()])
     const third = await new Caller(direct(served)).open()
@@ -67,7 +68,7 @@ describe('bounds', () => {
     for (const caller of known) await caller.isRefused('LINK_TIMEOUT')
   })
 
-  it('[BUDGET-1] answers that are remembered, by count and by bytes; a write that is forgotten is not done again', async () => {
+  it('[BUDGET-1] remembered replies are limited in count and bytes, and a forgotten write is not applied again', async () => {
     const served = await opened.serve({ limits: { maxRemembered: 10, maxRememberedBytes: 12_000 } })
     const client = hex(16)
     const caller = await joined(direct(served), { client })
@@ -92,7 +93,7 @@ describe('bounds', () => {
     expect(await served.replica.count()).toBe(52)
   })
 
-  it('[BUDGET-1] clients that are away, of which answers are remembered', async () => {
+  it('[BUDGET-1] the server remembers replies for at most maxAwayClients disconnected clients', async () => {
     const served = await opened.serve({ limits: { maxAwayClients: 4 } })
     for (let n = 0; n < 12; n++) {
       const caller = await joined(direct(served))
@@ -104,7 +105,7 @@ describe('bounds', () => {
     expect(served.listener.status().remembered).toBe(4)
   })
 
-  it('[BUDGET-1] scans over all sessions', async () => {
+  it('[BUDGET-1] a scan beyond maxScans is refused until another one ends', async () => {
     const served = await opened.serve({ limits: { maxScans: 2 } })
     for (let n = 0; n < 300; n++) await served.replica.create({ n })
     const client = await opened.connect({ url: served.url })
@@ -125,7 +126,7 @@ describe('bounds', () => {
     ['all at once', 3_000],
     ['little by little', 50],
   ])(
-    '[BUDGET-1] answers that a client does not read, asked for %s: its requests wait, unread, and the memory of the server does not grow',
+    '[BUDGET-1] the server stops reading from a client that ignores replies requested %s, so its memory stays bounded',
     async (_how, atOnce) => {
       const served = await opened.serve({ limits: { maxBufferedBytes: 100_000 } })
       await served.replica.create({ text: 'x'.repeat(50_000) }, { id: 'a' })

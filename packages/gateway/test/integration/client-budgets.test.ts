@@ -13,8 +13,8 @@ afterEach(() => opened.close())
 
 const MB = 1024 * 1024
 
-describe('watches', () => {
-  it('[BUDGET-1] beyond the budget of a token, or of all, are no watches: the read is answered all the same', async () => {
+describe('the budget for watched sessions', () => {
+  it("[BUDGET-1] a read beyond the token's or the server's budget is answered, but not watched", async () => {
     const room = 1_000
     const limits = { maxWatchedBytesInAll: room * WEIGHTS.watch }
     const served = await opened.serve({ tokens, limits })
@@ -36,8 +36,8 @@ describe('watches', () => {
   })
 })
 
-describe('requests', () => {
-  it('[BUDGET-1] under way: what is beyond the bytes of a connection, a token, or all, is refused with OVERLOADED', async () => {
+describe('the budget for requests in flight', () => {
+  it('[BUDGET-1] a request beyond the byte budget of its connection, its token or the server is refused with OVERLOADED', async () => {
     const gate = new Gate()
     const limits = { maxInFlightBytes: 400_000, maxInFlightBytesInAll: 1_000_000 }
     const served = await opened.serve({ tokens, limits, around: gate.around })
@@ -64,7 +64,7 @@ describe('requests', () => {
     await until(() => status(served).kept.requests === 0, 'the budget to be given back')
   })
 
-  it('[BUDGET-1] that a connection leaves behind are counted until they are answered', async () => {
+  it('[BUDGET-1] the requests of a closed connection count until they are answered', async () => {
     const gate = new Gate()
     const served = await opened.serve({ tokens, around: gate.around })
     gate.shut()
@@ -79,8 +79,8 @@ describe('requests', () => {
   })
 })
 
-describe('scans', () => {
-  it('[BUDGET-1] of a token, and of all', async () => {
+describe('the budget for scans', () => {
+  it('[BUDGET-1] limits the scans of each token and of the whole server', async () => {
     const served = await opened.serve({ tokens, limits: { maxScans: 3, maxScansInAll: 4 } })
     for (let n = 0; n < 300; n++) await served.replica.create({ n })
     const begun = async (token: string) => {
@@ -106,8 +106,8 @@ describe('scans', () => {
   })
 })
 
-describe('what clients leave on the way', () => {
-  it('[BUDGET-1] answers that many leave unread: who leaves most is cut off, and others are answered', async () => {
+describe('the budget for buffered frames', () => {
+  it('[BUDGET-1] the clients with the most unread replies are disconnected, and the others are served', async () => {
     const max = 2 * MB
     const limits = { maxBufferedBytes: MB, maxBufferedBytesInAll: max, maxTokenPercent: 100 }
     const served = await opened.serve({ tokens, limits })
@@ -130,7 +130,7 @@ describe('what clients leave on the way', () => {
     for (const { socket } of slow) socket.terminate()
   })
 
-  it('[BUDGET-1] frames that come in part: who has most of them is cut off, and others are served', async () => {
+  it('[BUDGET-1] the clients with the most bytes in partial frames are disconnected, and the others are served', async () => {
     const max = 3 * MB
     const served = await opened.serve({ tokens, limits: { maxFrameBytesInAll: max, maxTokenPercent: 100 } })
     const other = await opened.connect({ url: served.url })

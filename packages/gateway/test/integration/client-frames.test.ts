@@ -1,3 +1,4 @@
+/** Invalid frames between a client and a server. */
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { ByteWriter, type SojournError, sessionKey } from '@sojourn/core/internal'
@@ -50,7 +51,7 @@ const WELCOME: FromServer = {
   atomic: [],
 }
 
-describe('frames that are none', () => {
+describe('invalid frames on a client connection', () => {
   const get: FromClient = { type: 'get', number: 1, id: 'a', watch: false, choices: {} }
   const create: FromClient = { type: 'create', number: 1, data: NOTHING, choices: {} }
   const whole = frame({
@@ -173,7 +174,7 @@ describe('frames that are none', () => {
     ['a frame that is too large', new Uint8Array(100_001), 'FRAME_TOO_LARGE'],
   ]
 
-  it.each(BEFORE)('[NET-7] %s from an unauthenticated caller', async (_what, bytes, code) => {
+  it.each(BEFORE)('[NET-7] %s from an unauthenticated caller closes its connection', async (_what, bytes, code) => {
     const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
     const caller = await new Caller(direct(served)).open()
     caller.socket.send(bytes)
@@ -184,7 +185,7 @@ describe('frames that are none', () => {
   })
 
   it.each(AFTER)(
-    '[NET-7] %s from a client: it is shown out, nothing is written, and others do not notice',
+    '[NET-7] %s from a client closes its connection, writes nothing, and affects no other client',
     async (_what, bytes, code) => {
       const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
       await served.replica.create({ n: 0 }, { id: 'a' })
@@ -200,7 +201,7 @@ describe('frames that are none', () => {
     },
   )
 
-  it('[NET-7] data that is none is refused, and the connection stands', async () => {
+  it('[NET-7] invalid session data is refused, and the connection stays open', async () => {
     const served = await opened.serve()
     await served.replica.create({ n: 0 }, { id: 'a' })
     const { head } = served.replica.status()
@@ -219,7 +220,7 @@ describe('frames that are none', () => {
     expect(Object.keys(Object.prototype)).toEqual([])
   })
 
-  it('[NET-7] options that are none are refused by the replica, and ids that can be none', async () => {
+  it('[NET-7] invalid options and ids are refused by the replica, and the connection stays open', async () => {
     const served = await opened.serve()
     const caller = await joined(direct(served))
     const odd: FromClient[] = [
@@ -250,7 +251,7 @@ describe('frames that are none', () => {
     expect(served.replica.status().head).toBe(0)
   })
 
-  it('[NET-7] random bytes, and good frames with some of them changed, end in a code or an answer, never in a fault', async () => {
+  it('[NET-7] random bytes and mutated frames get a reply or an error code, and never cause an internal error', async () => {
     const failures: unknown[] = []
     const served = await opened.serve({ failed: (error) => failures.push(error) })
     const random = seeded(11)
@@ -279,7 +280,7 @@ describe('frames that are none', () => {
     await (await opened.connect({ url: served.url })).create({})
   })
 
-  it('[NET-7] a server that says what is none is left, and the call fails with a code', async () => {
+  it('[NET-7] a client disconnects from a server that sends invalid frames, and the call fails with a code', async () => {
     const said: Uint8Array[] = [
       Uint8Array.of(255),
       serverFrame(
@@ -314,7 +315,7 @@ describe('frames that are none', () => {
     }
   })
 
-  it('[NET-15] an answer that was read before a change is not cached if it arrives after the report of the change', async () => {
+  it("[NET-15] a reply that was read before a change is not cached if it arrives after that change's invalidation", async () => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
     await once(server, 'listening')
     opened.add({ close: async () => server.close() })
@@ -341,7 +342,7 @@ describe('frames that are none', () => {
     expect([await shown(), await shown(), await shown()]).toEqual([{ n: 1 }, { n: 2 }, { n: 2 }])
   })
 
-  it('[NET-7] a call that ends connection after connection by a refused frame is given up, long before its time is over', async () => {
+  it('[NET-7] a call whose frame keeps closing the connection fails long before its timeout', async () => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
     await once(server, 'listening')
     opened.add({ close: async () => server.close() })
@@ -367,7 +368,7 @@ describe('frames that are none', () => {
     for (const socket of server.clients) socket.terminate()
   })
 
-  it('[NET-7] a client says what is wrong with a frame that is none of the protocol', async () => {
+  it('[NET-7] a client reports why a frame from the server is invalid', async () => {
     for (const [bytes, why] of [
       ['hello', 'FRAME_INVALID: a text frame'],
       [new Uint8Array(100_001), 'FRAME_TOO_LARGE: Max payload size exceeded'],

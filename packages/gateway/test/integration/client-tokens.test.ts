@@ -1,3 +1,4 @@
+/** The tokens and scopes of clients. */
 import { type Client, connect } from '@sojourn/client'
 import type { SojournError } from '@sojourn/core/internal'
 import type { Bearer, TokenBook } from '@sojourn/server'
@@ -18,10 +19,10 @@ const all = async (sessions: AsyncIterable<unknown>): Promise<void> => {
   for await (const _ of sessions);
 }
 
-describe('tokens', () => {
+describe('client tokens', () => {
   const bookOf = (bearers: Record<string, Bearer>): TokenBook => ({ check: (presented) => bearers[presented] })
 
-  it('[NET-6] who has none that the server knows is not let in', async () => {
+  it('[NET-6] a client without a known token is refused', async () => {
     const served = await opened.serve({ tokens: bookOf({ good: { name: 'app', scope: 'write' } }) })
     for (const token of ['bad', '', undefined])
       expect(
@@ -56,24 +57,27 @@ describe('tokens', () => {
     ['admin', 'endAll', (client) => client.endAll()],
   ]
 
-  it.each(['read', 'write', 'admin'] as const)('[NET-6] a token for %s allows that and no more', async (scope) => {
-    const tokens = bookOf({ good: { name: 'app', scope } })
-    const { url, replica } = await opened.serve({ tokens, region: { subjectKey: 'a key for subjects' } })
-    await replica.create({ n: 0 }, { id: 'a' })
-    for (const id of ['b', 'c']) await replica.create({ n: 0 }, { id })
-    await replica.create({ n: 0 }, { id: 'd', subject: 'bob' })
-    const client = await opened.connect({ url, token: 'good' })
-    const scopes = ['read', 'write', 'admin']
-    const { head } = replica.status()
-    for (const [needed, name, call] of CALLS) {
-      if (scopes.indexOf(needed) <= scopes.indexOf(scope)) await call(client)
-      else expect(await codeOf(call(client)), name).toMatchObject({ code: 'SCOPE_REFUSED' })
-    }
-    if (scope === 'read') expect(replica.status().head).toBe(head)
-    if (scope === 'write') expect(await replica.count()).toBe(4)
-  })
+  it.each(['read', 'write', 'admin'] as const)(
+    '[NET-6] a token with the scope %s allows only the calls of that scope',
+    async (scope) => {
+      const tokens = bookOf({ good: { name: 'app', scope } })
+      const { url, replica } = await opened.serve({ tokens, region: { subjectKey: 'a key for subjects' } })
+      await replica.create({ n: 0 }, { id: 'a' })
+      for (const id of ['b', 'c']) await replica.create({ n: 0 }, { id })
+      await replica.create({ n: 0 }, { id: 'd', subject: 'bob' })
+      const client = await opened.connect({ url, token: 'good' })
+      const scopes = ['read', 'write', 'admin']
+      const { head } = replica.status()
+      for (const [needed, name, call] of CALLS) {
+        if (scopes.indexOf(needed) <= scopes.indexOf(scope)) await call(client)
+        else expect(await codeOf(call(client)), name).toMatchObject({ code: 'SCOPE_REFUSED' })
+      }
+      if (scope === 'read') expect(replica.status().head).toBe(head)
+      if (scope === 'write') expect(await replica.count()).toBe(4)
+    },
+  )
 
-  it('[NET-6] a scan of the sessions of a subject does not lead into the one of all sessions', async () => {
+  it("[NET-6] a scan of one subject's sessions cannot be continued as a scan of all sessions", async () => {
     const tokens = bookOf({ good: { name: 'app', scope: 'write' }, admin: { name: 'ops', scope: 'admin' } })
     const served = await opened.serve({ tokens, region: { subjectKey: 'a key for subjects' } })
     for (let n = 0; n < 300; n++) await served.replica.create({ n }, { subject: 'ada' })
@@ -90,7 +94,7 @@ describe('tokens', () => {
     for (const each of [caller, admin]) each.socket.terminate()
   })
 
-  it('[NET-6] tokens can be taken back, and given another scope, while clients are connected', async () => {
+  it('[NET-6] a token can be revoked or given another scope while clients are connected', async () => {
     const bearers: Record<string, Bearer> = {
       one: { name: 'one', scope: 'write' },
       other: { name: 'other', scope: 'write' },
@@ -107,7 +111,7 @@ describe('tokens', () => {
     expect(['TOKEN_REFUSED', 'UNAVAILABLE']).toContain(error.code)
   })
 
-  it('[NET-6] what one client was answered is not sent to another that takes its name with another token', async () => {
+  it("[NET-6] a client's remembered replies are not sent to one that uses its name with another token", async () => {
     const gate = new Gate()
     const bearers = bookOf({ one: { name: 'one', scope: 'write' }, other: { name: 'other', scope: 'write' } })
     const served = await opened.serve({ tokens: bearers, around: gate.around })

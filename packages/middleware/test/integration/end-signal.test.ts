@@ -67,7 +67,7 @@ it.each(Object.entries(MIDDLEWARE))('[SIGNAL-1] [SIGNAL-3] a logout closes a Web
   expect((await closed)[0]).toBe(4_401)
 })
 
-it('[SIGNAL-1] a login of a guest keeps the signal, and one that replaces the session aborts it', async () => {
+it("[SIGNAL-1] a guest's login keeps the signal open, and a login that replaces the session aborts it", async () => {
   const [socket, signals] = [{}, [] as AbortSignal[]]
   const { url, sessions } = await sessionApp(
     {
@@ -124,7 +124,7 @@ const served = async (protocol: string, options: object = {}) => {
 }
 
 it.each(['ws', 'http'])(
-  '[SIGNAL-1] an outage aborts nothing, and hides no end from a client over %s',
+  '[SIGNAL-1] an outage aborts no signal, and a client over %s still learns of ends during it',
   async (protocol) => {
     const { replica, proxy, socket, sockets, id } = await served(protocol)
     proxy.cut()
@@ -138,7 +138,7 @@ it.each(['ws', 'http'])(
   },
 )
 
-it('[SIGNAL-2] [WIRE-4] a server without recent ends is asked about each session', async () => {
+it('[SIGNAL-2] [WIRE-4] a client polls each session if the server is too old for recentEnds', async () => {
   const { replica, client, socket, sockets, id } = await served('ws', { connection: { maxVersion: 8 } })
   await expect(client.recentEnds()).rejects.toMatchObject({ code: 'LINK_VERSION' })
   await replica.end(id)

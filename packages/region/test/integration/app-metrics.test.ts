@@ -20,7 +20,7 @@ const measured = async (options: Partial<RegionOptions> = {}, registry: Registry
 const linesOf = async (registry: Registry) => (await registry.metrics()).split('\n')
 
 describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a registry of @prometheus-io/client', () => {
-  it('shows what one of prom-client shows, also for OpenMetrics and for several workers', async () => {
+  it('reports the same series as prom-client, also for OpenMetrics and for several workers', async () => {
     const client = await import('@prometheus-io/client')
     const { sessions, registry: former } = await measured()
     const [plain, open] = [new client.Registry(), new client.Registry(client.Registry.OPENMETRICS_CONTENT_TYPE)]
@@ -37,7 +37,7 @@ describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a regi
     )
   })
 
-  it('keeps the counts of a worker that has shut down, but not its sessions and shards', async () => {
+  it('keeps the counters of a worker that has shut down, but not its gauges', async () => {
     const registry = new (await import('@prometheus-io/client')).Registry()
     registerMetrics((await measured()).sessions, registry)
     // The worker's last message to the primary.
@@ -47,7 +47,7 @@ describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a regi
 })
 
 describe('[ADM-9] the metrics of an app', () => {
-  it('count its calls, sessions and writes, and reads still need no promise', async () => {
+  it('count calls, sessions and writes, and reads stay synchronous', async () => {
     const { sessions, registry } = await measured()
     const { id } = await sessions.create({})
     expect(sessions.getNow(id)).toMatchObject({ id })
@@ -67,7 +67,7 @@ describe('[ADM-9] the metrics of an app', () => {
     expect(lines).toContainEqual(expect.stringMatching(/^sojourn_storage_write_seconds_count\{what="append".* [1-9]/))
   })
 
-  it('are those of the dashboard and the alerts, except for the ones that the manual leaves to servers', async () => {
+  it('cover the dashboard and the alerts, except for those documented as server-only', async () => {
     const { registry } = await measured()
     const stated = /Only servers have ([^\n]*?)\. /.exec(readSource('docs/operations.md').text)![1]!
     const prefixes = [...stated.matchAll(/`(\w+)…`/g)].map(([, prefix]) => `sojourn_${prefix}`)
@@ -81,7 +81,7 @@ describe('[ADM-9] the metrics of an app', () => {
     expect(names.filter(isStated)).toEqual([])
   })
 
-  it('of several workers add up, and states do not', async () => {
+  it('add up across workers, except for state gauges', async () => {
     const location = join(await temporary(), 'eu')
     const workers = [await measured({ location }), await measured({ location })]
     for (const { sessions } of workers) await sessions.create({})
@@ -98,7 +98,7 @@ describe('[ADM-9] the metrics of an app', () => {
     )
   })
 
-  it('of two regions share a registry, also for OpenMetrics, until they close', async () => {
+  it('of two regions share a registry, also for OpenMetrics, until a region closes', async () => {
     const registry = new Registry()
     registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never)
     const eu = await measured({}, registry)
@@ -111,7 +111,7 @@ describe('[ADM-9] the metrics of an app', () => {
     expect(await regions()).toEqual(['us'])
   })
 
-  it('refuse a promise, a module in place of a registry, and a name that is taken', async () => {
+  it('registerMetrics refuses a promise, a module instead of a registry, and a metric name that is in use', async () => {
     const { sessions } = await measured()
     const registry = new Registry()
     expect(() => registerMetrics(Promise.resolve(sessions) as never, registry)).toThrow('await openRegion')

@@ -27,7 +27,7 @@ const restoredFrom = async (file: string) => {
   return await app.count()
 }
 
-it('[BACKUP-2] a copy has all shards while the roster is empty, as it is just after a move', async () => {
+it('[BACKUP-2] a backup has all shards even if the roster is empty, as it is just after a move', async () => {
   const location = await temporary()
   await stoppedApp(location, 2)
   await using region = await openRegion({ region: 'eu', location })

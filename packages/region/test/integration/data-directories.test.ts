@@ -1,7 +1,4 @@
-/**
- * One directory, opened by a replica in the application and then by a server, or the reverse: the second finds the
- * users of the first.
- */
+/** An embedded replica and a server open the same directory one after the other, and find each other's sessions. */
 import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openRegion } from '@sojourn/region'
@@ -22,7 +19,7 @@ const isKnown = async (data: string, id: string): Promise<boolean> => {
   }
 }
 
-it('a server goes on with the store of a replica, and the replica with that of the server', async () => {
+it('a server can open the store of an embedded replica, and the reverse', async () => {
   const data = await temporary()
   const replica = await open({ location: data })
   const { id } = await replica.create({ user: 'ada' })
@@ -32,7 +29,7 @@ it('a server goes on with the store of a replica, and the replica with that of t
   expect((await again.get(id))?.data).toEqual({ user: 'ada' })
 })
 
-it('a replica is told where a server keeps its store, and makes no empty one beside it', async () => {
+it("opening a server's data directory as a replica fails with the path of its store, and creates nothing", async () => {
   const data = await temporary()
   const server = await startServer('eu', data)
   await server.stop()
@@ -44,7 +41,7 @@ it('a replica is told where a server keeps its store, and makes no empty one bes
   expect(await isKnown(data, id)).toBe(true)
 })
 
-it('[PROC-3] a server goes on with the shards of an app, and an app is told where those of a server are', async () => {
+it("[PROC-3] a server can open the shards of an app, and an app that opens the server's directory is told where they are", async () => {
   const data = await temporary()
   const location = join(data, 'store')
   const region = await openRegion({ region: 'eu', location, shards: 2 })
@@ -57,7 +54,7 @@ it('[PROC-3] a server goes on with the shards of an app, and an app is told wher
   expect(await readdir(data)).not.toContain('shards')
 })
 
-it('a region that was named with the quotes of an env file goes on without them', async () => {
+it('a region whose name had the quotes of an env file reopens under the name without them', async () => {
   const location = await temporary()
   const quoted = await open({ region: '"eu"', location })
   const { id } = await quoted.create({ user: 'ada' })
@@ -71,7 +68,7 @@ it.each([
   'jdbc:postgresql://db.test/shop?password=hunter2',
   'REDIS_URL=redis://:hunter2@db.test',
   'host=db.test password=hunter2',
-])('the address %s becomes no directory', async (address) => {
+])('the database address %s is refused as a directory name', async (address) => {
   const parent = await temporary()
   const location = `${parent}/${address}`
   const options = { region: 'eu', location }

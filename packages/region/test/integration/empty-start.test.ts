@@ -39,7 +39,7 @@ const place = async () => {
 }
 
 describe('[REGION-3] a new region', () => {
-  it('says once that it is empty, whatever its shards, processes and restarts', async () => {
+  it('logs once that it starts empty, however many shards, processes and restarts it has', async () => {
     const { location, enter } = await place()
     const workers = await Promise.all([enter({ shards: 2 }), enter({ shards: 2 })])
     for (const worker of workers) await worker.close()
@@ -51,14 +51,14 @@ describe('[REGION-3] a new region', () => {
     { location: ':memory:' },
     { expectEmpty: true },
     { secret: SECRET, peers: { us: null } },
-  ])('says nothing with %j', async (options) => {
+  ])('logs nothing with %j', async (options) => {
     const region = await (await place()).enter(options)
     await region.get(lostId())
     await region.refresh()
     expect([...said, ...warned]).toEqual([])
   })
 
-  it.each([lostId(), CHOSEN])('warns once of an unknown cookie, and not of an ended session', async (id) => {
+  it.each([lostId(), CHOSEN])('warns once about an unknown cookie, but not about an ended session', async (id) => {
     const { enter } = await place()
     const region = await enter({ ports: { clock: hurried } })
     const ended = await region.create({})
@@ -76,7 +76,7 @@ describe('[REGION-3] a new region', () => {
     expect(warned).toEqual([expect.stringContaining('movedFrom')])
   })
 
-  it('does not warn of an id that the app then creates, as an adoption does', async () => {
+  it('does not warn about an id that the app then creates, as an adoption does', async () => {
     const region = await (await place()).enter({ ports: { clock: hurried } })
     const isLive = vi.spyOn(region, 'isLive')
     await region.get(CHOSEN)

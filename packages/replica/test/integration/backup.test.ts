@@ -1,3 +1,4 @@
+/** Backing up and restoring the rows of a replica. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -24,8 +25,8 @@ const emptyPlace = async (): Promise<string> => {
   return join(directory, 'store')
 }
 
-describe('[FAULT-3] a copy of the rows', () => {
-  test('made while the region writes, put in the place of its directory, catches up and brings nothing back', async () => {
+describe("[FAULT-3] a backup of a replica's rows", () => {
+  test('taken under load and restored, catches up with its peers and revives no ended session', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await Promise.all(Array.from({ length: 300 }, async () => (await regions.a.create({ n: 0 })).id))
     await regions.settled()
@@ -51,7 +52,7 @@ describe('[FAULT-3] a copy of the rows', () => {
     expect(regions.faults).toEqual([])
   })
 
-  test('alone gives back what it held', async () => {
+  test('restored without peers has the sessions from the time of the backup', async () => {
     const replica = await openReplica({ region: 'a', location: ':memory:' })
     const { id } = await replica.create({ n: 1 })
     const rows = await copyOf(replica)
@@ -64,7 +65,7 @@ describe('[FAULT-3] a copy of the rows', () => {
     expect(restored.status()).toMatchObject({ sessions: 1, head: 1 })
   })
 
-  test('is not written over a store, nor from what no store has', async () => {
+  test('is not restored over an existing store, or if it has unknown rows', async () => {
     const location = await emptyPlace()
     const good: Rows = [[[Buffer.from('s'), Buffer.from('x')]]]
     await fillStore(levelEngine, location, streamed(good))
@@ -78,7 +79,7 @@ describe('[FAULT-3] a copy of the rows', () => {
       ).rejects.toSatisfy((error) => isSojournError(error, 'STORE_FORMAT'))
   })
 
-  test('is closed where its first rows are refused', async () => {
+  test('is closed if its first rows are refused', async () => {
     let isClosed = false
     const file = async function* () {
       try {
@@ -92,7 +93,7 @@ describe('[FAULT-3] a copy of the rows', () => {
   })
 })
 
-test('[FAULT-3] digests are the same where the records are, and differ where one does', async () => {
+test('[FAULT-3] the digests of two regions match where their records match, and differ where a record differs', async () => {
   await using regions = await openRegions(['a', 'b'])
   const ids = await Promise.all(Array.from({ length: 20 }, async () => (await regions.a.create({ n: 0 })).id))
   await regions.settled()

@@ -22,7 +22,7 @@ beforeAll(async () => {
 })
 afterAll(() => rm(location, { recursive: true, force: true }))
 
-it('[CLOCK-1] after an hour of sleep, with no peer in reach, sessions live until half an hour from now', async () => {
+it('[CLOCK-1] after an hour of system sleep without peers, a new session gets its full idle timeout', async () => {
   const { off, clock } = wallClock()
   const peers = { us: null }
   await using eu = await openReplica({
@@ -42,7 +42,7 @@ it('[CLOCK-1] after an hour of sleep, with no peer in reach, sessions live until
   expect(faults).toEqual([])
 })
 
-it('[EXP-3] a session that is used while the clock is days behind lives as long as one that is not', async () => {
+it('[EXP-3] a session that is used while the clock is days behind keeps its normal lifetime', async () => {
   const { off, clock } = wallClock()
   const open = () => openReplica({ region: 'eu', location, ports: { clock } })
   const ids: { [use: string]: string } = {}

@@ -1,3 +1,4 @@
+/** The outcome of every pair of concurrent operations in two regions. */
 import { readFile, writeFile } from 'node:fs/promises'
 import { isSojournError, type Replica, type Session, sessionKey } from '@sojourn/replica'
 import { describe, expect, it } from 'vitest'
@@ -170,8 +171,8 @@ describe('concurrent operations of two regions', () => {
   for (const [x, y] of PAIRS) it(`[MATRIX-1] eu ${DOES[x]} × us ${DOES[y]}: ${outcomeOf(x, y).cell}`, () => run(x, y))
 })
 
-describe('new ids, beside another region', () => {
-  it('[MATRIX-1] within its grace, the old id opens the session in every region, and what it writes is kept', async () => {
+describe('id rotations and logins across regions', () => {
+  it('[MATRIX-1] the old id opens the session in every region during its grace, and its writes are kept', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
     const { eu, us, all } = regions
@@ -192,7 +193,7 @@ describe('new ids, beside another region', () => {
   })
 
   it.each(['rotate', 'elevate'] as const)(
-    '[MATRIX-1] under an id that middleware chose, %s leaves behind what others do meanwhile',
+    '[MATRIX-1] %s of a middleware-chosen id drops concurrent writes under the old id',
     async (op) => {
       await using regions = await openRegions(['eu', 'us', 'ap'])
       const { eu, us, all } = regions
@@ -208,7 +209,7 @@ describe('new ids, beside another region', () => {
     },
   )
 
-  it('[MATRIX-1] a new session of a subject lives, where the region had not heard yet that the subject was ended before', async () => {
+  it('[MATRIX-1] a new session survives an earlier endSubject that its region had not received yet', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
     const { eu, us, all } = regions
@@ -233,7 +234,7 @@ describe('new ids, beside another region', () => {
 
 describe('a session that some regions have seen expire', () => {
   // Not in the table, because three regions must see it differently.
-  it('[MATRIX-3] renewed in one region, it has in every region what was edited in another before it idled out there', async () => {
+  it('[MATRIX-3] is revived by a renewal in one region, with the edits that another region made before the expiry', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
     const { eu, us, ap } = regions
@@ -291,7 +292,7 @@ const TABLES: { readonly [mark: string]: () => string } = {
     ]),
 }
 
-it('[MATRIX-2] the tables of docs/conflicts.md are what the tests above check', async () => {
+it('[MATRIX-2] the tables of docs/conflicts.md match the tested outcomes', async () => {
   // Statements of the page outside its tables.
   for (const x of [...DATA, 'touch' as const])
     expect([cellOf(x, 'increment'), cellOf(x, 'touch')]).toEqual(['both stay', 'both stay'])

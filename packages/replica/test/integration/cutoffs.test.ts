@@ -12,8 +12,8 @@ afterEach(closeOpened)
 
 const subjectKey = 'a key for subjects, of the tests'
 
-describe('cutoffs of one subject', () => {
-  it('[CUT-1] can be as many as its logins, each of which ends all others', async () => {
+describe('the cutoffs of one subject', () => {
+  it('[CUT-1] allow 200 logins in a row that each end all other sessions', async () => {
     const eu = await open({ subjectKey })
     let last = await eu.create({}, { subject: 'ada' })
     for (let n = 0; n < 200; n++) {
@@ -26,7 +26,7 @@ describe('cutoffs of one subject', () => {
     expect(await eu.get(last.id)).toBeUndefined()
   })
 
-  it('[CUT-1] that name sessions which nobody knew are bounded, and do not keep the subject from being ended', async () => {
+  it('[CUT-1] are limited if they exempt unknown sessions, but the subject can still be ended', async () => {
     const eu = await open({ subjectKey })
     const { id } = await eu.create({}, { subject: 'ada' })
     const unknown = (n: number) => n.toString(16).padStart(32, '0')
@@ -43,7 +43,7 @@ describe('cutoffs of one subject', () => {
 
 describe('a region whose clock was ahead when it started', () => {
   for (const hours of [20, 30])
-    it(`[CUT-1] [SUBJ-2] by ${hours} hours stamps no later login ahead, once the clock is right`, async () => {
+    it(`[CUT-1] [SUBJ-2] by ${hours} hours does not stamp later logins in the future once its clock is right`, async () => {
       const clock = steppedClock()
       let ahead = 0
       const wrong = { ...clock, now: () => clock.now() + ahead }
@@ -83,8 +83,8 @@ describe('a region whose clock was ahead when it started', () => {
     })
 })
 
-describe('a session that has not arrived', () => {
-  it('[END-1] is ended for good, also where a login elsewhere prolongs it', async () => {
+describe('a session that has not replicated yet', () => {
+  it('[END-1] stays ended by a cutoff, even if a login in another region prolongs it', async () => {
     const clock = steppedClock()
     const session = { idleTimeout: '10h', maxLifetime: '10h' } as const
     await using regions = await openRegions(['eu', 'us'], { ports: { clock }, session, purgeGrace: '1s' })
@@ -104,7 +104,7 @@ describe('a session that has not arrived', () => {
 })
 
 describe('a majority read', () => {
-  it('[QUO-3] shows no session of a subject that a majority has ended, though the region that reads has that session alone', async () => {
+  it('[QUO-3] never shows a session whose subject a majority has ended, even if only the reading region has that session', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(THREE, { subjectKey, consistency: { timeout: '5s' }, ports: { clock } })
     const { eu, us, ap } = regions
@@ -125,8 +125,8 @@ describe('a majority read', () => {
   })
 })
 
-describe('a subject with as many sessions as it may have', () => {
-  it('[SUBJ-2] gets one more of several logins that come at one time, where one has room', async () => {
+describe('a subject near its session limit', () => {
+  it('[SUBJ-2] gets only one of several concurrent logins if there is room for one', async () => {
     await using eu = await openReplica({
       region: 'eu',
       location: ':memory:',
@@ -141,7 +141,7 @@ describe('a subject with as many sessions as it may have', () => {
   })
 })
 
-it('[CUT-1] a cutoff costs nothing where a session of the subject is used later', async () => {
+it('[CUT-1] a cutoff causes no extra reads when a later session of its subject is used', async () => {
   const location = await temporary()
   const before = await open({ location, subjectKey })
   await before.endSubject('ada')

@@ -22,13 +22,13 @@ const increment =
     return replica.increment(ID, path)
   }
 
-describe('the edges of what a session can hold', () => {
+describe('the limits of session data', () => {
   it.each<[string, Act]>([
     ['a key as long as may be', create({ ['k'.repeat(maxKeyBytes)]: { ['é'.repeat(maxKeyBytes / 2)]: 1 } })],
     ['objects as deep as may be', create(nested(maxDepth))],
     ['an increment as deep as may be', increment('/a'.repeat(maxDepth))],
     ['an increment in a key as long as may be', increment(`/${'k'.repeat(maxKeyBytes)}`)],
-  ])('[API-1] %s comes back after the store was closed', async (_, act) => {
+  ])('[API-1] %s survives a restart', async (_, act) => {
     const location = await temporary()
     const replica = await open({ location })
     await act(replica)
@@ -53,7 +53,7 @@ describe('the edges of what a session can hold', () => {
     expect((await replica.get(ID))?.data ?? {}).toEqual({})
   })
 
-  it('[DATA-1] a store is not opened with a depth that no region reads', async () => {
+  it('[DATA-1] a maxDepth above what any region can read is refused', async () => {
     await open({ limits: { maxDepth: 256 } })
     await expect(open({ limits: { maxDepth: 257 } })).rejects.toMatchObject({
       code: 'INVALID_OPTION',

@@ -1,3 +1,4 @@
+/** Replication over chains, rings and meshes whose links fail. */
 import type { Replica } from '@sojourn/replica'
 import { describe, expect, test } from 'vitest'
 import { linkAs } from '../../../../test/support/hostile/peer.js'
@@ -34,7 +35,7 @@ const expectEverywhere = async (replicas: readonly Replica[], sessions: readonly
     for (const { id, n } of sessions) expect((await replica.get(id))?.data.n, `in ${replica.region}`).toBe(n)
 }
 
-describe('a chain: a–b, b–c, no a–c', () => {
+describe('a chain of regions a–b–c without a link a–c', () => {
   const CHAIN = {
     pairs: [
       ['a', 'b'],
@@ -42,7 +43,7 @@ describe('a chain: a–b, b–c, no a–c', () => {
     ],
   } as const
 
-  test('[CONV-3] updates of one session at both ends', async () => {
+  test('[CONV-3] merges updates of one session from both ends', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], CHAIN)
     const { id } = await regions.a.create({ n: 0 })
     await regions.settled()
@@ -57,7 +58,7 @@ describe('a chain: a–b, b–c, no a–c', () => {
     for (const replica of regions.all) expect((await replica.get(id))!.data).toEqual({ n: 200, a: 199, c: 199 })
   })
 
-  test('[CONV-3] load at all three, then an end, a rotation and a create at the ends', async () => {
+  test('[CONV-3] replicates load in all three regions, and an end, a rotation and a creation at the ends', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], CHAIN)
     const loads = regions.all.map((replica) => load(replica, 8))
     await until(() => regions.all.every((replica) => replica.status().head > 2_000), 'some load')
@@ -74,7 +75,7 @@ describe('a chain: a–b, b–c, no a–c', () => {
     }
   })
 
-  test('[CONV-3] the middle restarts while both ends write', async () => {
+  test('[CONV-3] loses nothing if the middle restarts while both ends write', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { ...CHAIN, disk: true })
     const loads = [regions.a, regions.c].map((replica) => load(replica, 8))
     for (let round = 0; round < 3; round++) {
@@ -91,7 +92,7 @@ describe('a chain: a–b, b–c, no a–c', () => {
     await expectEverywhere(regions.all, sessions)
   })
 
-  test('[CONV-3] a quorum of the ends goes through the middle', async () => {
+  test('[CONV-3] reaches a quorum of both ends through the middle', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], CHAIN)
     const { id } = await regions.a.create({ n: 0 }, { write: 'all', timeout: '10s' })
     expect((await regions.c.get(id))!.data).toEqual({ n: 0 })
@@ -99,7 +100,7 @@ describe('a chain: a–b, b–c, no a–c', () => {
     expect((await regions.a.get(id))!.data).toEqual({ n: 1 })
   })
 
-  test('[CONV-3] an end restarts, and is given by the middle what the other end wrote meanwhile', async () => {
+  test("[CONV-3] lets a restarted end catch up with the other end's writes through the middle", async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { ...CHAIN, disk: true })
     const { id } = await regions.c.create({ n: 0 })
     await regions.settled()
@@ -114,8 +115,8 @@ describe('a chain: a–b, b–c, no a–c', () => {
   })
 })
 
-describe('other shapes', () => {
-  test('[CONV-3] a ring of four, which then loses one link', async () => {
+describe('rings and meshes of regions', () => {
+  test('[CONV-3] a ring of four converges after it loses one link', async () => {
     await using regions = await openRegions(['a', 'b', 'c', 'd'], {
       pairs: [
         ['a', 'b'],
@@ -139,7 +140,7 @@ describe('other shapes', () => {
     for (const replica of regions.all) expect((await replica.get(id))!.data).toEqual({ n: 800 })
   })
 
-  test('[CONV-4] one link of a mesh is lost under load, and comes back', async () => {
+  test('[CONV-4] a mesh converges if one link fails under load and returns', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const loads = regions.all.map((replica) => load(replica, 8))
     const more = async (what: string) => {
@@ -159,7 +160,7 @@ describe('other shapes', () => {
     await expectEverywhere(regions.all, sessions)
   })
 
-  test('[CONV-4] one link of a mesh is lost for good', async () => {
+  test('[CONV-4] a mesh converges if one link is lost permanently', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const loads = regions.all.map((replica) => load(replica, 4))
     await until(() => regions.all.every((replica) => replica.status().head > 500), 'load before')
@@ -179,7 +180,7 @@ describe('other shapes', () => {
     await expectEverywhere(regions.all, sessions)
   })
 
-  test('[CONV-4] what was under way when a link was lost cannot hold up what is sent again', async () => {
+  test('[CONV-4] segments in flight when a link was lost do not block those that are sent again', async () => {
     await using regions = await openRegions(['a', 'c'], { each: { a: { peers: { b: null, c: null } } } })
     const b = await linkAs(regions.a, 'b')
     await until(() => regions.a.status().links.b!.state === 'live', 'the link')
@@ -197,7 +198,7 @@ describe('other shapes', () => {
     b.socket.terminate()
   })
 
-  test('[CONV-4] two peers that each leave out what the other sends do not wait for each other', async () => {
+  test("[CONV-4] two peers that each omit the other's writes do not wait for each other", async () => {
     await using regions = await openRegions(['a'], { each: { a: { peers: { b: null, c: null } } } })
     const [b, c] = [await linkAs(regions.a, 'b'), await linkAs(regions.a, 'c')]
     const held = (peer: typeof b) => regions.a.status().vector[peer.feed]
@@ -216,7 +217,7 @@ describe('other shapes', () => {
     for (const peer of [b, c]) peer.socket.terminate()
   })
 
-  test('[QUO-5] what a scan over a feed has passed is not acknowledged before the scan is through', async () => {
+  test('[QUO-5] a scan of a feed is acknowledged only when it is complete', async () => {
     await using regions = await openRegions(['a'], { each: { a: { peers: { b: null } } } })
     let b = await linkAs(regions.a, 'b')
     const segment = { type: 'segment', epoch: 0, from: 0, through: 9, needs: [], holds: [], items: [] } as const
@@ -237,7 +238,7 @@ describe('other shapes', () => {
     b.socket.terminate()
   })
 
-  test('[CONV-4] links are cut and healed at random under load', async () => {
+  test('[CONV-4] a mesh converges while links are cut and healed at random under load', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const loads = regions.all.map((replica) => load(replica, 4))
     const pairs = [
@@ -260,7 +261,7 @@ describe('other shapes', () => {
 })
 
 describe('a peer that stops reading', () => {
-  test('[BOUND-1] a link that stalls and times out is given up, and dialed again', async () => {
+  test('[BOUND-1] has its stalled link closed after the timeout, and dialed again', async () => {
     await using regions = await openRegions(['a', 'b'], {
       links: { heartbeat: 50, timeout: '1s', maxReconnectDelay: 100 },
     })

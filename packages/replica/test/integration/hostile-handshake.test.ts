@@ -1,3 +1,4 @@
+/** Link handshakes with hostile callers and listeners. */
 import { randomBytes } from 'node:crypto'
 import { connect as connectTcp } from 'node:net'
 import type { LinkChange } from '@sojourn/replica'
@@ -41,7 +42,7 @@ beforeAll(() => void process.on('warning', note))
 afterAll(() => void process.off('warning', note))
 afterEach(() => expect(warnings.splice(0)).toEqual([]))
 
-describe('unauthenticated callers', () => {
+describe('a region refuses an unauthenticated caller that sends', () => {
   const say = (what: string, codes: string | readonly string[], frames: () => (Uint8Array | string)[]) =>
     test(`[HOST-1] ${what}`, async () => {
       const remote = await connect(a)
@@ -110,7 +111,7 @@ describe('unauthenticated callers', () => {
     ['the oldest version', (greet) => ({ ...greet, min: 2 })],
     ['the capabilities', (greet) => ({ ...greet, capabilities: [] })],
   ]
-  test.each(changed)('[HOST-17] %s of a greeting, changed on the way', async (_what, change) => {
+  test.each(changed)('[HOST-17] a greeting with %s changed in transit', async (_what, change) => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_SECRET', async () => {
       const said = greeting('b')
@@ -124,7 +125,7 @@ describe('unauthenticated callers', () => {
   test.each([
     ['version', { version: 1 }],
     ['capabilities', { capabilities: [] }],
-  ] as const)('[HOST-17] the %s of the answer to it, changed on the way', async (_what, change) => {
+  ] as const)('[HOST-17] a proof over a reply whose %s was changed in transit', async (_what, change) => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_SECRET', async () => {
       const said = greeting('b')
@@ -134,13 +135,13 @@ describe('unauthenticated callers', () => {
     })
   })
 
-  test('[HOST-1] no version that both know, which the refusal says', async () => {
+  test('[HOST-1] no common protocol version, and the refusal names both ranges', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greeting('b'), min: 7, max: 9 }))
     expect(remote.ended?.reason).toContain('the other side speaks versions 7 to 9, this side versions 1 to 3')
   })
 
-  test('[HOST-2] the own proof, reflected', async () => {
+  test("[HOST-2] the region's own proof back to it", async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_SECRET', async () => {
       remote.send(greeting('b'))
@@ -149,7 +150,7 @@ describe('unauthenticated callers', () => {
     })
   })
 
-  test('[HOST-2] a handshake that was overheard, replayed', async () => {
+  test('[HOST-2] a replay of a recorded handshake', async () => {
     const greet = greeting('b')
     const honest = await connect(a)
     honest.send(greet)
@@ -197,14 +198,14 @@ describe('unauthenticated callers', () => {
     }
   })
 
-  test('[HOST-1] a clock that is off', async () => {
+  test('[HOST-1] a clock that is far off', async () => {
     for (const clock of [0, Date.now() + 60_000, Number.MAX_SAFE_INTEGER]) {
       const remote = await authenticate(a, 'b')
       await expectRefusal(remote, 'LINK_SKEW', () => remote.send({ ...helloOf(hex(16)), clock } as Message))
     }
   })
 
-  test('[HOST-3] codes that an unauthenticated caller makes up are not counted', async () => {
+  test('[HOST-3] invented close codes, and does not count those codes', async () => {
     const before = a.status().totals.refused
     const remotes: Remote[] = []
     for (let index = 0; index < 50; index++) {
@@ -218,7 +219,7 @@ describe('unauthenticated callers', () => {
     expect(changes.filter(({ region }) => region !== 'c')).toEqual([])
   })
 
-  test('[HOST-3] what is no WebSocket frame', async () => {
+  test('[HOST-3] an invalid WebSocket frame', async () => {
     const remote = await connect(a)
     const socket = (remote.socket as unknown as { _socket: { write(bytes: Uint8Array): void } })._socket
     // Reserved bits, a reserved opcode and a missing mask.
@@ -226,7 +227,7 @@ describe('unauthenticated callers', () => {
   })
 })
 
-describe('unauthenticated callers who take their time', () => {
+describe('a region disconnects a slow caller', () => {
   beforeEach(async () => {
     await Promise.all([a.close(), c.close()])
     await openBoth({
@@ -235,28 +236,28 @@ describe('unauthenticated callers who take their time', () => {
     })
   })
 
-  test('[HOST-4] silence', async () => {
+  test('[HOST-4] that sends nothing', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_TIMEOUT', () => {})
   })
 
-  test('[HOST-4] silence after the greeting', async () => {
+  test('[HOST-4] that is silent after the greeting', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_TIMEOUT', () => remote.send(greeting('b')))
   })
 
-  test('[HOST-4] silence after the proof', async () => {
+  test('[HOST-4] that is silent after the proof', async () => {
     const remote = await authenticate(a, 'b')
     await expectRefusal(remote, 'LINK_TIMEOUT', () => {})
   })
 
-  test('[HOST-4] silence on a link that stands', async () => {
+  test('[HOST-4] that is silent on an established link', async () => {
     const peer = await linkAs(a, 'b')
     await until(() => a.status().links.b?.state === 'live', 'the link')
     await expectRefusal(peer, 'LINK_TIMEOUT', () => {})
   })
 
-  test('[HOST-4] a connection without a WebSocket', async () => {
+  test('[HOST-4] that never completes the WebSocket upgrade', async () => {
     const sockets = ['', 'GET / HTTP/1.1\r\nHost: a\r\nX-Slow'].map((text) => {
       const socket = connectTcp(a.address!)
       socket.on('error', () => {})
@@ -267,7 +268,7 @@ describe('unauthenticated callers who take their time', () => {
     await until(() => sockets.every(({ destroyed }) => destroyed), 'the connections to be closed')
   })
 
-  test('[HOST-5] more handshakes than limits.maxHandshakes', async () => {
+  test('[HOST-5] beyond limits.maxHandshakes', async () => {
     const remotes = await Promise.all(Array.from({ length: 12 }, () => connect(a)))
     const turnedAway = () => remotes.filter(({ ended }) => ended?.reason.startsWith('OVERLOADED'))
     await until(() => turnedAway().length >= 8, 'those beyond the limit to be turned away')
@@ -280,7 +281,7 @@ describe('unauthenticated callers who take their time', () => {
   })
 })
 
-describe('who answers when a region dials', () => {
+describe('a region that dials refuses a hostile listener', () => {
   /** A peer that knows the secret, and proves this name and this side. */
   const proving = (region: string, side: 'listener' | 'dialer', more: Partial<Transcript['listener']> = {}) => {
     return (remote: Remote, greet: Message & { type: 'greet' }) => {

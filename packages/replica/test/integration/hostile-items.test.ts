@@ -1,3 +1,4 @@
+/** Invalid frames and items from a peer that knows the secret. */
 import { createHash, randomBytes } from 'node:crypto'
 import {
   EMPTY_FOLD,
@@ -43,7 +44,7 @@ import { until } from '../../../../test/support/until.js'
 beforeEach(() => openBoth())
 afterEach(closeBoth)
 
-describe('a peer that knows the secret', () => {
+describe('a region is not harmed by an authenticated peer that sends', () => {
   linkPeerForEach()
 
   test.each(
@@ -67,7 +68,7 @@ describe('a peer that knows the secret', () => {
 
   test('[HOST-7] bytes after a frame', () =>
     refused('FRAME_INVALID', () => peer.sendBytes(Buffer.concat([encodeMessage(MESSAGES[5]!), Buffer.of(0)]))))
-  test('[HOST-7] an unknown type', () => refused('FRAME_INVALID', () => peer.sendBytes(Buffer.of(99, 0))))
+  test('[HOST-7] an unknown frame type', () => refused('FRAME_INVALID', () => peer.sendBytes(Buffer.of(99, 0))))
   test('[HOST-7] a text frame', () => refused('FRAME_INVALID', () => peer.sendBytes('hello')))
   test('[HOST-7] a frame beyond maxFrameBytes', () =>
     refused('FRAME_TOO_LARGE', () => peer.sendBytes(randomBytes(MAX_FRAME_BYTES + 1))))
@@ -77,7 +78,7 @@ describe('a peer that knows the secret', () => {
   test('[HOST-7] a segment that ends before it begins', () =>
     refused('FRAME_INVALID', () => segment([], { from: 9, through: 3 })))
 
-  test('[HOST-7] an item of random bytes', () => refused('FRAME_INVALID', () => segment([randomBytes(60)])))
+  test('[HOST-7] an item made of random bytes', () => refused('FRAME_INVALID', () => segment([randomBytes(60)])))
   test('[HOST-7] a truncated item', () =>
     refused('FRAME_INVALID', () => segment([encodeItem(record()).subarray(0, 20)])))
   test('[HOST-7] a truncated record', () =>
@@ -89,7 +90,7 @@ describe('a peer that knows the secret', () => {
       items(record(), changesOf(change({}, (bytes) => bytes.with(20, bytes[20]! ^ 1)))),
     ))
   test.each(['/__xroto__', '/cart/__xroto__', '/a/b/__xroto__'])(
-    '[HOST-7] the key __proto__ in a record, for __xroto__ in %s',
+    '[HOST-7] a record with the key __proto__ in place of __xroto__ in %s',
     (path) =>
       refused('RECORD_INVALID', () => {
         const encoded = Buffer.from(encodeRecord(liveRecord({ document: documentAt(path) })))
@@ -116,7 +117,7 @@ describe('a peer that knows the secret', () => {
       const ops = Array.from({ length: 2_000 }, (_, index) => made('a', index === 0 ? undefined : map(index)))
       items(changesOf(change({ ops })))
     }))
-  test('[HOST-7] a change of a field in what is no object', () =>
+  test('[HOST-7] a change of a field in a value that is not an object', () =>
     refused('CHANGE_INVALID', () => items(changesOf(change({ ops: [put('a'), put('b', map(1))] })))))
   test('[HOST-7] a change with a flipped bit', async () => {
     const { length } = change().bytes
@@ -127,9 +128,9 @@ describe('a peer that knows the secret', () => {
   })
   test('[HOST-7] a change without operations', () =>
     refused('CHANGE_INVALID', () => items(changesOf(change({ ops: [] })))))
-  test('[HOST-7] a change that leaves out a million operation numbers', () =>
+  test('[HOST-7] a change that skips a million operation numbers', () =>
     refused('CHANGE_INVALID', () => items(changesOf(change({ startOp: 1_000_000 })))))
-  test('[HOST-7] a change that overwrites what nobody wrote', () =>
+  test('[HOST-7] a change that overwrites an unknown operation', () =>
     refused('CHANGE_INVALID', () =>
       items(changesOf(change({ ops: [{ ...put('by'), pred: [{ counter: 1, actor: hex(16) }] }] }))),
     ))
@@ -170,7 +171,7 @@ describe('a peer that knows the secret', () => {
       items(changesOf({ bytes: withChecksum(Buffer.concat([Buffer.of(2, 100), randomBytes(100)])), context: [] })),
     ))
 
-  test('[HOST-10] a lease from the far future, and a record beyond maxRecordBytes, are left out, alone, and the link stands', async () => {
+  test('[HOST-10] a lease from the far future or an oversized record: only those are skipped, and the link stays up', async () => {
     const large = mutate(EMPTY_FOLD, ACTOR, [{ kind: 'set', path: '/by', value: 'x'.repeat(129 * 1024) }])!.fold
     const lease = openLease(60_000, Date.now() + 30 * 86_400_000, ACTOR)
     const before = await a.get(ID)
@@ -209,12 +210,12 @@ describe('a peer that knows the secret', () => {
   }
   const MAX = Number.MAX_SAFE_INTEGER
 
-  test('[HOST-10] a lease whose stamp cannot be followed', () => {
+  test('[HOST-10] a lease with the highest possible stamp', () => {
     const stamp = { time: Date.now() + 3_600_000, count: MAX, actor: ACTOR }
     const lease = { stamp, idleTimeoutMs: 60_000, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
     return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), lease }, ID)
   })
-  test('[HOST-10] a lease with an idle timeout that cannot be added to the time', () => {
+  test('[HOST-10] a lease whose idle timeout overflows the deadline', () => {
     const stamp = { time: Date.now(), count: 1, actor: ACTOR }
     const lease = { stamp, idleTimeoutMs: MAX, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
     return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), lease }, ID)
@@ -239,7 +240,7 @@ describe('a peer that knows the secret', () => {
     }
     await refusedOrHarmless(record({ limit, lease }), 'what the hostile peer makes')
   })
-  test('[HOST-10] a tombstone for ever', async () => {
+  test('[HOST-10] a tombstone that never expires', async () => {
     const end = { reason: 'logout' as const, stamp: { time: MAX, count: MAX, actor: ACTOR }, horizon: MAX }
     await refusedOrHarmless({ type: 'end', key: KEY, end }, 'what the hostile peer makes')
   })

@@ -1,3 +1,4 @@
+/** False acknowledgements, floods and malformed answers from a peer that knows the secret. */
 import { randomBytes } from 'node:crypto'
 import { encodeItem, encodeRecord, sessionKey } from '@sojourn/core/internal'
 import { encodeMessage, type Message } from '@sojourn/wire'
@@ -30,10 +31,10 @@ import { until } from '../../../../test/support/until.js'
 beforeEach(() => openBoth())
 afterEach(closeBoth)
 
-describe('a peer that knows the secret', () => {
+describe('a region is not harmed by an authenticated peer', () => {
   linkPeerForEach()
 
-  describe('acknowledges what it does not hold', () => {
+  describe('that acknowledges writes that it does not have', () => {
     const lie = (how: string, act: (through: number) => Promise<Remote>) =>
       test(`[HOST-11] ${how}`, async () => {
         const { ended } = await act(a.status().head + 1_000)
@@ -85,7 +86,7 @@ describe('a peer that knows the secret', () => {
       return remote
     })
 
-    test('[HOST-11] in the name of regions that are no members, or of the replica itself', async () => {
+    test('[HOST-11] on behalf of unknown regions, or of the replica itself', async () => {
       await c.close()
       await until(() => a.status().links.c!.state === 'down', 'the honest peer to be gone')
       const write = a.increment(ID, '/n', 1, { write: 'majority', timeout: 500 })
@@ -96,7 +97,7 @@ describe('a peer that knows the secret', () => {
       await expect(write).rejects.toMatchObject({ code: 'QUORUM_UNMET', got: 1 })
     })
 
-    test('[HOST-11] of feeds that do not exist', async () => {
+    test('[HOST-11] for feeds that do not exist', async () => {
       const before = await snapshot()
       const holdings = Array.from({ length: 4_000 }, () => ({
         region: 'b',
@@ -111,7 +112,7 @@ describe('a peer that knows the secret', () => {
       await expectService()
     })
 
-    test("[HOST-11] claims an honest region's feed for its own", async () => {
+    test("[HOST-11] that presents an honest region's feed as its own", async () => {
       peer.socket.terminate()
       await until(() => a.status().links.b!.state === 'down', 'the first link to be gone')
       const feed = c.status().replica
@@ -138,7 +139,7 @@ describe('a peer that knows the secret', () => {
     })
   })
 
-  describe('asks for a lot', () => {
+  describe('that floods it with requests', () => {
     const LARGE = 'a large session'
     const ASKED = 50_000
     const MAX_BUFFERED = 1024 * 1024
@@ -171,28 +172,28 @@ describe('a peer that knows the secret', () => {
       await expectService()
     }
 
-    test('[BOUND-1] of the same record', () =>
+    test('[BOUND-1] for the same record', () =>
       expectBounded(() => {
         const keys = Array.from({ length: ASKED / 10 }, () => sessionKey(LARGE))
         peer.send({ type: 'want', keys })
       }))
-    test('[BOUND-1] of the version of a record', () =>
+    test('[BOUND-1] for the version of a record', () =>
       expectBounded(() => {
         for (let request = 0; request < 5_000; request++)
           peer.send({ type: 'ask', request, key: sessionKey(LARGE), version: undefined })
       }))
-    test('[BOUND-1] of keys that do not exist', async () => {
+    test('[BOUND-1] for keys that do not exist', async () => {
       const keys = Array.from({ length: 15_000 }, () => hex(16))
       peer.send({ type: 'want', keys })
       const { absent } = await peer.next('records')
       expect(absent).toHaveLength(keys.length)
       await expectService()
     })
-    test('[BOUND-1] by pings', () =>
+    test('[BOUND-1] in the form of pings', () =>
       expectBounded(() => {
         for (let index = 0; index < 50_000; index++) peer.socket.ping(randomBytes(125))
       }))
-    test('[BOUND-1] from after the head, and from the beginning again and again', async () => {
+    test('[BOUND-1] to resume beyond the head, or repeatedly from the start', async () => {
       peer.send({ type: 'resume', epoch: 1, from: Number.MAX_SAFE_INTEGER, linked: [] })
       for (let round = 0; round < 500; round++) peer.send({ type: 'resume', epoch: 1, from: 0, linked: [] })
       await expectService()
@@ -203,7 +204,7 @@ describe('a peer that knows the secret', () => {
     })
   })
 
-  test('[HOST-13] answers to questions that nobody asked', async () => {
+  test('[HOST-13] that answers questions that were never asked', async () => {
     const before = await snapshot()
     for (let request = 0; request < 100; request++)
       peer.send({ type: 'tell', request, what: 'record', record: encodeRecord(liveRecord()) })
@@ -213,7 +214,7 @@ describe('a peer that knows the secret', () => {
     await expectService()
   })
 
-  test('[HOST-13] a malformed answer', async () => {
+  test('[HOST-13] that sends a malformed answer', async () => {
     const before = await snapshot()
     const started = performance.now()
     const read = a.get(ID, { read: 'all', timeout: '60s' })
@@ -229,11 +230,11 @@ describe('a peer that knows the secret', () => {
     expect(performance.now() - started).toBeLessThan(50_000)
   })
 
-  test('[HOST-13] malformed records', () =>
+  test('[HOST-13] that sends malformed records', () =>
     refused('RECORD_INVALID', () =>
       peer.send({ type: 'records', records: [{ key: KEY, record: randomBytes(50) }], absent: [] }),
     ))
-  test('[HOST-13] a good record before a malformed one', () =>
+  test('[HOST-13] that sends a good record before a malformed one', () =>
     refused('RECORD_INVALID', () =>
       peer.send({
         type: 'records',
@@ -245,7 +246,7 @@ describe('a peer that knows the secret', () => {
       }),
     ))
 
-  test('[HOST-7] 400 valid frames with bits flipped at random', async () => {
+  test('[HOST-7] that sends 400 valid frames with random bit flips', async () => {
     const frames = [
       ...MESSAGES,
       segmentOf([encodeItem(record())]),

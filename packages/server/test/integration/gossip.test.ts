@@ -15,7 +15,7 @@ const gossipOf = (own: string) =>
     ...{ secret: SECRET, clock: systemClock, credentials: () => ({}), hostOf: undefined, failed() {} },
   })
 
-it('[MEM-3] a region gets one request at a time, and all calls during one share the next', async () => {
+it('[MEM-3] a peer gets one gossip request at a time, and calls during it share the next one', async () => {
   const [eu, us] = [gossipOf('eu'), gossipOf('us')]
   const answers = deferred()
   let requests = 0

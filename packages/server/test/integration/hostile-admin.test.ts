@@ -27,7 +27,7 @@ const statusOf = (answer: string) => Number(/^HTTP\/1\.1 (\d{3})/.exec(answer)?.
 const request = (line: string, ...headers: string[]) =>
   `${[line, 'Host: localhost', 'Connection: close', ...headers].join('\r\n')}\r\n\r\n`
 
-describe('[ADM-5] what is no well-formed request', () => {
+describe('[ADM-5] malformed and unusual admin requests', () => {
   const malformed: [what: string, text: string | Buffer][] = [
     ['a target that is no URL', request('GET //[ HTTP/1.1')],
     ['a target that names another host', request('GET //evil.example/status HTTP/1.1')],
@@ -46,7 +46,7 @@ describe('[ADM-5] what is no well-formed request', () => {
     ['bytes', Buffer.from('160301020001000001fc0303', 'hex')],
   ]
 
-  it('is answered with 400, and not logged', async () => {
+  it('a malformed request gets status 400, and is not logged', async () => {
     await using server = await started()
     const before = server.log.length
     for (const [what, text] of malformed) expect(statusOf(await say(server, text)), what).toBe(400)
@@ -64,7 +64,7 @@ describe('[ADM-5] what is no well-formed request', () => {
     expect((await server.ask('/livez')).status).toBe(200)
   })
 
-  it('[HOST-15] an upgrade that nobody takes is a request as any other: it is answered, and holds up no stop', async () => {
+  it('[HOST-15] an unsupported upgrade is answered like any other request, and does not delay a shutdown', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'identity.port': '0', shutdownTimeout: '1h' } })
     const { admin, identity } = server.status().listeners
     const waiting: Promise<string>[] = []
@@ -80,7 +80,7 @@ describe('[ADM-5] what is no well-formed request', () => {
     for (const answer of waiting) expect(statusOf(await answer)).toBe(404)
   })
 
-  it('says apart that no token was given, and that one is not known', async () => {
+  it('a missing token and an unknown token get different messages', async () => {
     await using server = await started()
     const why = async (token?: string) =>
       ((await (await server.ask('/digests', { token })).json()) as { error: { message: string } }).error.message
@@ -90,14 +90,14 @@ describe('[ADM-5] what is no well-formed request', () => {
     expect(await why('nonsense')).toBe('TOKEN_REFUSED: the server does not know the token')
   })
 
-  it('a HEAD of a backup reads no store', async () => {
+  it('a HEAD request for a backup does not read the store', async () => {
     await using server = await started()
     const answer = await server.ask('/backup', { method: 'HEAD', token: TOKENS.admin })
     expect([answer.status, await answer.text()]).toEqual([200, ''])
   })
 })
 
-describe('[ADM-5] a name that leads to this machine', () => {
+describe('[ADM-5] the Host header of an admin request', () => {
   const asks = async (server: Server, host: string, path = '/status', ...headers: string[]) =>
     statusOf(
       await say(
@@ -106,7 +106,7 @@ describe('[ADM-5] a name that leads to this machine', () => {
       ),
     )
 
-  it('is answered on loopback without a token where it is one of this machine, or allowed', async () => {
+  it('must be a local or an allowed name for a request on loopback without a token', async () => {
     await using server = await started({ 'admin.allowedHosts': 'sojourn.test, Other.test' })
     const { port } = server.status().listeners.admin!
     for (const path of ['/status', '/metrics']) {
@@ -127,7 +127,7 @@ describe('[ADM-5] a name that leads to this machine', () => {
     }
   })
 
-  it('matters neither to a probe, nor where a token is shown, nor beyond loopback', async () => {
+  it('is not checked for probes, for requests with a token, or beyond loopback', async () => {
     await using server = await started()
     for (const path of ['/livez', '/readyz']) expect(await asks(server, 'evil.example', path), path).toBe(200)
     const token = `Authorization: Bearer ${TOKENS.read}`
@@ -137,7 +137,7 @@ describe('[ADM-5] a name that leads to this machine', () => {
     expect(await asks(open, 'localhost')).toBe(401)
   })
 
-  it('is refused, too, where a setting lets in anyone on loopback', async () => {
+  it('is checked on loopback even with dangerouslyAllowAnyone', async () => {
     await using server = await started({ 'admin.dangerouslyAllowAnyone': 'true' })
     expect(await asks(server, 'evil.example', '/backup')).toBe(403)
     expect(await asks(server, 'localhost', '/backup')).toBe(200)

@@ -39,7 +39,7 @@ const logged = () => {
   return { lines, pass }
 }
 
-it('[SRV-4] a link that goes up and down without end has ten lines a minute, and the last one says how it is', async () => {
+it('[SRV-4] a flapping link causes ten log lines a minute, and then one with its final state', async () => {
   const { lines, pass } = logged()
   const times = 40
   for (let n = 0; n < times; n++) {
@@ -58,7 +58,7 @@ it('[SRV-4] a link that goes up and down without end has ten lines a minute, and
   await expectService()
 })
 
-it('[SRV-4] who is not known writes nothing into it', async () => {
+it('[SRV-4] unauthenticated callers cause no log lines', async () => {
   const { lines } = logged()
   const remotes = await Promise.all(Array.from({ length: 30 }, () => connect(a)))
   for (const remote of remotes) remote.sendBytes(randomBytes(50))

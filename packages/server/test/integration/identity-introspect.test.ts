@@ -31,7 +31,7 @@ describe('[OAUTH-1] the identity listener', () => {
     await server.stop()
   })
 
-  it('publishes public keys to anybody, to be kept for a while', async () => {
+  it('publishes the public keys to anyone, with cache headers', async () => {
     // As for an app that signs: the file contains the private key, which is never published.
     const pair = { ...OWN_KEY.privateKey.export({ format: 'jwk' }), kid: OWN_KEY.kid, alg: OWN_KEY.alg }
     await using server = await startIdentity((keys) => ({
@@ -58,7 +58,7 @@ describe('[OAUTH-1] the identity listener', () => {
     expect([head.status, head.body, head.headers.get('etag')]).toEqual([200, '', etag])
   })
 
-  it('speaks TLS where it has a certificate, and reports when that expires', async () => {
+  it("uses TLS if it has a certificate, and reports the certificate's expiry", async () => {
     await using certificates = await CertificateDirectory.open()
     const { certFile, keyFile, caFile } = await certificates.issue('eu')
     await using server = await startIdentity({ 'identity.tls.certFile': certFile, 'identity.tls.keyFile': keyFile })
@@ -71,7 +71,7 @@ describe('[OAUTH-1] the identity listener', () => {
     await expect(askHttp(new URL(`http://127.0.0.1:${port}`), request)).rejects.toThrow()
   })
 
-  it('opens nothing of the admin API, and no endpoint that has no settings', async () => {
+  it('exposes neither the admin API nor endpoints that are not configured', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'identity.port': '0' } })
     for (const path of ['/status', '/metrics', '/livez', '/session', '/backup', '/.well-known/jwks.json'])
       expect((await ask(server, path, undefined, { token: TOKENS.admin })).status, path).toBe(404)
@@ -84,8 +84,8 @@ describe('[OAUTH-1] the identity listener', () => {
   })
 })
 
-describe('[OAUTH-2] introspection', () => {
-  it('says what a JWT and an id of a session are good for', async () => {
+describe('[OAUTH-2] token introspection', () => {
+  it('returns the claims of a valid JWT or session id', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
     const { session, jwt } = await app.login()
@@ -119,7 +119,7 @@ describe('[OAUTH-2] introspection', () => {
     expect((await ask(server, '/introspect', hinted)).body).toMatchObject({ active: true })
   })
 
-  it('says nothing of any other one but that it is not active', async () => {
+  it('reports any other token as inactive, without details', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
     const { session, jwt } = await app.login()
@@ -154,7 +154,7 @@ describe('[OAUTH-2] introspection', () => {
     for (const token of [jwt, session.id]) expect((await introspect(server, token)).body).toEqual(INACTIVE)
   })
 
-  it('of a token whose session another region ended says so once that end arrives', async () => {
+  it('reports a token as inactive once the end of its session arrives from another region', async () => {
     using keys = keyDirectory()
     const flags = identityFlags(keys.write('own.json', jwksOf(OWN_KEY)))
     await using servers = await openServers(['eu', 'us'], { options: { flags } })
@@ -180,8 +180,8 @@ describe('[OAUTH-2] introspection', () => {
   })
 })
 
-describe('[OAUTH-3] revocation', () => {
-  it('ends the session of a JWT, or of an id', async () => {
+describe('[OAUTH-3] token revocation', () => {
+  it('ends the session of a JWT or a session id', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
     const [one, two, left] = [await app.login(), await app.login(), await app.login()]
@@ -196,7 +196,7 @@ describe('[OAUTH-3] revocation', () => {
     expect(metrics).toMatch(/identity_requests_total\{endpoint="revoke",outcome="ended",region="eu"\} 2/)
   })
 
-  it('ends a session that has not arrived yet, by its JWT as by its id', async () => {
+  it('ends a session that has not replicated yet, by its JWT or by its id', async () => {
     using keys = keyDirectory()
     const flags = identityFlags(keys.write('own.json', jwksOf(OWN_KEY)))
     await using servers = await openServers(['eu', 'us'], { options: { flags: { readyPeerWait: '1ms', ...flags } } })
@@ -213,7 +213,7 @@ describe('[OAUTH-3] revocation', () => {
     await until(async () => (await app.client.get(two.session.id)) === undefined, 'the end by the id')
   })
 
-  it('answers tokens that nobody knows alike', async () => {
+  it('gives the same response for unknown tokens', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
     const { session, jwt } = await app.login()
@@ -238,8 +238,8 @@ const basic = (name: string, password: string) => ({
 })
 const error = ({ status, body }: Answer) => [status, (body as { error?: string }).error]
 
-describe('[OAUTH-5] who asks', () => {
-  it('has a token of the server with the scope that it needs', async () => {
+describe('[OAUTH-5] a caller of the identity listener', () => {
+  it('needs a server token with the right scope', async () => {
     await using server = await startIdentity()
     const asked = (path: string, headers: Record<string, string>) =>
       ask(server, path, { token: 'x' }, { token: null, headers })
@@ -272,7 +272,7 @@ describe('[OAUTH-5] who asks', () => {
     expect(refused.headers.get('www-authenticate')).toContain('insufficient_scope')
   })
 
-  it('is no web page', async () => {
+  it('is refused if it is a web page', async () => {
     await using server = await startIdentity()
     const headers = { origin: 'https://evil.example' }
     expect(error(await ask(server, '/introspect', { token: 'x' }, { headers }))).toEqual([403, 'insufficient_scope'])

@@ -57,7 +57,7 @@ const damage = async (location: string): Promise<void> => {
 const links = { heartbeat: 50, timeout: '1s', maxReconnectDelay: 100, digestInterval: 200 } as const
 
 describe('[ROT-1] a block that LevelDB cannot read', () => {
-  it('heals from a peer: its sessions are read, given on, ended and purged', async () => {
+  it('is repaired from a peer, and its sessions can then be read, replicated, ended and purged', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], {
       disk: true,
       pairs: [
@@ -87,7 +87,7 @@ describe('[ROT-1] a block that LevelDB cannot read', () => {
 })
 
 describe('[QUO-5] a scan of the feed that cannot read a record', () => {
-  it('begins again where it sent last: nothing is acknowledged that was not sent', async () => {
+  it('resumes after the last record that it sent, so that nothing unsent is acknowledged', async () => {
     let isFailing = false
     let reads = 0
     const engine: typeof levelEngine = {
@@ -162,7 +162,7 @@ describe('[QUO-3] a majority read', () => {
 })
 
 describe('[ROT-2] a region that lost most of its rows', () => {
-  it('asks for them in frames that a link takes', async () => {
+  it("requests them in frames that fit the link's size limit", async () => {
     const limits = {
       maxFrameBytes: 32 * 1024,
       targetFrameBytes: 24 * 1024,

@@ -1,3 +1,4 @@
+/** Encryption at rest, and rekeying, on real directories. */
 import { randomBytes } from 'node:crypto'
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -17,7 +18,7 @@ const open = async (location: string, encryption?: Encryption): Promise<Replica>
 const only = (ring: ReturnType<typeof ringOf>, id: string) => ({ keys: { [id]: ring.keys[id]! }, active: id })
 
 describe('[CRYPT-4] an encrypted region', () => {
-  test('[CRYPT-4] what a rekey leaves is sealed with the one data key that is left: the directory without the old one', async () => {
+  test('[CRYPT-4] has all rows encrypted with one new data key after a rekey', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     const replica = await open(location, only(ring, 'old'))
@@ -29,7 +30,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     expect(numbers.length).toBeGreaterThan(300)
   })
 
-  test('[CRYPT-4] rekeys that are asked for at one time end with the ring that was asked for last', async () => {
+  test('[CRYPT-4] ends with the last requested key ring after concurrent rekeys', async () => {
     const ring = ringOf('a', 'b', 'c')
     await using replica = await openReplica({ region: 'a', location: ':memory:', encryption: only(ring, 'a') })
     const { id } = await replica.create({ n: 1 })
@@ -42,7 +43,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     expect((await replica.get(id))!.data).toEqual({ n: 1 })
   })
 
-  test('[CRYPT-4] a rekey leaves in no file what it replaced: no row of before, and no data key that the old key of the ring opens', async () => {
+  test('[CRYPT-4] leaves no previous row and no previous data key in any file after a rekey', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     const filled = await open(location, only(ring, 'old'))
@@ -57,7 +58,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     expect(replica.status()).toMatchObject({ sessions: 300 })
   })
 
-  test('[CRYPT-4] a rekey is refused in the clear, with a ring that is none, and with a key that is missing; nothing changes then', async () => {
+  test('[CRYPT-4] refuses a rekey without encryption, with an invalid ring or with a missing key, and changes nothing', async () => {
     await using clear = await openReplica({ region: 'a', location: ':memory:' })
     await refuses(clear.rekey(), 'INVALID_OPTION', { option: 'encryption' })
     const ring = ringOf('a')
@@ -107,8 +108,8 @@ describe('[CRYPT-5] the directory of an encrypted region', () => {
   })
 })
 
-describe('[CRYPT-1] an encrypted region among others', () => {
-  test('[CRYPT-1] heals a row that was put in the place of another one', async () => {
+describe('[CRYPT-1] an encrypted region with peers', () => {
+  test('[CRYPT-1] repairs a row that was swapped with another one', async () => {
     const ring = ringOf('a')
     await using regions = await openRegions(['a', 'b'], { disk: true, encryption: ring })
     const ids = await Promise.all(Array.from({ length: 20 }, async (_, n) => (await regions.a.create({ n })).id))
@@ -130,7 +131,7 @@ describe('[CRYPT-1] an encrypted region among others', () => {
 })
 
 describe('[CRYPT-2] openReplica', () => {
-  test('[CRYPT-2] refuses what is no key ring, and never shows it', async () => {
+  test('[CRYPT-2] refuses an invalid key ring without showing it', async () => {
     const secret = 'a'.repeat(64)
     const rings: [ring: unknown, option: string, says?: RegExp][] = [
       [{}, 'encryption.active', /is not set/],

@@ -1,3 +1,4 @@
+/** The storage engine contract, run against the built-in and the simulated engines. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -93,19 +94,19 @@ describe('[STORE-1] the contract of storage engines', () => {
     keeps: false,
     locks: false,
   })
-  describeEngine('a simulated disk that takes an append at once', () => simulated('at once', 0), runner)
-  describeEngine('a simulated disk that takes its time for it', () => simulated('later', 2), runner)
+  describeEngine('a simulated disk with synchronous appends', () => simulated('at once', 0), runner)
+  describeEngine('a simulated disk with slow appends', () => simulated('later', 2), runner)
 
-  describeEngine('a simulated database that is taken over', () => simulated('shared', 1, true), runner, {
+  describeEngine('a simulated database that another owner takes over', () => simulated('shared', 1, true), runner, {
     locks: false,
   })
-  describeEngine('one that reads many rows at a time', () => batched(simulated('batched', 1)), runner)
+  describeEngine('an engine that reads rows in batches', () => batched(simulated('batched', 1)), runner)
 
-  describeEngine('late: segments and LevelDB in a directory', () => late(directory()), runner)
+  describeEngine('asynchronous: segments and LevelDB in a directory', () => late(directory()), runner)
   describeEngine('timed: segments and LevelDB in a directory', () => timed(directory()), runner)
-  describeEngine('sealed: segments and LevelDB in a directory', () => sealed(directory()), runner)
+  describeEngine('encrypted: segments and LevelDB in a directory', () => sealed(directory()), runner)
   describeEngine(
-    'sealed: memory',
+    'encrypted: memory',
     () => sealed(Promise.resolve({ engine: levelEngine, location: IN_MEMORY })),
     runner,
     {
@@ -113,6 +114,6 @@ describe('[STORE-1] the contract of storage engines', () => {
       locks: false,
     },
   )
-  describeEngine('sealed: a simulated disk that takes an append at once', () => sealed(simulated('at once', 0)), runner)
-  describeEngine('sealed: a simulated disk that takes its time for it', () => sealed(simulated('later', 2)), runner)
+  describeEngine('encrypted: a simulated disk with synchronous appends', () => sealed(simulated('at once', 0)), runner)
+  describeEngine('encrypted: a simulated disk with slow appends', () => sealed(simulated('later', 2)), runner)
 })

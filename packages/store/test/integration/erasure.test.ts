@@ -1,3 +1,4 @@
+/** Deleted data is erased from the files of a running region. */
 import type { Clock, StorageEngine } from '@sojourn/core'
 import { openReplica, type ReplicaOptions } from '@sojourn/replica'
 import { levelEngine } from '@sojourn/store'
@@ -76,8 +77,8 @@ const place = async () => {
   return { ...time, count, open, shown: () => filesWith(location, ...ADDRESSES) }
 }
 
-describe('[ERASE-1] deleted data leaves the files of a running region within a day', () => {
-  test('of a session that ended, of one that goes on, in the journal and in tables', async () => {
+describe('[ERASE-1] deleted data is erased from the files of a running region within a day', () => {
+  test('for ended and for live sessions, in the journal and in the tables', async () => {
     const { pass, count, open, shown } = await place()
     await using replica = await open()
     const [ended = '', changed = '', late = ''] = await Promise.all(
@@ -98,7 +99,7 @@ describe('[ERASE-1] deleted data leaves the files of a running region within a d
     expect((await replica.get(changed))!.data).toEqual({ address: 'elsewhere' })
   })
 
-  test('also where the process is started anew every few hours', async () => {
+  test('even if the process restarts every few hours', async () => {
     const { pass, open, shown } = await place()
     const first = await open()
     const { id } = await first.create({ address: ADDRESSES[0] })
@@ -113,7 +114,7 @@ describe('[ERASE-1] deleted data leaves the files of a running region within a d
     await until(async () => (await shown()).length === 0, 'files without the address')
   })
 
-  test('and a store in which nothing was deleted or overwritten is not compacted again', async () => {
+  test('but a store without deletions or overwrites is not compacted again', async () => {
     const { pass, count, open } = await place()
     await using replica = await open()
     await pass(1)

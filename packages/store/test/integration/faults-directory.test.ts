@@ -1,3 +1,4 @@
+/** Regions whose directory was deleted, or restored from an old backup. */
 import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,7 +13,7 @@ const temporary = async (): Promise<string> => {
 }
 
 describe('a region whose directory was deleted', () => {
-  test('[FAULT-2] comes back whole from its peers, with what ended', async () => {
+  test('[FAULT-2] recovers all sessions and tombstones from its peers', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids: string[] = []
     for (const replica of regions.all)
@@ -44,7 +45,7 @@ describe('a region whose directory was deleted', () => {
     expect(await regions.a.get(ids[0]!)).toBeUndefined()
   })
 
-  test('[FAULT-2] in the middle of a chain', async () => {
+  test('[FAULT-2] recovers in the middle of a chain of regions', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], {
       disk: true,
       pairs: [
@@ -67,7 +68,7 @@ describe('a region whose directory was deleted', () => {
     expect((await contents(regions.b)).sessions).toHaveLength(100)
   })
 
-  test('[FAULT-2] under load', async () => {
+  test('[FAULT-2] recovers under load', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await Promise.all(Array.from({ length: 50 }, async () => (await regions.b.create({ n: 0 })).id))
     await regions.settled()
@@ -90,7 +91,7 @@ describe('a region whose directory was deleted', () => {
   })
 })
 
-describe('a region that was restored from an old copy', () => {
+describe('a region that was restored from an old backup', () => {
   /** Closes `a` and moves its directory away, or back. */
   const copyOf = async (regions: { shut(name: 'a'): Promise<void>; location(name: 'a'): string }) => {
     const copy = await temporary()
@@ -103,7 +104,7 @@ describe('a region that was restored from an old copy', () => {
     }
   }
 
-  test('[FAULT-3] brings nothing back, misses nothing, and its new writes reach all', async () => {
+  test('[FAULT-3] revives no session, misses no write, and replicates its new writes', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const make = async (count: number) =>
       Promise.all(Array.from({ length: count }, async (_, index) => (await regions.a.create({ n: 0, old: index })).id))
@@ -147,7 +148,7 @@ describe('a region that was restored from an old copy', () => {
     expect(regions.faults).toEqual([])
   })
 
-  test('[FAULT-3] again and again from one copy', async () => {
+  test('[FAULT-3] stays consistent if the same backup is restored repeatedly', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const { id } = await regions.a.create({ n: 0 })
     await regions.settled()
@@ -166,7 +167,7 @@ describe('a region that was restored from an old copy', () => {
     }
   })
 
-  test('[FAULT-3] while its peers only know that the session ended', async () => {
+  test('[FAULT-3] does not revive a session of which its peers have only the tombstone', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const { id } = await regions.a.create({ n: 0 })
     await regions.settled()
@@ -186,7 +187,7 @@ describe('a region that was restored from an old copy', () => {
     }
   })
 
-  test('[FAULT-3] after its peers collected the tombstones', async () => {
+  test('[FAULT-3] does not revive sessions whose tombstones its peers have purged', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['a', 'b', 'c'], {
       disk: true,
@@ -227,7 +228,7 @@ describe('a region that was restored from an old copy', () => {
       for (const id of [ended, idle, kept]) expect(await replica.get(id)).toBeUndefined()
   })
 
-  test('[FAULT-3] a copy that was made while the region was open', async () => {
+  test('[FAULT-3] catches up if the copy was made while the region was open', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await Promise.all(Array.from({ length: 100 }, async () => (await regions.a.create({ n: 0 })).id))
     await regions.settled()

@@ -1,3 +1,4 @@
+/** A region whose disk refuses writes. */
 import type { StorageEngine } from '@sojourn/core/internal'
 import { SojournError, systemClock } from '@sojourn/core/internal'
 import { logReplica, openLog } from '@sojourn/server'
@@ -45,7 +46,7 @@ const failingEngine = () => {
 }
 
 describe('a disk that refuses writes', () => {
-  test('[FAULT-4] writes fail with STORE_FAILED and change nothing; reads go on; then all is well again', async () => {
+  test('[FAULT-4] fails writes with STORE_FAILED without changing anything, still serves reads, and recovers', async () => {
     const { disk, engine } = failingEngine()
     await using regions = await openRegions(['a', 'b', 'c'], {
       disk: true,
@@ -102,7 +103,7 @@ describe('a disk that refuses writes', () => {
     expect(disk.refused).toBeGreaterThan(3)
   })
 
-  test('[FAULT-4] now and then, under load: what was acknowledged is there, what failed is not, counts are right', async () => {
+  test('[FAULT-4] intermittently under load keeps all acknowledged writes and no failed one, with correct counts', async () => {
     const { disk, engine } = failingEngine()
     await using regions = await openRegions(['a', 'b'], { disk: true, each: { a: { ports: { storage: engine } } } })
     const { a } = regions
@@ -150,7 +151,7 @@ describe('a disk that refuses writes', () => {
     expect(regions.a.status()).toMatchObject({ sessions: head.sessions, tombstones: 0 })
   })
 
-  test('[SRV-4] a server logs it once a minute, and how often it did not', async () => {
+  test('[SRV-4] is logged by the server once a minute, with the number of suppressed lines', async () => {
     const { disk, engine } = failingEngine()
     let later = 0
     const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + later }
@@ -172,7 +173,7 @@ describe('a disk that refuses writes', () => {
     await regions.a.create({})
   })
 
-  test('[FAULT-4] a region whose disk is full closes all the same', async () => {
+  test('[FAULT-4] does not keep the region from closing', async () => {
     const { disk, engine } = failingEngine()
     await using regions = await openRegions(['a', 'b'], { disk: true, each: { a: { ports: { storage: engine } } } })
     const { id } = await regions.a.create({ n: 0 })

@@ -1,3 +1,4 @@
+/** Detection and repair of corrupt records, journals and store state. */
 import { readdir, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type SessionKey, sessionKey } from '@sojourn/core/internal'
@@ -54,7 +55,7 @@ const expectWhole = async (regions: { all: readonly Replica[] }) => {
 }
 
 describe('a corrupt record', () => {
-  test('[QUO-3] that a lagging region has repaired counts for no majority until all have answered, also after a restart', async () => {
+  test('[QUO-3] that a lagging region has repaired counts for no majority until all peers have answered, even after a restart', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const [updated, ended] = (await make(regions.a, 2)) as [string, string]
     await regions.settled()
@@ -88,7 +89,7 @@ describe('a corrupt record', () => {
     expect(await read('a', ended)).toBeUndefined()
   })
 
-  test('[ROT-1] whichever byte it is: noticed, reported, and healed by a peer', async () => {
+  test('[ROT-1] is detected, reported and repaired by a peer, whichever byte is damaged', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     // One session for each byte of a record.
     const ids = await make(regions.a, 400)
@@ -114,7 +115,7 @@ describe('a corrupt record', () => {
     expect(corrupt(regions)).toHaveLength(ids.length)
   })
 
-  test('[ROT-1] the counts are right after healing, and nothing is left when the sessions are gone', async () => {
+  test('[ROT-1] leaves correct counts after its repair, and nothing once the sessions are gone', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()
@@ -126,7 +127,7 @@ describe('a corrupt record', () => {
     await expectWhole(regions)
   })
 
-  test('[ROT-1] without peers: refused with STORE_CORRUPT, and it can be ended', async () => {
+  test('[ROT-1] fails with STORE_CORRUPT if there are no peers, but can be ended', async () => {
     await using regions = await openRegions(['a'], { disk: true })
     const [bad, good] = (await make(regions.a, 2)) as [string, string]
     await regions.shut('a')
@@ -149,7 +150,7 @@ describe('a corrupt record', () => {
     expect(await regions.a.get(bad)).toBeUndefined()
   })
 
-  test('[ROT-1] one of two peers is down: the other one heals it', async () => {
+  test('[ROT-1] is repaired by the remaining peer if the other one is down', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const [id] = (await make(regions.a, 1)) as [string]
     await regions.settled()
@@ -163,7 +164,7 @@ describe('a corrupt record', () => {
     expect(regions.a.status().totals).toMatchObject({ corrupt: 1, repaired: { corrupt: 1 } })
   })
 
-  test('[ROT-1] it is corrupt in two regions: the third heals both', async () => {
+  test('[ROT-1] in two regions is repaired in both by the third', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()
@@ -182,7 +183,7 @@ describe('a corrupt record', () => {
     await regions.settled()
   })
 
-  test('[ROT-1] a write that comes first: from here, and from a peer', async () => {
+  test("[ROT-1] is repaired if a local or a peer's write reaches it before any read", async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const [here, there, ended, touched] = (await make(regions.a, 4)) as [string, string, string, string]
     await regions.settled()
@@ -202,7 +203,7 @@ describe('a corrupt record', () => {
     await expectWhole(regions)
   })
 
-  test('[ROT-1] it is asked for by a quorum of peers', async () => {
+  test("[ROT-1] is detected when a peer's quorum read asks for it", async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const [id] = (await make(regions.a, 1)) as [string]
     await regions.settled()
@@ -215,7 +216,7 @@ describe('a corrupt record', () => {
     expect((await regions.a.get(id))!.data.n).toBe(0)
   })
 
-  test('[ROT-2] nobody reads it: a round of digests finds it', async () => {
+  test('[ROT-2] that nobody reads is found by a round of digests', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     await make(regions.a, 100)
     const [ended] = (await make(regions.a, 1)) as [string]
@@ -234,7 +235,7 @@ describe('a corrupt record', () => {
     await expectWhole(regions)
   })
 
-  test('[ROT-2] records that are lost: either side finds them by digests', async () => {
+  test('[ROT-2] that is missing altogether is found by the digests of either side', async () => {
     for (const who of ['a', 'b'] as const) {
       await using regions = await openRegions(['a', 'b'], { disk: true })
       await make(regions.a, 100)
@@ -251,8 +252,8 @@ describe('a corrupt record', () => {
   })
 })
 
-describe('a lot of rot', () => {
-  test('[ROT-2] more is lost than a link may buffer: digests repair it all the same', async () => {
+describe('widespread corruption', () => {
+  test('[ROT-2] digests repair more lost records than a link may buffer', async () => {
     const limits = { maxBufferedBytes: 64 * 1024, maxFrameBytes: 256 * 1024, maxRecordBytes: 128 * 1024 }
     await using regions = await openRegions(['a', 'b'], { disk: true, limits, links: { timeout: '10s' } })
     const pad = 'x'.repeat(4_000)
@@ -271,7 +272,7 @@ describe('a lot of rot', () => {
 const segmentsOf = async (location: string): Promise<string[]> =>
   (await readdir(journalAt(location))).map((name) => join(journalAt(location), name))
 
-describe('the journal, and what the store knows of itself', () => {
+describe('a corrupt journal or store state', () => {
   const random = seeded(20_261_126)
   const damages = {
     'the state is corrupt': (location: string) => rewrite(location, 's', (value, index) => flip(value, 5 + index, 3)),
@@ -313,7 +314,7 @@ describe('the journal, and what the store knows of itself', () => {
     expect(sessions).toEqual((await contents(regions.b)).sessions)
   })
 
-  test('[ROT-3] what the store knows of itself is corrupt, whichever byte it is: it opens, says so, and shows everything', async () => {
+  test('[ROT-3] the store opens, reports the fault and serves all sessions, whichever byte of its state is corrupt', async () => {
     await using regions = await openRegions(['a'], { disk: true })
     const [ended, ...ids] = (await make(regions.a, 20)) as [string, ...string[]]
     await regions.a.end(ended)
@@ -336,7 +337,7 @@ describe('the journal, and what the store knows of itself', () => {
     }
   })
 
-  test('[ROT-3] a state that is corrupt brings nothing back: what ended meanwhile stays ended', async () => {
+  test('[ROT-3] a corrupt state does not revive sessions that ended in the meantime', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()
