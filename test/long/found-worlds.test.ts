@@ -24,7 +24,7 @@ describe.each(worlds)('%s', (path, { found, breaks, bug, plan }) => {
 
   it(`[SIM-4] breaks ${breaks} without the fix`, async () => {
     const edits = typeof bug === 'string' ? ALL_MUTATIONS.find(({ name }) => name === bug)!.edits : bug
-    const loader = pathToFileURL(join(SIM, 'mutation-loader.js')).href
+    const loader = pathToFileURL(join(SIM, 'bugs/mutation-loader.js')).href
     const args = ['--import', loader, join(SIM, 'main.js'), '--plan', join(ROOT, path), '--seeds', `${SCHEDULES}`]
     const { stdout, stderr } = await run(process.execPath, args, { env: { SOJOURN_SIM_EDITS: JSON.stringify(edits) } })
     expect(stdout.slice(stdout.lastIndexOf('\ntrace ')), stderr).toContain(`[${breaks}]`)

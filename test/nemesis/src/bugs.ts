@@ -74,6 +74,6 @@ export const bugEnv = (name: string | undefined, bugs = BUGS): NodeJS.ProcessEnv
   const bug = bugs.find((each) => each.name === name)
   if (bug === undefined)
     throw new Error(`no bug is called ${name}; there are ${bugs.map((each) => each.name).join(', ')}`)
-  const loader = new URL('./mutation-loader.js', import.meta.resolve('@sojourn/sim'))
+  const loader = new URL('./bugs/mutation-loader.js', import.meta.resolve('@sojourn/sim'))
   return { NODE_OPTIONS: `--import ${loader.href}`, SOJOURN_SIM_EDITS: JSON.stringify(bug.edits) }
 }
