@@ -92,7 +92,9 @@ export class Fleet {
     const timer = setTimeout(() => instance.stop('SIGKILL'), MAX_WAIT_MS)
     const code = await instance.stop(signal)
     clearTimeout(timer)
-    if (signal === 'SIGTERM' && code !== 0) this.#options.violated(`[LIFE-1] the stop of ${name} ended with ${code}`)
+    // `close` also kills an instance that is still stopping.
+    if (signal === 'SIGTERM' && code !== 0 && !this.#isClosed)
+      this.#options.violated(`[LIFE-1] the stop of ${name} ended with ${code}`)
     return true
   }
 
