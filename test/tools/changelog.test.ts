@@ -21,6 +21,13 @@ describe('[RELEASE-1] a release', () => {
     )
   })
 
+  it('adds the changesets to what is new, above the steps of an upgrade', () => {
+    const before = '# Changelog\n\n## Unreleased\n\n### New\n\n- One.\n\n### Upgrading\n\n1. Back up.\n'
+    expect(released(before, ['Two.'], '0.2.0')).toBe(
+      '# Changelog\n\n## Unreleased\n\n## 0.2.0\n\n### New\n\n- One.\n- Two.\n\n### Upgrading\n\n1. Back up.\n',
+    )
+  })
+
   it('needs nothing that was written by hand, and no earlier version', () => {
     expect(released('# Changelog\n\n## Unreleased\n', ['Note.'], '0.2.0')).toBe(
       '# Changelog\n\n## Unreleased\n\n## 0.2.0\n\n- Note.\n',
