@@ -11,7 +11,7 @@ import { until } from '../support/until.js'
 
 afterEach(closeOpened)
 
-describe.runIf(EVERYTHING && hasChromium)('[CON-10] the console of a command', () => {
+describe.runIf(EVERYTHING && hasChromium)('[CON-10] `sojourn console`', () => {
   const open = useChromium()
 
   it("signs the first browser in, and shows the app's sessions and calls", async () => {

@@ -17,7 +17,7 @@ const installed = hasChromium && (await install('oidc', { 'oidc-provider': '9.16
 
 const PARALLEL = 20
 
-/** A copy of the example, which finds the installed packages first, and then those of this repository. */
+/** Copies the example to a directory where it resolves the installed packages first, and then this repository's. */
 const copyOfExample = async (): Promise<string> => {
   const outer = await emptyDirectory()
   onTestFinished(() => rm(outer, { recursive: true }))
@@ -32,30 +32,30 @@ const copyOfExample = async (): Promise<string> => {
 
 /** Starts a file of the example, and waits for the addresses that it prints. */
 const start = async (cwd: string, file: string, env: NodeJS.ProcessEnv, listeners = 1) => {
-  // In a group of its own, with its workers.
+  // The child gets its own process group, so that its workers can be killed with it.
   const child = spawn(process.execPath, [file], { cwd, env, detached: true })
-  const said = outputOf(child)
+  const printed = outputOf(child)
   onTestFinished(async () => {
     if (child.exitCode === null) process.kill(-child.pid!, 'SIGKILL')
-    await said.ended
+    await printed.ended
   })
-  const lines = (pattern: RegExp) => wholeLines(said.stdout).filter((line) => pattern.test(line))
+  const lines = (pattern: RegExp) => wholeLines(printed.stdout).filter((line) => pattern.test(line))
   const listening = (count: number) =>
     until(async () => {
-      if (child.exitCode !== null) throw new Error(`${file} ended: ${(await said.ended).stderr}`)
+      if (child.exitCode !== null) throw new Error(`${file} ended: ${(await printed.ended).stderr}`)
       return lines(/ http:/).length === count
     }, `${file} to listen`)
   await listening(listeners)
   const stop = () => {
     child.kill('SIGTERM')
-    return said.ended
+    return printed.ended
   }
   return { lines, listening, stop }
 }
 
 const shows = (page: Page, status: string) => page.getByRole('status').getByText(status, { exact: true }).waitFor()
 
-/** Opens a further socket in the page. The function that it returns gives its messages, and the code of its end. */
+/** Opens another WebSocket in the page. Returns a function that lists the received messages and the close code. */
 const openSocket = async (page: Page, url: string) => {
   const seen = await page.evaluateHandle(`new Promise((resolve) => {
     const [socket, seen] = [new WebSocket('${url}'), []]
@@ -67,7 +67,7 @@ const openSocket = async (page: Page, url: string) => {
 describe.skipIf(!installed)('examples/oidc in a browser', () => {
   const open = useChromium()
 
-  it('[EXAMPLE-1] [TURN-8] refreshes once, and a logout closes one device', async () => {
+  it('[EXAMPLE-1] [TURN-8] refreshes the token once for parallel requests, and a logout closes the sockets of only one device', async () => {
     const directory = await copyOfExample()
     const ports = new Set<number>()
     while (ports.size < 5) ports.add(await freePort())
@@ -111,12 +111,12 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     expect(new Set((await burstInPage(phone)).map(({ worker }) => worker)).size).toBe(2)
     await expectRefreshes(1)
 
-    // Chromium opens only six connections to a host, and repeats requests that lose theirs. These are twenty at once.
+    // Chromium opens only six connections per host and retries failed requests, so these twenty bypass the page.
     await writeFile(join(directory, 'doomed'), '')
     const profile = async (page: Page, url = APP_URL) =>
       (await page.request.get(`${url}/api/profile`, { timeout: 0 })).status()
     const statuses: number[] = []
-    // Those of the dead worker fail, and node:cluster may strand one that was on its way there.
+    // Requests in the killed worker fail, and node:cluster may leave one hanging that it was handing to that worker.
     await Promise.any(Array.from({ length: PARALLEL }, async () => statuses.push(await profile(laptop))))
     expect(existsSync(join(directory, 'doomed'))).toBe(false)
     await eu.listening(3)

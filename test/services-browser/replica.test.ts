@@ -1,3 +1,4 @@
+/** Runs the replica's conflict tests in Chromium, where the demo page runs the replica. */
 import { describe, expect, it } from 'vitest'
 import { PAIRS } from '../support/documents/conflicts.js'
 import { hasChromium, useChromium } from '../support/pages/chromium.js'
@@ -12,7 +13,7 @@ describe.runIf(hasChromium)("the demo's replica in a browser", () => {
       prepare: (page) => page.route('**/*.js', (route) => route.fulfill({ contentType: 'text/javascript', body: '' })),
     })
     await page.evaluate(await bundled('packages/replica/test/integration/conflict-matrix.test.ts'))
-    // The other test of that file compares a page of the manual.
+    // Skip the test that compares a page of the manual, because a browser cannot read files.
     const titles = (await page.evaluate<string[]>('Object.keys(tests)')).filter((title) => !title.includes('docs/'))
     expect(titles.length).toBeGreaterThan(PAIRS.length)
     for (const title of titles)

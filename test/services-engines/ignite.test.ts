@@ -1,4 +1,4 @@
-/** The contracts of engines on real Ignite nodes. */
+/** The engine contract suites, run against real Ignite nodes. */
 import { igniteEngine } from '@sojourn/engines/ignite'
 import type { RefusedLocation } from '@sojourn/store/contract'
 import { describe } from 'vitest'

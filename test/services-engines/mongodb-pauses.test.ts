@@ -1,4 +1,4 @@
-/** MongoDB has no transaction around a write, so its owner may be paused and replaced between any two statements. */
+/** Takeovers in MongoDB. A write has no transaction, so its owner may be replaced between any two statements. */
 import { type RowWrite, type SojournError, type Storage, systemClock, systemRandom } from '@sojourn/core/internal'
 import { mongodbEngine } from '@sojourn/engines/mongodb'
 import { Collection, MongoClient } from 'mongodb'
@@ -36,7 +36,7 @@ const documentsIn = (location: string, collection: string): Promise<number> => {
     .finally(() => client.close())
 }
 
-/** Runs `meanwhile` just before the next such statement. */
+/** Runs `meanwhile` just before the next call of `method` on `collection`. */
 const pauseBefore = (method: 'insertMany' | 'deleteMany', collection: string, meanwhile: () => Promise<void>) => {
   const original = Collection.prototype[method]
   const spy = vi.spyOn(Collection.prototype, method).mockImplementation(async function (
@@ -63,7 +63,7 @@ const write = ({ rows }: Storage, values: Record<string, string | null>) =>
     true,
   )
 
-describe.runIf(await hasService('mongod'))('[PROC-4] an owner in MongoDB that is replaced', () => {
+describe.runIf(await hasService('mongod'))('[PROC-4] a shard owner in MongoDB that is replaced', () => {
   const server = useServer('mongod')
 
   it.each([
@@ -71,7 +71,7 @@ describe.runIf(await hasService('mongod'))('[PROC-4] an owner in MongoDB that is
     ['its commit', 'insertMany', 'logs', 'STORE_FENCED', ['old', 'old', undefined, undefined]],
     ['its cleanup', 'deleteMany', 'rows', undefined, ['new', undefined, 'new', undefined]],
   ] as const)(
-    'before %s writes all rows or none, and leaves nothing behind',
+    'just before %s writes all rows or none, and leaves no stale documents',
     async (_, method, collection, code, expected) => {
       const location = freshIn(server().url)
       const former = await takeOver(location)
@@ -93,7 +93,7 @@ describe.runIf(await hasService('mongod'))('[PROC-4] an owner in MongoDB that is
     },
   )
 
-  it('many times leaves a limited number of seals', async () => {
+  it('many times leaves a bounded number of fence documents', async () => {
     const location = freshIn(server().url)
     await write(await takeOver(location), { a: 'kept' })
     const region = await connect(location)
@@ -102,7 +102,7 @@ describe.runIf(await hasService('mongod'))('[PROC-4] an owner in MongoDB that is
     expect(await documentsIn(location, 'logs')).toBeLessThan(205)
   })
 
-  it('before an append is refused, also if the next owner has dropped its entries', async () => {
+  it('just before an append is fenced, even if the next owner has already dropped its journal entries', async () => {
     const location = freshIn(server().url)
     const former = await takeOver(location)
     pauseBefore('insertMany', 'logs', async () => {

@@ -1,4 +1,4 @@
-/** The contracts of engines on MongoDB, and on two other servers that speak its protocol. */
+/** The engine contract suites, run against MongoDB and two other servers that implement its protocol. */
 import { mongodbEngine } from '@sojourn/engines/mongodb'
 import type { RefusedLocation } from '@sojourn/store/contract'
 import { MongoClient } from 'mongodb'
@@ -24,7 +24,7 @@ const refusedAt = (url: string): RefusedLocation[] => {
 }
 
 describe.runIf(await hasService('mongod'))('[STORE-1] MongoDB', () => {
-  describe('alone', () => {
+  describe('as a single server', () => {
     const server = useServer('mongod')
     describeContracts(
       mongodbEngine,
@@ -36,7 +36,7 @@ describe.runIf(await hasService('mongod'))('[STORE-1] MongoDB', () => {
       }),
     )
 
-    it('[STORE-23] repeats a call for which the driver has connected with the previous password', async () => {
+    it('[STORE-23] retries a call that failed because the driver connected with the previous password', async () => {
       const admin = new MongoClient(server().url)
       onTestFinished(() => admin.close())
       let password = 'first'

@@ -1,6 +1,6 @@
-/** The contracts of engines on a database of your own, which SOJOURN_TEST_LOCATION names. Leaves data named test_…. */
+/** The engine contract suites, run against your database at SOJOURN_TEST_LOCATION. Leaves data named test_… behind. */
 import { describe } from 'vitest'
-// Internal module: the engine of a location.
+// Internal module: selects the engine for a location.
 import { databaseEngine } from '../../packages/region/src/engines.js'
 import { describeContracts } from '../support/services/engine-contract.js'
 

@@ -23,7 +23,7 @@ const peerOf = (region: Region) =>
 
 describe.runIf(await hasService('redis'))('a region on Redis', () => {
   it.each(['its last writes', 'everything'])(
-    '[STORE-10] [STORE-11] reports that Redis has lost %s, and gets it back',
+    '[STORE-10] [STORE-11] reports a fault when Redis loses %s, and recovers the data from a peer',
     async (lost) => {
       await using redis = await startService('redis')
       await using eu = await open(redis.url, LISTEN)
@@ -49,7 +49,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
     },
   )
 
-  it('[STORE-11] refuses eviction, also without CONFIG', async () => {
+  it('[STORE-11] refuses a server that evicts keys, even if CONFIG is disabled', async () => {
     await using redis = await startService(
       'redis',
       '--maxmemory-policy',
@@ -61,7 +61,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
     await expect(open(redis.url)).rejects.toThrow(/is allkeys-lru.*Set maxmemory-policy to noeviction/)
   })
 
-  it('[STORE-1] names the setting when the server is full, and loses nothing', async () => {
+  it('[STORE-1] names maxmemory in the error when the server is full, and loses no data', async () => {
     await using redis = await startService('redis', '--maxmemory-policy', 'volatile-lru')
     await using eu = await open(redis.url, { processes: { host: '127.0.0.1', lease: '10m' } })
     const { id } = await eu.create({ n: 1 })
@@ -85,7 +85,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
     expect((await eu.increment(id, '/n', 1)).data).toEqual({ n: 2 })
   })
 
-  it('[TLS-1] verifies the server, and shows its own certificate', async () => {
+  it("[TLS-1] verifies the server's certificate, and presents its own", async () => {
     await using certificates = await CertificateDirectory.open()
     const { caFile, certFile, keyFile } = await certificates.issue('redis')
     await using redis = await startService(
@@ -122,7 +122,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
 })
 
 it.runIf(await hasSlowServer('redis-cluster'))(
-  '[STORE-1] a shard follows its slot to another node of a cluster',
+  '[STORE-1] a shard keeps working while its hash slot migrates to another cluster node',
   async () => {
     await using cluster = await startService('redis-cluster')
     await using eu = await open(cluster.url)

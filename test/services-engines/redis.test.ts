@@ -1,4 +1,4 @@
-/** The contracts of engines on real Redis and Valkey servers. */
+/** The engine contract suites, run against real Redis and Valkey servers. */
 import { redisEngine } from '@sojourn/engines/redis'
 import type { RefusedLocation } from '@sojourn/store/contract'
 import { describe, expect, it } from 'vitest'
@@ -14,7 +14,7 @@ import {
 import { hasService } from '../support/services/services.js'
 
 const PASSWORD = 'the-password'
-/** `app` has the rights that the manual names. */
+/** The user `app` has exactly the permissions that the manual lists. */
 const SETTINGS =
   `--appendonly yes --appendfsync always --requirepass ${PASSWORD} --user guest on >${PASSWORD} +info +@connection
   --user app on >${PASSWORD} ~test_* +@scripting +@hash +@sortedset +@connection +info +time`.split(/\s+/)
@@ -32,10 +32,10 @@ const refusedAt = (url: string): RefusedLocation[] =>
     ] as const
   ).map(([location, says]) => ({ location, says, code: 'STORE_FAILED', hides: [PASSWORD] }))
 
-const isThere = { redis: await hasService('redis'), valkey: await hasSlowServer('valkey') }
+const isInstalled = { redis: await hasService('redis'), valkey: await hasSlowServer('valkey') }
 
 for (const service of ['redis', 'valkey'] as const)
-  describe.runIf(isThere[service])(`[STORE-1] ${service}`, () => {
+  describe.runIf(isInstalled[service])(`[STORE-1] ${service}`, () => {
     const server = useServer(service, ...SETTINGS)
     describeContracts(
       redisEngine,
@@ -47,7 +47,7 @@ for (const service of ['redis', 'valkey'] as const)
       }),
     )
 
-    it('[STORE-23] takes a login without a colon for the user, if a function gives the password', async () => {
+    it('[STORE-23] treats credentials without a colon as the user name when a function provides the password', async () => {
       const engine = oneShardOf(redisEngine({ password: () => PASSWORD }))
       await expect(engine.open(freshIn(as('guest', server().url)))).rejects.toThrow(/lacks a right/)
     })

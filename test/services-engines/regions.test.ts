@@ -1,6 +1,6 @@
 /** Regions and servers whose `location` is Redis, MongoDB or Ignite. */
 import { describe, expect, it } from 'vitest'
-// Internal module: the engine of a location.
+// Internal module: selects the engine for a location.
 import { databaseEngine } from '../../packages/region/src/engines.js'
 import { stopAndKill } from '../support/processes/stop-and-kill.js'
 import { EVERYTHING } from '../support/runs.js'
@@ -15,11 +15,11 @@ const SERVERS = [
   ['ignite', await hasSlowServer('ignite'), '1'],
 ] as const
 
-for (const [service, isThere, ...settings] of SERVERS)
-  describe.runIf(isThere)(service, () => {
+for (const [service, isInstalled, ...settings] of SERVERS)
+  describe.runIf(isInstalled)(service, () => {
     const server = useServer(service, ...settings)
 
-    it('[STORE-1] keeps entries and rows of more than 16 MB', async () => {
+    it('[STORE-1] stores journal entries and rows larger than 16 MB', async () => {
       const location = freshIn(server().url)
       const engine = oneShardOf((await databaseEngine(location))!)
       const [key, value] = [Buffer.of(1), Buffer.alloc(17_000_000, 'seven b')]
@@ -36,12 +36,14 @@ for (const [service, isThere, ...settings] of SERVERS)
       expect(found.map((bytes) => value.equals(bytes!))).toEqual([true, true, true])
     })
 
-    it('[BACKUP-3] takes a backup, and lets no client in before the peers have reported what ended', () =>
+    it('[BACKUP-3] accepts a restored backup, and admits no client until the peers have reported ended sessions', () =>
       restoreInto(freshIn(server().url)))
 
-    it.runIf(EVERYTHING)('[CLI-11] is a location for commands', () => commandsAtDatabase(freshIn(server().url)))
+    it.runIf(EVERYTHING)('[CLI-11] works as the --location of CLI commands', () =>
+      commandsAtDatabase(freshIn(server().url)),
+    )
 
-    it('[PROC-2] is shared by three servers: one is stopped, one is killed, and nobody is logged out', () =>
+    it('[PROC-2] keeps all users logged in while one of three servers stops and another is killed', () =>
       stopAndKill(4, ['--processes-host', '127.0.0.1', '--processes-timeout', '30s'], {
         SOJOURN_LOCATION: freshIn(server().url),
       }))

@@ -5,11 +5,11 @@ import { afterAll, beforeAll, describe, test } from 'vitest'
 import { oneShardOf } from '../support/services/engine-contract.js'
 import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
 
-const isThere = await hasPostgres()
+const isInstalled = await hasPostgres()
 
 let server: PostgresServer
 beforeAll(async () => {
-  if (isThere) server = await PostgresServer.start()
+  if (isInstalled) server = await PostgresServer.start()
 })
 afterAll(() => server?.[Symbol.asyncDispose]())
 
@@ -20,6 +20,6 @@ const place = async (): Promise<EnginePlace> => ({
   location: `${server.url}?prefix=place${++places}_`,
 })
 
-describe.runIf(isThere)('[STORE-1] the contract of storage engines', () => {
+describe.runIf(isInstalled)('[STORE-1] the contract of storage engines', () => {
   describeEngine('PostgreSQL', place, { describe, test })
 })

@@ -1,4 +1,4 @@
-/** PostgreSQL as hosts run it: with TLS, poolers, default privileges, rotated passwords and standbys. */
+/** PostgreSQL as hosting providers run it: with TLS, poolers, default privileges, rotated passwords and standbys. */
 import { execFileSync } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -13,13 +13,13 @@ import { hasService, startService } from '../support/services/services.js'
 import { opened } from '../support/services/sinks.js'
 import { until } from '../support/until.js'
 
-const isThere = await hasPostgres()
-const isPoolerThere = isThere && (await hasService('pgbouncer'))
+const isInstalled = await hasPostgres()
+const hasPooler = isInstalled && (await hasService('pgbouncer'))
 
-describe.runIf(isThere)('a hosted PostgreSQL', () => {
+describe.runIf(isInstalled)('with a hosted PostgreSQL, the engine', () => {
   let server: PostgresServer
   beforeAll(async () => {
-    // As at Neon.
+    // Neon reports fsync=off, although its commits are durable.
     server = await PostgresServer.start('-c fsync=off -c neon.timeline_id=0123 -c ssl_max_protocol_version=TLSv1.2')
     const hba = join(server.directory, 'primary/pg_hba.conf')
     const rules = ['hostssl all plain all reject', 'hostnossl all secure all reject', 'host all clear all password']
@@ -58,22 +58,25 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     ['require_auth=!none', '', 'clear', true],
     ['require_auth=none', '', 'trusted', true],
     ['require_auth=none', '', 'postgres', false],
-  ])('[STORE-21] with ?%s and PGSSLMODE=%s admits the role %s: %s', async (query, variable, username, isAdmitted) => {
-    vi.stubEnv('PGSSLMODE', variable)
-    onTestFinished(() => void vi.unstubAllEnvs())
-    const search = query.replace('ROOT', encodeURIComponent(`${server.directory}/root.crt`))
-    const using = use(server.at({ username, search }))
-    if (isAdmitted) await using
-    else await expect(using).rejects.toThrow(/pg_hba|certificate|not bound|login method/)
-  })
+  ])(
+    '[STORE-21] connects with ?%s and PGSSLMODE=%s as the role %s: %s',
+    async (query, variable, username, isAdmitted) => {
+      vi.stubEnv('PGSSLMODE', variable)
+      onTestFinished(() => void vi.unstubAllEnvs())
+      const search = query.replace('ROOT', encodeURIComponent(`${server.directory}/root.crt`))
+      const using = use(server.at({ username, search }))
+      if (isAdmitted) await using
+      else await expect(using).rejects.toThrow(/pg_hba|certificate|not bound|login method/)
+    },
+  )
 
-  it('[STORE-21] is refused if its TLS is older than ssl_min_protocol_version', async () => {
+  it('[STORE-21] refuses a server whose TLS version is below ssl_min_protocol_version', async () => {
     const from = (version: string) => use(server.at({ search: `sslmode=require&ssl_min_protocol_version=${version}` }))
     await from('TLSv1.2')
     await expect(from('TLSv1.3')).rejects.toThrow(/protocol version/)
   })
 
-  it('[STORE-21] is refused if PGSSLCRL revokes its certificate', async () => {
+  it('[STORE-21] refuses a server whose certificate PGSSLCRL revokes', async () => {
     const { directory } = server
     await writeFile(join(directory, 'index'), '')
     await writeFile(join(directory, 'ca.cnf'), '[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\n')
@@ -90,14 +93,14 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     await expect(use(location)).rejects.toThrow(/revoked/)
   })
 
-  it('[STORE-21] is not waited for if the file of sslrootcert is missing', async () => {
+  it('[STORE-21] fails at once if the sslrootcert file is missing', async () => {
     await expect(use(server.at({ search: 'sslrootcert=missing.crt' }))).rejects.toMatchObject({
       code: 'INVALID_OPTION',
       message: expect.stringMatching(/sslrootcert.*ENOENT/),
     })
   })
 
-  it('[STORE-22] gives new tables to no other role, and leaves the rights to existing ones', async () => {
+  it('[STORE-22] grants no other role access to new tables, and leaves grants on existing tables alone', async () => {
     await server.execute(
       `create role "an'on"; create schema "it's $$"`,
       `alter default privileges in schema "it's $$" grant all on tables to "an'on", public`,
@@ -114,7 +117,7 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     expect(await server.query(readable)).toBe('9|9')
   })
 
-  it('[STORE-23] gets the current password of a function', async () => {
+  it('[STORE-23] calls the password function again when it reconnects', async () => {
     const passwords = [server.password]
     const password = async () => passwords.at(-1)!
     const region = await connect(server.at({ username: 'rotated', password: '' }), 'a', { password })
@@ -125,7 +128,7 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     await region.close()
   })
 
-  it('[STORE-23] gets the current password of the archive, from a function', async () => {
+  it("[STORE-23] calls the archive's URL function again when it reconnects", async () => {
     let { password } = server
     const to = async () => server.at({ username: 'archived', password, search: 'prefix=rotated_' })
     const sink = await opened(archiveSink({ to }))
@@ -135,7 +138,7 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     expect(await server.query('select subject from rotated_archive')).toBe('ada')
   })
 
-  it('[STORE-23] gets the current password of locationFile', async () => {
+  it('[STORE-23] reads locationFile again when it reconnects', async () => {
     const [file, config] = [join(server.directory, 'location'), join(server.directory, 'sojourn.yaml')]
     const keep = (password: string) =>
       writeFile(file, server.at({ username: 'served', password, search: 'prefix=served_' }), { mode: 0o600 })
@@ -156,32 +159,35 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
     await until(() => server.query(renewed), 'a new connection')
   })
 
-  it.runIf(isPoolerThere)('[STORE-24] is used through a pooler, whose connection stays as it was', async () => {
-    const login = `user=postgres password='${server.password}'`
-    await using pooler = await startService('pgbouncer', `host=127.0.0.1 port=${server.port} ${login}`)
-    await server.execute('create schema pooled', 'alter role postgres set synchronous_commit = off')
-    onTestFinished(() => server.execute('alter role postgres reset all'))
-    const state = `select name from pg_settings where source = 'session' and name <> 'application_name'
+  it.runIf(hasPooler)(
+    '[STORE-24] works through PgBouncer, and leaves no settings or prepared statements on the pooled connection',
+    async () => {
+      const login = `user=postgres password='${server.password}'`
+      await using pooler = await startService('pgbouncer', `host=127.0.0.1 port=${server.port} ${login}`)
+      await server.execute('create schema pooled', 'alter role postgres set synchronous_commit = off')
+      onTestFinished(() => server.execute('alter role postgres reset all'))
+      const state = `select name from pg_settings where source = 'session' and name <> 'application_name'
       union all select name from pg_prepared_statements`
-    const to = `${pooler.url}?schema=pooled`
-    const [a, b] = [await connect(to, 'a'), await connect(to, 'b')]
-    await server.execute(
-      "alter table pooled.sojourn_journal add commit text default current_setting('synchronous_commit')",
-    )
-    const shards = await Promise.all([a.open(0), a.open(1), b.open(2)])
-    await Promise.all(shards.map((shard) => shard!.journal.append(0, Buffer.from('entry'))))
-    await shards[0]!.rows.compact?.()
-    await (await opened(archiveSink({ to }))).send([endOn(1, {})])
-    expect((await b.renew()).owners.map((owner) => owner?.id)).toEqual(['a', 'a', 'b', undefined])
-    expect(await server.query('select string_agg(commit, $$ $$) from pooled.sojourn_journal')).toBe('on on on')
-    expect(await server.query(state, pooler.url)).toBe('')
-    await Promise.all([a.close(), b.close()])
-  })
+      const to = `${pooler.url}?schema=pooled`
+      const [a, b] = [await connect(to, 'a'), await connect(to, 'b')]
+      await server.execute(
+        "alter table pooled.sojourn_journal add commit text default current_setting('synchronous_commit')",
+      )
+      const shards = await Promise.all([a.open(0), a.open(1), b.open(2)])
+      await Promise.all(shards.map((shard) => shard!.journal.append(0, Buffer.from('entry'))))
+      await shards[0]!.rows.compact?.()
+      await (await opened(archiveSink({ to }))).send([endOn(1, {})])
+      expect((await b.renew()).owners.map((owner) => owner?.id)).toEqual(['a', 'a', 'b', undefined])
+      expect(await server.query('select string_agg(commit, $$ $$) from pooled.sojourn_journal')).toBe('on on on')
+      expect(await server.query(state, pooler.url)).toBe('')
+      await Promise.all([a.close(), b.close()])
+    },
+  )
 
   it.each([
     ['local', 'on'],
     ['remote_apply', 'remote_apply'],
-  ])('[STORE-25] with synchronous_commit=%s gets writes that wait for the standby', async (setting, used) => {
+  ])('[STORE-25] waits for the standby when the server has synchronous_commit=%s', async (setting, used) => {
     const region = await connect(server.at({ search: `prefix=${setting}_&options=-csynchronous_commit%3D${setting}` }))
     await server.execute(`alter table ${setting}_journal add commit text default current_setting('synchronous_commit')`)
     await (await region.open(0))!.journal.append(0, Buffer.from('entry'))
@@ -190,7 +196,7 @@ describe.runIf(isThere)('a hosted PostgreSQL', () => {
   })
 
   it.each(['pg_cancel_backend', 'pg_terminate_backend'])(
-    '[STORE-25] confirms no write after %s has ended its wait for the standby',
+    '[STORE-25] does not confirm a write after %s has interrupted its wait for the standby',
     async (end) => {
       const standbys = (names: string) =>
         server.execute(`alter system set synchronous_standby_names = '${names}'`, 'select pg_reload_conf()')

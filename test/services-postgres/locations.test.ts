@@ -10,16 +10,16 @@ import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
 import { connect, use } from '../support/services/postgres-region.js'
 import { until } from '../support/until.js'
 
-const isThere = await hasPostgres()
+const isInstalled = await hasPostgres()
 
-describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
+describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
   let server: PostgresServer
   beforeAll(async () => {
     server = await PostgresServer.start()
   })
   afterAll(() => server?.[Symbol.asyncDispose]())
 
-  it('is reached over TLS, and over a Unix socket', async () => {
+  it('connects over TLS and over a Unix socket', async () => {
     const certificate = encodeURIComponent(`${server.directory}/root.crt`)
     const host = `localhost:${server.port}`
     expect(await use(server.url)).toBe(1)
@@ -27,24 +27,24 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     expect(await use(server.at({ search: '?sslmode=require' }))).toBe(3)
     const socket = `?host=${encodeURIComponent(server.directory)}&port=${server.port}`
     expect(await use(`postgres://postgres:${encodeURIComponent(server.password)}@/postgres${socket}`)).toBe(4)
-    // Trusted, but for another host.
+    // The certificate is trusted, but names another host.
     const other = server.at({ search: `?sslmode=verify-full&sslrootcert=${certificate}` })
     await expect(connect(other)).rejects.toThrow(/certificate/)
     expect(await use(other.replace('verify-full', 'verify-ca'))).toBe(5)
   })
 
-  it('[STORE-21] needs a certificate for its IP address, also with a driver that does not pass the address on', async () => {
+  it('[STORE-21] checks the certificate against the IP address, even if the driver does not pass that address to TLS', async () => {
     const search = `?sslmode=verify-full&sslrootcert=${encodeURIComponent(`${server.directory}/root.crt`)}`
     const [options] = transportsOf(parseLocation(server.at({ search })), '127.0.0.1')
     const socket = createConnection(Number(server.port), '127.0.0.1')
     onTestFinished(() => void socket.destroy())
-    // The request for TLS.
+    // PostgreSQL's SSLRequest message.
     socket.write(Buffer.from('0000000804d2162f', 'hex'))
     await once(socket, 'data')
     await expect(once(connectSecurely({ socket, ...options }), 'secureConnect')).rejects.toThrow('IP: 127.0.0.1')
   })
 
-  it('has regions in schemas of their own, which it creates if it may', async () => {
+  it('keeps each region in its own schema, and creates the schema if the role is allowed to', async () => {
     await server.execute(
       `create role app login password '${server.password}'`,
       'create schema "Its ""own"" one" authorization app',
@@ -55,7 +55,7 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     await expect(connect(server.at({ username: 'app', ...schema('newer') }))).rejects.toThrow(/lacks a right/)
   })
 
-  it('[STORE-20] needs one free connection for a process', async () => {
+  it('[STORE-20] works with a single connection per process', async () => {
     await server.execute(
       `create role small login password '${server.password}' connection limit 1`,
       'create schema small authorization small',
@@ -63,7 +63,7 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     expect(await use(server.at({ username: 'small', search: '?schema=small' }))).toBe(1)
   })
 
-  it('[STORE-20] frees a shard that did not open', async () => {
+  it('[STORE-20] releases a shard that failed to open', async () => {
     const location = server.at({ search: '?prefix=broken_' })
     const [a, b] = [await connect(location, 'a'), await connect(location, 'b')]
     await server.execute('alter table broken_journal rename to away')
@@ -74,7 +74,7 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     await Promise.all([a.close(), b.close()])
   })
 
-  it('finds the ends of journals without their index, also after their rows have moved', async () => {
+  it('finds journal heads without index scans, even after VACUUM FULL has moved their rows', async () => {
     const region = await connect(server.at({ search: '?prefix=hint_&application_name=hint' }))
     const shards = [(await region.open(0))!, (await region.open(1))!]
     const append = (some: typeof shards) =>
@@ -89,7 +89,7 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     expect(await server.query('select count(*) from hint_journal group by shard order by shard')).toBe('50\n100')
   })
 
-  it('shares a region with others, which must keep their order', async () => {
+  it('spreads a region over several locations, and rejects them in another order', async () => {
     const both = ['one', 'two'].map((schema) => server.at({ search: `?schema=${schema}` }))
     const [a, b] = [await connect(both.join(','), 'a'), await connect(both.join(','), 'b')]
     expect(a.shards).toBe(4)
@@ -105,21 +105,21 @@ describe.runIf(isThere)('[STORE-1] a PostgreSQL server', () => {
     await expect(connect(both[0]!)).rejects.toThrow(/created as 1 of 2/)
   })
 
-  it('keeps a confirmed entry in a crash, although its synchronous_commit is off', async () => {
+  it('keeps a confirmed entry through a crash, even if the server has synchronous_commit=off', async () => {
     await using careless = await PostgresServer.start('-c synchronous_commit=off -c wal_writer_delay=10000')
     const region = await connect(careless.url)
     const shard = (await region.open(0))!
     await shard.journal.append(0, Buffer.from('entry'))
     await careless.run('crash')
     await careless.run('start')
-    // Over the same storage, which connects again.
+    // The same storage object reconnects.
     await shard.journal.append(1, Buffer.from('next'))
     await shard.close()
     await region.close()
     expect(await use(careless.url)).toBe(3)
   })
 
-  it('is refused if its fsync is off', async () => {
+  it('refuses a server with fsync=off', async () => {
     await using careless = await PostgresServer.start('-c fsync=off')
     const error: unknown = await connect(careless.url).catch((reason: unknown) => reason)
     expect(isSojournError(error, 'STORE_FAILED')).toBe(true)

@@ -1,4 +1,4 @@
-/** Two regions, of which one is on a PostgreSQL server that loses its last writes. */
+/** Regions on a PostgreSQL server that fails over, or loses its last writes. */
 import { type SharedStorage, systemClock, systemRandom } from '@sojourn/core/internal'
 import { engine } from '@sojourn/engines/postgres'
 import { expect, it } from 'vitest'
@@ -7,10 +7,10 @@ import { openRegions } from '../support/regions/region.js'
 import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
 import { until } from '../support/until.js'
 
-const isThere = await hasPostgres()
+const isInstalled = await hasPostgres()
 
-it.skipIf(!isThere)(
-  '[PROC-4] a standby that takes over gives shards to nobody while the former server may have given them to others',
+it.skipIf(!isInstalled)(
+  '[PROC-4] after a failover, no process opens a shard until all leases from the previous primary have expired',
   async () => {
     await using server = await PostgresServer.start()
     const location = await server.run('standby')
@@ -34,8 +34,8 @@ it.skipIf(!isThere)(
   },
 )
 
-it.skipIf(!isThere)(
-  '[STORE-10] a region gets back from its peers what PostgreSQL has lost, and goes on after a restart without a loss',
+it.skipIf(!isInstalled)(
+  '[STORE-10] a region recovers the writes that PostgreSQL lost from its peer when it reopens',
   async () => {
     await using server = await PostgresServer.start()
     const member = { id: 'alone', address: '' }

@@ -20,14 +20,14 @@ const PACE_MS = EVERYTHING ? 10 : 400
 
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8')
 
-/** Instances behind a load balancer, in a directory with the app. */
+/** Installs the app in a directory, and returns a way to run instances of it behind a simulated load balancer. */
 const deploy = async (databaseUrl: string) => {
   const cwd = await mkdtemp(join(tmpdir(), 'sojourn-production-'))
   const app = installApp(cwd, false)
   const env = { DATABASE_URL: databaseUrl, SOJOURN_SECRET: randomBytes(32).toString('base64') }
   const instances: Instance[] = []
   const printed: string[] = []
-  let turn = 0
+  let sentCount = 0
   onTestFinished(async () => {
     await Promise.all(instances.map((instance) => instance.stop('SIGKILL')))
     await rm(cwd, { recursive: true, force: true })
@@ -43,11 +43,11 @@ const deploy = async (databaseUrl: string) => {
     },
     async send(request: Request) {
       const healthy = instances.filter(({ isHealthy }) => isHealthy)
-      const response = await healthy[turn++ % healthy.length]!.send(request)
+      const response = await healthy[sentCount++ % healthy.length]!.send(request)
       expect(response.status, printed.join('\n')).toBe(200)
       return response
     },
-    /** Runs the page's line with this command. */
+    /** Runs this `sojourn` command exactly as the page spells it. */
     sojourn(command: string) {
       const [, line] = read(PAGE).match(new RegExp(`\`npx (sojourn ${command} [^\`]+)\``))!
       const PATH = `${join(cwd, 'node_modules/.bin')}:${process.env.PATH}`
@@ -95,18 +95,18 @@ it.skipIf(!(await hasPostgres()))(
     expect((await send({ method: 'GET', path: '/metrics' })).text).toMatch(/^sojourn_ready\S* 1$/m)
 
     const [before, after] = users
-    const guest = { user: null, cart: [] }
+    const anonymous = { user: null, cart: [] }
     await send({ method: 'POST', path: '/logout', cookie: before!.cookie })
     await sojourn('backup')
     await send({ method: 'POST', path: '/logout', cookie: after!.cookie })
-    expect(await shown({ method: 'GET', path: '/', cookie: after!.cookie })).toEqual(guest)
+    expect(await shown({ method: 'GET', path: '/', cookie: after!.cookie })).toEqual(anonymous)
     expect(await Promise.all(second.map((instance) => instance.stop('SIGTERM')))).toEqual([0, 0])
     env.DATABASE_URL += '?prefix=restored_'
     await sojourn('restore')
     await start()
     for (const user of users)
       expect(await shown({ method: 'GET', path: '/', cookie: user.cookie })).toEqual(
-        user === before ? guest : user.session,
+        user === before ? anonymous : user.session,
       )
 
     expect([...new Set(printed)]).toEqual([expect.stringContaining('the region "eu" is new')])

@@ -13,10 +13,10 @@ import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
 import { ROOT } from '../support/sources.js'
 import { until } from '../support/until.js'
 
-const isThere = await hasPostgres()
+const isInstalled = await hasPostgres()
 const SECRET = 'a secret of the tests'
 
-describe.runIf(isThere)('a region in PostgreSQL', () => {
+describe.runIf(isInstalled)('a region in PostgreSQL', () => {
   let server: PostgresServer
   beforeAll(async () => {
     server = await PostgresServer.start()
@@ -28,7 +28,7 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
   const open = (prefix: string) =>
     openRegion({ region: 'eu', location: location(prefix), secret: SECRET, processes: { host: '127.0.0.1' } })
 
-  it('[MOVE-2] [MOVE-4] moves in from a directory, splits, and moves out, while it serves', async () => {
+  it('[MOVE-2] [MOVE-4] moves in from a directory, splits its shards, and moves out again while serving writes', async () => {
     const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
     onTestFinished(() => rm(root, { recursive: true, force: true }))
     const common = { region: 'eu', secret: SECRET, processes: { host: '127.0.0.1' } }
@@ -57,7 +57,7 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
     await expect(open('moving')).rejects.toThrow(`the region has moved to ${last}`)
   })
 
-  it('[MOVE-11] returns to its old place only when no process runs in the new one', async () => {
+  it('[MOVE-11] can undo a move only when no process runs at the new location', async () => {
     const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
     onTestFinished(() => rm(root, { recursive: true, force: true }))
     const before = { region: 'eu', location: root, secret: SECRET, processes: { host: '127.0.0.1' } }
@@ -73,13 +73,13 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
     expect((await again.get(id))?.data).toEqual({ n: 1 })
   })
 
-  it('[PACK-5] runs the example of the package', async () => {
+  it("[PACK-5] runs the example in the package's README", async () => {
     const [snippet] = snippetsOf(readFileSync(join(ROOT, 'packages/engines/README.md'), 'utf8'))
     await using running = await runSnippet(snippet!, { ports: { 5432: server.port }, env: { SOJOURN_SECRET: SECRET } })
     expect({ code: await running.ended(), output: running.output() }).toEqual({ code: 0, output: "{ user: 'ada' }\n" })
   })
 
-  it('[EVENT-1] lets the next owner deliver the waiting events from an encrypted journal', async () => {
+  it('[EVENT-1] lets the next shard owner deliver pending events from an encrypted journal', async () => {
     const delivered = new Map<string, string>()
     const member = async (send: EventSink['send']) => {
       const region = await openRegion({
@@ -104,7 +104,7 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
     )
   })
 
-  it('[EVENT-6] replays from before its first start without a gap, also after a checkpoint', async () => {
+  it('[EVENT-6] replays all events from a time before its first start, even after a checkpoint', async () => {
     const options = {
       region: 'eu',
       location: location('replay'),
@@ -121,7 +121,7 @@ describe.runIf(isThere)('a region in PostgreSQL', () => {
     expect(events.map(({ event }) => event.type)).toEqual(['sojourn.session.created'])
   })
 
-  it('[TLS-1] encrypts the calls between its processes with the certificate of links', async () => {
+  it('[TLS-1] encrypts calls between its processes with the certificate that its links use', async () => {
     await using certificates = await CertificateDirectory.open()
     const tls = await certificates.issue('eu', { hosts: ['eu.sessions.example.net'] })
     const member = (options: Partial<RegionOptions>) =>

@@ -1,4 +1,4 @@
-/** The path of docs/scaling.md, as it is written: the example app in real processes, behind a balancer. */
+/** Follows the steps of docs/scaling.md literally, with the example app in real processes behind a load balancer. */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
@@ -16,7 +16,7 @@ import { until } from '../support/until.js'
 const OPENING = /^.*openRegion\(.*\n/m
 const STEPS = snippetsOfPage('docs/scaling.md').map(({ code }) => code)
 
-/** The example has no users, and does not show its region. */
+/** The example app, extended with routes for users and for the region's status. */
 const APP = `${readFileSync(join(ROOT, 'examples/express/app.js'), 'utf8').replace('...merging,', '$& subject: ({ user }) => user,')}
 app.post('/login/:user', ({ session, params }, res) => res.json(Object.assign(session, params).user))
 app.get('/user', ({ session }, res) => res.json(session.user ?? null))
@@ -30,7 +30,7 @@ const appAt = (step: number): string =>
 
 interface Worker {
   readonly url: string
-  /** Resolves with its error output. */
+  /** Stops the worker, and resolves with its stderr. */
   stop(): Promise<string>
 }
 
@@ -55,7 +55,7 @@ const startWorker = async (cwd: string, env: NodeJS.ProcessEnv): Promise<Worker>
 
 const PAUSE_MS = 20
 
-/** A user whose requests go to the workers in turns. Each must succeed, and count on. */
+/** Sends one user's requests to the workers in rotation. Each request must succeed and increment the view count. */
 const keepVisiting = (browser: Browser, workers: readonly Worker[]) => {
   let isOver = false
   let views = 0

@@ -3,10 +3,10 @@ import { it, onTestFinished } from 'vitest'
 import { stopAndKill } from '../support/processes/stop-and-kill.js'
 import { hasPostgres, PostgresServer } from '../support/services/postgres.js'
 
-const isThere = await hasPostgres()
+const isInstalled = await hasPostgres()
 
-it.skipIf(!isThere)(
-  '[PROC-2] three servers share a database: one is stopped, one is killed, and nobody is logged out',
+it.skipIf(!isInstalled)(
+  '[PROC-2] all users stay logged in while one of three servers on one database stops and another is killed',
   async () => {
     const postgres = await PostgresServer.start()
     onTestFinished(() => postgres[Symbol.asyncDispose]())

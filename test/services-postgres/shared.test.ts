@@ -7,8 +7,8 @@ import { EVERYTHING } from '../support/runs.js'
 import { networkOf } from '../support/services/engine-contract.js'
 import { hasPatroni, hasPostgres, PostgresServer, startPatroni } from '../support/services/postgres.js'
 
-const isThere = await hasPostgres()
-const isPatroniThere = isThere && EVERYTHING && (await hasPatroni())
+const isInstalled = await hasPostgres()
+const isPatroniInstalled = isInstalled && EVERYTHING && (await hasPatroni())
 
 const PATIENT = postgresEngine({ timeout: '60s' })
 const IMPATIENT = postgresEngine({ timeout: '2s', connectTimeout: '2s' })
@@ -31,10 +31,10 @@ const refusedAt = (server: PostgresServer): RefusedLocation[] => {
   ]
 }
 
-describe.runIf(isThere)('[STORE-1] the contract of shared engines', () => {
+describe.runIf(isInstalled)('[STORE-1] the contract of shared engines', () => {
   let server: PostgresServer
   let proxy: TcpProxy
-  /** Each place has its own tables. */
+  /** Each test gets its own table prefix. */
   let places = 0
 
   beforeAll(async () => {
@@ -67,8 +67,8 @@ describe.runIf(isThere)('[STORE-1] the contract of shared engines', () => {
   describeSharedEngine('PostgreSQL', place, { describe, test })
 })
 
-/** Each place has its own servers, because each can fail over only once. */
-describe.runIf(isThere)('[STORE-1] the contract of shared engines, in a failover', () => {
+/** Each test gets its own servers, because they can fail over only once. */
+describe.runIf(isInstalled)('[STORE-1] the contract of shared engines, in a failover', () => {
   const only = (title: string, body: () => Promise<void>) => {
     if (title === 'confirmed writes are kept when another server takes over') test(title, body)
   }
@@ -83,5 +83,8 @@ describe.runIf(isThere)('[STORE-1] the contract of shared engines, in a failover
     return { engine: PATIENT, location: url, remove: stop, failOver: crash }
   }
   describeSharedEngine('PostgreSQL with a standby', withStandby, { describe, test: only })
-  describeSharedEngine('PostgreSQL with Patroni', withPatroni, { describe: describe.runIf(isPatroniThere), test: only })
+  describeSharedEngine('PostgreSQL with Patroni', withPatroni, {
+    describe: describe.runIf(isPatroniInstalled),
+    test: only,
+  })
 })

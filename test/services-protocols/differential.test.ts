@@ -51,7 +51,7 @@ const OBJECTS = [
   '{"a":{"c":[],"d":"x"},"b":1.0}',
 ]
 
-/** Times are multiples of 10,000 seconds, so the duration of the test does not show. */
+/** Times are multiples of 10,000 seconds, so that rounding hides the time that the test takes. */
 const WORDS: { readonly [placeholder: string]: readonly string[] } = {
   KEY: ['a', 'b', 'ab', 'c\xff'],
   VALUE: [...VALUES, ...OBJECTS],
@@ -100,7 +100,7 @@ const comparable = ([name]: string[], reply: Reply): Reply => {
   return name === 'HGETALL' ? [fieldsOf(reply)] : /HKEYS|HVALS/.test(name!) ? reply.toSorted() : reply
 }
 
-/** Pairs of connections to Sojourn and to Redis. A call compares their replies. */
+/** Opens pairs of connections to Sojourn and to Redis. Each call goes to both, and asserts equal replies. */
 const openPool = async (redisUrl: string, flags: Flags) => {
   const server = await serveProtocols({ ...FLAGS, ...flags })
   const history: string[] = []
@@ -116,7 +116,7 @@ const openPool = async (redisUrl: string, flags: Flags) => {
   return Promise.all(connections)
 }
 
-/** What a request does after its read. A logout deletes the key, empties it or removes a field. */
+/** The commands that a request may send after its read. A logout deletes the key, empties it or removes a field. */
 const ENDINGS: readonly ((session: object, random: Seeded) => string[][])[] = [
   () => [],
   () => [['EXPIRE', 'KEY', '10000']],
@@ -131,8 +131,8 @@ const ENDINGS: readonly ((session: object, random: Seeded) => string[][])[] = [
   ],
 ]
 
-describe.skipIf(!(await hasService('redis')))('[KEYS-6] replies are those of Redis', () => {
-  it('for patterns', async () => {
+describe.skipIf(!(await hasService('redis')))('[KEYS-6] Sojourn replies exactly as Redis does', () => {
+  it('for glob patterns in KEYS', async () => {
     await using service = await startService('redis')
     const redis = new RawClient(Number(new URL(service.url).port))
     await redis.call('MSET', ...WORDS.KEY!.flatMap((key) => [key, 1]))
@@ -211,7 +211,7 @@ const drawPacket = (random: Seeded): Packet => {
   return { opcode: Number.parseInt(opcode!, 16), opaque: random.below(1_000), key, extras, value }
 }
 
-describe.skipIf(!(await hasService('memcached')))('[KEYS-6] replies are those of Memcached', () => {
+describe.skipIf(!(await hasService('memcached')))('[KEYS-6] Sojourn replies exactly as Memcached does', () => {
   it(`in the text and meta protocols (SOJOURN_SEED=${SEED})`, async () => {
     await using service = await startService('memcached')
     const clients = [await memcachedOf(await serveProtocols(FLAGS)), new RawClient(Number(new URL(service.url).port))]
@@ -251,7 +251,7 @@ describe.skipIf(!(await hasService('memcached')))('[KEYS-6] replies are those of
     }
   })
 
-  it('for memccapable, whose connections get the token of an administrator here', async () => {
+  it('in the memccapable suite, run with an admin token', async () => {
     const port = await portOf(await serveProtocols(), 'memcached')
     const token = TOKENS.admin
     const logins = {

@@ -22,7 +22,7 @@ const hasRedis = await hasService('redis')
 
 type App = readonly [language: string, ...args: string[]]
 
-/** PHP fills in environment variables. */
+/** A reference to an environment variable, which PHP expands in its settings. */
 const variable = (name: string) => `\${${name}}`
 const php = (page: string, ...settings: string[]): App => [
   'php',
@@ -39,7 +39,7 @@ const EXPRESS: App = ['node', 'app.mjs', 'ioredis']
 
 const FINAL = { 'keyspace.final': '*' }
 
-/** With the settings under which the manual promises that a logout holds. */
+/** Each app, with the server settings under which the manual promises that a slow request cannot undo a logout. */
 const APPS: { readonly [name: string]: readonly [App, Flags?] } = {
   'Express with connect-redis and ioredis': [EXPRESS, FINAL],
   'Express with connect-redis and node-redis': [['node', 'app.mjs'], FINAL],
@@ -66,7 +66,7 @@ const APPS: { readonly [name: string]: readonly [App, Flags?] } = {
 
 const redisUrlOf = (server: Server) => server.url('redis', 'redis').replace('//', `//default:${TOKENS.write}@`)
 
-/** Resolves to the address that the app prints. */
+/** Starts an app, and resolves to the address that it prints. */
 const start = async (app: App, server: Server, gateUrl = ''): Promise<string> => {
   const directory = await mkdtemp(join(tmpdir(), 'sojourn-app-'))
   const env = {
@@ -100,7 +100,7 @@ const start = async (app: App, server: Server, gateUrl = ''): Promise<string> =>
   })
 }
 
-/** The page `/slow` reads its session, waits for an answer of this server, and then saves. */
+/** Opens the server that holds `/slow` back: that page reads its session, waits for a response from here, and saves. */
 const openGate = async () => {
   const gate = createServer().listen(0, '127.0.0.1')
   await once(gate, 'listening')
@@ -185,7 +185,7 @@ it.skipIf(!hasRedis)('[KEYS-1] redis-cli sets a key in one region, and deletes i
   expect(await cli(eu, 'EXISTS', 'sess:1')).toBe('0')
 })
 
-it.skipIf(!installed.has('python'))('[KEYS-4] the lock of redis-py is taken, extended and released', async () => {
+it.skipIf(!installed.has('python'))('[KEYS-4] redis-py acquires, extends and releases a lock', async () => {
   const url = redisUrlOf(await serveProtocols())
   expect(await output('env', [`REDIS_URL=${url}`, SCRIPT, 'run', 'python', 'locks.py'])).toBe(
     'True False True 3000 True 1000\nTrue 5000 None True False',

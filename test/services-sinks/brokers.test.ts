@@ -1,3 +1,4 @@
+/** The NATS and RabbitMQ sinks, against real brokers. */
 import { execFileSync } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -26,7 +27,7 @@ const useBroker = (service: 'nats' | 'rabbitmq', path: string, refusal: RegExp):
     await expect(opening).rejects.not.toThrow('hunter2')
   })
 
-  it('[SINK-1] can be closed while the broker is silent', async () => {
+  it('[SINK-1] can be closed while the broker does not respond', async () => {
     const { url, proxy } = await proxied(server.url)
     const sink = await opened(sinkFromUrl(url + path))
     proxy.stall()
@@ -34,7 +35,7 @@ const useBroker = (service: 'nats' | 'rabbitmq', path: string, refusal: RegExp):
   })
 }
 
-describe.skipIf(!(await hasService('nats')))('NATS', () => {
+describe.skipIf(!(await hasService('nats')))('the NATS sink', () => {
   useBroker('nats', '/silent', /Authorization/)
 
   const messagesIn = async (stream: string) => {
@@ -68,7 +69,7 @@ describe.skipIf(!(await hasService('nats')))('NATS', () => {
     expect(stored).toEqual([['sojourn.session.ended', sampleEvent(1).id]])
   })
 
-  it('[SINK-1] fails without a stream, and without the TLS that it was told to use', async () => {
+  it('[SINK-1] fails if no stream takes the subject, or if TLS is requested and the server has none', async () => {
     const sink = await opened(sinkFromUrl(`${server.url}/nowhere?create=false`))
     await expect(sink.send([sampleEvent(1)])).rejects.toThrow('no stream takes the subject nowhere.ended')
     await expect(opened(sinkFromUrl(`${server.url}?tls`))).rejects.toThrow(/tls/i)
@@ -79,7 +80,7 @@ describe.skipIf(!(await hasService('nats')))('NATS', () => {
     ['127.0.0.1', 'DNS:localhost', false],
     ['localhost', 'DNS:localhost', true],
     ['localhost', 'IP:127.0.0.1', false],
-  ])('[SINK-1] at %s takes a certificate for %s: %s', async (host, name, isTaken) => {
+  ])('[SINK-1] connecting to %s accepts a certificate for %s: %s', async (host, name, isTaken) => {
     const directory = await mkdtemp(join(tmpdir(), 'sojourn-nats-'))
     onTestFinished(() => rm(directory, { recursive: true }))
     const [caFile, key] = [join(directory, 'cert'), join(directory, 'key')]
@@ -92,7 +93,7 @@ describe.skipIf(!(await hasService('nats')))('NATS', () => {
   })
 })
 
-describe.skipIf(!(await hasService('rabbitmq')))('RabbitMQ', () => {
+describe.skipIf(!(await hasService('rabbitmq')))('the RabbitMQ sink', () => {
   useBroker('rabbitmq', '?exchange=silent', /ACCESS.REFUSED/)
 
   const newPlace = async () => {
@@ -117,7 +118,7 @@ describe.skipIf(!(await hasService('rabbitmq')))('RabbitMQ', () => {
   }
   describeSink('[SINK-1] contract', newPlace, { describe, test })
 
-  it('[SINK-1] does not count an event that no queue takes as delivered', async () => {
+  it('[SINK-1] does not count an event as delivered if it is routed to no queue', async () => {
     const send = async (query: string) =>
       (await opened(sinkFromUrl(`${server.url}/%2F?${query}`))).send([sampleEvent(1)])
     await expect(send('create=false')).rejects.toThrow("no exchange 'sojourn'")
@@ -125,7 +126,7 @@ describe.skipIf(!(await hasService('rabbitmq')))('RabbitMQ', () => {
     expect(await send('unroutable=reject')).toMatchObject([{ id: sampleEvent(1).id }])
   })
 
-  it('[SINK-4] verifies the certificate', async () => {
+  it("[SINK-4] verifies the broker's certificate", async () => {
     const { url, caFile } = await behindTls(server.url)
     await expect(opened(rabbitmqSink({ url, tls: true }))).rejects.toThrow(/certificate/)
     expect(

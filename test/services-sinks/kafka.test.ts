@@ -1,3 +1,4 @@
+/** The Kafka sink and restores from a topic, against a real broker. */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Admin, ConfigResourceTypes, Consumer, stringDeserializers } from '@platformatic/kafka'
@@ -72,7 +73,7 @@ const serve = async (config: string) => {
   return { sessions, end, admin: `--admin=http://127.0.0.1:${server.ports.admin}` }
 }
 
-describe.skipIf(!withKafka)('Kafka', () => {
+describe.skipIf(!withKafka)('the Kafka sink', () => {
   beforeAll(async () => {
     kafka = await startService('kafka')
   })
@@ -89,7 +90,7 @@ describe.skipIf(!withKafka)('Kafka', () => {
   }
   describeSink('[SINK-1] contract', newPlace, { describe, test })
 
-  it('[SINK-1] gives an ordinary consumer the handle as key, and rejects an event that is too large', async () => {
+  it('[SINK-1] uses the session handle as message key, and rejects an event that is too large', async () => {
     const url = await createTopic()
     const large = sampleEvent(2, { data: { device: 'x'.repeat(2 ** 20) } })
     for (const compression of ['gzip', 'snappy', 'lz4'] as const)
@@ -118,7 +119,7 @@ describe.skipIf(!withKafka)('Kafka', () => {
     expect(events.filter(({ id }) => !stored.has(id))).toEqual([events[7]])
   })
 
-  it.each(['snappy', 'lz4'])('[SINK-6] reads the %s that a broker writes, as it does in a compaction', async (type) => {
+  it.each(['snappy', 'lz4'])('[SINK-6] reads back a topic that the broker has compressed with %s', async (type) => {
     const url = await createTopic({ 'compression.type': type })
     // Several blocks in each partition.
     const events = Array.from({ length: 30 }, (_, at) => sampleEvent(at, { data: { device: `${at} `.repeat(9_000) } }))
@@ -126,7 +127,7 @@ describe.skipIf(!withKafka)('Kafka', () => {
     expect(new Set(await eventsIn(url))).toEqual(new Set(events))
   })
 
-  it('[SINK-4] names a wrong password and a missing topic', async () => {
+  it('[SINK-4] reports a wrong password without showing it, and a missing topic', async () => {
     await expect(opened(kafkaSink({ url: newTopic(), password: 'hunter2' }))).rejects.toThrow(
       /^(?!.*hunter2).*authentication/i,
     )
@@ -134,7 +135,7 @@ describe.skipIf(!withKafka)('Kafka', () => {
   })
 
   it.skipIf(!withPostgres)(
-    '[SINK-5] [SINK-6] gets the events of a server that is killed, as does the archive',
+    '[SINK-5] [SINK-6] receives all events of a server that was killed, as does the archive',
     async () => {
       await using postgres = await PostgresServer.start()
       const [events, state] = [newTopic(), newTopic()]

@@ -1,4 +1,4 @@
-/** Apps move from the session stores that most of them use, with their real servers. */
+/** Migration from the most common express-session stores, with their real servers. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -39,7 +39,7 @@ const redis = async (): Promise<Former> => {
 
 const postgres = async (): Promise<Former> => {
   const server = await PostgresServer.start()
-  // It has no types.
+  // The package has no type declarations, so its name is hidden from the compiler.
   const name = 'connect-pg-simple'
   const PgStore = (await import(name)).default(session)
   const store = new PgStore({ conString: server.url, createTableIfMissing: true, pruneSessionInterval: false })
@@ -69,7 +69,7 @@ const mongodb = async (): Promise<Former> => {
 const logout: RequestHandler = (req, res, next) => req.session.destroy((error) => (error ? next(error) : res.json({})))
 const ROUTES = { '/': show, '/login': login, '/logout': logout }
 
-/** A browser that has logged in to the app as it was. */
+/** Returns a browser that has logged in while the app still used its previous store. */
 const loggedIn = async (store: Store): Promise<Browser> => {
   const { eu } = await regionsOf(['eu'])
   const { url } = await serve(eu, ROUTES, { session: { store, cookie: { maxAge: 60 * MINUTE_MS } } })
@@ -82,34 +82,37 @@ describe.each([
   ['connect-redis', await hasService('redis'), redis],
   ['connect-pg-simple', await hasPostgres(), postgres],
   ['connect-mongo', await hasService('mongod'), mongodb],
-] as const)('from %s', (_, isThere, start) => {
-  it.runIf(isThere)('[EXPR-15] [CLI-10] logins move as they are used, or all at once, and logouts stay', async () => {
-    await using former = await start()
-    const [first, second] = [await loggedIn(former.store), await loggedIn(former.store)]
-    const location = await mkdtemp(join(tmpdir(), 'sojourn-moving-'))
-    const secret = 'sixteen characters'
-    const region = await openRegion({ region: 'eu', location, secret })
-    try {
-      const subject = (data: { user?: string }) => data.user
-      const moving = await serve(region, ROUTES, { adoptFrom: former.store, subject })
-      expect(await first.json('GET', moving.url)).toMatchObject({ user: 'ada' })
-      const copy = first.copy()
-      await first.json('GET', `${moving.url}/logout`)
+] as const)('migrating from %s', (_, isInstalled, start) => {
+  it.runIf(isInstalled)(
+    '[EXPR-15] [CLI-10] moves sessions on first use or by a bulk import, and does not revive a logout',
+    async () => {
+      await using former = await start()
+      const [first, second] = [await loggedIn(former.store), await loggedIn(former.store)]
+      const location = await mkdtemp(join(tmpdir(), 'sojourn-moving-'))
+      const secret = 'sixteen characters'
+      const region = await openRegion({ region: 'eu', location, secret })
+      try {
+        const subject = (data: { user?: string }) => data.user
+        const moving = await serve(region, ROUTES, { adoptFrom: former.store, subject })
+        expect(await first.json('GET', moving.url)).toMatchObject({ user: 'ada' })
+        const copy = first.copy()
+        await first.json('GET', `${moving.url}/logout`)
 
-      const flags = ['--location', location, '--region', 'eu', '--subject', '/user', '--json']
-      const ran = await sojourn(['import', ...former.source, ...flags], { SOJOURN_SUBJECT_KEY: secret })
-      expect(ran).toMatchObject({ code: 0, stderr: '' })
-      expect(JSON.parse(ran.stdout)).toMatchObject({ imported: 1, existing: 0, ended: 1, expired: 0, failed: 0 })
-      const moved = await serve(region, ROUTES, { subject })
-      expect(await second.json('GET', moved.url)).toMatchObject({ user: 'ada' })
-      expect(await copy.json('GET', moved.url)).not.toHaveProperty('user')
-      for await (const { expiresAt } of region.sessionsOf('ada'))
-        expect(expiresAt - Date.now()).toBeGreaterThan(58 * MINUTE_MS)
-      expect((await region.endSubject('ada')).ended).toBe(1)
-      expect(await second.json('GET', moved.url)).not.toHaveProperty('user')
-    } finally {
-      await region.close()
-      await rm(location, { recursive: true })
-    }
-  })
+        const flags = ['--location', location, '--region', 'eu', '--subject', '/user', '--json']
+        const ran = await sojourn(['import', ...former.source, ...flags], { SOJOURN_SUBJECT_KEY: secret })
+        expect(ran).toMatchObject({ code: 0, stderr: '' })
+        expect(JSON.parse(ran.stdout)).toMatchObject({ imported: 1, existing: 0, ended: 1, expired: 0, failed: 0 })
+        const moved = await serve(region, ROUTES, { subject })
+        expect(await second.json('GET', moved.url)).toMatchObject({ user: 'ada' })
+        expect(await copy.json('GET', moved.url)).not.toHaveProperty('user')
+        for await (const { expiresAt } of region.sessionsOf('ada'))
+          expect(expiresAt - Date.now()).toBeGreaterThan(58 * MINUTE_MS)
+        expect((await region.endSubject('ada')).ended).toBe(1)
+        expect(await second.json('GET', moved.url)).not.toHaveProperty('user')
+      } finally {
+        await region.close()
+        await rm(location, { recursive: true })
+      }
+    },
+  )
 })

@@ -1,11 +1,12 @@
+/** Parsing of Redis, MongoDB and Ignite URLs. */
 import type { PeerCertificate } from 'node:tls'
 import { describe, expect, it } from 'vitest'
-// Internal modules: what the engines read from a URL.
+// Internal modules: the URL parsers of the engines.
 import { parseLocation as ignite } from '../../src/ignite/location.js'
 import { parseLocation as mongodb } from '../../src/mongodb/location.js'
 import { parseLocation as redis } from '../../src/redis/location.js'
 
-describe('[STORE-1] the location of Redis, MongoDB or Ignite', () => {
+describe('[STORE-1] the URL parser for Redis, MongoDB and Ignite', () => {
   it.each([
     [
       'redis://cache?family=6',
@@ -28,18 +29,18 @@ describe('[STORE-1] the location of Redis, MongoDB or Ignite', () => {
     ['mongodb://a,b', mongodb, { database: 'sojourn', prefix: 'sojourn_' }],
     ['mongodb+srv://app:p@ss@db/shop?prefix=eu_', mongodb, { password: 'p@ss', name: 'MongoDB at db', prefix: 'eu_' }],
     ['ignite://a,b:1/shop', ignite, { hosts: [{ port: 10_800 }, { port: 1 }], cache: 'shop' }],
-  ])('has the parts of %j', (url, parse, parts) => {
+  ])('extracts the settings from %j', (url, parse, parts) => {
     expect(parse(url)).toMatchObject(parts)
   })
 
-  it("accepts the certificate of a listed name or of the node itself from a cluster's other nodes", () => {
+  it("accepts a cluster node's certificate if it names a listed host or the node's own address", () => {
     const { tls } = redis('rediss://cache.test')
     const isAccepted = (subjectaltname: string) =>
       tls('10.0.2.7')!.checkServerIdentity!('10.0.2.7', { subjectaltname } as PeerCertificate) === undefined
     expect(['DNS:cache.test', 'IP Address:10.0.2.7', 'DNS:other.test'].map(isAccepted)).toEqual([true, true, false])
   })
 
-  it("gives MongoDB's driver the parameters that the engine does not set", () => {
+  it('passes URL parameters on to the MongoDB driver, except those that the engine controls', () => {
     const own = 'prefix=eu_&minPoolSize=10&readpreference=secondary&readPreferenceTags=dc:eu&maxStalenessSeconds=90&w=0'
     const location = mongodb(`mongodb+srv://app:p@ss@db/shop?${own}&appName=shop`)
     expect(location.urlFor(location)).toBe('mongodb+srv://app:p%40ss@db/shop?appName=shop')
@@ -55,7 +56,7 @@ describe('[STORE-1] the location of Redis, MongoDB or Ignite', () => {
     ['mongodb://app:secret', mongodb, /host:port/],
     ['mongodb://app:secret@db?prefix=$a', mongodb, /prefix must be/],
     ['ignite://app:secret@grid?cache=a', ignite, /"cache".*prefix/],
-  ])('of the wrong form is refused without its password: %s', (url, parse, says) => {
+  ])('rejects a malformed URL without showing its password: %s', (url, parse, says) => {
     expect(() => parse(url)).toThrow(says)
     expect(() => parse(url)).not.toThrow('secret')
   })

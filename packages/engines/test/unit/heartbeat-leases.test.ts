@@ -1,9 +1,9 @@
-/** Leases by heartbeats in virtual time, with late requests and answers, and a database that loses heartbeats. */
+/** Heartbeat leases in virtual time, with delayed requests and responses, and a database that loses heartbeats. */
 import type { Clock } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { Prng } from '../../../sim/src/machine/prng.js'
 import { WorldTime } from '../../../sim/src/machine/time.js'
-// Internal modules: the leases of engines, and the time of the simulator.
+// Internal modules: the engines' leases, and the simulator's virtual time.
 import type { Opening } from '../../src/shared/database.js'
 import { type Heartbeat, HeartbeatLeases, type HeartbeatStore } from '../../src/shared/heartbeats.js'
 import { resolveEngine } from '../../src/shared/options.js'
@@ -43,7 +43,7 @@ const storeIn = (time: WorldTime, delay: () => Promise<void>): HeartbeatStore<Op
   }
 }
 
-it('[PROC-4] nobody opens a shard while another process relies on its lease', async () => {
+it('[PROC-4] no process opens a shard while another process still relies on its lease', async () => {
   const [time, random] = [new WorldTime(), new Prng('heartbeats')]
   const delay = () => {
     const [chance, ms] = random.bytes(2)

@@ -1,14 +1,15 @@
+/** Classification of PostgreSQL driver errors as transient or permanent. */
 import { describe, expect, it } from 'vitest'
-// Internal module: which errors of the driver the engine outlasts.
+// Internal module: the classification of driver errors.
 import { failureOf, isPassing } from '../../src/postgres/failure.js'
 
 const failure = (code: string) => failureOf(Object.assign(new Error(code), { code }), 'PostgreSQL at db:5432')
 
-describe('[STORE-1] a failure of a PostgreSQL database', () => {
-  it.each(['ECONNREFUSED', 'ENOTFOUND', '57P03'])('passes when the server is back after a restart: %s', (code) =>
+describe('[STORE-1] a PostgreSQL error', () => {
+  it.each(['ECONNREFUSED', 'ENOTFOUND', '57P03'])('is transient if a server restart can cause it: %s', (code) =>
     expect(isPassing(failure(code))).toBe(true),
   )
-  it.each(['28P01', '3D000', '53100'])('stays until somebody corrects it: %s', (code) =>
+  it.each(['28P01', '3D000', '53100'])('is permanent if an operator must correct its cause: %s', (code) =>
     expect(isPassing(failure(code))).toBe(false),
   )
 })

@@ -1,9 +1,10 @@
+/** Parsing of PostgreSQL URLs and of libpq's environment variables. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-// Internal module: what the engine reads from a URL.
+// Internal module: the engine's URL parser.
 import { nameOf, parseLocation } from '../../src/postgres/location.js'
 
-describe('[STORE-1] the location of a PostgreSQL database', () => {
-  it('has the parts that its URL names', () => {
+describe('[STORE-1] the PostgreSQL URL parser', () => {
+  it('extracts hosts, credentials, database, schema and TLS settings', () => {
     expect(parseLocation('postgresql://app:p%40ss%2Fw%3Aord@db.example.net:5433/shop%20eu')).toMatchObject({
       hosts: [{ host: 'db.example.net', port: 5433 }],
       user: 'app',
@@ -23,7 +24,7 @@ describe('[STORE-1] the location of a PostgreSQL database', () => {
     })
   })
 
-  it('[STORE-21] may have the parameters of psql and of an app', () => {
+  it('[STORE-21] accepts the parameters that psql and apps commonly put into a URL', () => {
     const others = 'target_session_attrs=read-write&keepalives_idle=30&connection_limit=1&gssencmode=disable'
     const used = 'user=app&password=pw&dbname=shop&options=endpoint%3Da&connect_timeout=7&pgbouncer=true&connections=1'
     expect(parseLocation(`postgres://db?${others}&${used}&sslrootcert=system`)).toMatchObject({
@@ -51,7 +52,7 @@ describe('[STORE-1] the location of a PostgreSQL database', () => {
     ['PGAPPNAME=shop', '', { applicationName: 'shop' }],
     ['PGCONNECT_TIMEOUT=3', '', { connectTimeoutMs: 3_000 }],
     ['PGCONNECT_TIMEOUT=-1', '', { connectTimeoutMs: undefined }],
-  ])('[STORE-21] obeys %s, with ?%s', (setting, query, expected) => {
+  ])('[STORE-21] applies the environment variable %s together with ?%s', (setting, query, expected) => {
     expect(withVariable(setting, `postgres://db?${query}`)).toMatchObject(expected)
   })
 
@@ -63,11 +64,11 @@ describe('[STORE-1] the location of a PostgreSQL database', () => {
     'PGREQUIREAUTH=md5,!none',
     'PGREQUIREAUTH=!md5,none',
     'PGCONNECT_TIMEOUT=3s',
-  ])('[STORE-21] refuses %s by its name', (setting) => {
+  ])('[STORE-21] rejects %s with an error that names the variable', (setting) => {
     expect(() => withVariable(setting, 'postgres:///shop?host=/run/postgresql')).toThrow(setting.split('=')[0])
   })
 
-  it('may have several hosts, also as parameters', () => {
+  it('accepts several hosts, in the authority or as parameters', () => {
     const hosts = (url: string) => parseLocation(url).hosts.map(({ host, port }) => `${host} ${port}`)
     expect(hosts('postgres://app:x@a:1,b,[::1]:3/shop')).toEqual(['a 1', 'b 5432', '::1 3'])
     expect(hosts('postgres://app@%2Frun%2Fpostgresql:5433/shop')).toEqual(['/run/postgresql 5433'])
@@ -91,7 +92,7 @@ describe('[STORE-1] the location of a PostgreSQL database', () => {
     ['postgres://app:secret@db/shop?schema=', /1 to 63 bytes/],
     ['postgres://app:secret@db/shop?max=3', /"max".*prefix/],
     ['mysql://app:secret@db/shop', /postgres:\/\//],
-  ])('of the wrong form is refused without its password: %s', (url, says) => {
+  ])('rejects a malformed URL without showing its password: %s', (url, says) => {
     let error: unknown
     try {
       parseLocation(url)

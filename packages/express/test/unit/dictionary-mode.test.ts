@@ -6,11 +6,14 @@ it.each<[string, (object: object) => object]>([
   ['as Express makes them', (object) => object],
   ['frozen', Object.freeze],
   ['not extensible', Object.preventExtensions],
-])('[WEB-5] a request and a response keep their properties: %s', (_, restrict) => {
-  const request = { url: '/' }
-  const res = Object.defineProperty({ statusCode: 200 }, 'req', { configurable: true, get: () => request })
-  const both = [restrict(Object.assign(request, { res })), restrict(res)]
-  const before = both.map(Object.getOwnPropertyDescriptors)
-  useDictionaryMode(request)
-  expect(both.map(Object.getOwnPropertyDescriptors)).toEqual(before)
-})
+])(
+  '[WEB-5] switching to dictionary mode keeps all properties of a request and a response that are %s',
+  (_, restrict) => {
+    const request = { url: '/' }
+    const res = Object.defineProperty({ statusCode: 200 }, 'req', { configurable: true, get: () => request })
+    const both = [restrict(Object.assign(request, { res })), restrict(res)]
+    const before = both.map(Object.getOwnPropertyDescriptors)
+    useDictionaryMode(request)
+    expect(both.map(Object.getOwnPropertyDescriptors)).toEqual(before)
+  },
+)

@@ -1,4 +1,4 @@
-/** A caller that waits for regions does not take the share of others. */
+/** Limits on quorum calls, so that one client that waits for a region cannot starve the others. */
 import type { Client } from '@sojourn/client'
 import type { Bearer, TokenBook } from '@sojourn/server'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -13,11 +13,11 @@ afterEach(() => opened.close())
 
 const tokens: TokenBook = { check: (name): Bearer => ({ name, scope: 'write' }) }
 const THREE = ['eu', 'us', 'ap'] as const
-/** Limits of the replica: half of the quorums for one token, a few for one connection. */
+/** The replica's limit on pending quorums. One token may use half of it, and one connection `OWN`. */
 const MAX_QUORUMS = 40
 const OWN = 8
 
-/** Three regions, one of them down, and a server in another. */
+/** Opens three regions, cuts off `ap`, and starts a server in `eu`. */
 const withoutOne = async (): Promise<Served & { readonly regions: Regions<(typeof THREE)[number]> }> => {
   const regions = opened.add(await openRegions(THREE, { each: { eu: { limits: { maxPendingQuorums: MAX_QUORUMS } } } }))
   await regions.cutOff('ap')
@@ -30,8 +30,8 @@ const pending = ({ replica }: Served) => replica.status().pending
 const flood = (client: Client, count: number) =>
   Array.from({ length: count }, (_, n) => client.create({ n }, { write: 'all', timeout: '60s' }).catch(() => {}))
 
-describe('how long a call may wait for regions', () => {
-  it('[QUO-7] no longer than limits.maxTimeoutMs, which a message names; nothing is written', async () => {
+describe('the timeout of a quorum call', () => {
+  it('[QUO-7] is rejected above limits.maxTimeoutMs, with an error that names the limit, and nothing is written', async () => {
     const { regions, url } = await withoutOne()
     const client = await opened.connect({ url, token: 'one' })
     for (const sessions of [regions.eu, client]) {
@@ -56,8 +56,8 @@ describe('how long a call may wait for regions', () => {
   })
 })
 
-describe('writes at `all` while a region is down', () => {
-  it('[QUO-7] of one client, and of all clients of its token, leave room for the majority writes of others', async () => {
+describe('writes at level `all` while a region is down', () => {
+  it('[QUO-7] are limited per connection and per token, so that other clients can still write at majority', async () => {
     const served = await withoutOne()
     const hog = await opened.connect({ url: served.url, token: 'hog', timeout: '60s' })
     void flood(hog, 200)
@@ -67,7 +67,7 @@ describe('writes at `all` while a region is down', () => {
     await hog.create({})
     const sibling = await opened.connect({ url: served.url, token: 'hog' })
     await sibling.create({}, { write: 'majority' })
-    // Many connections together get the share of their token.
+    // All connections of a token together get no more than the token's share.
     for (let n = 0; n < 5; n++) void flood(await opened.connect({ url: served.url, token: 'hog', timeout: '60s' }), 200)
     await until(() => pending(served).writes === MAX_QUORUMS / 2, 'the share of its token to wait')
     expect(await codeOf(sibling.create({}, { write: 'majority' }))).toMatchObject({ code: 'OVERLOADED' })
@@ -77,7 +77,7 @@ describe('writes at `all` while a region is down', () => {
     expect(served.listener.status().kept.quorums).toBe(MAX_QUORUMS / 2)
   })
 
-  it('[QUO-7] are given up when their client closes, and when it does not come back', async () => {
+  it('[QUO-7] stop waiting when their client closes', async () => {
     const served = await withoutOne()
     const client = await opened.connect({ url: served.url, token: 'one' })
     void flood(client, OWN)
@@ -89,7 +89,7 @@ describe('writes at `all` while a region is down', () => {
     expect(await served.replica.count()).toBe(OWN)
   })
 
-  it('[QUO-7] one that vanishes is waited for as long as its answers are remembered; its reads are given up at once', async () => {
+  it('[QUO-7] stop waiting once a vanished client can no longer resume, while its reads stop at once', async () => {
     const regions = opened.add(await openRegions(THREE))
     const limits = { maxAwayMs: 100, maxSilenceMs: 400 }
     const served = await opened.serve({ on: regions.eu, tokens, limits })

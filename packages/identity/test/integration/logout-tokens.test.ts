@@ -1,4 +1,4 @@
-/** Logout tokens of an OpenID provider: which are valid, which are refused, and that none is accepted twice. */
+/** Verification of an OpenID provider's logout tokens: valid tokens, invalid ones, and replays. */
 import { createSecretKey } from 'node:crypto'
 import { type Jwks, type LogoutTokensOptions, logoutTokens, readIssuerKeys } from '@sojourn/identity'
 import { describe, expect, it } from 'vitest'
@@ -36,8 +36,8 @@ const reasonOf = async (call: Promise<unknown>): Promise<unknown> => {
   }
 }
 
-describe('[LOGOUT-1] a logout token is good', () => {
-  it('by each kind of key, with a type or without, and names whom it logs out', async () => {
+describe('[LOGOUT-1] verifying a logout token', () => {
+  it('accepts each kind of key, with or without a typ header, and returns the user and session to log out', async () => {
     const { logouts, claims, sign } = open({ audience: ['other', CLIENT_ID] })
     expect(await logouts.verify(await sign({ jti: 'a', sid: 's1' }))).toEqual({
       iss: PROVIDER,
@@ -60,7 +60,7 @@ describe('[LOGOUT-1] a logout token is good', () => {
     }
   })
 
-  it('and each other one is refused, with a reason, of which nothing is in the error', async () => {
+  it("rejects every invalid token with a reason, and keeps the token's content out of the error", async () => {
     const { logouts, clock, claims, sign } = open()
     const iat = Math.floor(clock.now() / 1_000)
     const event = 'http://schemas.openid.net/event/backchannel-logout'
@@ -116,7 +116,7 @@ describe('[LOGOUT-1] a logout token is good', () => {
     expect(await reasonOf(logouts.verify(undefined as never))).toBe('malformed')
   })
 
-  it('and HMAC with a public key, or an algorithm that is not allowed, is none', async () => {
+  it('rejects HMAC with a public key as secret, and algorithms that are not allowed', async () => {
     const { logouts, claims, sign } = open()
     const secret = createSecretKey(Buffer.from(JSON.stringify(publicJwk(key))))
     const forged = await forge(
@@ -131,7 +131,7 @@ describe('[LOGOUT-1] a logout token is good', () => {
     expect(await strict.verify(await logoutToken(ed, claims()))).toMatchObject({ sub: 'ada' })
   })
 
-  it('by keys that a function gets, which is asked anew where none is the one', async () => {
+  it('calls the keys function again with `fresh` when no key matches', async () => {
     const asked: boolean[] = []
     const next = newKey('next', 'ES256')
     const sets: Jwks[] = [JWKS, jwksOf(key, next)]
@@ -150,7 +150,7 @@ describe('[LOGOUT-1] a logout token is good', () => {
     await expect(broken.verify(await sign())).rejects.toThrow(RangeError)
   })
 
-  it('by keys that fit: others of the set are left out, and secrets are refused', async () => {
+  it('skips unusable keys of the set, and rejects a set that contains secrets', async () => {
     const encrypts = publicJwk(other, { use: 'enc' })
     const strange = { kty: 'AKP', kid: 'login-1', alg: 'ML-DSA-44', pub: 'AA' }
     const weak = { ...publicJwk(newKey('login-1', 'ES256')), alg: undefined }
@@ -175,8 +175,8 @@ describe('[LOGOUT-1] a logout token is good', () => {
   })
 })
 
-describe('[LOGOUT-2] a logout token is good once', () => {
-  it('until it has expired, also where it comes twice at one time', async () => {
+describe('[LOGOUT-2] replay protection for logout tokens', () => {
+  it('accepts a token only once before it expires, even if it arrives twice concurrently', async () => {
     const { logouts, clock, sign } = open()
     const token = await sign()
     const both = await Promise.all([reasonOf(logouts.verify(token)), reasonOf(logouts.verify(token))])
@@ -187,13 +187,13 @@ describe('[LOGOUT-2] a logout token is good once', () => {
     expect(await reasonOf(logouts.verify(token))).toBe('expired')
   })
 
-  it('and one that was refused does not count', async () => {
+  it('does not record the id of a rejected token', async () => {
     const { logouts, sign } = open()
     expect(await reasonOf(logouts.verify(await sign({ jti: 'one', nonce: 'n' })))).toBe('nonce')
     expect(await reasonOf(logouts.verify(await sign({ jti: 'one' })))).toBe('none')
   })
 
-  it('unless the logout failed', async () => {
+  it('accepts a token again after forget(), so that a failed logout can be retried', async () => {
     const { logouts, sign } = open()
     const token = await sign()
     logouts.forget(await logouts.verify(token))
@@ -201,7 +201,7 @@ describe('[LOGOUT-2] a logout token is good once', () => {
     expect(await reasonOf(logouts.verify(token))).toBe('replayed')
   })
 
-  it('and a bounded number is remembered, of which those go first that have expired', async () => {
+  it('remembers a bounded number of ids, and evicts expired ones first', async () => {
     const { logouts, clock, sign } = open({ limits: { maxRememberedIds: 3 } })
     const tokens = await Promise.all(Array.from({ length: 4 }, () => sign()))
     for (const token of tokens) await logouts.verify(token)

@@ -1,4 +1,4 @@
-/** JWTs of sessions: their claims, their lifetime, and which are refused, with the replicas that store the sessions. */
+/** Session JWTs, tested against real replicas: claims, lifetime, rejection, key rotation and refresh. */
 import { createPublicKey, createSecretKey, generateKeyPairSync } from 'node:crypto'
 import { type IssueOptions, type SessionTokensOptions, sessionTokens, type TokenKeys } from '@sojourn/identity'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
@@ -50,8 +50,8 @@ const refusalOf = async (call: Promise<unknown>): Promise<unknown> => {
 const invalid = (reason: string) => ({ code: 'TOKEN_INVALID', reason })
 const seconds = (ms: number) => Math.floor(ms / 1_000)
 
-describe('[JWT-1] a token says who, which session, and how that was proven', () => {
-  it('in the claims of RFC 9068', async () => {
+describe('[JWT-1] an issued token', () => {
+  it('carries the user, the session and the login methods in the claims of RFC 9068', async () => {
     const { sessions, clock, tokens, login } = await open()
     const id = await login()
     const { handle, auth } = (await sessions.get(id))!
@@ -76,7 +76,7 @@ describe('[JWT-1] a token says who, which session, and how that was proven', () 
     expect(partsOf(await tokens.issue(id))[1].jti).not.toBe(claims.jti)
   })
 
-  it('and no more than is known of the login', async () => {
+  it('omits acr and amr if the login did not record them', async () => {
     const { sessions, tokens } = await open()
     const { id } = await sessions.create({}, { subject: 'ada' })
     const claims = partsOf(await tokens.issue(id))[1]
@@ -85,7 +85,7 @@ describe('[JWT-1] a token says who, which session, and how that was proven', () 
     expect(claims).not.toHaveProperty('amr')
   })
 
-  it('and is for another audience, client or time where its caller says so', async () => {
+  it('uses the audience, client id and ttl that the caller passes', async () => {
     const { tokens, tokensWith, login } = await open()
     const id = await login()
     const claimsOf = async (options: IssueOptions) => partsOf(await tokens.issue(id, options))[1]
@@ -98,7 +98,7 @@ describe('[JWT-1] a token says who, which session, and how that was proven', () 
     expect(Number(claims.exp) - Number(claims.iat)).toBeLessThanOrEqual(21)
   })
 
-  it('and never outlives its session', async () => {
+  it('never outlives its session', async () => {
     const { sessions, clock, tokens, login } = await open()
     const id = await login()
     const { expiresAt } = (await sessions.get(id))!
@@ -111,7 +111,7 @@ describe('[JWT-1] a token says who, which session, and how that was proven', () 
     expect(await refusalOf(tokens.issue(id))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
   })
 
-  it('and none is issued for nobody, or for no session', async () => {
+  it('requires a live session that has a subject', async () => {
     const { sessions, tokens, login } = await open()
     const { id } = await sessions.create({ cart: {} })
     const error = await refusalOf(tokens.issue(id))
@@ -125,7 +125,7 @@ describe('[JWT-1] a token says who, which session, and how that was proven', () 
     expect(await refusalOf(tokens.issue(good))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
   })
 
-  it('and any library verifies it by the published keys', async () => {
+  it('can be verified by a standard JWT library with the published keys', async () => {
     const { tokens, login, clock } = await open()
     const { payload } = await jwtVerify(await tokens.issue(await login()), createLocalJWKSet(tokens.jwks() as never), {
       issuer: ISSUER,
@@ -137,8 +137,8 @@ describe('[JWT-1] a token says who, which session, and how that was proven', () 
   })
 })
 
-describe('[JWT-2] a token is good while its claims are, and its session lives here', () => {
-  it('and its claims are given, frozen', async () => {
+describe('[JWT-2] verifying a token', () => {
+  it('returns its claims, frozen', async () => {
     const { sessions, tokens, login } = await open()
     const id = await login()
     const token = await tokens.issue(id)
@@ -149,7 +149,7 @@ describe('[JWT-2] a token is good while its claims are, and its session lives he
     expect(await tokens.verify(token)).toEqual(claims)
   })
 
-  it('and is refused once it is not, whether it was verified before or not', async () => {
+  it('fails after the session ends, for another audience, and outside the validity period, cached or not', async () => {
     for (const isRemembered of [true, false]) {
       const { sessions, clock, tokens, login } = await open()
       const issue = async (id: string) => {
@@ -179,7 +179,7 @@ describe('[JWT-2] a token is good while its claims are, and its session lives he
     }
   })
 
-  it('and a session that expires by itself takes its tokens with it, within their time', async () => {
+  it('fails once its session has expired, even if the ttl is longer', async () => {
     const { sessions, clock, tokens } = await open()
     const { id } = await sessions.create({}, { subject: 'ada', idleTimeout: '30s' })
     const token = await tokens.issue(id)
@@ -187,7 +187,7 @@ describe('[JWT-2] a token is good while its claims are, and its session lives he
     expect(await refusalOf(tokens.verify(token))).toMatchObject(invalid('expired'))
   })
 
-  it('and an end in another region counts as soon as it has arrived', async () => {
+  it('fails as soon as a logout in another region has replicated', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const tokensAt = (sessions: Replica) => sessionTokens({ sessions, issuer: ISSUER, audience: AUDIENCE, keys: KEYS })
     const { eu, us } = regions
@@ -206,7 +206,7 @@ describe('[JWT-2] a token is good while its claims are, and its session lives he
     expect(await refusalOf(there.verify(token))).toMatchObject(invalid('ended'))
   })
 
-  it('and by a client, as its server has it', async () => {
+  it('works through a network client, and fails once the server has ended the session', async () => {
     const served = new Opened()
     onTestFinished(() => served.close())
     const { url, replica } = await served.serve({ region: { secret: SECRET } })
@@ -220,7 +220,7 @@ describe('[JWT-2] a token is good while its claims are, and its session lives he
     expect(await refusalOf(tokens.verify(token))).toMatchObject(invalid('ended'))
   })
 
-  it('and what is no token is refused, and shown nowhere', async () => {
+  it('rejects malformed or oversized input, and keeps it out of the error', async () => {
     const { tokens, tokensWith, login } = await open()
     const token = await tokens.issue(await login())
     const [header, payload, signature] = token.split('.') as [string, string, string]
@@ -252,7 +252,7 @@ describe('[JWT-2] a token is good while its claims are, and its session lives he
     expect(await refusalOf(tokens.verify(token, { audiance: 'x' } as never))).toMatchObject({ code: 'INVALID_OPTION' })
   })
 
-  it('and each flipped bit', async () => {
+  it('rejects a token with a flipped bit', async () => {
     const { tokens, login } = await open()
     const token = await tokens.issue(await login())
     const parts = token.split('.').map((part) => Buffer.from(part, 'base64url'))
@@ -268,7 +268,7 @@ describe('[JWT-2] a token is good while its claims are, and its session lives he
     expect(tokens.status().rememberedTokens).toBe(0)
   })
 
-  it('and one of our keys that says something else, with a reason', async () => {
+  it('rejects a correctly signed token with invalid claims, and gives the reason', async () => {
     const { sessions, tokens, login, clock } = await open()
     const id = await login()
     const [header, good] = partsOf(await tokens.issue(id))
@@ -303,8 +303,8 @@ describe('[JWT-2] a token is good while its claims are, and its session lives he
   })
 })
 
-describe('[JWT-3] only the keys of the list verify, each by its own algorithm', () => {
-  it('of any algorithm that is allowed', async () => {
+describe('[JWT-3] the key list', () => {
+  it('signs and verifies with EdDSA, ES256, RS256 and PS256', async () => {
     for (const alg of ['EdDSA', 'ES256', 'RS256', 'PS256'] as const) {
       const { tokens, login } = await open({ keys: { active: 'k', keys: [newKey('k', alg)] } })
       const token = await tokens.issue(await login())
@@ -313,7 +313,7 @@ describe('[JWT-3] only the keys of the list verify, each by its own algorithm', 
     }
   })
 
-  it('and none, HMAC, other types and foreign keys are refused', async () => {
+  it('rejects tokens with alg none, HMAC, another type or a foreign key', async () => {
     const rsa = newKey('rsa', 'RS256')
     const { tokens, login } = await open({ keys: { active: key.kid, keys: [key, rsa] } })
     const [header, claims] = partsOf(await tokens.issue(await login()))
@@ -357,7 +357,7 @@ describe('[JWT-3] only the keys of the list verify, each by its own algorithm', 
     expect(tokens.status().rememberedTokens).toBe(0)
   })
 
-  it('and keys that do not fit are refused, and shown nowhere', async () => {
+  it('is rejected if a key is invalid, and the error does not show the key', async () => {
     const { tokensWith } = await open()
     const secret = createSecretKey(Buffer.from('s'.repeat(32)))
     const jwk = key.privateKey.export({ format: 'jwk' })
@@ -407,8 +407,8 @@ describe('[JWT-3] only the keys of the list verify, each by its own algorithm', 
   })
 })
 
-describe('[JWT-4] keys rotate with an overlap', () => {
-  it('retired keys verify, and dropped ones do not, remembered or not', async () => {
+describe('[JWT-4] key rotation', () => {
+  it('keeps tokens of retired keys valid, and invalidates those of removed keys even if cached', async () => {
     const next = newKey('2026-12', 'ES256')
     const { tokens, login } = await open()
     const id = await login()
@@ -428,7 +428,7 @@ describe('[JWT-4] keys rotate with an overlap', () => {
     expect(await tokens.verify(after)).toMatchObject({ sub: 'ada' })
   })
 
-  it('and only public halves are published', async () => {
+  it('publishes only the public parts of active and retired keys', async () => {
     const keys = [key, newKey('es', 'ES256'), newKey('rs', 'RS256'), newKey('ps', 'PS256'), retired(newKey('old'))]
     const { tokens } = await open({ keys: { active: key.kid, keys } })
     const { keys: published } = tokens.jwks()
@@ -444,8 +444,8 @@ describe('[JWT-4] keys rotate with an overlap', () => {
   })
 })
 
-describe('[JWT-5] verified signatures are remembered, in a bounded number', () => {
-  it('of those that were used lately', async () => {
+describe('[JWT-5] the cache of verified tokens', () => {
+  it('stays within limits.maxRememberedTokens', async () => {
     const { tokens, tokensWith, login } = await open()
     const id = await login()
     const few = tokensWith({ limits: { maxRememberedTokens: 10 } })
@@ -461,7 +461,7 @@ describe('[JWT-5] verified signatures are remembered, in a bounded number', () =
     })
   })
 
-  it('and one that is used again stays', async () => {
+  it('keeps a token that is used again', async () => {
     const { tokens, tokensWith, login } = await open()
     const id = await login()
     const few = tokensWith({ limits: { maxRememberedTokens: 10 } })
@@ -474,7 +474,7 @@ describe('[JWT-5] verified signatures are remembered, in a bounded number', () =
     expect(few.status().rememberedTokens).toBe(6)
   })
 
-  it('and an expired one is forgotten', async () => {
+  it('drops a token that has expired', async () => {
     const { tokens, login, clock } = await open()
     const token = await tokens.issue(await login(), { ttl: '1m' })
     await tokens.verify(token)
@@ -484,7 +484,7 @@ describe('[JWT-5] verified signatures are remembered, in a bounded number', () =
     expect(tokens.status().rememberedTokens).toBe(0)
   })
 
-  it('and none that was verified while the keys were replaced', async () => {
+  it('does not store a token whose verification overlapped a key replacement', async () => {
     const { tokens, login } = await open()
     const token = await tokens.issue(await login())
     const verified = tokens.verify(token)
@@ -495,8 +495,8 @@ describe('[JWT-5] verified signatures are remembered, in a bounded number', () =
   })
 })
 
-describe('[JWT-6] refresh gives a new secret and a token', () => {
-  it('and the old secret works within its grace, and is refused after it', async () => {
+describe('[JWT-6] refreshing a token', () => {
+  it('rotates the session id, and accepts the old id only during the grace period', async () => {
     const { sessions, clock, tokens, login } = await open()
     const reused: unknown[] = []
     sessions.on('reused', (event) => reused.push(event))
@@ -518,7 +518,7 @@ describe('[JWT-6] refresh gives a new secret and a token', () => {
     expect(await refusalOf(tokens.refresh(again.session.id))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
   })
 
-  it('and a refusal leaves the secret as it is', async () => {
+  it('leaves the session id unchanged if it fails', async () => {
     const { sessions, tokens, login } = await open()
     const { id } = await sessions.create({ cart: {} })
     expect(await refusalOf(tokens.refresh(id))).toMatchObject({ code: 'INVALID_OPTION', option: 'id' })
@@ -534,7 +534,7 @@ describe('[JWT-6] refresh gives a new secret and a token', () => {
   })
 })
 
-it('[OPT-2] options of tokens that do not exist or fit are refused', async () => {
+it('[OPT-2] sessionTokens rejects unknown and invalid options', async () => {
   const { tokensWith } = await open()
   for (const [options, option] of [
     [{ issuer: '' }, 'issuer'],

@@ -1,4 +1,4 @@
-/** How much stolen data helps a thief: the table in docs/security.md. */
+/** What a thief can do with a stolen disk, cookie or token. These tests back the table in docs/security.md. */
 import { generateKeyPairSync } from 'node:crypto'
 import { cp } from 'node:fs/promises'
 import { resolveId } from '@sojourn/core/internal'
@@ -22,7 +22,7 @@ const opensNothing = async (sessions: SessionApi, id: string): Promise<void> => 
 }
 
 describe('[STOLEN-1] a stolen disk', () => {
-  it('shows, in the clear, the data of sessions; what it holds of ids opens nothing, and it names no subject', async () => {
+  it('reveals unencrypted session data, but no usable id and no subject', async () => {
     const [location, copy] = [await temporary(), await temporary()]
     const eu = await openReplica({ region: 'eu', location, subjectKey: SUBJECT_KEY })
     const made = await eu.create({ cart: { tea: 1 } }, { subject: 'ada' })
@@ -43,7 +43,7 @@ describe('[CRED-1] a stolen cookie', () => {
   const cookie = sessionCookie({ keys: ['a key of cookies, of the tests, long enough'] })
   const idIn = (header: string): string => cookie.read(header.split(';')[0])!.id
 
-  it('of before a login opens nothing, in any region, also where the thief had rotated it meanwhile', async () => {
+  it('opens nothing in any region after the user logs in, even if the thief had rotated it', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu, us, ap } = regions
     const guest = await eu.create({ cart: {} })
@@ -61,7 +61,7 @@ describe('[CRED-1] a stolen cookie', () => {
     }
   })
 
-  it('that is superseded is good for its grace, and then it is reported, and ends the session where the app asked for that', async () => {
+  it("works only during the grace period of a rotation; later use is reported, and ends the session with reuse: 'end'", async () => {
     const clock = steppedClock()
     const eu = await open({ reuse: 'end', ports: { clock } })
     const session = await eu.create({})
@@ -75,7 +75,7 @@ describe('[CRED-1] a stolen cookie', () => {
     await until(async () => (await eu.get(rotated.id)) === undefined, 'the session to end')
   })
 
-  it('of now is the session, until its user ends it from another device', async () => {
+  it('opens the session until the user ends it from another device', async () => {
     const eu = await open({ subjectKey: SUBJECT_KEY })
     const session = await eu.create({}, { subject: 'ada', device: 'phone' })
     const stolen = idIn(cookie.serialize(session))
@@ -85,7 +85,7 @@ describe('[CRED-1] a stolen cookie', () => {
     await opensNothing(eu, stolen)
   })
 
-  it('with a signature cannot be made into that of another session', async () => {
+  it('cannot be altered to open another session if cookies are signed', async () => {
     const eu = await open()
     const [mine, hers] = [await eu.create({}), await eu.create({})]
     const [value] = cookie.serialize(mine).split(';')
@@ -98,7 +98,7 @@ describe('[STOLEN-3] a stolen token', () => {
   const keys = { active: 'now', keys: [{ kid: 'now', privateKey }] }
   const issuer = 'https://shop.example'
 
-  it('is good until its session ends, wherever that happens, and its handle opens nothing', async () => {
+  it('works until its session ends in any region, and the handle in it opens nothing', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id, handle } = await eu.create({}, { subject: 'ada' })
@@ -112,7 +112,7 @@ describe('[STOLEN-3] a stolen token', () => {
     await refuses(service.verify(issued), 'TOKEN_INVALID', { reason: 'ended' })
   })
 
-  it('of a form is good for no other session', async () => {
+  it('for CSRF protection is rejected for any other session', async () => {
     const eu = await open()
     const [mine, hers] = [await eu.create({}), await eu.create({})]
     const secrets = { keys: ['a key of forms, of the tests, long enough'] }

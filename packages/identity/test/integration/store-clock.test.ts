@@ -20,7 +20,7 @@ const expectOneClock = async (sessions: SessionApi) => {
   expect(await tokens.verify(await tokens.issue(session.id))).toMatchObject({ sub: 'ada' })
 }
 
-it.each([-HOUR, HOUR])('in the same process, %i ms apart', async (apart) => {
+it.each([-HOUR, HOUR])('cookies and tokens follow an embedded store whose clock is off by %i ms', async (apart) => {
   const clock = steppedClock()
   clock.advance(Date.now() + apart - clock.now())
   const replica = await openReplica({
@@ -33,7 +33,7 @@ it.each([-HOUR, HOUR])('in the same process, %i ms apart', async (apart) => {
   await replica.close()
 })
 
-it.each([-HOUR, HOUR])('over the network, %i ms apart', async (apart) => {
+it.each([-HOUR, HOUR])('cookies and tokens follow a remote store whose clock is off by %i ms', async (apart) => {
   const opened = new Opened()
   onTestFinished(() => opened.close())
   const clock = steppedClock()

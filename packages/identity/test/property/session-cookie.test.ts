@@ -1,4 +1,4 @@
-/** A session's cookie returns what was put into it, and invalid cookies cause no error. */
+/** Property tests of the session cookie: values round-trip, and arbitrary headers cause no error. */
 import { sessionCookie } from '@sojourn/identity'
 import fc from 'fast-check'
 import { Cookie } from 'tough-cookie'
@@ -10,8 +10,8 @@ const cookies = [sessionCookie(), sessionCookie({ keys: [key] })]
 const ids = fc.string({ unit: 'binary', minLength: 1, maxLength: 400 }).filter((id) => id.length <= 400)
 const afters = fc.option(fc.stringMatching(/^[\w.-]{1,128}$/), { nil: undefined })
 
-describe('[COOKIE-6] a cookie holds', () => {
-  it('any id and any last write', () => {
+describe('[COOKIE-6] reading a cookie', () => {
+  it('returns any id and `after` token that was written', () => {
     fc.assert(
       fc.property(fc.constantFrom(...cookies), ids, afters, (cookie, id, after) => {
         // Longer ones are refused, in another test.
@@ -29,7 +29,7 @@ describe('[COOKIE-6] a cookie holds', () => {
     )
   })
 
-  it('the same among any other cookies, whether the header is remembered or not', () => {
+  it('gives the same result among other cookies, whether or not the parsed header is cached', () => {
     const names = fc.constantFrom('sid', 'sid', 'sid-guest', 'xsid', 'sid2', 'other')
     const values = fc.constantFrom('a', 'b', 'c!!1', 'sid', 'sid=d', '')
     const pairs = fc.tuple(names, fc.constantFrom('=', ' = ', ''), values).map((pair) => pair.join(''))
@@ -39,7 +39,7 @@ describe('[COOKIE-6] a cookie holds', () => {
     fc.assert(
       fc.property(fc.array(pairs, { maxLength: 6 }), fc.constantFrom(';', '; '), (list, separator) => {
         const header = list.join(separator)
-        // A text is read whole, and never remembered.
+        // A header that is passed as a string is parsed in full, and never cached.
         const whole = read(`${header};`)
         expect([read({ cookie: header }), read({ cookie: `_ga=1; ${header}` })]).toEqual([whole, whole])
       }),
@@ -47,7 +47,7 @@ describe('[COOKIE-6] a cookie holds', () => {
     )
   })
 
-  it('and any other header is read without a throw', () => {
+  it('reading an arbitrary Cookie header never throws, and never yields an unsigned id when keys are set', () => {
     const piece = fc.oneof(
       fc.constantFrom('__Host-sid', '=', ';', ':', '%', ' ', '"', '\0', '%41', '.', ','),
       fc.string({ unit: 'binary', maxLength: 8 }),

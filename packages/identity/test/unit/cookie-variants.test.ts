@@ -32,14 +32,14 @@ const browserOf = async (...cookies: readonly (readonly [options: SessionCookieO
   return { jar, header: () => jar.getCookieString(URL) }
 }
 
-describe('after a change of domain or path, browsers send two cookies', () => {
+describe('when a browser sends two session cookies after a change of domain or path', () => {
   const changes: readonly (readonly [before: SessionCookieOptions, after: SessionCookieOptions])[] = [
     [{ domain: 'shop.example' }, {}],
     [{}, { domain: 'shop.example' }],
     [{ path: '/app' }, { path: '/' }],
     [{ path: '/' }, { path: '/app' }],
   ]
-  it.each(changes)('%j, then %j: the one that was signed last counts', async (before, after) => {
+  it.each(changes)('from %j to %j, the most recently signed cookie wins', async (before, after) => {
     const { header } = await browserOf([{ ...before, keys }, OTHER_ID], [{ ...after, keys }, ID])
     const text = await header()
     expect(text.split('; ')).toHaveLength(2)
@@ -48,21 +48,18 @@ describe('after a change of domain or path, browsers send two cookies', () => {
     expect(cookie.readAll(text)).toEqual([{ id: ID }, { id: OTHER_ID }])
   })
 
-  it.each(changes)(
-    '%j, then %j: the old one can be taken from the browser, and the new one stays',
-    async (before, after) => {
-      const { jar, header } = await browserOf([before, OTHER_ID], [after, ID])
-      const cookie = sessionCookie({ name, ...after, formerly: [before] })
-      for (const setCookie of cookie.serializeAll(session(ID, Date.now() + MINUTE))) await jar.setCookie(setCookie, URL)
-      expect(await header()).toBe(`${name}=${ID}`)
-      const again = sessionCookie({ name, ...before }).serialize(session(OTHER_ID, Date.now() + MINUTE))
-      await jar.setCookie(again, URL)
-      for (const setCookie of cookie.clearAll()) await jar.setCookie(setCookie, URL)
-      expect(await header()).toBe('')
-    },
-  )
+  it.each(changes)('from %j to %j, `formerly` deletes the old cookie and keeps the new one', async (before, after) => {
+    const { jar, header } = await browserOf([before, OTHER_ID], [after, ID])
+    const cookie = sessionCookie({ name, ...after, formerly: [before] })
+    for (const setCookie of cookie.serializeAll(session(ID, Date.now() + MINUTE))) await jar.setCookie(setCookie, URL)
+    expect(await header()).toBe(`${name}=${ID}`)
+    const again = sessionCookie({ name, ...before }).serialize(session(OTHER_ID, Date.now() + MINUTE))
+    await jar.setCookie(again, URL)
+    for (const setCookie of cookie.clearAll()) await jar.setCookie(setCookie, URL)
+    expect(await header()).toBe('')
+  })
 
-  it('of the same host, where some browsers keep both as one, the new one stays as well', async () => {
+  it('`formerly` keeps the new cookie even if the browser stores both as one', async () => {
     const jar = new CookieJar()
     const cookie = sessionCookie({ name, formerly: [{ domain: 'shop.example' }] })
     for (const setCookie of cookie.serializeAll(session(ID, Date.now() + MINUTE)))
@@ -70,7 +67,7 @@ describe('after a change of domain or path, browsers send two cookies', () => {
     expect(await jar.getCookieString('https://shop.example/')).toBe(`${name}=${ID}`)
   })
 
-  it('and http://localhost takes the same `formerly` as production, where the cookie has a domain', () => {
+  it('http://localhost accepts the same `formerly` as a production site whose cookie has a domain', () => {
     const formerly = [{}]
     sessionCookie({ name, domain: 'shop.example', formerly })
     sessionCookie({ name, url: 'http://localhost:3000', formerly })
@@ -78,7 +75,7 @@ describe('after a change of domain or path, browsers send two cookies', () => {
       expect(() => sessionCookie({ url, formerly: [{ domain: 'shop.example' }] })).toThrow('a __Host- cookie never had')
   })
 
-  it('and the session is found that lives', async () => {
+  it('find() returns the session that is still live', async () => {
     const replica = await openReplica({ region: 'eu', location: ':memory:' })
     const cookie = sessionCookie({ name })
     const [one, other] = [await replica.create({ n: 1 }), await replica.create({ n: 2 })]
@@ -94,10 +91,10 @@ describe('after a change of domain or path, browsers send two cookies', () => {
   })
 })
 
-describe('cookies that frameworks write and read', () => {
+describe('cookies that pass through a web framework', () => {
   const ids = [ID, 'sess:é/1', 'a!b*c~d', '%41', '*abc']
 
-  it('percent-encode a value, or decode it, and it stays as it is', () => {
+  it('are unchanged by percent-encoding and decoding', () => {
     for (const id of ids)
       for (const cookie of [sessionCookie(), sessionCookie({ keys })]) {
         const value = valueIn(cookie.serialize(session(id), { now: NOW, after: 'eu.12' }))
@@ -107,7 +104,7 @@ describe('cookies that frameworks write and read', () => {
       }
   })
 
-  it('and values in the older form are read, also where a framework had encoded them', () => {
+  it('are still read in the older format, even if percent-encoded', () => {
     const older = [
       [`${ID}::xn7E5-7q77EEyS82XMn16l83RjoYymZRcew8WOVV0NE`, { id: ID }],
       [`${ID}:eu.12:PpLSv7iC7nJy_jFYowILfNyXN1l86xWIszECdeq4br8`, { id: ID, after: 'eu.12' }],
@@ -127,7 +124,7 @@ describe('cookies that frameworks write and read', () => {
     for (const [value, found] of unsigned) expect(sessionCookie().read(`__Host-sid=${value}`)).toEqual(found)
   })
 
-  it('are read from a request, its headers, or the value alone', () => {
+  it('can be read from a request, from its headers, or from the bare value', () => {
     for (const cookie of [sessionCookie(), sessionCookie({ keys })]) {
       const header = `a=b; ${sent(cookie.serialize(session(), { now: NOW }))}`
       const headers = new Headers({ cookie: header })
@@ -140,7 +137,7 @@ describe('cookies that frameworks write and read', () => {
     }
   })
 
-  it('are set by name, value and options', () => {
+  it('can be set from the name, value and options that attributes() returns', () => {
     const cookie = sessionCookie({ keys })
     const { value, ...others } = cookie.attributes(session(), { now: NOW, after: 'eu.12' })
     expect(others).toEqual({
@@ -156,7 +153,7 @@ describe('cookies that frameworks write and read', () => {
     expect(sessionCookie({ name, domain: 'shop.example' }).attributes(null).options.domain).toBe('shop.example')
   })
 
-  it('may be partitioned', () => {
+  it('can carry the Partitioned attribute', () => {
     const cookie = sessionCookie({ partitioned: true, sameSite: 'none', formerly: [{}] })
     const [former, current] = cookie.serializeAll(session(), { now: NOW })
     expect(former).toMatch(/^__Host-sid=; .*; Secure; SameSite=None$/)
@@ -166,8 +163,8 @@ describe('cookies that frameworks write and read', () => {
   })
 })
 
-describe('the cookie goes by the clock of the store', () => {
-  it('where the session says how long it lives there', () => {
+describe("a cookie's Max-Age", () => {
+  it("follows the store's clock when the session has livesForMs", () => {
     const cookie = sessionCookie()
     const asleep = { ...session(ID, 1_000_000), livesForMs: 5_000 }
     expect(cookie.serialize(asleep)).toMatch(/Max-Age=5; Expires=Thu, 01 Jan 1970 00:16:40 GMT;/)

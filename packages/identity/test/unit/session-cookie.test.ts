@@ -26,14 +26,14 @@ const refusalOf = (options: unknown): unknown => {
   }
 }
 
-describe('[COOKIE-1] by default the cookie is for this host, HTTPS, and no script', () => {
-  it('in each attribute', () => {
+describe('[COOKIE-1] the session cookie', () => {
+  it('has the __Host- prefix, HttpOnly, Secure and SameSite=Lax by default', () => {
     expect(setBy(sessionCookie())).toBe(
       `__Host-sid=${ID}; Path=/; Max-Age=1800; Expires=Fri, 27 Nov 2026 12:30:01 GMT; HttpOnly; Secure; SameSite=Lax`,
     )
   })
 
-  it('so a browser keeps it, and sends it to this host over HTTPS only', async () => {
+  it('is stored by a browser, and sent only to its host and over HTTPS', async () => {
     const jar = browser()
     await jar.setCookie(sessionCookie().serialize(session(ID, Date.now() + MINUTE)), 'https://shop.example/login')
     const to = async (url: string) => (await jar.getCookieString(url)) !== ''
@@ -44,7 +44,7 @@ describe('[COOKIE-1] by default the cookie is for this host, HTTPS, and no scrip
     expect(kept).toMatchObject({ httpOnly: true, secure: true, hostOnly: true, sameSite: 'lax', path: '/' })
   })
 
-  it('and with a domain, or a path, under the prefix that allows one', async () => {
+  it('can have a domain and a path under the __Secure- prefix', async () => {
     const cookie = sessionCookie({ name: '__Secure-sid', domain: 'shop.example', path: '/app', sameSite: 'strict' })
     const jar = browser()
     await jar.setCookie(cookie.serialize(session(ID, Date.now() + MINUTE)), 'https://www.shop.example/app')
@@ -53,7 +53,7 @@ describe('[COOKIE-1] by default the cookie is for this host, HTTPS, and no scrip
   })
 })
 
-describe('[COOKIE-2] what would be unsafe is refused, with what is allowed', () => {
+describe('[COOKIE-2] sessionCookie', () => {
   const cases: readonly (readonly [options: unknown, option: string, message: RegExp])[] = [
     [{ httpOnly: false }, 'httpOnly', /give true, or leave it out: scripts must never read/],
     [{ secure: false }, 'secure', /give true, .* For http:\/\/localhost, set insecureLocalhost/],
@@ -91,14 +91,14 @@ describe('[COOKIE-2] what would be unsafe is refused, with what is allowed', () 
     [{ name: '__Secure-a', formerly: { path: '/app' } }, 'formerly', /a list such as/],
     [{ limits: { maxHeaderBytes: 0 } }, 'limits.maxHeaderBytes', /a whole number, 1 or more/],
   ]
-  it.each(cases)('%j', (options, option, message) => {
+  it.each(cases)('rejects the options %j, and says what is allowed', (options, option, message) => {
     const error = refusalOf(options)
     expect(error).toMatchObject({ code: 'INVALID_OPTION', option })
     expect(String(error)).toMatch(message)
     expect(String(error)).not.toContain(NEW)
   })
 
-  it('and so is a session that cannot be in a cookie', () => {
+  it('refuses to serialize an invalid id, expiry or `after` token', () => {
     const cookie = sessionCookie()
     const fault = (...args: unknown[]): unknown => {
       try {
@@ -124,9 +124,9 @@ describe('[COOKIE-2] what would be unsafe is refused, with what is allowed', () 
   })
 })
 
-describe('[COOKIE-3] on http://localhost the cookie has no prefix and no Secure', () => {
-  it('and the process warns once if it is an option, or if the app is used at another host', async () => {
-    // Other files of this process may have had the warning.
+describe('[COOKIE-3] on http://localhost', () => {
+  it('the cookie has no prefix and no Secure; insecureLocalhost or a request for another host warns once', async () => {
+    // Another test file in this process may already have triggered the warning.
     vi.resetModules()
     const { sessionCookie } = await import('@sojourn/identity')
     const warned = vi.fn()
@@ -142,7 +142,7 @@ describe('[COOKIE-3] on http://localhost the cookie has no prefix and no Secure'
     }
     for (const options of [{}, { insecureLocalhost: false }, { url: 'https://localhost' }])
       expect(setBy(sessionCookie(options))).toMatch(/^__Host-sid=.*; Secure;/)
-    // Warnings are emitted at the end of a turn.
+    // Node.js emits warnings at the end of the tick.
     await turns(0)
     expect(warned).not.toHaveBeenCalled()
     sessionCookie({ url: 'http://localhost:3000' }).read(new Headers({ host: 'shop.example' }))
@@ -153,8 +153,8 @@ describe('[COOKIE-3] on http://localhost the cookie has no prefix and no Secure'
   })
 })
 
-describe('[COOKIE-4] the cookie lives as long as the session', () => {
-  it('and never shorter', () => {
+describe('[COOKIE-4] the lifetime of a cookie', () => {
+  it('is that of its session, rounded up to whole seconds', () => {
     const cookie = sessionCookie({ keys: [NEW] })
     const lifeOf = (setCookie: string) => {
       const [, maxAge, expires] = /Max-Age=(\d+); Expires=([^;]+);/.exec(setCookie)!
@@ -168,12 +168,12 @@ describe('[COOKIE-4] the cookie lives as long as the session', () => {
     }
   })
 
-  it('by the clock that it was given', () => {
+  it('is measured by the `clock` option', () => {
     const clock = { now: () => NOW, monotonic: () => 0, after: vi.fn(), soon: vi.fn(), endOfTurn: vi.fn() }
     expect(sessionCookie({ clock }).serialize(session())).toMatch(/Max-Age=1800;/)
   })
 
-  it('and a session that is over, or that ended, takes it from the browser', async () => {
+  it('ends at once if the session has expired or is cleared', async () => {
     const cookie = sessionCookie()
     expect(cookie.serialize(session(ID, NOW), { now: NOW })).toBe(cookie.clear())
     const jar = browser()
@@ -183,18 +183,18 @@ describe('[COOKIE-4] the cookie lives as long as the session', () => {
   })
 })
 
-describe('[COOKIE-5] of a signed cookie, nothing is read that none of the keys signed', () => {
+describe('[COOKIE-5] cookie signatures', () => {
   const before = sessionCookie({ keys: [OLD] })
   const rotated = sessionCookie({ keys: [NEW, OLD] })
 
-  it('the first key signs, and each of them verifies', () => {
+  it('are made with the first key, and verified with any key of the list', () => {
     expect(rotated.read(sent(setBy(before)))).toEqual({ id: ID })
     expect(before.read(sent(setBy(rotated)))).toBeUndefined()
     expect(sessionCookie({ keys: [OTHER, NEW] }).read(sent(setBy(rotated)))).toEqual({ id: ID })
     expect(sessionCookie({ keys: [OTHER] }).read(sent(setBy(rotated)))).toBeUndefined()
   })
 
-  it('and covers the id, the last write, and the name', () => {
+  it("cover the id, the `after` token and the cookie's name", () => {
     const header = sent(setBy(rotated, ID, 'eu.12'))
     expect(rotated.read(header)).toEqual({ id: ID, after: 'eu.12' })
     const [id, after, time, signature] = header.slice('__Host-sid='.length).split('!') as [string, ...string[]]
@@ -222,21 +222,21 @@ describe('[COOKIE-5] of a signed cookie, nothing is read that none of the keys s
     expect(elsewhere.read(header.replace('sid', 'admin'))).toBeUndefined()
   })
 
-  it('and its keys may be bytes', () => {
+  it('accept keys as bytes', () => {
     const bytes = sessionCookie({ keys: [new TextEncoder().encode(NEW)] })
     expect(bytes.read(sent(setBy(sessionCookie({ keys: [NEW] }))))).toEqual({ id: ID })
   })
 
-  it('of an unsigned one the signature does not matter, so that keys can be given up', () => {
+  it('are ignored when no keys are set, so that an app can stop signing', () => {
     expect(sessionCookie().read(sent(setBy(rotated, ID, 'eu.12')))).toEqual({ id: ID, after: 'eu.12' })
   })
 })
 
-describe('[COOKIE-6] whatever a header holds, reading it throws nothing, and names a session or none', () => {
+describe('[COOKIE-6] reading a Cookie header', () => {
   const cookie = sessionCookie()
   const value = `__Host-sid=${ID}`
 
-  it('beside other cookies', () => {
+  it('finds the session cookie among other and malformed cookies', () => {
     for (const header of [
       value,
       `a=b; ${value}; c=d`,
@@ -254,7 +254,7 @@ describe('[COOKIE-6] whatever a header holds, reading it throws nothing, and nam
       expect(cookie.read(header), header).toEqual({ id: ID })
   })
 
-  it('and not where there is none that can be read, or too many', () => {
+  it('returns undefined if the cookie is missing, malformed, oversized or repeated too often', () => {
     for (const header of [
       undefined,
       null,
@@ -278,14 +278,14 @@ describe('[COOKIE-6] whatever a header holds, reading it throws nothing, and nam
       expect(cookie.read(header as string), String(header).slice(0, 40)).toBeUndefined()
   })
 
-  it('and of two, the one that is signed', () => {
+  it('picks the signed one of two cookies with the same name', () => {
     const signed = sessionCookie({ keys: [NEW] })
     const good = sent(setBy(signed))
     expect(signed.read(`__Host-sid=fixed; ${good}`)).toEqual({ id: ID })
     expect(signed.read(`${good}; __Host-sid=fixed`)).toEqual({ id: ID })
   })
 
-  it('within bounds that an app can set', () => {
+  it('obeys the limits maxHeaderBytes and maxSameName', () => {
     const narrow = sessionCookie({ limits: { maxHeaderBytes: value.length + 4, maxSameName: 1 } })
     expect(narrow.read(`${value}; a=`)).toEqual({ id: ID })
     expect(narrow.read(`${value}; a=b`)).toBeUndefined()

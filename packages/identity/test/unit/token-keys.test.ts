@@ -1,4 +1,4 @@
-/** The accepted forms and numbers of keys, for tokens and providers. */
+/** The key formats and algorithms that session tokens and logout tokens accept. */
 import { createPublicKey, generateKeyPairSync, KeyObject } from 'node:crypto'
 import {
   type Jwks,
@@ -52,15 +52,15 @@ const logsOut = async (keys: Jwks, key: ReturnType<typeof newKey>, options = {},
   return (await logouts.verify(await logoutToken(key, logoutClaims(Date.now()), header))).sub
 }
 
-describe('each algorithm', () => {
-  it.each(ALGORITHMS)('%s signs tokens and logout tokens', async (alg) => {
+describe('the algorithm', () => {
+  it.each(ALGORITHMS)('%s works for session tokens and for logout tokens', async (alg) => {
     const key = keyFor(alg)
     const tokens = tokensOf([key])
     expect(await tokens.verify(await tokens.issue('id'))).toMatchObject({ sub: 'ada' })
     expect(await logsOut({ keys: [publicJwk(key)] }, key)).toBe('ada')
   })
 
-  it('Ed25519 and EdDSA are one', async () => {
+  it('names Ed25519 and EdDSA are interchangeable', async () => {
     const { privateKey } = newKey('a')
     const [older, newer] = (['EdDSA', 'Ed25519'] as const).map((alg) => ({ kid: 'a', alg, privateKey }))
     for (const [one, other] of [
@@ -74,10 +74,10 @@ describe('each algorithm', () => {
   })
 })
 
-describe('the keys of a provider', () => {
+describe("a provider's key set", () => {
   const key = newKey('a')
 
-  it('may be published twice, and be many', async () => {
+  it('may contain duplicates, and up to 256 keys', async () => {
     const many = Array.from({ length: 254 }, (_, index) => publicJwk(key, { kid: `other-${index}` }))
     expect(await logsOut({ keys: [publicJwk(key), publicJwk(key), ...many] }, key)).toBe('ada')
     expect(await logsOut({ keys: [publicJwk(key), ...many] }, key, {}, { kid: undefined })).toBe('ada')
@@ -85,14 +85,14 @@ describe('the keys of a provider', () => {
     await expect(logsOut(tooMany, key)).rejects.toThrow(/at most 256 keys/)
   })
 
-  it('but not two that one name means', async () => {
+  it('verifies no token whose kid matches two different keys', async () => {
     const keys = { keys: [publicJwk(key), publicJwk(newKey('a'))] }
     await expect(logsOut(keys, key)).rejects.toMatchObject({ reason: 'key' })
   })
 })
 
-describe('a key is taken as people have it', () => {
-  it('as a CryptoKey, extractable or not, as PEM, and as a file', async () => {
+describe('a signing key', () => {
+  it('is accepted as a CryptoKey (extractable or not), as PEM text, or as the bytes of a PEM file', async () => {
     const pair = await generateKeyPair('ES256', { extractable: true })
     const closed = await generateKeyPair('ES256')
     const pem = await exportPKCS8(pair.privateKey)
@@ -117,7 +117,7 @@ describe('a key is taken as people have it', () => {
     }
   })
 
-  it('and a refusal says what it is, and what to do', async () => {
+  it('that is unusable is rejected with an error that says what it is and what to do', async () => {
     const { privateKey } = generateKeyPairSync('ed25519')
     const encrypted = { type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'p' } as const
     const pem = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
@@ -139,7 +139,7 @@ describe('a key is taken as people have it', () => {
     for (const [key, why] of cases) expect(refusalOf({ kid: 'a', ...key })).toMatch(why)
   })
 
-  it('where the engine gives no public half of a closed key, too', async () => {
+  it('is rejected with advice if it is not extractable and the runtime cannot derive its public key', async () => {
     const { privateKey } = await generateKeyPair('EdDSA')
     const from = vi.spyOn(KeyObject, 'from').mockImplementation(() => {
       throw new TypeError('not extractable')

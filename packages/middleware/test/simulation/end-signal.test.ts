@@ -21,21 +21,21 @@ const twoRegions = async (options: Parameters<typeof openRegions<'eu' | 'us'>>[1
 }
 
 it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
-  '[SIGNAL-1] signals abort within a second after their end and never before, while an owner leaves or dies (seed %i)',
+  '[SIGNAL-1] a signal aborts within a second after its session ends, never before, while a shard owner leaves or dies (seed %i)',
   async (seed) => {
     const random = seeded(seed)
     const world = new VirtualProcesses(`signals ${seed}`, { shards: 2 ** random.below(3), subjectKey })
     onTestFinished(() => world.close())
     const [a, b, c] = [await world.open('a'), await world.open('b'), await world.open('c')]
     await world.after(1_500)
-    const doors = [b, c].map(({ region, process }) => socketsOf(region, process.clock))
+    const openers = [b, c].map(({ region, process }) => socketsOf(region, process.clock))
     const now = () => c.process.clock.now()
     const faultMs = random.below(3_000)
     const fault = world.after(faultMs).then(() => (random.below(2) === 0 ? a.process.kill(true) : a.region.close()))
     const live = async (n: number) => {
       const { region } = random.below(2) === 0 ? b : c
       const { id, handle } = await region.create({}, { subject: `user ${n}` })
-      const socket = await doors[random.below(2)]!(id)
+      const socket = await openers[random.below(2)]!(id)
       await world.after(random.below(3_000))
       expect(socket.signal.aborted).toBe(false)
       const ends = [
@@ -75,7 +75,7 @@ it('[SIGNAL-1] an end or a shorter timeout in another region aborts the signal w
   expect(await ended()).toEqual([true, true, false])
 })
 
-it('[SIGNAL-2] idle sockets cost a few calls a second, and an end is noticed among more than a shard remembers', async () => {
+it("[SIGNAL-2] idle sockets cost only a few calls a second, and an end is noticed even if the shard's list of ends overflows", async () => {
   const { regions, clock, socket } = await twoRegions({ pairs: [] })
   const { us } = regions
   const made = await Promise.all(Array.from({ length: 300 }, () => us.create({})))
@@ -97,7 +97,7 @@ it('[SIGNAL-2] idle sockets cost a few calls a second, and an end is noticed amo
   expect(sockets.flatMap(({ signal }, at) => (signal.aborted ? at : []))).toEqual([0, 299])
 })
 
-it('[SIGNAL-3] a signal lives as long as its connection, its request or a given socket, or else as its session', async () => {
+it('[SIGNAL-3] a signal is kept while its connection, request or given socket is reachable, and otherwise until its session ends', async () => {
   const { regions, clock, socket } = await twoRegions({ pairs: [] })
   const { us } = regions
   const closed: string[] = []
@@ -132,7 +132,7 @@ it('[SIGNAL-3] a signal lives as long as its connection, its request or a given 
   expect(recentEnds).not.toHaveBeenCalled()
 })
 
-it('[CRED-4] an id that was rotated in two regions ends its session when both holders go on, with reuse: end', async () => {
+it("[CRED-4] with reuse: 'end', a session ends when its id was rotated in two regions and both new ids are rotated again", async () => {
   const { regions, clock } = await twoRegions({ reuse: 'end' })
   const { id, handle } = await regions.eu.create({})
   await regions.settled()
@@ -147,7 +147,7 @@ it('[CRED-4] an id that was rotated in two regions ends its session when both ho
 })
 
 it.each(Array.from({ length: runs(10) }, (_, seed) => seed))(
-  '[CRED-4] one client with parallel rotations in two regions and lost answers is never reported (seed %i)',
+  '[CRED-4] a single client that rotates in two regions in parallel and loses responses is never reported for reuse (seed %i)',
   async (seed) => {
     const random = seeded(seed)
     const { regions, clock } = await twoRegions()

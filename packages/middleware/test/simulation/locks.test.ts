@@ -34,7 +34,7 @@ const append = (visit: AnyData, text: string) => {
 const APART_MS = 5
 
 it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
-  '[TURN-1] [TURN-3] [TURN-4] requests exclude each other and keep their order, while processes leave or die (seed %i)',
+  '[TURN-1] [TURN-3] [TURN-4] locked requests run one at a time and in arrival order, while processes leave or die (seed %i)',
   async (seed) => {
     const random = seeded(seed)
     const { world, all, open, log } = await begin(`turns ${seed}`, { shards: 1 + random.below(2) })
@@ -85,7 +85,7 @@ it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
   },
 )
 
-it('[TURN-2] a wait ends in an error, and a full queue refuses at once', async () => {
+it('[TURN-2] waiting for a lock ends with LOCK_TIMEOUT, and a full queue rejects at once with OVERLOADED', async () => {
   const { world, all, open, now } = await begin('bounds', { limits: { maxTurnsPerSession: 2, maxTurns: 4 } }, '1s')
   const [a, b] = all
   const turns = () => a.region.status().shards[0]!.replica!.turns
@@ -105,7 +105,7 @@ it('[TURN-2] a wait ends in an error, and a full queue refuses at once', async (
   expect(turns()).toMatchObject({ held: 1, waiting: 0 })
 })
 
-it('[TURN-3] [TURN-5] an aborted request has a moment to finish, and later saves only on unchanged data', async () => {
+it('[TURN-3] [TURN-5] an aborted request keeps its lock briefly, and can save later only if the session is unchanged', async () => {
   const { world, all, open, log, now } = await begin('aborts')
   const [a, b] = all
   const aborted = async (process: VirtualProcess) => {
@@ -133,7 +133,7 @@ it('[TURN-3] [TURN-5] an aborted request has a moment to finish, and later saves
   expect(await log(a)).toBe('12346')
 })
 
-it('[TURN-5] a holder that was cut off does not overwrite its successor', async () => {
+it("[TURN-5] a lock holder that was cut off does not overwrite the next holder's write", async () => {
   const { world, all, open, log } = await begin('cut off')
   const [a, b] = all
   const holder = await open(b)
@@ -145,20 +145,23 @@ it('[TURN-5] a holder that was cut off does not overwrite its successor', async 
   expect(a.region.status().shards[0]!.replica!.turns).toMatchObject({ expired: 1 })
 })
 
-it.each([1_200, 5_000])('[TURN-5] a holder that is silent for %i ms saves, if nobody else had the turn', async (ms) => {
-  const { world, all, id, open, log } = await begin('stalls')
-  const [a, b] = all
-  const holder = await open(b)
-  const { turn } = b.region
-  const silence = world.after(ms)
-  b.region.turn = (...args) => silence.then(() => turn.apply(b.region, args))
-  await a.region.update(id, { seen: 1 })
-  await silence
-  await append(holder, '1')
-  expect(await log(a)).toBe('1')
-})
+it.each([1_200, 5_000])(
+  '[TURN-5] a lock holder that stalls for %i ms can still save if no other request took the lock',
+  async (ms) => {
+    const { world, all, id, open, log } = await begin('stalls')
+    const [a, b] = all
+    const holder = await open(b)
+    const { turn } = b.region
+    const silence = world.after(ms)
+    b.region.turn = (...args) => silence.then(() => turn.apply(b.region, args))
+    await a.region.update(id, { seen: 1 })
+    await silence
+    await append(holder, '1')
+    expect(await log(a)).toBe('1')
+  },
+)
 
-it('[TURN-5] a holder that claims its turn late, from a new owner, does not overwrite a change', async () => {
+it('[TURN-5] a lock holder that reacquires its lock late, from a new shard owner, does not overwrite a newer change', async () => {
   const { world, all, id, open } = await begin('late claim')
   const [a, b, c] = all
   const holder = await open(b)
@@ -172,7 +175,7 @@ it('[TURN-5] a holder that claims its turn late, from a new owner, does not over
   await expect(append(holder, '2')).rejects.toMatchObject({ code: 'LOCK_LOST' })
 })
 
-it('[TURN-2] one waiter of a process keeps a call open, and the others renew their places together', async () => {
+it('[TURN-2] only one waiter per process long-polls for the lock, and the others renew their queue positions together', async () => {
   const { world, all, open, now } = await begin('polls')
   const [, b] = all
   const holder = await open(b)
@@ -194,7 +197,7 @@ it('[TURN-2] one waiter of a process keeps a call open, and the others renew the
   await Promise.all([holder.close(), ...waiters])
 })
 
-it('[TURN-3] a handler that never answers keeps its turn for a minute', async () => {
+it('[TURN-3] a handler that never responds loses its lock after a minute', async () => {
   const { all, open, now } = await begin('hangs')
   await open(all[0])
   const start = now()

@@ -1,9 +1,9 @@
-/** Adapters check the versions that package.json leaves open. */
+/** Adapters check the framework's version at run time, because package.json accepts any version. */
 
 import { checkPeer } from '@sojourn/middleware'
 import { expect, it, onTestFinished, vi } from 'vitest'
 
-it('[PACK-4] an adapter warns about a framework that is too old, and only about that', () => {
+it('[PACK-4] an adapter warns only if the installed framework is too old', () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
   for (const version of ['15.4.0-canary.47', '17.0.0', 'workspace']) checkPeer('next', version)

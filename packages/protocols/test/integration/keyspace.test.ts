@@ -1,4 +1,4 @@
-/** The meaning of Redis and Memcached keys: merges, logouts, reuse, expiry, locks and lists. */
+/** The semantics of Redis and Memcached keys: merges, logouts, reuse, expiry, locks and listing. */
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -22,7 +22,7 @@ const ADA = '{"user":"ada","cart":{}}'
 const ADA_WITH_TEA = '{"user":"ada","cart":{"tea":1}}'
 const ADA_WITH_JAM = '{"user":"ada","cart":{"jam":2}}'
 const ADA_WITH_BOTH = { user: 'ada', cart: { tea: 1, jam: 2 } }
-/** The hashes that these libraries send. */
+/** The SHA-1 hashes of the Lua scripts that these libraries send. */
 const SCRIPTS = {
   phpRelease: 'b70c2384248f88e6b75b9f89241a180f856ad852',
   laravelRefresh: 'd5f94f1848f0c54fff99d99dbc4d54184a157c02',
@@ -77,7 +77,7 @@ const twoRegions = async (flags: Flags = {}) => {
   return { ...regions, a: await redisOf(regions.eu), b: await redisOf(regions.us) }
 }
 
-it('[KEYS-2] a string is one value: what a pool writes is what it reads', async () => {
+it('[KEYS-2] a string is replaced whole, so a connection pool reads exactly the value that it last wrote', async () => {
   const { a, b } = await oneServer()
   await Promise.all([save(a, '{}'), load(a)])
   await save(b, BOB)
@@ -86,7 +86,7 @@ it('[KEYS-2] a string is one value: what a pool writes is what it reads', async 
   expect(await load(b)).toBe('{}')
 })
 
-it('[KEYS-2] of concurrent Memcached values, one wins with its flags, which say how to decode it', async () => {
+it('[KEYS-2] when two regions set a Memcached key concurrently, the winning value keeps its own flags', async () => {
   const { eu, us, apart } = await serveRegions()
   const [a, b] = [await memcachedOf(eu), await memcachedOf(us)]
   const keys = ['0', '1'].flatMap((flags) => [`${flags}-eu`, `${flags}-us`])
@@ -101,7 +101,7 @@ it('[KEYS-2] of concurrent Memcached values, one wins with its flags, which say 
   for (const key of keys) expect([`VA 3 f${key[0]}\r\nraw`, 'VA 3 f2\r\nzip']).toContain(await a.say(`mg ${key} f v`))
 })
 
-it('[KEYS-2] Memcached values that follow each other are no conflict', async () => {
+it('[KEYS-2] sequential Memcached writes with different flags are not counted as conflicts', async () => {
   const { eu } = await serveRegions()
   const client = await memcachedOf(eu)
   for (const item of ['1 old', '1 new', '2 new', '0 raw', '2 zip'])
@@ -110,8 +110,8 @@ it('[KEYS-2] Memcached values that follow each other are no conflict', async () 
   expect(eu.status().replica.conflicts).toEqual({})
 })
 
-describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
-  it('for concurrent requests, and the fields that nobody has changed keep their text', async () => {
+describe('[KEYS-2] merging hashes, and JSON objects in keyspace.merge,', () => {
+  it('keeps the edits of concurrent requests, and the exact text of unchanged fields', async () => {
     const { a, b } = await oneServer(MERGE)
     const common = '{"price": 10.0, "id": 12345678901234567891, "url": "\\/", "9": 1, "1": [ 1e3 ]'
     await Promise.all([save(a, `${common}, "n": 1}`), load(a)])
@@ -121,13 +121,13 @@ describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
     expect(await load(a)).toBe(`${common}, "n": 1.0, "b": 1,"a":2.50}`)
   })
 
-  it('against the latest read of a shared connection, so that a removed field never stays', async () => {
+  it("compares a write with its connection's latest read, so that a removed field stays removed", async () => {
     const { a } = await oneServer(MERGE)
     await Promise.all([save(a, ADA), load(a), load(a), save(a, ADA_WITH_TEA), load(a), save(a, ADA_WITH_JAM)])
     expect(await load(a)).toBe(ADA_WITH_JAM)
   })
 
-  it('but a write without a read replaces the value, as does one to a key in keyspace.whole', async () => {
+  it('does not apply to a write without a prior read, or to a key in keyspace.whole', async () => {
     const { a, b } = await oneServer({ ...MERGE, 'keyspace.whole': 'w*' })
     await Promise.all([save(a, ADA), load(a), load(a), save(a, ADA_WITH_TEA), save(a, ADA)])
     expect(await load(a)).toBe(ADA)
@@ -137,7 +137,7 @@ describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
     expect(await a.call('GET', 'w')).toBe(ADA_WITH_JAM)
   })
 
-  it.each([{}, MERGE])('as earlier versions have stored them, with %j', async (flags) => {
+  it.each([{}, MERGE])('reads values that earlier versions stored, with the settings %j', async (flags) => {
     const { a, server } = await oneServer({ ...flags, 'clients.port': '0' })
     const sessions = await connect({ url: server.url('clients', 'ws'), token: TOKENS.write })
     onTestFinished(() => sessions.close())
@@ -149,13 +149,13 @@ describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
     expect(await load(a)).toBe(BOB)
   })
 
-  it('and a server warns of keyspace.whole without keyspace.merge', async () => {
+  it('is off without keyspace.merge, so the server warns if only keyspace.whole is set', async () => {
     const warns = async (flags: object) =>
       (await oneServer({ ...flags, 'keyspace.whole': 'w*' })).server.log.join().includes('has no effect')
     expect([await warns({}), await warns(MERGE)]).toEqual([true, false])
   })
 
-  it('between regions and protocols; of opaque values, one wins', async () => {
+  it('works across regions and protocols, while one of two opaque values wins', async () => {
     const { a, b, us, apart } = await twoRegions(MERGE)
     await Promise.all([save(a, ADA), a.call('HSET', 'h', 'old', 1, 'kept', 1), a.call('SET', 'o', 'old')])
     await apart(async () => {
@@ -169,7 +169,7 @@ describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
     expect(await b.call('MGET', 'k', 'o')).toEqual(await a.call('MGET', 'k', 'o'))
   })
 
-  it('JSON that is too large or deep to merge is kept whole, up to the size of a session', async () => {
+  it('skips JSON that is too large or too deep, and stores it whole up to maxSessionBytes', async () => {
     const { a } = await oneServer(MERGE)
     for (const value of [`{"a":"${'x'.repeat(60_000)}"}`, `${'{"a":'.repeat(9_000)}1${'}'.repeat(9_000)}`]) {
       await save(a, value)
@@ -180,7 +180,7 @@ describe('[KEYS-2] hashes, and JSON objects in keyspace.merge, merge', () => {
 })
 
 describe('[KEYS-3] a deleted key', () => {
-  it('in keyspace.unpooled drops the write of a connection that read the ended session, also into a new one', async () => {
+  it('in keyspace.unpooled drops a write from a connection that read it before the deletion, even if it was set again', async () => {
     const { a, b, server } = await oneServer({ 'keyspace.unpooled': 'k' })
     await Promise.all([save(a, 'old'), load(a)])
     await b.call('DEL', 'k')
@@ -193,15 +193,18 @@ describe('[KEYS-3] a deleted key', () => {
     expect(server.status().protocols?.lateWrites).toBe(2)
   })
 
-  it.each(['PHPREDIS_SESSION:k', 'memc.sess.key.k'])('does so by default for %s', async (key) => {
-    const { a, b } = await oneServer()
-    await Promise.all([a.call('SET', key, 'user|s:3:"ada";'), a.call('GET', key)])
-    await b.call('DEL', key)
-    await b.call('GET', key)
-    expect([await a.call('SET', key, 'user|s:3:"ada";n|i:1;'), await b.call('GET', key)]).toEqual(['+OK', null])
-  })
+  it.each(['PHPREDIS_SESSION:k', 'memc.sess.key.k'])(
+    'drops a late write by default if it is a PHP session key such as %s',
+    async (key) => {
+      const { a, b } = await oneServer()
+      await Promise.all([a.call('SET', key, 'user|s:3:"ada";'), a.call('GET', key)])
+      await b.call('DEL', key)
+      await b.call('GET', key)
+      expect([await a.call('SET', key, 'user|s:3:"ada";n|i:1;'), await b.call('GET', key)]).toEqual(['+OK', null])
+    },
+  )
 
-  it('otherwise takes any write on any connection, even its former value', async () => {
+  it('outside keyspace.unpooled accepts any write on any connection, even of its previous value', async () => {
     const { a, b } = await oneServer()
     for (const client of [a, b]) {
       await Promise.all([save(a, ADA), load(a)])
@@ -211,7 +214,7 @@ describe('[KEYS-3] a deleted key', () => {
     }
   })
 
-  it('in keyspace.unpooled takes a write after a new read, its own deletion, or the window', async () => {
+  it("in keyspace.unpooled accepts a write after a new read, after the connection's own deletion, or after the read window", async () => {
     const { a, b, clock, server } = await oneServer({ 'keyspace.unpooled': 'k' })
     const admin = await redisOf(server, TOKENS.admin)
     const cases = [
@@ -228,25 +231,28 @@ describe('[KEYS-3] a deleted key', () => {
     }
   })
 
-  it.each([{}, MERGE, FINAL])('is replaced, not ended, by a write in the same transaction, with %j', async (flags) => {
-    const { a, b, server } = await oneServer(flags)
-    await Promise.all([
-      a.call('HSET', 'h', 'user', 'ada', 'flash', 1),
-      a.call('EXPIRE', 'h', 600),
-      a.call('HGETALL', 'h'),
-    ])
-    expect(await transact(a, ['DEL', 'h'], ['EXISTS', 'h'], ['HSET', 'h', 'user', 'ada'])).toEqual([':1', ':0', ':1'])
-    expect([await b.call('HGETALL', 'h'), await b.call('TTL', 'h')]).toEqual([['user', 'ada'], ':-1'])
-    await Promise.all([save(a, ADA), load(a)])
-    await save(b, ADA_WITH_TEA)
-    await transact(a, ['DEL', 'k'], ['SET', 'k', ADA_WITH_JAM])
-    expect([await load(b), server.status().replica.tombstones]).toEqual([ADA_WITH_JAM, 0])
-    await transact(a, ['DEL', 'k'], ['SET', 'k', BOB], ['DEL', 'k'])
-    expect([await load(b), server.status().replica.tombstones]).toEqual([null, 1])
-  })
+  it.each([{}, MERGE, FINAL])(
+    'keeps its session if the same transaction writes it again, with the settings %j',
+    async (flags) => {
+      const { a, b, server } = await oneServer(flags)
+      await Promise.all([
+        a.call('HSET', 'h', 'user', 'ada', 'flash', 1),
+        a.call('EXPIRE', 'h', 600),
+        a.call('HGETALL', 'h'),
+      ])
+      expect(await transact(a, ['DEL', 'h'], ['EXISTS', 'h'], ['HSET', 'h', 'user', 'ada'])).toEqual([':1', ':0', ':1'])
+      expect([await b.call('HGETALL', 'h'), await b.call('TTL', 'h')]).toEqual([['user', 'ada'], ':-1'])
+      await Promise.all([save(a, ADA), load(a)])
+      await save(b, ADA_WITH_TEA)
+      await transact(a, ['DEL', 'k'], ['SET', 'k', ADA_WITH_JAM])
+      expect([await load(b), server.status().replica.tombstones]).toEqual([ADA_WITH_JAM, 0])
+      await transact(a, ['DEL', 'k'], ['SET', 'k', BOB], ['DEL', 'k'])
+      expect([await load(b), server.status().replica.tombstones]).toEqual([null, 1])
+    },
+  )
 
   it.each(['expired', 'unknown'])(
-    'in keyspace.final is not one that has expired; its successor is final, also if the first session is %s',
+    'in keyspace.final stays deleted, while an expired key can be set again, even if its first session is %s',
     async (state) => {
       const { a, b, server } = await oneServer({ ...FINAL, purgeGrace: state === 'expired' ? '1d' : '1s' })
       const inspect = () => server.ask('/inspect', { token: TOKENS.admin, body: { handle: sessionKey('key:0:k') } })
@@ -259,13 +265,13 @@ describe('[KEYS-3] a deleted key', () => {
     },
   )
 
-  it('is also one whose expiry was set in the past', async () => {
+  it('in keyspace.final also stays deleted if EXPIRE 0 deleted it', async () => {
     const { a, b } = await oneServer({ 'keyspace.final': 'k*' })
     await Promise.all([save(a, ADA), a.call('EXPIRE', 'k', 0)])
     expect([await save(b, BOB), await load(b)]).toEqual(['+OK', null])
   })
 
-  it('takes nothing, however late, if it is in keyspace.final', async () => {
+  it('in keyspace.final accepts no write, even a day later', async () => {
     const { a, b, clock } = await oneServer({ 'keyspace.final': 'k*' })
     await Promise.all([save(a, ADA), a.call('DEL', 'k')])
     clock.advance(86_400_000)
@@ -273,7 +279,7 @@ describe('[KEYS-3] a deleted key', () => {
     expect(await b.call('SETNX', 'k', BOB)).toMatch(/keyspace\.final/)
   })
 
-  it('in keyspace.unpooled does not come back under its old name after RENAME', async () => {
+  it('in keyspace.unpooled is not revived under its old name by a write after RENAME', async () => {
     const { a, b } = await oneServer({ shards: '4', 'keyspace.unpooled': '*' })
     await Promise.all([a.call('HSET', 'old', 'cart', 'tea'), a.call('HGETALL', 'old')])
     await b.call('RENAME', 'old', 'new')
@@ -281,7 +287,7 @@ describe('[KEYS-3] a deleted key', () => {
     expect([await b.call('EXISTS', 'old'), await b.call('HGETALL', 'new')]).toEqual([':0', ['cart', 'tea']])
   })
 
-  it('is not mixed with its successor by a region that missed the logout', async () => {
+  it('that is set again does not receive old writes from a region that missed the deletion', async () => {
     const { a, b, apart } = await twoRegions({ 'consistency.timeout': '100ms' })
     await save(a, ADA)
     await apart(async () => {
@@ -297,7 +303,7 @@ describe('[KEYS-3] a deleted key', () => {
     expect(await a.call('DBSIZE')).toBe(':1')
   })
 
-  it('ends a session that has not arrived, be it the first of the key or a later one', async () => {
+  it('stays deleted when an earlier write from another region arrives afterwards', async () => {
     const { a, b, apart } = await twoRegions({ 'consistency.timeout': '100ms' })
     for (const value of [ADA, BOB]) {
       await apart(async () => {
@@ -331,7 +337,7 @@ it('[KEYS-1] a key expires unless it is renewed, and can then be set again', asy
 })
 
 describe('[KEYS-4] order and quorums', () => {
-  it('WAIT counts the regions that hold the writes and deletions of the connection', async () => {
+  it("WAIT returns the number of regions that have the connection's writes and deletions", async () => {
     const { a, b, apart } = await twoRegions()
     expect(await Promise.all([save(a, ADA), a.call('WAIT', 5, 0)])).toEqual(['+OK', ':1'])
     expect(await load(b)).toBe(ADA)
@@ -341,7 +347,7 @@ describe('[KEYS-4] order and quorums', () => {
     }
   })
 
-  it('EXEC fails if a watched key has changed, and no command comes between its commands', async () => {
+  it('EXEC fails if a watched key has changed, and runs its commands without interleaving', async () => {
     const { a, b } = await oneServer()
     await Promise.all([save(a, '1'), a.call('WATCH', 'k')])
     await save(b, '0')
@@ -350,7 +356,7 @@ describe('[KEYS-4] order and quorums', () => {
     expect(await Promise.all([a, b, a, b].map(twice))).toEqual(Array(4).fill([':1', ':0']))
   })
 
-  it('locks expire, are released by their owner only, are limited, and are never stored', async () => {
+  it('locks expire, can be released only by their owner, are limited in number, and are never stored', async () => {
     const { a, clock, server } = await oneServer({ 'keyspace.maxLocks': '1' })
     const lock = (key: string) => a.call('SET', key, 'mine', 'NX', 'EX', 200)
     expect([await lock('a_LOCK'), await lock('a_LOCK')]).toEqual(['+OK', null])
@@ -400,9 +406,9 @@ describe('[KEYS-4] order and quorums', () => {
   })
 })
 
-describe('[KEYS-6] scripts', () => {
+describe('[KEYS-6] the emulated Lua scripts', () => {
   it.each(REDISLOCK)(
-    'of redislock %s keep a lock for its owner',
+    'of redislock %s let only the owner refresh or release a lock',
     async (_, obtain, refresh, left, release, yes, no) => {
       const { a } = await oneServer()
       const run = (sha: string, ...args: (string | number)[]) => a.call('EVALSHA', sha, 1, 'ticket.lock', ...args)
@@ -414,7 +420,7 @@ describe('[KEYS-6] scripts', () => {
     },
   )
 
-  it('of Laravel renews a lock for its owner, and for good if the time is 0', async () => {
+  it('of Laravel renew a lock only for its owner, and remove its expiry if the time is 0', async () => {
     const { a } = await oneServer()
     const refresh = async (owner: string, seconds: number) => [
       await a.call('EVALSHA', SCRIPTS.laravelRefresh, 1, 'job', owner, seconds),
@@ -427,7 +433,7 @@ describe('[KEYS-6] scripts', () => {
     expect(await refresh('me', 0)).toEqual([':1', ':-1'])
   })
 
-  it("of ASP.NET's RedisCache sets a session with its expiry; others are refused", async () => {
+  it("of ASP.NET's RedisCache set a session with its expiry, while unknown scripts are rejected", async () => {
     const { a } = await oneServer()
     expect(await a.call('EVALSHA', SCRIPTS.aspNetSet, 1, 'k', -1, 12_000, 1_200, '\x02\xff')).toBe(':1')
     expect(await a.call('HMGET', 'k', 'absexp', 'sldexp', 'data')).toEqual(['-1', '12000', '\x02\xff'])
@@ -438,7 +444,7 @@ describe('[KEYS-6] scripts', () => {
   })
 })
 
-it('[KEYS-5] names of keys reach no disk, log or metric; SCAN lists aliases that can be read and deleted', async () => {
+it('[KEYS-5] key names never reach a disk, log or metric, and SCAN lists aliases that can be read and deleted', async () => {
   const data = await temporary()
   const server = await serveProtocols({ 'keyspace.prefixes': 'public:' }, {}, data)
   const a = await redisOf(server, TOKENS.admin)

@@ -34,7 +34,7 @@ import { Parser } from '../../src/redis/parser.js'
 const statusOf = (server: Server, name = 'redis') => server.status().protocols!.listeners[name]!
 const CLIENTS = { redis: redisOf, memcached: memcachedOf }
 
-describe('[KEYS-7] access', () => {
+describe('[KEYS-7] access control:', () => {
   it('the listeners are off by default, and need tokens unless anyone is allowed', async () => {
     const plain = await startServer('eu', ':memory:')
     await plain.stop()
@@ -45,7 +45,7 @@ describe('[KEYS-7] access', () => {
     expect(await open.closed).toMatch(/^\+OK\r\n\$4\r\na b!\r\n-NOPERM/)
   })
 
-  it('every Redis command needs a token, and changes need its scope', async () => {
+  it('every Redis command needs a token, and writes need a token with write scope', async () => {
     const client = new RawClient(await portOf(await serveProtocols(), 'redis'))
     const passing = async (refusal: string) => {
       const names: string[] = []
@@ -66,7 +66,7 @@ describe('[KEYS-7] access', () => {
     )
   })
 
-  it('Memcached takes the token from a first set, or from a prefix of keys', async () => {
+  it("Memcached's text protocol takes the token from the first set command or from a key prefix", async () => {
     const server = await serveProtocols()
     await (await memcachedOf(server)).say('set k 0 0 1', 'v')
     const client = new RawClient(await portOf(server, 'memcached'))
@@ -78,7 +78,7 @@ describe('[KEYS-7] access', () => {
     await expect(client.say('get token=wrong@k')).rejects.toThrow(/TOKEN_REFUSED/)
   })
 
-  it('binary Memcached takes it by SASL, or from a prefix of keys; each command needs its scope', async () => {
+  it("Memcached's binary protocol takes the token from SASL or from a key prefix, and checks each command's scope", async () => {
     const client = new RawClient(await portOf(await serveProtocols(), 'memcached'))
     const allowed = async () => {
       const labels = new Set<string>()
@@ -105,7 +105,7 @@ describe('[KEYS-7] access', () => {
     ])
   })
 
-  it('a large write may come with the token, or right behind it', async () => {
+  it('a large write is accepted together with the token, or directly after it', async () => {
     const server = await serveProtocols()
     const open = async (name: 'redis' | 'memcached') => new RawClient(await portOf(server, name))
     const value = 'x'.repeat(5_000)
@@ -122,36 +122,39 @@ describe('[KEYS-7] access', () => {
     expect(await stranger.closed).toMatch(/before authentication/)
   })
 
-  it.each(['redis', 'memcached'] as const)('%s checks client certificates, and drops a removed token', async (name) => {
-    await using certificates = await CertificateDirectory.open()
-    const paths = await certificates.issue('eu')
-    const tokensFile = `${paths.caFile}.tokens`
-    await writeFile(tokensFile, `app:write:${TOKENS.write}`)
-    const tls = Object.entries({ ...paths, requireClientCertificate: 'true' }).map(([key, value]) => [
-      `${name}.tls.${key}`,
-      value,
-    ])
-    const server = await serveProtocols(
-      { ...Object.fromEntries(tls), tokensFile },
-      { env: { SOJOURN_TOKENS: undefined } },
-    )
-    const [cert, key, ca] = await Promise.all(Object.values(paths).map((path) => readFile(path)))
-    const to = { host: '127.0.0.1', port: await portOf(server, name), ca }
-    const greet = (client: RawClient) =>
-      name === 'redis' ? client.call('AUTH', TOKENS.write) : client.say(`get token=${TOKENS.write}@k`)
-    for (const stranger of [to.port, connect(to)].map((each) => new RawClient(each)))
-      await expect(greet(stranger)).rejects.toThrow(/closed/)
-    const client = new RawClient(connect({ ...to, cert, key }))
-    expect(await greet(client)).toMatch(/^(\+OK|END)$/)
-    await writeFile(tokensFile, `app:write:${TOKENS.admin}`)
-    server.reload()
-    await client.closed
-    expect(statusOf(server, name).errors).toEqual({ TOKEN_REFUSED: 1 })
-  })
+  it.each(['redis', 'memcached'] as const)(
+    'the %s listener requires a client certificate, and disconnects a client whose token was removed',
+    async (name) => {
+      await using certificates = await CertificateDirectory.open()
+      const paths = await certificates.issue('eu')
+      const tokensFile = `${paths.caFile}.tokens`
+      await writeFile(tokensFile, `app:write:${TOKENS.write}`)
+      const tls = Object.entries({ ...paths, requireClientCertificate: 'true' }).map(([key, value]) => [
+        `${name}.tls.${key}`,
+        value,
+      ])
+      const server = await serveProtocols(
+        { ...Object.fromEntries(tls), tokensFile },
+        { env: { SOJOURN_TOKENS: undefined } },
+      )
+      const [cert, key, ca] = await Promise.all(Object.values(paths).map((path) => readFile(path)))
+      const to = { host: '127.0.0.1', port: await portOf(server, name), ca }
+      const greet = (client: RawClient) =>
+        name === 'redis' ? client.call('AUTH', TOKENS.write) : client.say(`get token=${TOKENS.write}@k`)
+      for (const stranger of [to.port, connect(to)].map((each) => new RawClient(each)))
+        await expect(greet(stranger)).rejects.toThrow(/closed/)
+      const client = new RawClient(connect({ ...to, cert, key }))
+      expect(await greet(client)).toMatch(/^(\+OK|END)$/)
+      await writeFile(tokensFile, `app:write:${TOKENS.admin}`)
+      server.reload()
+      await client.closed
+      expect(statusOf(server, name).errors).toEqual({ TOKEN_REFUSED: 1 })
+    },
+  )
 })
 
-describe('[KEYS-8] bounds', () => {
-  it('invalid or huge commands close the connection with the cause, before their data arrives', async () => {
+describe('[KEYS-8] limits:', () => {
+  it('an invalid or oversized command closes the connection with an explanation, before its data arrives', async () => {
     const server = await serveProtocols()
     for (const [name, bytes, cause] of [
       ['redis', '*1\r\n$9999999999\r\n', /maxCommandBytes/],
@@ -182,15 +185,19 @@ describe('[KEYS-8] bounds', () => {
     expect(await stranger.closed).toMatch(/before authentication/)
   })
 
-  it.each(['maxHandshakes', 'maxHandshakesPerAddress'])('the client and the log learn of %s', async (limit) => {
-    const server = await serveProtocols({ [`redis.limits.${limit}`]: '1' })
-    const first = new RawClient(await portOf(server, 'redis'))
-    await once(first.socket, 'connect')
-    expect(await (await redisOf(server)).call('PING')).toBe('+PONG')
-    for (const told of [await first.closed, server.log.join()]) expect(told).toContain(`(redis.limits.${limit})`)
-  })
+  it.each(['maxHandshakes', 'maxHandshakesPerAddress'])(
+    'exceeding %s is reported to the client and in the log',
+    async (limit) => {
+      const server = await serveProtocols({ [`redis.limits.${limit}`]: '1' })
+      const first = new RawClient(await portOf(server, 'redis'))
+      await once(first.socket, 'connect')
+      expect(await (await redisOf(server)).call('PING')).toBe('+PONG')
+      for (const message of [await first.closed, server.log.join()])
+        expect(message).toContain(`(redis.limits.${limit})`)
+    },
+  )
 
-  it('half a command or a missing token times out; an idle client stays', async () => {
+  it('an incomplete command or a missing token times out, but an idle client stays connected', async () => {
     const clock = steppedClock()
     const server = await serveProtocols({}, { clock })
     const [idle, half, value] = [await redisOf(server), await redisOf(server), await memcachedOf(server)]
@@ -205,7 +212,7 @@ describe('[KEYS-8] bounds', () => {
   })
 
   it.each(['redis', 'memcached'] as const)(
-    'a %s client that does not read is paused, and then continues',
+    'a %s client that does not read its replies is paused until it does',
     async (name) => {
       const server = await serveProtocols()
       const [other, deaf] = [await redisOf(server), await CLIENTS[name](server)]
@@ -244,7 +251,7 @@ describe('[KEYS-8] bounds', () => {
     await until(() => server.status().protocols!.readBytes + statusOf(server).heldBytes === 0, 'free memory')
   })
 
-  it('commands are parsed alike however they are split', () => {
+  it('commands parse the same however their bytes are split into chunks', () => {
     const { below, bytes } = seeded(1)
     const commands = Array.from({ length: 300 }, () => ['SET', Buffer.from(bytes(below(40))).toString('latin1')])
     let rest = Buffer.from(commands.map((words) => encoded(...words)).join(''), 'latin1')
@@ -257,7 +264,7 @@ describe('[KEYS-8] bounds', () => {
     expect(parsed).toEqual(commands)
   })
 
-  it('no arguments cause an internal error', async () => {
+  it('random arguments never cause an internal error', async () => {
     const server = await serveProtocols()
     const [redis, memcached] = [await redisOf(server, TOKENS.admin), await memcachedOf(server, TOKENS.admin)]
     const binary = new RawClient(await portOf(server, 'memcached'))
@@ -285,7 +292,7 @@ describe('[KEYS-8] bounds', () => {
   })
 })
 
-it('[KEYS-4] a write that waits for a quorum holds up no other key, and is answered before the server stops', async () => {
+it('[KEYS-4] a write that waits for a quorum does not block other keys, and gets its reply before the server stops', async () => {
   const patient = { 'consistency.timeout': '1m', 'links.timeout': '5m', shutdownTimeout: '5m' }
   const { eu, links } = await serveRegions({ 'consistency.write': 'all', ...patient })
   const [client, idle] = [await redisOf(eu), await redisOf(eu)]
@@ -323,7 +330,7 @@ it('[KEYS-6] INFO reports keys and memory in the form that redis_exporter reads'
   )
 })
 
-it('[KEYS-6] commands are counted, and the manual lists each', async () => {
+it('[KEYS-6] commands are counted in the metrics, and the manual lists every command', async () => {
   const server = await serveProtocols()
   const client = await redisOf(server)
   expect(await client.call('SADD', 'k', 1)).toBe("-ERR unknown command 'SADD', with args beginning with: 'k' '1' ")

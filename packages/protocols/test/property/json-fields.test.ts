@@ -1,4 +1,4 @@
-/** Merged fields in the text of a JSON object. */
+/** Property test of writing merged fields back into the text of a JSON object. */
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
@@ -35,7 +35,7 @@ const { object } = fc.letrec<{ value: string; object: string }>((tie) => ({
   ),
 }))
 
-it('[KEYS-2] a text stays as it was written, and shows exactly the fields that a merge gives it', () => {
+it('[KEYS-2] JSON text is unchanged by its own fields, and contains exactly the merged fields after a merge', () => {
   const property = fc.property(object, object, (written, other) => {
     expect(withFields(written, fieldsIn(written)!, TEXT_LEAVES)).toBe(written)
     const shown = withFields(written, fieldsIn(other)!, TEXT_LEAVES)
