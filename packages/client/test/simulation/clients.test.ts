@@ -5,17 +5,17 @@ import { expectClean, worldSeeds } from '../../../../test/support/simulation/cle
 
 describe('simulated worlds with clients', () => {
   it.each(worldSeeds(10))(
-    '[SIM-6] [NET-2] [NET-3] [NET-4] [NET-5] no rule is broken in the worlds from $first on',
+    '[SIM-6] [NET-2] [NET-3] [NET-4] [NET-5] break no rule, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(clientPlanOf(seed)))
     },
   )
 
-  it('[SIM-2] a seed is one history, with apps too, and the regions of the world have the same plan as without them', async () => {
+  it("[SIM-2] replay the same history from a seed, and keep the regions' plan when apps are added", async () => {
     const [one, two] = [await runPlan(clientPlanOf(5)), await runPlan(clientPlanOf(5))]
     expect(two.hash).toBe(one.hash)
     expect(two.transcript).toEqual(one.transcript)
-    // Edits of arrays, whose numbers begin at 50,001, are drawn for apps, too.
+    // Array edits, whose step numbers begin at 50,001, are generated for apps too.
     const own = ({ steps }: Plan) => steps.filter((step) => !('app' in step) && !('n' in step && step.n > 50_000))
     const { clients: _, ...without } = one.plan
     expect({ ...without, steps: own(one.plan) }).toEqual({ ...planOf(5), steps: own(planOf(5)) })
@@ -83,8 +83,8 @@ const call = (
   ...more,
 })
 
-describe('[NET-5] a near cache beside a disk that refuses', () => {
-  it('never has a write that the disk refused', async () => {
+describe('[NET-5] a near cache in front of a full disk', () => {
+  it('never caches a write that the disk refused', async () => {
     const result = await runPlan(
       quiet(
         [
@@ -99,7 +99,7 @@ describe('[NET-5] a near cache beside a disk that refuses', () => {
     )
     const { transcript } = result
     expect(transcript.filter((line) => line.includes('STORE_FAILED'))).not.toEqual([])
-    // Another app, which caches its reads, reads while the disk decides.
+    // Another app, which caches its reads, reads while the write is pending.
     expect(transcript.filter((line) => /app-2 get .*f1 v/.test(line))).toEqual([])
     expect(transcript.filter((line) => /app-2 get .*cached/.test(line))).not.toEqual([])
     expectClean(result)

@@ -1,3 +1,4 @@
+/** The table in which a client looks up its pending calls by number. */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
@@ -10,8 +11,8 @@ interface Item {
 
 const item = (number: number): Item => ({ number, next: undefined })
 
-describe('calls by their numbers', () => {
-  test('[NET-2] a table holds what was added and not deleted, also where it has fewer slots than that', () => {
+describe('the table of pending calls', () => {
+  test('[NET-2] holds the items that were added and not deleted, even if they outnumber its slots', () => {
     // Adds an item, or deletes one of those in the table.
     const steps = fc.array(fc.oneof(fc.constant('add' as const), fc.nat(50)), { maxLength: 200 })
     fc.assert(
@@ -41,7 +42,7 @@ describe('calls by their numbers', () => {
     )
   })
 
-  test('[NET-2] numbers beyond 32 bits are distinguished', () => {
+  test('[NET-2] distinguishes numbers that differ only above 32 bits', () => {
     const table = new ByNumber<Item>(4)
     const [low, high] = [item(5), item(5 + 2 ** 33)]
     table.add(low)

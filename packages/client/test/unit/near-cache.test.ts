@@ -1,3 +1,4 @@
+/** The near cache as a data structure: lookup, invalidation and eviction. */
 import { sessionKey } from '@sojourn/core'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -24,7 +25,7 @@ const IDS = ['a', 'b', 'c'].flatMap((locator) =>
 )
 
 describe('the near cache', () => {
-  it('[NET-15] has what its ids were given and no change took back, by the whole id, within its bounds', () => {
+  it('[NET-15] returns each entry by its full id until it is invalidated or evicted', () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('set' as const), id: fc.nat(8), bytes: fc.nat(40) }),
       fc.record({ kind: fc.constant('get' as const), id: fc.nat(8), bytes: fc.constant(0) }),
@@ -37,7 +38,7 @@ describe('the near cache', () => {
     fc.assert(
       fc.property(bounds, fc.array(step, { maxLength: 60 }), ({ maxEntries, maxBytes }, steps) => {
         const cache = new NearCache({ maxEntries, maxBytes })
-        /** In the order of use. */
+        /** The expected entries, least recently used first. */
         const model = new Map<string, SessionSnapshot>()
         const bytes = () => [...model.values()].reduce((sum, each) => sum + each.size, 0)
         for (const { kind, id: place, bytes: size } of steps) {
@@ -67,7 +68,7 @@ describe('the near cache', () => {
     )
   })
 
-  it('[NET-15] shows a superseded id until its grace ends, and the other one until the session ends', () => {
+  it('[NET-15] serves a superseded id until its grace period ends, and the current id until the session expires', () => {
     const cache = new NearCache({ maxEntries: 9, maxBytes: 1_000 })
     const [old, now] = [snapshot(1, 500), snapshot(1)]
     cache.set(IDS[0]!, old, SERVER, true)

@@ -4,7 +4,7 @@ import type { Draft } from '../../../../test/support/documents/list-world.js'
 import { openRegions, steppedClock } from '../../../../test/support/simulation/virtual-regions.js'
 import { until } from '../../../../test/support/until.js'
 
-// Every pair of changes to an array, in two regions that are cut off. eu makes the first, and us the second, later.
+// Every pair of array edits, made in two partitioned regions. eu makes the first edit, and us later makes the second.
 
 const CHANGES: Record<string, (draft: Draft, side: string) => unknown> = {
   add: ({ cart }, side) => cart.push({ id: side }),

@@ -1,4 +1,4 @@
-/** The writer of bytes equals a plain list of numbers, however its content leaves it. */
+/** `ByteWriter`, compared with a plain list of numbers for every way to take its content. */
 import { ByteWriter } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -12,7 +12,7 @@ const leb128 = (value: bigint, bound: bigint): number[] =>
 const uint = (value: number) => leb128(BigInt(value), 0x80n)
 const hexOf = (bytes: ArrayLike<number>) => Buffer.from(Uint8Array.from(bytes)).toString('hex')
 
-/** A way to write, and the bytes that it must give. */
+/** A write, and the bytes that it must produce. */
 type Write = readonly [(out: ByteWriter) => unknown, readonly number[]]
 
 const nearPower = fc.tuple(fc.nat(52), fc.integer({ min: -1, max: 1 })).map(([bits, by]) => 2 ** bits + by)
@@ -44,8 +44,8 @@ const ENDS = {
 }
 const end = fc.constantFrom('take', 'take', 'take', 'finish', 'borrow', 'moveTo')
 
-describe('the writer of bytes', () => {
-  test('[REC-2] gives what was written, and never changes an earlier result', () => {
+describe('ByteWriter', () => {
+  test('[REC-2] returns the bytes that were written, and never changes an earlier result', () => {
     const contents = fc.array(fc.tuple(fc.array(write, { maxLength: 3 }), end), { maxLength: 40, size: 'max' })
     fc.assert(
       fc.property(fc.constantFrom(1, 100, 512), contents, (initialBytes, all) => {

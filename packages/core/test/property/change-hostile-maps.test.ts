@@ -1,4 +1,4 @@
-/** Attacks on the columns that say which map an operation belongs to, and on operations that create maps. */
+/** Malformed changes: errors in the columns that name an operation's map, and in operations that create maps. */
 import { deflateRawSync } from 'node:zlib'
 import { describe, expect, test } from 'vitest'
 import { ACTORS, LIMITS, ME } from '../../../../test/support/documents/changes.js'
@@ -17,20 +17,28 @@ import type { OpId } from '../../src/document/automerge/op.js'
 
 // The object has two columns: 1 (the actor of its operation) and 2 (the operation's number).
 const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Array])[] = [
-  ['only whose the map is', 'differ in their number', assemble(inMaps({ 2: undefined }))],
-  ['only which operation made the map', 'differ in their number', assemble(inMaps({ 1: undefined }))],
-  ['half a map: nobody’s', 'half a map', assemble(inMaps({ 1: bytesOf(0, 1, 0x7f, 1, 0, 1) }))],
-  ['half a map: no operation', 'half a map', assemble(inMaps({ 2: bytesOf(0, 1, 0x7f, 1, 0, 1) }))],
-  ['half a map: the operation 0', 'half a map', assemble(inMaps({ 2: bytesOf(0x7d, 0, 1, 3) }))],
-  ['half a map: the nulls of the columns at odds', 'half a map', assemble(inMaps({ 1: bytesOf(0, 2, 0x7f, 1) }))],
-  ['nothing but nulls', 'a column has nothing but nulls', assemble(inMaps({ 1: bytesOf(0, 3), 2: bytesOf(0, 3) }))],
+  ['a map with an actor but no operation column', 'differ in their number', assemble(inMaps({ 2: undefined }))],
+  ['a map with an operation but no actor column', 'differ in their number', assemble(inMaps({ 1: undefined }))],
+  ['a map id without an actor', 'half a map', assemble(inMaps({ 1: bytesOf(0, 1, 0x7f, 1, 0, 1) }))],
+  ['a map id without an operation', 'half a map', assemble(inMaps({ 2: bytesOf(0, 1, 0x7f, 1, 0, 1) }))],
+  ['a map id with operation 0', 'half a map', assemble(inMaps({ 2: bytesOf(0x7d, 0, 1, 3) }))],
+  [
+    'nulls at different positions in the two map columns',
+    'half a map',
+    assemble(inMaps({ 1: bytesOf(0, 2, 0x7f, 1) })),
+  ],
+  [
+    'a column of only nulls',
+    'a column has nothing but nulls',
+    assemble(inMaps({ 1: bytesOf(0, 3), 2: bytesOf(0, 3) })),
+  ],
   [
     'a split row of nulls',
     'splits one',
     assemble(inMaps({ 1: bytesOf(0, 1, 0, 1, 0x7f, 0), 2: bytesOf(0, 2, 0x7f, 3) })),
   ],
-  ['a row of no nulls', 'an empty row of nulls', assemble(inMaps({ 1: bytesOf(0, 0, 0x7d, 0, 1, 0) }))],
-  ['a row of no nulls at the end', 'an empty row of nulls', assemble(inMaps({ 1: bytesOf(0x7d, 0, 1, 0, 0, 0) }))],
+  ['an empty run of nulls', 'an empty row of nulls', assemble(inMaps({ 1: bytesOf(0, 0, 0x7d, 0, 1, 0) }))],
+  ['an empty run of nulls at the end', 'an empty row of nulls', assemble(inMaps({ 1: bytesOf(0x7d, 0, 1, 0, 0, 0) }))],
   ['a padded row of nulls', 'shortest form', assemble(inMaps({ 1: bytesOf(0, 0x81, 0, 0x7e, 1, 0) }))],
   ['a repetition of one map', 'repetition of one', assemble(inMaps({ 2: bytesOf(0, 1, 1, 1, 0x7f, 3) }))],
   ['a spelt out repetition of maps', 'spells out', assemble(inMaps({ 1: bytesOf(0, 1, 0x7e, 1, 1) }))],
@@ -40,7 +48,7 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
     'more than 10000 values',
     assemble(inMaps({ 1: bytesOf(0, unsigned(HUGE)), 2: bytesOf(0, unsigned(HUGE)) })),
   ],
-  ['a trillion owners', 'more than 10000 values', assemble(inMaps({ 1: run(HUGE, 1) }))],
+  ['a trillion map actors', 'more than 10000 values', assemble(inMaps({ 1: run(HUGE, 1) }))],
   ['a trillion maps', 'more than 10000 values', assemble(inMaps({ 2: run(HUGE, 1) }))],
   [
     'as many nulls as fit, then more',
@@ -48,7 +56,7 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
     assemble(inMaps({ 1: bytesOf(0, unsigned(9_999), run(2, 1)) })),
   ],
   [
-    'as many maps as may be, and three keys',
+    'the maximum number of maps with only three keys',
     'differ in their number',
     assemble(inMaps({ 1: run(10_000, 1), 2: run(10_000, 1) })),
   ],
@@ -70,7 +78,7 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
     assemble(inMaps({ 2: bytesOf(0, 1, 0x7e, unsigned(2 ** 31 + 1), 3) })),
   ],
   [
-    'an actor listed that only nulls could name',
+    'a listed actor that no map uses',
     'no operation names',
     assemble(inMaps({ 1: bytesOf(0, 2, 0x7f, 0), 2: bytesOf(0, 2, 0x7f, 3) })),
   ],
@@ -80,12 +88,12 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
     assemble({ ...inMaps(), others: [OTHER, ACTORS[2]!].sort() }),
   ],
   [
-    'another’s map that is later than the operation in it',
+    'another actor’s map that is later than the operation in it',
     'later than an operation in it',
     assemble(inMaps({ 2: bytesOf(0, 1, 0x7e, 5, 3) })),
   ],
   [
-    'another’s map with the number of the operation in it',
+    'another actor’s map with the number of the operation in it',
     'later than an operation in it',
     assemble(inMaps({ 2: bytesOf(0, 1, 0x7e, 4, 3) })),
   ],
@@ -114,19 +122,19 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
       }),
     ),
   ],
-  ['a making with a text', 'a making has a value', assemble({ columns: { 66: bytesOf(0x7f, 0) } })],
+  ['a make operation with a text', 'a making has a value', assemble({ columns: { 66: bytesOf(0x7f, 0) } })],
   [
-    'a making with an empty text',
+    'a make operation with an empty text',
     'a making has a value',
     assemble({ columns: { 66: bytesOf(0x7f, 0), 86: bytesOf(0x7f, 6), 87: undefined } }),
   ],
   [
-    'a making with true',
+    'a make operation with true',
     'a making has a value',
     assemble({ columns: { 66: bytesOf(0x7f, 0), 86: bytesOf(0x7f, 2), 87: undefined } }),
   ],
   [
-    'a making in a list position',
+    'a make operation in a list position',
     'not part of the subset',
     assemble({ columns: { 17: bytesOf(0x7f, 0), 66: bytesOf(0x7f, 0), 115: undefined } }),
   ],
@@ -168,8 +176,8 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
   ],
 ]
 
-describe('hostile makings of maps are refused', () => {
-  test('[WIRE-1] the hand-made chunk is accepted as long as nothing is wrong with it', () => {
+describe('a change with malformed map columns', () => {
+  test('[WIRE-1] is accepted if the test leaves the hand-made chunk intact', () => {
     expect(accepts(assemble(inMaps()))).toBe(true)
     // 3@OTHER is a map of another author.
     expect(accepts(assemble(inMaps({ 2: bytesOf(0, 1, run(2, 3)) })))).toBe(true)
@@ -178,7 +186,7 @@ describe('hostile makings of maps are refused', () => {
     expect(accepts(assemble({ columns: { 66: bytesOf(0x7f, 0), 86: bytesOf(0x7f, 0), 87: undefined } }))).toBe(true)
   })
 
-  test('[WIRE-1] what the hand-made chunk says of maps is what was put in', () => {
+  test('[WIRE-1] decodes to the maps that the test put in, if it is intact', () => {
     const inMap = (obj: OpId | undefined) => ({ obj, key: '/k', pred: [] })
     expect(decodeChange(assemble(inMaps()), LIMITS).change.ops).toStrictEqual([
       { action: 'make', ...inMap(undefined) },
@@ -187,8 +195,8 @@ describe('hostile makings of maps are refused', () => {
     ])
   })
 
-  // The reason proves that a chunk is refused because of its title, not because of a mistake in the test.
-  test.each(HOSTILE)('[WIRE-1] %s', (_, reason, bytes) => {
+  // Checking the reason proves that the chunk is refused for the fault in its title, not for a mistake in the test.
+  test.each(HOSTILE)('[WIRE-1] is refused for %s', (_, reason, bytes) => {
     expect(accepts(bytes)).toBe(false)
     expect(() => decodeChange(bytes, LIMITS)).toThrow(reason)
   })

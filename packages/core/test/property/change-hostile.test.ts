@@ -1,3 +1,4 @@
+/** The decoder of changes refuses malformed, oversized and non-canonical input. */
 import { deflateRawSync } from 'node:zlib'
 import * as A from '@automerge/automerge'
 import fc from 'fast-check'
@@ -25,7 +26,7 @@ import type { ChangeLimits } from '../../src/document/automerge/op.js'
 import { ByteWriter } from '../../src/encoding/bytes.js'
 
 const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Array])[] = [
-  // Bombs.
+  // Decompression bombs.
   ['a trillion operations', 'more than 10000 values', assemble(nulls(HUGE))],
   ['a trillion keys', 'more than 10000 values', assemble(nulls(2, { 21: run(HUGE, 2, 0x2f, 0x6b) }))],
   ['a trillion literal keys', 'more than 10000 values', assemble(nulls(2, { 21: run(-HUGE, 2, 0x2f, 0x6b) }))],
@@ -235,8 +236,8 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
   ],
 ]
 
-describe('hostile changes are refused', () => {
-  test('[WIRE-1] the hand-made chunk is accepted as long as nothing is wrong with it', () => {
+describe('the decoder of changes', () => {
+  test('[WIRE-1] accepts the hand-made chunk if it is intact', () => {
     expect(accepts(assemble())).toBe(true)
     expect(accepts(assemble(nulls(3)))).toBe(true)
     expect(accepts(assemble(nulls(LIMITS.maxOps)))).toBe(true)
@@ -247,13 +248,13 @@ describe('hostile changes are refused', () => {
     expect(accepts(assemble({ others: [], exactly: [] }))).toBe(true)
   })
 
-  // The reason proves that a chunk is refused because of its title, not because of a mistake in the test.
-  test.each(HOSTILE)('[WIRE-1] %s', (_, reason, bytes) => {
+  // Checking the reason proves that the chunk is refused for the fault in its title, not for a mistake in the test.
+  test.each(HOSTILE)('[WIRE-1] refuses %s', (_, reason, bytes) => {
     expect(accepts(bytes)).toBe(false)
     expect(() => decodeChange(bytes, LIMITS)).toThrow(reason)
   })
 
-  test('[WIRE-1] each limit holds at its edge', () => {
+  test('[WIRE-1] accepts a change at each limit, and refuses one just above it', () => {
     const bytes = assemble({ startOp: bytesOf(9), columns: { 112: run(-1, 2), 113: run(2, 1), 115: run(2, 1) } })
     const exact: ChangeLimits = { maxChangeBytes: bytes.length, maxOps: 1, maxPreds: 2, maxDeps: 1, maxKeyBytes: 2 }
     expect(accepts(bytes, exact)).toBe(true)
@@ -261,14 +262,14 @@ describe('hostile changes are refused', () => {
       expect(accepts(bytes, { ...exact, [limit]: exact[limit] - 1 }), limit).toBe(false)
   })
 
-  test('[WIRE-1] a change over its size limit is refused before it is hashed', () => {
+  test('[WIRE-1] refuses an oversized change before it hashes it', () => {
     const huge = new Uint8Array(256 << 20)
     const before = cpuMs()
     expect(accepts(huge)).toBe(false)
     expect(cpuMs() - before).toBeLessThan(50)
   })
 
-  test('[WIRE-1] any flipped bit is refused', () => {
+  test('[WIRE-1] refuses a change with any bit flipped', () => {
     fc.assert(
       fc.property(changeOf(scalar, 4), fc.nat(), fc.nat(7), (change, at, bit) => {
         const bytes = encodeChange(change).bytes
@@ -279,7 +280,7 @@ describe('hostile changes are refused', () => {
     )
   })
 
-  test('[WIRE-1] any truncation and any addition is refused', () => {
+  test('[WIRE-1] refuses a change that is truncated or has extra bytes', () => {
     fc.assert(
       fc.property(changeOf(scalar, 4), fc.nat(), fc.uint8Array({ minLength: 1, maxLength: 8 }), (change, at, tail) => {
         const { bytes } = encodeChange(change)
@@ -290,7 +291,7 @@ describe('hostile changes are refused', () => {
     )
   })
 
-  test('[WIRE-1] random bytes are refused, as a chunk and as the content of a chunk', () => {
+  test('[WIRE-1] refuses random bytes, both as a chunk and as the content of a chunk', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         expect(accepts(bytes)).toBe(false)
@@ -302,7 +303,7 @@ describe('hostile changes are refused', () => {
 
   // The forged checksum is right, so that the parser gets the damaged bytes. If it accepts them, they must be exactly
   // what the encoder writes for that change (`accepts` checks it).
-  test('[WIRE-1] a forged change is refused, or is the one encoding of another change', () => {
+  test('[WIRE-1] accepts a modified change only if it is the canonical encoding of another change', () => {
     const edit = fc.record({ kind: fc.constantFrom('flip', 'set', 'cut', 'add'), at: fc.nat(), byte: fc.nat(255) })
     let accepted = 0
     fc.assert(

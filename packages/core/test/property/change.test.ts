@@ -1,3 +1,4 @@
+/** Sojourn's encoding of changes, compared with Automerge's. */
 import * as A from '@automerge/automerge'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -19,7 +20,7 @@ import { decodeChange, encodeChange } from '../../src/document/automerge/change.
 import type { Change, Op, OpId, Scalar } from '../../src/document/automerge/op.js'
 import { isInteger } from '../../src/document/automerge/op.js'
 
-/** As a plain Uint8Array: ours may be a Buffer. */
+/** Converts to a plain Uint8Array, because our encoder may return a Buffer. */
 const plain = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes)
 
 // Random histories: three replicas that write and merge, as Automerge's own documents do.
@@ -136,7 +137,7 @@ const play = (steps: readonly Step[]): Written[] => {
   return log
 }
 
-describe('changes are Automerge’s', () => {
+describe('the Automerge format of changes', () => {
   test('[DOC-1] encodeChange writes the bytes and the hash that Automerge writes', () => {
     fc.assert(
       fc.property(changeOf(jsonScalar), (change) => {
@@ -149,7 +150,7 @@ describe('changes are Automerge’s', () => {
     )
   })
 
-  test('[DOC-1] decodeChange gives back what was encoded', () => {
+  test('[DOC-1] decodeChange returns the change that was encoded', () => {
     fc.assert(
       fc.property(changeOf(scalar), (change) => {
         const { bytes, hash } = encodeChange(change)
@@ -162,7 +163,7 @@ describe('changes are Automerge’s', () => {
     )
   })
 
-  test('[DOC-1] Automerge reads the same operations and the same hash out of the bytes', () => {
+  test('[DOC-1] Automerge decodes the same operations and hash from our bytes', () => {
     fc.assert(
       fc.property(changeOf(scalar), (change) => {
         const { bytes, hash } = encodeChange(change)
@@ -196,7 +197,7 @@ describe('changes are Automerge’s', () => {
     )
   })
 
-  test('[DOC-1] maps, bytes, counters and increments are what Automerge’s own documents hold', () => {
+  test('[DOC-1] maps, bytes, counters and increments are encoded as in Automerge’s own documents', () => {
     let doc = A.init<Record<string, unknown>>({ actor: ME })
     doc = A.change(doc, { time: 0 }, (draft) => {
       draft.bytes = Uint8Array.of(0, 1, 255)
@@ -239,7 +240,7 @@ describe('changes are Automerge’s', () => {
     expect(decodeChange(A.getLastLocalChange(doc)!, LIMITS).change).toStrictEqual(two)
   })
 
-  test('[DOC-1] the random changes have rows of nulls, repetitions and single values in the columns of the object', () => {
+  test('[DOC-1] the random changes cover runs of nulls, repeated values and literals in the object columns', () => {
     const seen = { nulls: 0, repetitions: 0, singles: 0, mixed: 0 }
     for (const { ops } of fc.sample(changeOf(scalar), { numRuns: 400, seed: 9 })) {
       const names = ops.map(({ obj }) => (obj ? idText(obj) : ''))
@@ -254,7 +255,7 @@ describe('changes are Automerge’s', () => {
     for (const [kind, times] of Object.entries(seen)) expect(times, kind).toBeGreaterThan(40)
   })
 
-  test('[DOC-1] a value that has no encoding is refused, and leaves nothing behind in the next change', () => {
+  test('[DOC-1] encodeChange refuses a value that has no encoding, and the next change is unaffected', () => {
     const change: Change = { actor: ME, seq: 1, startOp: 1, deps: [], ops: [] }
     const good: Change = { ...change, ops: [{ action: 'set', obj: undefined, key: 'k', value: 1, pred: [] }] }
     const { bytes } = encodeChange(good)

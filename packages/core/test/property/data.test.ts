@@ -1,3 +1,4 @@
+/** The values that session data may contain, and how they survive storage and replication. */
 import type { Data, Fold } from '@sojourn/core/internal'
 import {
   decodeChange,
@@ -106,8 +107,8 @@ const planted = (data: Data, path: readonly string[], inArrays: number, value: u
 
 const path = fc.array(awkwardKey, { minLength: 1, maxLength: 4 })
 
-describe('what a session cannot hold is refused', () => {
-  test.each(REFUSED)('[DATA-1] %s', (_, make) => {
+describe('invalid session data', () => {
+  test.each(REFUSED)('[DATA-1] is refused with its path if it contains %s', (_, make) => {
     fc.assert(
       fc.property(tree, path, fc.nat(3), (data, at, inArrays) => {
         const error = refusal(planted(data, at, inArrays, make()))
@@ -120,7 +121,7 @@ describe('what a session cannot hold is refused', () => {
   test.each([
     ['an object in itself', cyclic],
     ['an array in itself', cyclicArray],
-  ])('[DATA-1] a cycle: %s', (_, make) => {
+  ])('[DATA-1] is refused if it contains a cycle: %s', (_, make) => {
     fc.assert(
       fc.property(tree, path, fc.nat(3), (data, at, inArrays) => {
         const error = refusal(planted(data, at, inArrays, make()))
@@ -130,7 +131,7 @@ describe('what a session cannot hold is refused', () => {
     )
   })
 
-  test('[DATA-1] data nested deeper than the limit, by one', () => {
+  test('[DATA-1] is refused if it is nested one level deeper than the limit', () => {
     const nested = (depth: number, wrap: (inner: unknown) => unknown): unknown =>
       depth === 0 ? 1 : wrap(nested(depth - 1, wrap))
     for (const wrap of [(inner: unknown) => ({ inner }), (inner: unknown) => [inner]]) {
@@ -139,8 +140,8 @@ describe('what a session cannot hold is refused', () => {
     }
   })
 
-  // Found: a key longer than limits.maxKeyBytes was acknowledged, but neither the disk nor a peer returned the session.
-  test('[DATA-1] a key longer than the limit, by one byte, wherever an object stands', () => {
+  // Regression: a key longer than limits.maxKeyBytes was acknowledged, but the session could then not be decoded.
+  test('[DATA-1] is refused if a key at any depth is one byte longer than the limit', () => {
     const options = { ...OPTIONS, maxKeyBytes: 1_024 }
     const wraps: ((key: string) => object)[] = [
       (key) => ({ [key]: 1 }),
@@ -163,9 +164,8 @@ describe('what a session cannot hold is refused', () => {
     expect(editsFor({ list: [{ ['k'.repeat(2_000)]: 1 }] }, options)).toHaveLength(1)
   })
 
-  // Found: an increment deeper than the allowed nesting was acknowledged, but neither the disk nor a peer returned the
-  // session.
-  test('[DATA-1] an increment of a field that is nested too deep, or has too long a key', () => {
+  // Regression: an increment nested deeper than the limit was acknowledged, but the session could then not be decoded.
+  test('[DATA-1] is refused if an increment names a field that is nested too deeply or whose key is too long', () => {
     const bounds = { maxDepth: MAX_DEPTH, maxKeyBytes: 8 }
     const refused = (limit: string) =>
       expect.objectContaining({ code: 'INVALID_DATA', message: expect.stringContaining(limit) })
@@ -192,11 +192,11 @@ describe('what a session cannot hold is refused', () => {
     ['bytes', Uint8Array.of(1)],
     ['a class instance', new Cart()],
     ['undefined', undefined],
-  ])('[DATA-1] %s in the place of the whole data', (_, data) => {
+  ])('[DATA-1] is refused if its root is %s', (_, data) => {
     expect(refusal(data)).toMatchObject({ code: 'INVALID_DATA', path: '' })
   })
 
-  test('[DATA-1] a refused edit is refused as well where something stood before', () => {
+  test('[DATA-1] is also refused when it is saved over existing data', () => {
     fc.assert(
       fc.property(tree, path, fc.constantFrom(...REFUSED), (base, at, [, make]) => {
         expect(() => diff(base, planted(base, at, 0, make()), OPTIONS)).toThrow(
@@ -208,13 +208,13 @@ describe('what a session cannot hold is refused', () => {
   })
 })
 
-describe('everything else comes back as it went in', () => {
+describe('valid session data', () => {
   const travelled = (data: Data): Fold => {
     const { changes } = mutate(EMPTY_FOLD, ACTOR, editsFor(data, OPTIONS)) ?? { changes: [] }
     return changes.reduce(receive, EMPTY_FOLD)
   }
 
-  test('[DATA-1] a tree of anything', () => {
+  test('[DATA-1] is read back unchanged, for any tree of values', () => {
     fc.assert(
       fc.property(tree, (data) => {
         for (const shown of [dataOf(createdFold(data, ACTOR)), dataOf(travelled(data))]) {
@@ -227,7 +227,7 @@ describe('everything else comes back as it went in', () => {
     )
   })
 
-  test('[DATA-1] the same value in a field, in an array, and in an object in an array', () => {
+  test('[DATA-1] is read back unchanged from a field, an array, and an object in an array', () => {
     fc.assert(
       fc.property(tree, (data) => {
         const all = { field: data, array: [data, [data]], object: [{ data }], ...data }
@@ -244,14 +244,14 @@ describe('everything else comes back as it went in', () => {
       { a: Buffer.from('abc'), b: [Buffer.from('')] },
       { a: new Uint8Array(Buffer.from('abc')), b: [new Uint8Array()] },
     ],
-    ['keys of storage in arrays', { a: [{ $date: 1 }, { $: 1 }, { $$: { $number: '-0' } }] }, undefined],
-    ['empty things', { a: {}, b: [], c: '', d: new Uint8Array(), e: [[], {}] }, undefined],
+    ['reserved keys inside arrays', { a: [{ $date: 1 }, { $: 1 }, { $$: { $number: '-0' } }] }, undefined],
+    ['empty values', { a: {}, b: [], c: '', d: new Uint8Array(), e: [[], {}] }, undefined],
     ['inherited names', { a: [{ toString: 1, toJSON: 2, length: 3 }], toJSON: 'x', hasOwnProperty: null }, undefined],
-  ])('[DATA-1] %s', (_, data: Data, expected) => {
+  ])('[DATA-1] is read back with %s', (_, data: Data, expected) => {
     expect(dataOf(travelled(data))).toEqual(expected ?? data)
   })
 
-  test('[DATA-1] what is shown is frozen, and what cannot be frozen is not shared', () => {
+  test('[DATA-1] is returned frozen, with copies of dates and bytes, which cannot be frozen', () => {
     const mutable = { date: new Date(1), bytes: Uint8Array.of(1), list: [new Date(2), Uint8Array.of(2)] }
     const fold = createdFold({ ...mutable, inner: { list: [{ deep: 1 }] } }, ACTOR)
     const { data, shareable } = materialize(fold)
@@ -268,7 +268,7 @@ describe('everything else comes back as it went in', () => {
     expect(materialize(createdFold({ a: 1, b: { c: 'x' } }, ACTOR)).shareable).toBe(true)
   })
 
-  test('[DATA-1] the registers do not alias what the caller passed, nor the bytes that they came in', () => {
+  test("[DATA-1] is stored without references to the caller's values or to received bytes", () => {
     const bytes = Uint8Array.of(1, 2)
     const date = new Date(7)
     const fold = createdFold({ bytes, date }, ACTOR)
@@ -284,7 +284,7 @@ describe('everything else comes back as it went in', () => {
 })
 
 describe('a draft', () => {
-  test('[REC-2] tells assigned objects from changed ones, among few as among many', () => {
+  test('[REC-2] distinguishes assigned objects from edited ones, however many there are', () => {
     fc.assert(
       fc.property(fc.array(fc.boolean(), { maxLength: 40, size: 'max' }), (areAssigned) => {
         const data = Object.fromEntries(areAssigned.map((_, at) => [at, { n: 0 }]))

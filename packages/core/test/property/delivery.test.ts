@@ -1,3 +1,4 @@
+/** Convergence of records when deltas are lost, repeated and reordered. */
 import type { ActorId, ChangeDelta, Data, End, Fold, Lease, Op, SessionRecord } from '@sojourn/core/internal'
 import {
   applyChange,
@@ -35,7 +36,7 @@ import {
 } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
 
-// Replicas that send each other every write once, over links that lose, repeat and reorder, and then compare records.
+// The replicas send each write once over unreliable links, and then compare their records.
 
 type Delta =
   | { readonly kind: 'change'; readonly change: ChangeDelta }
@@ -62,7 +63,7 @@ type Step =
 const at = fc.nat(2)
 // Few paths, so that counters are sometimes deleted and created again.
 const counterPath = fc.constantFrom(['n'], ['a', 'n'])
-// Mostly fields of one object, so that writes meet.
+// Mostly fields of one object, so that writes conflict.
 const setPath = fc.oneof(fieldPath, fc.constantFrom(['a'], ['a', 'b'], ['a', 'n'], ['a', 'b', 'b']))
 const value: fc.Arbitrary<Data[string]> = fc.oneof(
   { weight: 2, arbitrary: leaf },
@@ -196,7 +197,7 @@ const witnessed = ({ origin, log }: ReturnType<typeof run>): SessionRecord => {
   return witness.record
 }
 
-describe('whether a change is next', () => {
+describe('the readiness of a change', () => {
   const [a, b, c] = ['0a', '0b', '0c'].map((byte) => byte.repeat(16)) as [ActorId, ActorId, ActorId]
   const fold: Fold = {
     heads: [],
@@ -233,17 +234,17 @@ describe('whether a change is next', () => {
       'ready',
     ],
     [c, 2, [], 'missing'],
-  ] as const)('[CONV-2] %s as number %d, building on %j, is %s', (actor, seq, context, state) => {
+  ] as const)('[CONV-2] of actor %s with number %d and context %j is %s', (actor, seq, context, state) => {
     expect(readiness(fold, { actor, seq, ops: [] }, context)).toBe(state)
   })
 
   // The creation of a counter depends on its map, not on a change.
   test.each([
-    ['what its author makes with it', { actor: c, counter: 1 }, 'ready'],
+    ['a map that the same change creates', { actor: c, counter: 1 }, 'ready'],
     ['a map that was seen', { actor: a, counter: 9 }, 'ready'],
-    ['a map that was not', { actor: a, counter: 10 }, 'missing'],
-    ['a map of whom nobody has seen anything', { actor: 'ee'.repeat(16), counter: 1 }, 'missing'],
-  ] as const)('[CONV-2] one with an operation in %s is %s', (_, obj, state) => {
+    ['a map that was not seen', { actor: a, counter: 10 }, 'missing'],
+    ['a map of an unknown actor', { actor: 'ee'.repeat(16), counter: 1 }, 'missing'],
+  ] as const)('[CONV-2] with an operation in %s is %s', (_, obj, state) => {
     const inRoot: Op = { action: 'set', obj: undefined, key: 'k', value: 1, pred: [] }
     expect(readiness(fold, { actor: c, seq: 1, ops: [inRoot, { ...inRoot, obj }] }, [])).toBe(state)
     // A known change stays known, whatever it refers to.
@@ -251,13 +252,13 @@ describe('whether a change is next', () => {
   })
 })
 
-describe('replicas that heard of everything in any way hold the same', () => {
-  test('[CONV-2] deltas lost, repeated and reordered, then repaired by records', () => {
+describe('replicas converge', () => {
+  test('[CONV-2] when deltas are lost, repeated and reordered, and whole records then repair them', () => {
     fc.assert(
       fc.property(actorIds, maybeEnded, fc.shuffledSubarray([0, 1, 2], { minLength: 3 }), (actors, steps, order) => {
         const outcome = run(actors, steps)
         const ring = order.map((index) => outcome.replicas[index]!)
-        // The first time around the ring collects everything at its end; the second time brings it to all.
+        // The first pass around the ring collects all writes in its last replica; the second pass distributes them.
         for (const index of [0, 1, 2, 3, 4]) ring[(index + 1) % 3]!.join(ring[index % 3]!.record)
         expect(expectConverged(ring)).toEqual(witnessed(outcome))
       }),
@@ -265,7 +266,7 @@ describe('replicas that heard of everything in any way hold the same', () => {
     )
   })
 
-  test('[CONV-2] deltas alone, in any order, offered again until each was taken', () => {
+  test('[CONV-2] when deltas arrive in any order and are retried until they apply', () => {
     fc.assert(
       fc.property(actorIds, maybeEnded, fc.array(pick, { minLength: 1, maxLength: 30 }), (actors, steps, picks) => {
         const outcome = run(actors, steps)

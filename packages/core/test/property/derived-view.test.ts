@@ -1,3 +1,4 @@
+/** Views that are updated incrementally, compared with views that are built from scratch. */
 import { type Data, deriveView, type Fold, isPlainObject, materialize, mutate, type View } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -6,7 +7,7 @@ import { createdFold, type World, worlds } from '../../../../test/support/docume
 import { runs } from '../../../../test/support/runs.js'
 import { tokensOf } from '../../src/document/identity.js'
 
-/** Including the order of keys: equal data of two regions is printed the same way. */
+/** Keeps the order of keys, because equal data must print the same in every region. */
 const entriesOf = (data: Data): unknown =>
   Object.entries(data).map(([key, value]) => [key, isPlainObject(value) ? entriesOf(value as Data) : value])
 
@@ -39,16 +40,16 @@ const countDerived = (arbitrary: fc.Arbitrary<World>, numRuns: number): number =
   return derived
 }
 
-describe('a view that is derived from the one before', () => {
-  test('[CONV-1] is what materializing gives, whatever two states of a document lie between', () => {
+describe('a view that is derived from the previous one', () => {
+  test('[CONV-1] equals the view built from scratch, for any two states of a document', () => {
     expect(countDerived(worlds(20), runs(400))).toBeGreaterThan(runs(1_000))
   })
 
-  test('[CONV-1] is what materializing gives of maps that are edited, replaced, merged, deleted, and scalars for a while', () => {
+  test('[CONV-1] equals the view built from scratch when maps are edited, replaced, merged, deleted or overwritten by scalars', () => {
     expect(countDerived(mapWorlds(5), runs(150))).toBeGreaterThan(runs(10_000))
   })
 
-  test('[CONV-1] is right after a whole life in which each view is derived from the last one', () => {
+  test('[CONV-1] stays correct over a long chain of derived views', () => {
     fc.assert(
       fc.property(mapWorlds(10), ({ states }) => {
         let last: { readonly fold: Fold; readonly view: View } | undefined
@@ -62,7 +63,7 @@ describe('a view that is derived from the one before', () => {
     )
   })
 
-  test('[CONV-1] shares what has not changed with the view before', () => {
+  test('[CONV-1] shares unchanged objects with the previous view', () => {
     const data = { user: { name: 'ada' }, cart: { tea: { count: 1 }, milk: { count: 2 } } }
     const before = createdFold(data, '0a'.repeat(16))
     const view = materialize(before)

@@ -1,3 +1,4 @@
+/** Automerge builds the same document as Sojourn from the same changes. */
 import * as A from '@automerge/automerge'
 import type { ChangeDelta, ChangeHash, Fold, LiveOp, Registers, Scalar } from '@sojourn/core/internal'
 import { decodeChange, EMPTY_FOLD, isMap, liveValue } from '@sojourn/core/internal'
@@ -5,8 +6,6 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { CHANGE_LIMITS, dataOf, play, receive, worlds } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
-
-// Automerge must build the same document from the same bytes.
 
 type Doc = A.Doc<Record<string, unknown>>
 
@@ -88,8 +87,8 @@ const reordered = (log: ReadonlyMap<ChangeHash, ChangeDelta>, picks: readonly nu
   return order
 }
 
-describe('a document is what Automerge makes of the same changes', () => {
-  test('[DOC-1] every author agrees with Automerge on values, conflicts and heads', () => {
+describe("a document, compared with Automerge's,", () => {
+  test('[DOC-1] has the same values, conflicts and heads at every author', () => {
     fc.assert(
       fc.property(worlds(30), ({ authors }) => {
         for (const { fold, history } of authors)
@@ -101,7 +100,7 @@ describe('a document is what Automerge makes of the same changes', () => {
     )
   })
 
-  test('[DOC-1] in every order that the protocol allows', () => {
+  test('[DOC-1] is the same for every order of changes that the protocol allows', () => {
     fc.assert(
       fc.property(worlds(30), fc.array(fc.nat(99), { minLength: 1, maxLength: 20 }), ({ log }, picks) => {
         const order = reordered(log, picks)
@@ -119,7 +118,7 @@ describe('a document is what Automerge makes of the same changes', () => {
     )
   })
 
-  test('[DOC-1] what Automerge saves and loads again has the same heads', () => {
+  test('[DOC-1] keeps its heads when Automerge saves and reloads it', () => {
     fc.assert(
       fc.property(worlds(30), ({ log }) => {
         withDoc(bytesOf(log), (doc) => {
@@ -133,9 +132,9 @@ describe('a document is what Automerge makes of the same changes', () => {
     )
   })
 
-  // Found by the property above: Automerge accepted the second creation of a counter without dependencies, but could
-  // not load the saved document ("missing ops"), and panicked when the second creation came before the first.
-  test('[DOC-1] a counter that is made, deleted and made again is loaded again', () => {
+  // Regression: Automerge accepted the second creation of a counter without dependencies, but could not load the saved
+  // document ("missing ops"), and panicked when the second creation came before the first.
+  test('[DOC-1] can be reloaded after a counter is created, deleted and created again', () => {
     const cycle = [
       { kind: 'increment', by: 0, path: ['n'], amount: 2 },
       { kind: 'assign', by: 0, late: false, whole: false, path: ['m'], value: 'x' },

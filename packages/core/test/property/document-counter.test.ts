@@ -1,3 +1,4 @@
+/** Counters: concurrent increments, conflicts with assignments, and the limits of safe integers. */
 import type { Data, Edit, Fold, SessionRecord } from '@sojourn/core/internal'
 import {
   decodeChange,
@@ -42,7 +43,7 @@ describe('increments', () => {
   const field = fc.array(awkwardKey, { minLength: 1, maxLength: 3 })
   const amount = fc.integer({ min: -1_000, max: 1_000 })
 
-  test('[DOC-3] add up, whoever is first to find the field absent', () => {
+  test('[DOC-3] add up, even if several authors create the missing field concurrently', () => {
     const move = fc.record({ who: fc.nat(2), by: fc.option(amount, { nil: undefined }), from: fc.nat(2) })
     fc.assert(
       fc.property(
@@ -70,7 +71,7 @@ describe('increments', () => {
     )
   })
 
-  test('[DOC-3] an assignment concurrent with increments wins or loses as a whole', () => {
+  test('[DOC-3] win or lose as a whole against a concurrent assignment', () => {
     fc.assert(
       fc.property(
         field,
@@ -92,7 +93,7 @@ describe('increments', () => {
     )
   })
 
-  test('[DOC-3] increments about 2^53 add up to one value in every order, and are stored', () => {
+  test('[DOC-3] near 2^53 give the same sum in every order, and survive encoding', () => {
     const huge = fc.oneof(fc.maxSafeInteger(), fc.constantFrom(2 ** 53 - 1, 1 - 2 ** 53, 1, -1))
     const move = fc.record({ who: fc.nat(2), by: huge, from: fc.nat(2) })
     fc.assert(
@@ -115,7 +116,7 @@ describe('increments', () => {
     )
   })
 
-  test('[COUNT-1] past 2^53 the sum is kept, and what is shown is as near to it as a counter goes', () => {
+  test('[COUNT-1] keep their exact sum beyond 2^53, while reads show the nearest safe integer', () => {
     const max = Number.MAX_SAFE_INTEGER
     const start = fc.oneof(fc.integer({ min: max - 50, max }), fc.integer({ min: -max, max: 50 - max }), fc.integer())
     // No actor alone can add more than 2^53.
@@ -130,18 +131,21 @@ describe('increments', () => {
       fc.property(start, fc.array(move, { maxLength: 20 }), actorIds, (begin, moves, actors) => {
         const origin = createdFold({ n: begin }, actors[0]!)
         const folds = [origin, origin, origin]
-        // The number of increments of each actor that each has received.
-        const heard = [
+        // For each author, how many increments of each actor it has received.
+        const received = [
           [0, 0, 0],
           [0, 0, 0],
           [0, 0, 0],
         ]
         const taken: bigint[][] = [[], [], []]
         const sumAt = (who: number) =>
-          heard[who]!.reduce((sum, count, of) => taken[of]!.slice(0, count).reduce((a, b) => a + b, sum), BigInt(begin))
+          received[who]!.reduce(
+            (sum, count, actorIndex) => taken[actorIndex]!.slice(0, count).reduce((a, b) => a + b, sum),
+            BigInt(begin),
+          )
         for (const { who, by: added, from } of moves) {
           folds[who] = joinFolds(folds[who]!, folds[from]!)
-          heard[who] = heard[who]!.map((count, of) => Math.max(count, heard[from]![of]!))
+          received[who] = received[who]!.map((count, actorIndex) => Math.max(count, received[from]![actorIndex]!))
           const before = sumAt(who)
           const after = before + BigInt(added)
           const leaves = size(after) > BigInt(max) && size(after) > size(before)
@@ -152,7 +156,7 @@ describe('increments', () => {
           else {
             folds[who] = counted(folds[who]!, actors[who]!, ['n'], added)
             taken[who]!.push(BigInt(added))
-            heard[who]![who] = taken[who]!.length
+            received[who]![who] = taken[who]!.length
           }
           expect(dataOf(folds[who]!)).toEqual({ n: shown(sumAt(who)) })
         }
@@ -164,7 +168,7 @@ describe('increments', () => {
     )
   })
 
-  test('[COUNT-1] what leads towards 0 is always taken, however often and however far', () => {
+  test('[COUNT-1] toward 0 are always accepted, however many and however large', () => {
     const max = Number.MAX_SAFE_INTEGER
     const step = fc.oneof(fc.integer({ min: 1, max }), fc.constantFrom(max, max - 1, 5))
     fc.assert(
@@ -194,7 +198,7 @@ describe('increments', () => {
     )
   })
 
-  test('[COUNT-1] a declared counter that leaps from one end to the other is saved as it is', () => {
+  test('[COUNT-1] are replaced by an assignment when a declared counter jumps by more than a safe integer', () => {
     const max = Number.MAX_SAFE_INTEGER
     const options = { ...OPTIONS, counters: new Set(['/n']) }
     // So far apart that the difference is not a safe integer, nor exactly a number.
@@ -203,7 +207,7 @@ describe('increments', () => {
     expect(dataOf(fold)).toEqual(next)
   })
 
-  test('[DOC-3] a field named a counter is saved as what was added to it', () => {
+  test('[DOC-3] are derived from the difference when a declared counter is assigned', () => {
     fc.assert(
       fc.property(field, amount, amount, fc.boolean(), actorIds, (path, one, two, absent, [creator, first, second]) => {
         const base: Data = absent ? {} : withField({}, path, 100)
@@ -222,7 +226,7 @@ describe('increments', () => {
 
   // A region stores how often a field was created as the sequence number of its counter, and a peer can claim any
   // number.
-  test('[DOC-3] a claim of endless makings of a counter costs nothing', () => {
+  test('[DOC-3] stay fast when a peer reports that the counter was created 2^50 times', () => {
     const { changes } = mutate(EMPTY_FOLD, ACTOR, incrementEdits({}, '/n', 1))!
     const counter = decodeChange(changes[0]!.bytes, CHANGE_LIMITS).change.actor
     const claimed: Fold = { ...EMPTY_FOLD, seen: new Map([[counter, { seq: 2 ** 50, maxOp: 1 }]]) }

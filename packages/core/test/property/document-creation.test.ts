@@ -1,7 +1,4 @@
-/**
- * A document written directly from data equals the one that edits of an empty document give: the same bytes, the same
- * refusals.
- */
+/** A document that is encoded directly from data has the same bytes and errors as one that is built by edits. */
 import { createDocument, type DiffOptions, EMPTY_FOLD, editsFor, encodeRecord, mutate } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -12,7 +9,7 @@ import { restIn } from '../../src/record/codec.js'
 
 const ACTOR = '0a'.repeat(16)
 
-/** With the code that changes documents. */
+/** Builds the document on the general path, by editing an empty one. */
 const plainly = (data: unknown, options: DiffOptions, time?: number): Uint8Array => {
   const fold =
     mutate(EMPTY_FOLD, ACTOR, editsFor(data, options), { timeAfter: time ? () => time : undefined })?.fold ?? EMPTY_FOLD
@@ -38,7 +35,7 @@ const expectSame = (data: unknown, options: DiffOptions): void => {
 const tree = dataTrees(awkwardKey, 6)
 
 describe('a new document', () => {
-  test('[REC-2] has the bytes that edits of an empty one lead to, whatever is one register', () => {
+  test('[REC-2] has the same bytes as one built by edits, whichever objects are atomic', () => {
     fc.assert(
       fc.property(tree, fc.array(fc.nat(99), { maxLength: 3 }), (data, picks) => {
         const paths = pathsOf(data).map(pointerTo)
@@ -49,14 +46,14 @@ describe('a new document', () => {
     )
   })
 
-  test('[REC-2] of many fields, of long texts, and of equal neighbours', () => {
+  test('[REC-2] has the same bytes with many fields, long texts and equal neighbouring values', () => {
     const many = Object.fromEntries(Array.from({ length: 300 }, (_, index) => [`field ${index}`, index % 3]))
     const long = { a: 'x'.repeat(300), b: 'é'.repeat(300), c: { c: { c: 'x'.repeat(5_000) } }, d: [many] }
     for (const data of [many, long, { many, long }, {}, { a: {} }, { a: { a: {} }, b: 1 }])
       expectSame(data, { maxDepth: MAX_DEPTH })
   })
 
-  test('[DATA-1] is refused for what a session cannot hold, and beyond each limit, in the same words', () => {
+  test('[DATA-1] fails with the same error as edits do, for invalid values and at each limit', () => {
     const wrong = fc.constantFrom<unknown>(
       undefined,
       Number.NaN,

@@ -1,3 +1,4 @@
+/** Saving an object as the edits between two versions of it, and how concurrent edits merge. */
 import type { Data, Edit, Fold } from '@sojourn/core/internal'
 import { diff, isPlainObject, joinFolds, mutate, sameValue } from '@sojourn/core/internal'
 import fc from 'fast-check'
@@ -37,8 +38,8 @@ const bothWays = (base: Data, nexts: readonly [Data, Data], actors: readonly str
   return [joinFolds(a, b), joinFolds(b, a), saved(a, two, base, nexts[1]), saved(b, one, base, nexts[0])].map(dataOf)
 }
 
-describe('whole objects are saved as what was changed in them', () => {
-  test('[DOC-2] what differs between two objects leads from the one to the other', () => {
+describe('saving an object as a difference', () => {
+  test('[DOC-2] turns the base into the new data', () => {
     fc.assert(
       fc.property(tree, tree, actorIds, (base, next, [creator, author]) => {
         const fold = createdFold(base, creator!)
@@ -50,7 +51,7 @@ describe('whole objects are saved as what was changed in them', () => {
     )
   })
 
-  test('[DOC-2] also from whatever conflicts other authors have left', () => {
+  test('[DOC-2] gives the new data even if other authors have left conflicts', () => {
     fc.assert(
       fc.property(
         worlds(25),
@@ -71,7 +72,7 @@ describe('whole objects are saved as what was changed in them', () => {
     )
   })
 
-  test('[DOC-2] edits of different fields from one base all survive', () => {
+  test('[DOC-2] keeps all concurrent edits of different fields', () => {
     const change = fc.record({ who: fc.nat(1), value: fc.option(fc.oneof(leaf, tree), { nil: undefined }) })
     fc.assert(
       fc.property(
@@ -107,11 +108,11 @@ describe('whole objects are saved as what was changed in them', () => {
 const isBelow = (path: readonly string[], other: readonly string[]): boolean =>
   other.length > path.length && path.every((segment, index) => segment === other[index])
 
-describe('objects and what stands in their place', () => {
+describe('concurrent edits of objects', () => {
   const fields = fc.dictionary(awkwardKey, leaf, { maxKeys: 4, noNullPrototype: true })
   const scalar = leaf.filter((value) => !isPlainObject(value))
 
-  test('[DOC-4] an edit goes with its object where a scalar, a new object or nothing takes its place', () => {
+  test('[DOC-4] drop an edit inside an object that is replaced or deleted', () => {
     const instead = fc.oneof(scalar, tree)
     fc.assert(
       fc.property(
@@ -141,7 +142,7 @@ describe('objects and what stands in their place', () => {
     )
   })
 
-  test('[DOC-4] additions under an object that neither author had before all survive', () => {
+  test('[DOC-4] keep the fields of both authors when both create the same object', () => {
     fc.assert(
       fc.property(
         fields,
@@ -160,7 +161,7 @@ describe('objects and what stands in their place', () => {
     )
   })
 
-  test('[DOC-4] an object stays when its last fields go, whoever deletes which', () => {
+  test('[DOC-4] leave an empty object when the authors together delete all of its fields', () => {
     fc.assert(
       fc.property(
         fields,
@@ -181,7 +182,7 @@ describe('objects and what stands in their place', () => {
     )
   })
 
-  test('[DOC-4] a deletion below makes no object of a scalar that came meanwhile, nor of nothing', () => {
+  test('[DOC-4] do not revive a replaced or deleted object when another author deletes a field in it', () => {
     fc.assert(
       fc.property(fields, fc.option(scalar, { nil: undefined }), awkwardKey, actorIds, (inner, value, key, actors) => {
         const base: Data = { o: { ...inner, [key]: true } }

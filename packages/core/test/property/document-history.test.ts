@@ -1,3 +1,4 @@
+/** A fold (the merged state of a document) depends only on the set of its changes, not on how they arrived. */
 import type { ChangeDelta, Fold } from '@sojourn/core/internal'
 import { decodeChange, EMPTY_FOLD, joinFolds, MapNode, readiness } from '@sojourn/core/internal'
 import fc from 'fast-check'
@@ -16,8 +17,8 @@ const nodesOf = (registers: Fold['registers']): MapNode[] =>
     .flat()
     .flatMap(({ value }) => (value instanceof MapNode ? [value, ...nodesOf(value.registers)] : []))
 
-describe('a fold is its history, whichever way it came about', () => {
-  test('[CONV-2] a fold made of edits, deltas and joins is the fold of its whole history', () => {
+describe('a fold', () => {
+  test('[CONV-2] equals the fold of its whole history after any edits, deltas and joins', () => {
     fc.assert(
       fc.property(worlds(30), ({ authors }) => {
         for (const { fold, history } of authors) expect(fold).toEqual(foldByDefinition(history))
@@ -26,7 +27,7 @@ describe('a fold is its history, whichever way it came about', () => {
     )
   })
 
-  test('[CONV-1] the join of two folds is the fold of both histories together', () => {
+  test('[CONV-1] that joins two others equals the fold of both histories', () => {
     fc.assert(
       fc.property(worlds(30), fc.nat(999), fc.nat(999), ({ states }, i, j) => {
         const a = states[i % states.length]!
@@ -37,7 +38,7 @@ describe('a fold is its history, whichever way it came about', () => {
     )
   })
 
-  test('[CONV-2] receiving another history change by change is joining its fold', () => {
+  test('[CONV-2] is the same whether it receives another history change by change or joins its fold', () => {
     fc.assert(
       fc.property(worlds(30), fc.nat(999), fc.nat(999), ({ states }, i, j) => {
         const a = states[i % states.length]!
@@ -48,7 +49,7 @@ describe('a fold is its history, whichever way it came about', () => {
     )
   })
 
-  test('[CONV-2] changes that are applied in any order that has causes first make one fold', () => {
+  test('[CONV-2] is the same for every causal order of its changes', () => {
     const ranks = fc.array(fc.nat(9_999), { minLength: 1, maxLength: 40 })
     fc.assert(
       fc.property(worlds(40), ranks, ({ log, states }, order) => {
@@ -69,7 +70,7 @@ describe('a fold is its history, whichever way it came about', () => {
     )
   })
 
-  test('[CONV-1] the join of folds is associative, commutative and idempotent, to the last that a map has lost', () => {
+  test('[CONV-1] has a join that is associative, commutative and idempotent, including the overwritten values of maps', () => {
     const three = fc.tuple(fc.nat(999), fc.nat(999), fc.nat(999))
     fc.assert(
       fc.property(worlds(40), three, ({ states }, picks) => {
@@ -85,7 +86,7 @@ describe('a fold is its history, whichever way it came about', () => {
     )
   })
 
-  test('[CONV-1] the random worlds have maps of every kind: replaced, in conflict, with scalars and with maps overwritten in them', () => {
+  test('[CONV-1] is tested with replaced maps, conflicting maps, and maps with overwritten scalars and maps', () => {
     const met = { replaced: 0, beside: 0, besideScalar: 0, lost: 0, lostMap: 0, twoOfOneKey: 0, deep: 0 }
     for (const { states } of fc.sample(worlds(40), { numRuns: 300, seed: 5 })) {
       const nodes = states.flatMap(({ fold }) => nodesOf(fold.registers))

@@ -1,4 +1,4 @@
-/** Documents that a peer made to be expensive: the time to read or edit them. */
+/** The CPU time for reading and editing documents that a peer has crafted to be expensive. */
 import type { Change, Fold, LiveOp, LiveRecord, Op } from '@sojourn/core/internal'
 import {
   applyChange,
@@ -64,14 +64,14 @@ const deep = () => {
   return received({ k: [inner] })
 }
 
-describe('what a peer made to cost', () => {
+describe('a document that a peer has crafted to be expensive', () => {
   test.each([
     ['maps of one field that are all empty', empty],
     ['maps of one field that are alike', alike],
     ['maps of one field that all differ', different],
     ['a map of many fields beside many maps', broad],
     ['two maps at each of many levels', deep],
-  ])('[HOST-9] %s', (_, make) => {
+  ])('[HOST-9] is read, edited and joined quickly with %s', (_, make) => {
     const fold = make()
     const before = cpuMs()
     const view = materialize(fold)
@@ -90,8 +90,8 @@ describe('what a peer made to cost', () => {
     expect(cpuMs() - before).toBeLessThan(8_000)
   })
 
-  // Found: one change took 17 s to find the values that it overwrites.
-  test('[HOST-9] a field of a hundred thousand values, and a change that names many of them', () => {
+  // Regression: one change took 17 s to find the values that it overwrites.
+  test('[HOST-9] applies a change quickly that refers to many of the 100,000 values of one field', () => {
     const fold = received({ n: upTo(100_000).map((at) => scalar(at + 1, 1)) })
     const preds = upTo(16_000).map((at) => ({ counter: 80_001 + at, actor: A }))
     const change = { actor: B, seq: 1, startOp: MANY + 1, deps: [] }

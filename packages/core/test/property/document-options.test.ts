@@ -1,6 +1,4 @@
-/**
- * Authors with different options for counters and atomic objects: peers accept their writes, and all see the same data.
- */
+/** Authors with different options for counters and atomic objects accept each other's writes and converge. */
 import type { ActorId, ChangeDelta, ChangeHash, Data, Edit, Fold, Mutation, Value } from '@sojourn/core/internal'
 import {
   decodeChange,
@@ -165,7 +163,7 @@ const take = (authors: readonly Author[], step: Step): void => {
 }
 
 describe('authors whose options differ', () => {
-  test('[CONV-2] write what peers take, read what they wrote, and come to hold the same', () => {
+  test("[CONV-2] accept each other's writes, read their own, and converge", () => {
     fc.assert(
       fc.property(actorIds, fc.array(step, { minLength: 1, maxLength: 30, size: 'max' }), (actors, steps) => {
         const authors = actors.map((actor) => new Author(actor))
@@ -181,8 +179,8 @@ describe('authors whose options differ', () => {
     )
   })
 
-  // Found: each edit inside such an object wrote the object, and every peer refuses a change that writes one key twice.
-  test('[CONV-2] an object that is one register is written once, whatever is edited inside of it', () => {
+  // Regression: each edit inside an atomic object wrote the object, and peers refuse a change that writes a key twice.
+  test('[CONV-2] write an atomic object once, however many of its fields they edit', () => {
     const [a, b] = ['0a', '0b'].map((byte) => byte.repeat(16)) as [ActorId, ActorId]
     const options = { maxDepth: MAX_DEPTH, atomic: new Set(['/user']) }
     const user = { id: 1, name: 'ada', seen: { at: 1 } }
@@ -202,8 +200,8 @@ describe('authors whose options differ', () => {
     expect(dataOf(createdFold({ user }, a))).toEqual(dataOf(fold))
   })
 
-  // Found: each such save added a map, and the record grew until it was refused.
-  test('[CONV-2] who saves again and again without having read leaves no more maps than can show as one', () => {
+  // Regression: each such save added a map, and the record grew until it was refused.
+  test('[CONV-2] keep at most 64 maps in a field when they save it repeatedly without reading it', () => {
     const [a, b] = ['0a', '0b'].map((byte) => byte.repeat(16)) as [ActorId, ActorId]
     for (const cartOf of [
       () => ({ tea: 1 }),

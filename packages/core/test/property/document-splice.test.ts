@@ -1,4 +1,4 @@
-/** Changes made on a document's bytes equal those made on its maps: the same change, the same bytes, the same data. */
+/** The fast path that edits an encoded document in place gives the same change, bytes and data as the general path. */
 import type { ActorId, ChangeDelta, Data, Edit, Fold } from '@sojourn/core/internal'
 import {
   decodeChange,
@@ -101,7 +101,7 @@ const expectSplicedChange = (fold: Fold, delta: ChangeDelta): boolean => {
   return true
 }
 
-/** Returns the next document; undefined if the edit is not for `spliceText`. */
+/** Returns the next document, or undefined if `spliceText` does not support the edit. */
 const expectSplicedText = (document: Uint8Array, actor: ActorId, edit: Edit, now?: number): Uint8Array | undefined => {
   const timeAfter = now === undefined ? undefined : (latest: number) => Math.max(latest + 1, now)
   const spliced = spliceText(document, () => actor, edit, timeAfter)
@@ -131,8 +131,8 @@ test('[REC-2] a draft equals the data that was read, and shares no object with i
   )
 })
 
-describe('a text that replaces a top-level field', () => {
-  test('[REC-2] gives the change and the bytes of any other edit', () => {
+describe('the fast path for a text in a top-level field', () => {
+  test('[REC-2] produces the same change and bytes as `spliceEdits`', () => {
     let count = 0
     fc.assert(
       fc.property(both(20), texts, times, fc.nat(99), ({ states }, value, now, pick) => {
@@ -150,7 +150,7 @@ describe('a text that replaces a top-level field', () => {
     expect(count).toBeGreaterThan(runs(40))
   })
 
-  test('[REC-2] does so through a long history of several actors, and leaves earlier results as they were', () => {
+  test('[REC-2] stays correct over a long history of several actors, and leaves earlier results intact', () => {
     const keys = ['value', '', 'a/~', 'k'.repeat(130)]
     const steps = fc.tuple(fc.constantFrom(...keys), texts, times, fc.constantFrom('0a', '0a', '0a', '0b', 'ff'))
     const kept: (readonly [Uint8Array, string])[] = []
@@ -164,8 +164,8 @@ describe('a text that replaces a top-level field', () => {
   })
 })
 
-describe('a change on the bytes of a document', () => {
-  test('[REC-2] that edits fields is the change, and gives the bytes and the view, that it gives on maps', () => {
+describe('editing an encoded document in place', () => {
+  test('[REC-2] gives the same change, bytes and view as the general path for local edits', () => {
     let count = 0
     fc.assert(
       fc.property(both(20), changes, fc.boolean(), ({ states, authors }, draws, isOurs) => {
@@ -182,7 +182,7 @@ describe('a change on the bytes of a document', () => {
     expect(count).toBeGreaterThan(runs(300))
   })
 
-  test('[REC-2] that came from a peer gives the bytes and the view that it gives on maps', () => {
+  test("[REC-2] gives the same bytes and view as the general path for a peer's change", () => {
     let count = 0
     fc.assert(
       fc.property(both(20), changes, ({ states }, draws) => {
@@ -190,7 +190,7 @@ describe('a change on the bytes of a document', () => {
           const fold = rested(state.fold)
           const made = mutate(fold, ACTOR, editsOf(materialize(fold).data, draws))
           for (const delta of made?.changes ?? []) if (expectSplicedChange(fold, delta)) count++
-          // Also known, concurrent and early ones.
+          // Also try changes that are already known, concurrent, or missing their dependencies.
           for (const other of states.slice(0, 5))
             for (const delta of other.history.values()) if (expectSplicedChange(fold, delta)) count++
         }
@@ -200,7 +200,7 @@ describe('a change on the bytes of a document', () => {
     expect(count).toBeGreaterThan(runs(100))
   })
 
-  test('[REC-2] is the usual way: an edit of one field, at the top or in an object, and the next one', () => {
+  test('[REC-2] handles the common case: consecutive edits of single fields, top-level or nested', () => {
     const data = { views: 4, user: 'ada', cart: { tea: 1 }, roles: ['a'], big: 2 ** 40, at: new Date(5), none: null }
     let fold = rested(createdFold(data, '0b'.repeat(16)))
     let fields: Record<string, Value> = { ...data }
@@ -231,7 +231,7 @@ describe('a change on the bytes of a document', () => {
     }
   })
 
-  test('[REC-2] leaves an edit of an object that was replaced meanwhile to the plain way, which drops it', () => {
+  test('[REC-2] leaves an edit of a replaced object to the general path, which drops it', () => {
     const before = rested(createdFold({ cart: { tea: 1 } }, '0b'.repeat(16)))
     const { data } = materialize(before)
     const edits = diff(data, withField(data, ['cart', 'milk'], 2), { maxDepth: MAX_DEPTH })

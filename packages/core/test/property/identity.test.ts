@@ -1,6 +1,4 @@
-/**
- * Secrets, logins and cutoffs: they open a session, name its user and end it, in whatever order regions receive them.
- */
+/** Secrets, logins and cutoffs give the same result in whatever order regions receive them. */
 import type { Cutoff, CutoffEntry, LiveRecord, SessionRecord, Stamp } from '@sojourn/core/internal'
 import {
   compareStamps,
@@ -76,7 +74,7 @@ describe('secrets', () => {
     return regions as [Uint8Array, Uint8Array, Uint8Array]
   })
 
-  test('[CONV-1] their join is associative, commutative and idempotent, also where there are more than are remembered', () => {
+  test('[CONV-1] have a join that is associative, commutative and idempotent, even above the number that a record keeps', () => {
     let largest = 0
     fc.assert(
       fc.property(made, ([a, b, c]) => {
@@ -100,7 +98,7 @@ describe('secrets', () => {
     expect(largest).toBeGreaterThan(32)
   })
 
-  test('[CRED-2] one that nobody superseded outlives any number of rotations of another, and none that went comes back', () => {
+  test('[CRED-2] stay valid while another one is rotated many times, and are never revived once superseded', () => {
     const two = joinCredentials(
       supersede(newCredentials(secretOf(0), 0), secretOf(0), secretOf(1), 10, 50),
       supersede(newCredentials(secretOf(0), 0), secretOf(0), secretOf(2), 10, 50),
@@ -119,7 +117,7 @@ describe('secrets', () => {
     }
   })
 
-  test('[CRED-2] of more than are kept that nobody superseded, the one that was made first goes, after a minute', () => {
+  test('[CRED-2] are evicted oldest first, after a minute, if too many are valid at once', () => {
     let many = newCredentials(secretOf(0), 0)
     // Each tab rotates the first secret within its grace period.
     for (let n = 1; n <= 40; n++) many = supersede(many, secretOf(0), secretOf(n), n, 1_000)
@@ -130,7 +128,7 @@ describe('secrets', () => {
     expect(open(70_000)).toEqual([...Array.from({ length: 30 }, (_, n) => n + 10), 41])
   })
 
-  test('[CRED-1] a secret opens until it is superseded, and for the grace after that', () => {
+  test('[CRED-1] open a session until they are superseded and their grace period ends', () => {
     const made = newCredentials(secretOf(1), 100)
     expect(opening(made, secretOf(1), 1e15)).toBe('open')
     expect(opening(made, secretOf(2), 100)).toBe('unknown')
@@ -147,7 +145,7 @@ describe('secrets', () => {
     expect(opening(supersede(made, secretOf(1), secretOf(2), 200, 0), secretOf(1), 200)).toBe('reused')
   })
 
-  test('[CRED-2] after any rotations, each latest secret opens, and no one that was superseded', () => {
+  test('[CRED-2] open a session after any rotations and joins only if they were not superseded', () => {
     const step = fc.record({ at: fc.nat(2), shown: fc.nat(99), join: fc.option(fc.nat(2), { nil: undefined }) })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
@@ -182,7 +180,7 @@ describe('secrets', () => {
     )
   })
 
-  test('[CRED-3] no secret that was made before a login opens what the login made, wherever and whenever it was made', () => {
+  test('[CRED-3] from before a login never open the logged-in session, even if another region rotates them', () => {
     const elevated = (record: SessionRecord, secret: number, now: number, actor: string) =>
       nextOf(
         elevateSession(record, now, {
@@ -226,7 +224,7 @@ describe('secrets', () => {
   })
 })
 
-test('[EXP-3] a login, or a new secret, by a clock that is days behind ends no session early', () => {
+test('[EXP-3] a login or rotation in a region whose clock is days behind does not end the session early', () => {
   const day = 86_400_000
   const later = NOW + 3 * day
   const record: LiveRecord = {
@@ -250,7 +248,7 @@ test('[EXP-3] a login, or a new secret, by a clock that is days behind ends no s
 })
 
 describe('cutoffs', () => {
-  test('[CONV-1] their join is associative, commutative and idempotent', () => {
+  test('[CONV-1] have a join that is associative, commutative and idempotent', () => {
     fc.assert(
       fc.property(cutoffs, cutoffs, cutoffs, (a, b, c) => {
         const ab = joinCutoffs(a, b)!
@@ -263,7 +261,7 @@ describe('cutoffs', () => {
     )
   })
 
-  test('[WIRE-2] a tombstone with cutoffs is read back as it was written, and every other one has another version', () => {
+  test('[WIRE-2] survive encoding in a tombstone, whose version changes whenever they differ', () => {
     const tombstone = (cutoff: Cutoff): SessionRecord => ({
       kind: 'ended',
       end: { reason: 'revoked', stamp: { time: 1, count: 0, actor: ACTORS[0]! }, horizon: 9 },
@@ -296,7 +294,7 @@ describe('cutoffs', () => {
     .tuple(stamp, exceptions([0, 1, 2].map(keyOf), stamp))
     .map(([at, except]) => ({ stamp: at, reason: 'revoked', except, horizon: 1_000 }))
 
-  test('[CUT-1] ends what was authenticated at or before it, but for its exceptions; what covers another one says no less', () => {
+  test('[CUT-1] end the sessions that logged in at or before them, except those that they exempt', () => {
     fc.assert(
       fc.property(fc.array(entry, { minLength: 1, maxLength: 6 }), stamp, fc.nat(2), (entries, login, n) => {
         const cutoff = entries.reduce<Cutoff | undefined>((made, each) => withCutoff(made, SUBJECT, each), undefined)!
@@ -320,7 +318,7 @@ describe('cutoffs', () => {
     )
   })
 
-  test('[CUT-1] ends that each spare the session which logged in last are one', () => {
+  test('[CUT-1] collapse into one entry if each exempts only the latest login', () => {
     let cutoff: Cutoff | undefined
     const at = (time: number): Stamp => ({ time, count: 0, actor: ACTORS[0]! })
     for (let n = 1; n <= 1_000; n++) {
@@ -330,7 +328,7 @@ describe('cutoffs', () => {
     expect(cutoff!.entries).toHaveLength(1)
   })
 
-  test('[CUT-2] what is cut off is the same tombstone, whenever a region hears of it', () => {
+  test('[CUT-2] produce the same tombstone, whether a region applies them before or after a rotation', () => {
     const loggedIn = (secret: number, at: Stamp): LiveRecord => ({
       ...base(secret),
       identity: {

@@ -1,3 +1,4 @@
+/** Expiry and renewal of sessions, checked on a model of three replicas. */
 import { isDeepStrictEqual } from 'node:util'
 import type { LiveRecord, SessionRecord } from '@sojourn/core/internal'
 import {
@@ -37,7 +38,9 @@ type Step =
 interface Replica {
   record: SessionRecord | undefined
   ended: boolean
-  /** The stamps of leases that were replaced here; purged or not, none of them may show again here. */
+  /**
+   * The stamps of the idle deadlines that this replica has replaced. None may become visible again, even after a purge.
+   */
   readonly replaced: Set<string>
 }
 
@@ -85,7 +88,7 @@ const act = (replicas: readonly Replica[], step: Exclude<Step, { kind: 'wait' }>
   } else if (now >= dueAt(record)) replica.record = undefined
 }
 
-/** Runs the steps, and checks every state for what must never happen. */
+/** Runs the steps, and checks after each one that no ended or expired session is visible. */
 const live = (list: readonly Step[]): void => {
   const replicas = ACTORS.map((): Replica => ({ record: undefined, ended: false, replaced: new Set() }))
   let now = 1_000
@@ -108,7 +111,7 @@ const live = (list: readonly Step[]): void => {
 }
 
 describe('expiry', () => {
-  test('[EXP-1] a record never shows at or past either deadline, and shows before both', () => {
+  test('[EXP-1] hides a session from its idle or absolute deadline on, and not before', () => {
     fc.assert(
       fc.property(records, fc.nat(999), fc.nat(12_000), ({ list }, pick, now) => {
         const record = list[pick % list.length]!
@@ -122,7 +125,7 @@ describe('expiry', () => {
     )
   })
 
-  test('[EXP-1] whatever is joined, nothing shows past the strictest limit of the last login nor past the joined lease', () => {
+  test('[EXP-1] hides a joined session after the earliest limit of its last login, or after all its idle deadlines', () => {
     fc.assert(
       fc.property(
         records,
@@ -147,12 +150,12 @@ describe('expiry', () => {
     )
   })
 
-  test('[EXP-2] expiry, touch, end and purge in any order bring nothing back', () => {
+  test('[EXP-2] revives no session, in any order of touches, ends and purges', () => {
     fc.assert(fc.property(steps(fc.constant(undefined)), live), { numRuns: runs(3_000) })
   })
 
-  // Found: a shorter timeout gives a later stamp an earlier deadline, so the session was purged while a copy with the
-  // replaced lease still showed elsewhere.
+  // Regression: a shorter timeout gives a later stamp an earlier deadline, so the session was purged while another
+  // replica still showed it with the previous deadline.
   const shortened: Step[] = [
     { kind: 'deliver', at: 1, from: 0 },
     { kind: 'touch', at: 0, idle: 5 },
@@ -161,14 +164,14 @@ describe('expiry', () => {
     { kind: 'deliver', at: 0, from: 1 },
   ]
 
-  test('[EXP-2] also when a touch gives the session another idle timeout', () => {
+  test('[EXP-2] revives no session when a touch changes the idle timeout', () => {
     fc.assert(fc.property(steps(fc.constantFrom(undefined, 5, 20, IDLE, 400)), live), {
       numRuns: runs(3_000),
       examples: [[shortened]],
     })
   })
 
-  test('[EXP-2] a renewal concurrent with an idle expiry survives it', () => {
+  test('[EXP-2] loses against a concurrent renewal', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: IDLE - 1 }), fc.boolean(), (use, purged) => {
         const session = created(0)
@@ -185,7 +188,7 @@ describe('expiry', () => {
   })
 })
 
-describe('leases', () => {
+describe('the idle deadline', () => {
   const idleTimeouts = fc.oneof(fc.integer({ min: 1, max: 50 }), fc.integer({ min: 1, max: 10 ** 10 }))
   /** Each use comes within the idle timeout after the last one. */
   const gap = (idle: number) => fc.oneof(fc.nat(idle - 1), fc.constant(idle - 1), fc.constant(0))
@@ -193,7 +196,7 @@ describe('leases', () => {
     fc.record({ idle: fc.constant(idle), gaps: fc.array(gap(idle), { maxLength: 40 }) }),
   )
 
-  test('[EXP-3] no session used at least every idle timeout expires early, though most uses are not written', () => {
+  test('[EXP-3] never passes while a session is in regular use, although most uses are not written', () => {
     const set = fc.option(fc.oneof(fc.constant(0), fc.nat(2 * IDLE)), { nil: undefined })
     fc.assert(
       fc.property(usage, set, ({ idle, gaps }, granularityMs) => {
@@ -214,7 +217,7 @@ describe('leases', () => {
     )
   })
 
-  test('[EXP-3] nor where the uses are spread over regions that join each other’s leases between them', () => {
+  test('[EXP-3] never passes while a session is in regular use in several regions that exchange their renewals', () => {
     const use = fc.tuple(fc.nat(2), fc.nat(IDLE - 1))
     const rounds = fc.array(fc.array(use, { minLength: 1, maxLength: 4 }), { maxLength: 12 })
     fc.assert(
@@ -239,7 +242,7 @@ describe('leases', () => {
     )
   })
 
-  test('[EXP-3] a renewal is written only where it moves the deadline by more than the granularity', () => {
+  test('[EXP-3] is written only when it moves by more than the granularity', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 20, max: 10 ** 9 }),
@@ -256,7 +259,7 @@ describe('leases', () => {
     )
   })
 
-  test('[CONV-1] a stamp is later than the one that it replaces, whatever the clock does', () => {
+  test('[CONV-1] gets a stamp that is later than the previous one, even if the clock goes back', () => {
     const clock = fc.array(fc.tuple(fc.nat(2), fc.nat(50)), { minLength: 1, maxLength: 30 })
     fc.assert(
       fc.property(clock, (events) => {

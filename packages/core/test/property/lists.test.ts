@@ -1,3 +1,4 @@
+/** Arrays and fields under random concurrent edits in three regions. */
 import * as A from '@automerge/automerge'
 import type { Registers } from '@sojourn/core/internal'
 import {
@@ -66,8 +67,8 @@ const ids = (lines: readonly Line[]): string[] => lines.map(({ id }) => id)
 
 const MERGED = { merge: ['/cart'] }
 
-describe('a cart in merge', () => {
-  test('[LIST-1] [LIST-2] [LIST-3] has every inserted line that nobody removed, once, with all its edits', () =>
+describe('an array that is declared in `merge`', () => {
+  test('[LIST-1] [LIST-2] [LIST-3] contains each inserted line that nobody removed exactly once, with all its edits', () =>
     forSeeds(100, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(5)) })
@@ -147,10 +148,10 @@ const expectOperations = (registers: Registers, backend: Backend, object: string
 }
 
 describe('any data with arrays', () => {
-  test('[DOC-5] [LIST-4] is the same in all regions, and a write on current data stores exactly its data', () =>
+  test('[DOC-5] [LIST-4] converges in all regions, and a write on current data stores exactly that data', () =>
     forSeeds(75, (random) => expectAgreement(playAnything(random, { a: [[1], { id: 1, a: [2, 3] }], b: [] }))))
 
-  test('[DOC-1] has changes from which Automerge builds, saves and loads the same operations and heads', () =>
+  test('[DOC-1] produces changes from which Automerge builds, saves and loads the same operations and heads', () =>
     forSeeds(20, (random) => {
       const regions = playAnything(random, {})
       meet(regions)
@@ -169,7 +170,7 @@ describe('any data with arrays', () => {
       }
     }))
 
-  test('[LIST-4] stays in format 1 while regions write that', () =>
+  test('[LIST-4] stays in format 1 while all regions write that format', () =>
     forSeeds(25, (random) => {
       const regions = listRegions({ a: [1] })
       for (const region of regions) region.format = 1
@@ -182,7 +183,7 @@ describe('any data with arrays', () => {
 })
 
 describe('concurrent writes to the same fields', () => {
-  test('[LATER-1] show the later one in all of them, however many writes the other region has made', () =>
+  test('[LATER-1] resolve to the later write in every field, however many writes the other region has made', () =>
     forSeeds(100, ({ below }) => {
       const regions = listRegions({ a: 0, b: { c: 0 }, list: [{ id: 1, d: 0 }] })
       for (const [at, region] of regions.entries())
@@ -204,7 +205,7 @@ describe('concurrent writes to the same fields', () => {
       expect(winners).toContainEqual(regions[0].data)
     }))
 
-  test('[LATER-1] count as later than what their region had seen, even if its clock is behind', () => {
+  test('[LATER-1] win over the values that their region already had, even if its clock is behind', () => {
     const [ahead, behind, third] = listRegions({ a: 0 })
     ahead.now = START + 2_000
     third.now = START + 1_000

@@ -1,7 +1,4 @@
-/**
- * The promises to users about objects, checked against a model that forgets nothing: all operations, read by the two
- * rules.
- */
+/** How concurrent edits of objects merge, checked against a model that keeps every operation. */
 import type { ChangeDelta, Data, Fold, Op, OpId, Value } from '@sojourn/core/internal'
 import {
   decodeChange,
@@ -260,8 +257,8 @@ const agreed = (writers: readonly Writer[]): { readonly fold: Fold; readonly mod
   return { fold: writers.map((writer) => writer.fold).reduce(joinFolds), model: new Model(history.values()) }
 }
 
-describe('objects have identity', () => {
-  test('[DOC-5] what shows is what the operations show, read by the two sentences', () => {
+describe('merged objects', () => {
+  test('[DOC-5] show the same data as a model that keeps every operation', () => {
     let merged = 0
     fc.assert(
       fc.property(schedules, ({ count, steps }) => {
@@ -280,7 +277,7 @@ describe('objects have identity', () => {
     expect(merged).toBeGreaterThan(runs(10))
   })
 
-  test('[DOC-6] no object that shows mixes the assignments of two writers who disagreed on one of its fields', () => {
+  test('[DOC-6] never mix two assignments that disagree on a field', () => {
     fc.assert(
       fc.property(schedules, ({ count, steps }) => {
         const { model } = agreed(play(count, steps))
@@ -297,7 +294,7 @@ describe('objects have identity', () => {
     )
   })
 
-  test('[DOC-6] of users that two writers put in one place at one time, one shows, whole, whatever is edited since', () => {
+  test('[DOC-6] show exactly one of two users that were assigned concurrently, with its later edits', () => {
     const user = fc.record(
       { id: fc.nat(2), name: fc.constantFrom('ada', 'bob'), admin: fc.boolean() },
       { requiredKeys: ['id'] },
@@ -335,7 +332,7 @@ describe('objects have identity', () => {
     )
   })
 
-  test('[DOC-7] no field shows in an object on which it was not made', () => {
+  test('[DOC-7] never show a field that was written to an object which they replaced', () => {
     fc.assert(
       fc.property(object, object, object, fc.boolean(), (start, put, edits, isDeleted) => {
         fc.pre(!sameValue(start, put))
@@ -357,7 +354,7 @@ describe('objects have identity', () => {
     )
   })
 
-  test('[DOC-8] carts that were made at one time lose nothing, and what is counted in them adds up', () => {
+  test('[DOC-8] keep all items and add up the counters of carts that were created concurrently', () => {
     const items = fc.dictionary(fc.constantFrom('tea', 'milk', 'rice', 'salt'), fc.constant(1), {
       maxKeys: 3,
       noNullPrototype: true,

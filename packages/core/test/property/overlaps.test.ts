@@ -1,4 +1,4 @@
-/** Overlapping requests with the default options, beside the same requests one after the other. */
+/** Overlapping requests with the default options, compared with the same requests in sequence. */
 import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -57,7 +57,7 @@ describe.each([
 
         const orders = ordersOf(handlers).slice(1)
         const results = orders.map((order) => serially(data, order))
-        // The first limit: a request changes two fields, and a later one overwrites one of them.
+        // A documented limitation: a request changes two fields, and a later one overwrites one of them.
         const isByField = handlers.some((handler) => changedFields(data, handler).length > 1)
         const fieldOf = (key: string) => results.map((one) => one[key])
         if (isByField) for (const key of Object.keys(data)) expect(isAmong(result[key], fieldOf(key)), story).toBe(true)

@@ -1,3 +1,4 @@
+/** The binary encoding of records, for valid and for damaged input. */
 import type { Fold, LiveRecord, Registers, SessionRecord } from '@sojourn/core/internal'
 import {
   decodeRecord,
@@ -68,10 +69,10 @@ const expectUsable = ({ document }: LiveRecord): void => {
 }
 
 /**
- * Decodes hostile bytes: they are refused with the one code, or give a usable record. A record has one encoding, so
- * accepted bytes are exactly what the encoder writes.
+ * Decodes untrusted bytes, which must either fail with RECORD_INVALID or give a usable record. The encoding is
+ * canonical, so accepted bytes must be exactly what the encoder writes.
  */
-const swallow = (bytes: Uint8Array, known: SessionRecord): void => {
+const expectRefusedOrUsable = (bytes: Uint8Array, known: SessionRecord): void => {
   let forged: SessionRecord
   try {
     forged = decode(bytes)
@@ -86,8 +87,8 @@ const swallow = (bytes: Uint8Array, known: SessionRecord): void => {
   joinRecords(forged, known)
 }
 
-describe('records travel and rest as bytes', () => {
-  test('[WIRE-2] a record is read back as it was written', () => {
+describe('the encoding of records', () => {
+  test('[WIRE-2] decodes to the record that was encoded', () => {
     fc.assert(
       fc.property(record, (written) => {
         const bytes = encodeRecord(written)
@@ -101,9 +102,9 @@ describe('records travel and rest as bytes', () => {
     )
   })
 
-  // Found: Buffer's `slice` is a view, so a decoded value changed with its frame, and a caller that wrote into the
+  // Regression: Buffer's `slice` is a view, so a decoded value changed with its frame, and a caller that wrote into the
   // bytes of a session changed the record.
-  test('[WIRE-2] what was read keeps nothing of the bytes that it was read from', () => {
+  test('[WIRE-2] decodes to values that share no memory with the input', () => {
     const data = { bytes: Uint8Array.of(1, 2, 3), list: [Uint8Array.of(4)] }
     const document = createdFold(data, '0a'.repeat(16))
     const bytes = Buffer.from(encodeRecord({ kind: 'live', document, ...LIFE }))
@@ -115,7 +116,7 @@ describe('records travel and rest as bytes', () => {
     expect(dataOf(read.document)).toEqual(data)
   })
 
-  test('[WIRE-2] a tombstone takes 48 bytes or less', () => {
+  test('[WIRE-2] needs at most 48 bytes for a tombstone', () => {
     fc.assert(
       fc.property(ends, fc.nat(2 ** 41), fc.nat(2 ** 42), fc.nat(2 ** 14), (end, time, horizon, count) => {
         const bytes = encodeRecord({ kind: 'ended', end: { ...end, horizon, stamp: { ...end.stamp, time, count } } })
@@ -125,7 +126,7 @@ describe('records travel and rest as bytes', () => {
     )
   })
 
-  test('[WIRE-2] what does not fit the limits is refused', () => {
+  test('[WIRE-2] refuses a record or key that exceeds the limits', () => {
     fc.assert(
       fc.property(record, (written) => {
         const bytes = encodeRecord(written)
@@ -145,13 +146,13 @@ describe('records travel and rest as bytes', () => {
   })
 })
 
-describe('hostile bytes', () => {
+describe('the decoder of records', () => {
   const damage = fc.array(
     fc.record({ kind: fc.constantFrom('flip', 'set', 'cut', 'insert', 'repeat'), at: fc.nat(), byte: fc.nat(255) }),
     { minLength: 1, maxLength: 4 },
   )
 
-  test('[WIRE-2] a damaged record is refused, or is the one encoding of another record', () => {
+  test('[WIRE-2] accepts a damaged record only if it is the canonical encoding of another record', () => {
     fc.assert(
       fc.property(record, damage, (written, blows) => {
         const bytes = [...encodeRecord(written)]
@@ -164,13 +165,13 @@ describe('hostile bytes', () => {
           else bytes.splice(index, 0, ...bytes.slice(index, index + byte))
           if (bytes.length === 0) bytes.push(byte)
         }
-        swallow(Uint8Array.from(bytes), written)
+        expectRefusedOrUsable(Uint8Array.from(bytes), written)
       }),
       { numRuns: runs(3_000) },
     )
   })
 
-  test('[WIRE-2] a truncated record is refused, as is one with bytes after it', () => {
+  test('[WIRE-2] refuses a record that is truncated or has extra bytes', () => {
     fc.assert(
       fc.property(record, fc.nat(), fc.uint8Array({ minLength: 1, maxLength: 9 }), (written, at, tail) => {
         const bytes = encodeRecord(written)
@@ -183,17 +184,17 @@ describe('hostile bytes', () => {
         if (!isWhole) expect(() => decode(bytes.subarray(0, cut))).toThrow(refused)
         // Only parts of a newer version may follow, never one that this version knows.
         expect(() => decode(Buffer.concat([bytes, Uint8Array.of(tail[0]! % 5), tail]))).toThrow(refused)
-        swallow(Buffer.concat([bytes, tail]), written)
+        expectRefusedOrUsable(Buffer.concat([bytes, tail]), written)
       }),
       { numRuns: runs(500) },
     )
   })
 
-  test('[WIRE-2] random bytes are refused, or are a record', () => {
+  test('[WIRE-2] refuses random bytes unless they form a valid record', () => {
     const bytes = fc.tuple(fc.constantFrom(0, 1, 2), fc.uint8Array({ maxLength: 200 }))
     fc.assert(
       fc.property(bytes, record, ([kind, rest], known) => {
-        swallow(Uint8Array.of(kind, ...rest), known)
+        expectRefusedOrUsable(Uint8Array.of(kind, ...rest), known)
       }),
       { numRuns: runs(1_500) },
     )

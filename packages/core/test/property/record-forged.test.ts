@@ -1,4 +1,4 @@
-/** Records that no replica writes, each with one mistake. */
+/** The decoder refuses records that no replica writes. Each case has exactly one fault. */
 import type { Fold, LiveOp, Register } from '@sojourn/core/internal'
 import { ByteWriter, decodeRecord, encodeRecord, MapNode, openLease } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
@@ -128,14 +128,14 @@ const BOTH: readonly (readonly [where: string, at: (key: string, register: reado
   ['in a map in a map', withInner],
 ]
 
-describe('forged records are refused', () => {
+describe('the decoder of records', () => {
   const expectRefused = (bytes: Uint8Array, reason: string): void => {
     expect(() => decode(bytes)).toThrow(expect.objectContaining({ code: 'RECORD_INVALID' }))
-    // The reason proves that it is refused because of its title, not because of a mistake in the test.
+    // Checking the reason proves that the record is refused for the fault in its title, not for a mistake in the test.
     expect(() => decode(bytes)).toThrow(reason)
   }
 
-  test('[WIRE-2] the hand-made records are taken as long as nothing is wrong with them', () => {
+  test('[WIRE-2] accepts the hand-made records if they are intact', () => {
     expect(decode(encoded(sound))).toEqual({ kind: 'live', ...LIFE, document: sound })
     expect(encoded((decode(encoded(sound)) as { document: Fold }).document).equals(encoded(sound))).toBe(true)
     for (const [, at] of BOTH) decode(at('fd', [op(A, 12), op(B, 12, { value: LAST_DATE })]))
@@ -153,8 +153,8 @@ describe('forged records are refused', () => {
     ['an actor with more changes than operations', 'without operations', () => seenAs(6, 5)],
     ['heads out of order', 'not in order', () => encoded({ ...sound, heads: sound.heads.toReversed() })],
     ['a head twice', 'not in order', () => encoded({ ...sound, heads: [sound.heads[0]!, sound.heads[0]!] })],
-    ['a head that its actor has not come to', 'ahead of its actor', () => headed({ seq: 2 })],
-    ['a head that is no change', 'ahead of its actor', () => headed({ seq: 0 })],
+    ['a head that is ahead of its actor', 'ahead of its actor', () => headed({ seq: 2 })],
+    ['a head with sequence number 0', 'ahead of its actor', () => headed({ seq: 0 })],
     ['a field twice', 'appears twice', () => replaced(textHex('\u0002fb'), textHex('\u0002fa'))],
     ['a field of a map twice', 'a field appears twice', () => replaced(textHex('\u0002fy'), textHex('\u0002fx'))],
     ['a map twice, in two fields', 'a map appears twice', () => withRegister('fc', [map(B, 5)])],
@@ -178,9 +178,9 @@ describe('forged records are refused', () => {
       'not later than the map',
       () => withRegister('fc', [map(A, 10, { registers: { k: [op(B, 9)] } })]),
     ],
-    ['a making that ends ahead of its actor', 'ends ahead', () => withRegister('fc', [map(A, 10, { end: 21 })])],
+    ['a map whose creation ends ahead of its actor', 'ends ahead', () => withRegister('fc', [map(A, 10, { end: 21 })])],
     [
-      'a making that ends beyond all counts',
+      'a map whose creation ends beyond 2^31',
       'above 2147483648',
       () => withRegister('fc', [map(A, 10, { end: 2 ** 31 + 11 })]),
     ],
@@ -195,7 +195,7 @@ describe('forged records are refused', () => {
       () => swapped(withRegister('fc', [map(A, 10, { end: 14 })]), '000a080104', '000a0a0104'),
     ],
     [
-      'an overwritten field of no kind',
+      'an overwritten field of an unknown kind',
       'unknown kind',
       () => swapped(withLost({ fg: HASH }), `${textHex('\u0002fg')}00`, `${textHex('\u0002fg')}02`),
     ],
@@ -225,9 +225,9 @@ describe('forged records are refused', () => {
     ['overwritten maps nested deeper than any session', 'deeper than 256', () => deep(1, { lost: { k: lostIn(256) } })],
     ['an overwritten map in the deepest map', 'deeper than 256', () => deep(256, { lost: { k: new Map() } })],
     ['eighty thousand overwritten maps', 'deeper than 256', () => manyLost(80_000)],
-  ] as const)('[WIRE-2] %s', (_, reason, make) => expectRefused(make(), reason))
+  ] as const)('[WIRE-2] refuses %s', (_, reason, make) => expectRefused(make(), reason))
 
-  test('[WIRE-2] a document that announces more than it holds is refused before anything is made of it', () => {
+  test('[WIRE-2] refuses a count that exceeds the remaining bytes before it allocates anything', () => {
     const huge = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f]
     const [actor, field, aMap] = [
       [1, ...Buffer.from(A, 'hex'), 1, 9],
@@ -248,7 +248,7 @@ describe('forged records are refused', () => {
       expectRefused(withDocument(Uint8Array.from([...before, ...huge])), 'an integer is above')
   })
 
-  test('[WIRE-2] as deep as may be is taken', () => {
+  test('[WIRE-2] accepts maps at the maximum depth', () => {
     decode(deep(256, { registers: { k: [op(A, 300)] }, lost: { k: HASH } }))
     decode(deep(1, { lost: { k: lostIn(255) } }))
   })
@@ -259,26 +259,35 @@ describe('forged records are refused', () => {
       ['operations out of order', 'not in order', [op(B, 13), op(A, 13)]],
       ['an operation twice', 'not in order', [op(A, 13), op(A, 13)]],
       ['a map and a value of one operation', 'not in order', [map(A, 13), op(A, 13)]],
-      ['an operation that its actor has not come to', 'ahead of its actor', [op(A, 21)]],
-      ['a map that its actor has not come to', 'ahead of its actor', [map(A, 21)]],
+      ['an operation that is ahead of its actor', 'ahead of its actor', [op(A, 21)]],
+      ['a map that is ahead of its actor', 'ahead of its actor', [map(A, 21)]],
       ['the operation 0', 'not later than the map', [op(A, 0)]],
       ['the map 0', 'not later than the map', [map(A, 0)]],
       ['bytes with an unknown tag', 'unknown tag', [op(A, 13, { value: Uint8Array.of(9) })]],
       ['bytes without a tag', 'unknown tag', [op(A, 13, { value: new Uint8Array() })]],
-      ['a stored array that is none', 'it is not an array', [op(A, 13, { value: Uint8Array.of(1, 0x7b, 0x7d) })]],
-      ['a stored object that is none', 'it is not an object', [op(A, 13, { value: Uint8Array.of(2, 0x5b, 0x5d) })]],
+      [
+        'a stored array that is not an array',
+        'it is not an array',
+        [op(A, 13, { value: Uint8Array.of(1, 0x7b, 0x7d) })],
+      ],
+      [
+        'a stored object that is not an object',
+        'it is not an object',
+        [op(A, 13, { value: Uint8Array.of(2, 0x5b, 0x5d) })],
+      ],
       ['a float that is infinite', 'not in its own form', [op(A, 13, { value: Number.POSITIVE_INFINITY })]],
       ['a float that is not a number', 'not in its own form', [op(A, 13, { value: Number.NaN })]],
-    ] as const)('[WIRE-2] %s', (_, reason, register) => expectRefused(at('fd', register), reason))
+    ] as const)('[WIRE-2] refuses %s', (_, reason, register) => expectRefused(at('fd', register), reason))
 
-    test('[WIRE-2] a reserved key', () => expectRefused(at('__proto__', [op(A, 13)]), 'is reserved'))
-    test('[WIRE-2] a key beyond maxKeyBytes', () => expectRefused(at('k'.repeat(1_025), [op(A, 13)]), 'above 1024'))
-    test('[WIRE-2] a date out of range', () =>
+    test('[WIRE-2] refuses a reserved key', () => expectRefused(at('__proto__', [op(A, 13)]), 'is reserved'))
+    test('[WIRE-2] refuses a key longer than maxKeyBytes', () =>
+      expectRefused(at('k'.repeat(1_025), [op(A, 13)]), 'above 1024'))
+    test('[WIRE-2] refuses a date out of range', () =>
       expectRefused(
         swapped(at('fd', [op(A, 13, { value: LAST_DATE })]), intHex(8.64e15), intHex(8.64e15 + 1)),
         'a date is out of range',
       ))
-    test('[WIRE-2] a stored array nested deeper than any session', () => {
+    test('[WIRE-2] refuses a stored array that is nested too deeply', () => {
       const array = Buffer.from('['.repeat(100_000) + ']'.repeat(100_000))
       expectRefused(at('fd', [op(A, 13, { value: Buffer.concat([Uint8Array.of(1), array]) })]), 'nested too deep')
     })

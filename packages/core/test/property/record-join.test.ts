@@ -1,3 +1,4 @@
+/** How two copies of a record join, and how versions identify the result. */
 import { isDeepStrictEqual } from 'node:util'
 import type { End, Lease, LiveRecord, SessionRecord, Stamp } from '@sojourn/core/internal'
 import { isVisible, joinRecords, recordVersion, sameRecord, versionHash } from '@sojourn/core/internal'
@@ -11,8 +12,8 @@ const KEY = '5e'.repeat(16)
 const three = fc.tuple(fc.nat(999), fc.nat(999), fc.nat(999))
 const pick = ({ list }: Records, index: number): SessionRecord => list[index % list.length]!
 
-describe('records are joined', () => {
-  test('[CONV-1] the join is associative, commutative and idempotent', () => {
+describe('joining records', () => {
+  test('[CONV-1] is associative, commutative and idempotent', () => {
     fc.assert(
       fc.property(records, three, (all, picks) => {
         const [a, b, c] = picks.map((index) => pick(all, index)) as [SessionRecord, SessionRecord, SessionRecord]
@@ -26,7 +27,7 @@ describe('records are joined', () => {
     )
   })
 
-  test('[CONV-1] records joined in any order, however often each, are one record that shows one thing', () => {
+  test('[CONV-1] gives the same record and data in any order and with any repetition', () => {
     fc.assert(
       fc.property(records, fc.array(fc.nat(999), { maxLength: 20 }), (all, extra) => {
         const inOrder = all.list.reduce(joinRecords)
@@ -39,7 +40,7 @@ describe('records are joined', () => {
     )
   })
 
-  test('[CONV-1] two records have one version if and only if they are equal', () => {
+  test('[CONV-1] gives equal versions exactly for equal records', () => {
     const isEqual = (a: SessionRecord, b: SessionRecord): boolean => {
       try {
         expect(a).toEqual(b)
@@ -63,7 +64,7 @@ describe('records are joined', () => {
     )
   })
 
-  test('[CONV-1] whatever differs in a record gives it another version', () => {
+  test('[CONV-1] can rely on the version to change with every field of a record', () => {
     const stamp: Stamp = { time: 1, count: 1, actor: '0a'.repeat(16) }
     const lease: Lease = { stamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
     const end: End = { reason: 'logout', stamp, horizon: 9 }
@@ -101,8 +102,8 @@ describe('records are joined', () => {
   })
 })
 
-describe('the end is final', () => {
-  test('[END-1] nothing shows after an end, in whatever order and however often it is joined with anything', () => {
+describe('an ended session', () => {
+  test('[END-1] stays ended, in whatever order it is joined with other copies', () => {
     fc.assert(
       fc.property(
         records,
@@ -116,7 +117,7 @@ describe('the end is final', () => {
           const joined = list.reduce(joinRecords)
           expect(joined.kind).toBe('ended')
           expect(isVisible(joined, now)).toBe(false)
-          // The tombstone contains only the end, and the end has its place among all ends.
+          // The tombstone contains only the end, which combines all the ends in the list.
           expect(Object.keys(joined)).toEqual(['kind', 'end'])
           expect(joined).toEqual({ kind: 'ended', end: expectedEnd(list) })
         },
@@ -126,9 +127,7 @@ describe('the end is final', () => {
   })
 })
 
-/**
- * The earliest end gives the reason; the latest horizon of any record, including live ones, says how long it is kept.
- */
+/** The earliest end gives the reason. The latest horizon of any record, live or ended, says how long it is kept. */
 const expectedEnd = (list: readonly SessionRecord[]): End => {
   const all = list.flatMap((record) => (record.kind === 'ended' ? [record.end] : []))
   const rank = ({ stamp }: End) => [stamp.time, stamp.count, Number.parseInt(stamp.actor.slice(0, 2), 16)] as const

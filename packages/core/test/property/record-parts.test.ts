@@ -41,7 +41,7 @@ const ended = (others?: OtherParts): SessionRecord => ({
 })
 const record = fc.oneof(fc.option(parts, { nil: undefined }).map(live), fc.option(parts, { nil: undefined }).map(ended))
 
-describe('parts that this version does not know', () => {
+describe('record parts from a newer version', () => {
   test('[REC-1] are kept when the record is written again, used or rotated', () => {
     fc.assert(
       fc.property(parts, (others) => {
@@ -57,7 +57,7 @@ describe('parts that this version does not know', () => {
     )
   })
 
-  test('[REC-1] are joined: in any order and grouping, and however often, the same comes out', () => {
+  test('[REC-1] have a join that is associative, commutative and idempotent', () => {
     fc.assert(
       fc.property(record, record, record, (a, b, c) => {
         expect(joinRecords(a, b)).toEqual(joinRecords(b, a))
@@ -68,7 +68,7 @@ describe('parts that this version does not know', () => {
     )
   })
 
-  test('[REC-1] distinguish one state from another', () => {
+  test("[REC-1] count toward a record's version", () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
         const isSame = Buffer.compare(encodeRecord(a), encodeRecord(b)) === 0
@@ -82,12 +82,12 @@ describe('parts that this version does not know', () => {
 
   test.each<[string, number[]]>([
     ['out of order', [9, 0, 8, 0]],
-    ['twice', [8, 0, 8, 0]],
+    ['repeated', [8, 0, 8, 0]],
     ['of another kind of record', [7, 0]],
     ['of a kind that is known', [4, 0]],
-    ['longer than what is left', [8, 2, 0]],
-    ['with a tag beyond what is allowed', [0x80, 2, 0]],
-  ])('[REC-1] a part %s is refused', (_, bytes) => {
+    ['longer than the remaining bytes', [8, 2, 0]],
+    ['tagged above the maximum', [0x80, 2, 0]],
+  ])('[REC-1] are refused if a part is %s', (_, bytes) => {
     const bad = Buffer.concat([encodeRecord(live()), Uint8Array.from(bytes)])
     expect(() => decodeRecord(bad, RECORD_LIMITS)).toThrow(
       expect.toSatisfy((error) => isSojournError(error, 'RECORD_INVALID')),

@@ -1,4 +1,4 @@
-/** The lease after a renewal, with any clocks. */
+/** The idle deadline after a renewal, with arbitrary clocks. */
 import { joinLeases, type Lease, renewLease } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
@@ -15,7 +15,7 @@ const lease = fc
     return { stamp: { time, count, actor }, idleTimeoutMs, deadline, horizon: deadline + more }
   })
 
-it('[EXP-3] a renewal shortens no session where its clock may be behind, and wins over the lease that it replaces', () => {
+it('[EXP-3] a renewal with an unverified clock never shortens a session, and wins over the deadline that it replaces', () => {
   fc.assert(
     fc.property(
       lease,

@@ -23,8 +23,8 @@ const KEY = '0b'.repeat(16)
 const recordOf = ({ fold }: Author): LiveRecord => newRecordOf(fold, ACTOR)
 const rested = (record: LiveRecord): RestingRecord => resting(record, encodeRecord(record)) as RestingRecord
 
-describe('a record at rest', () => {
-  test('[CONV-1] has the same document, version and bytes, and joins as the other does', () => {
+describe('a record that is kept as bytes', () => {
+  test('[CONV-1] has the same document, version, encoding and joins as the decoded record', () => {
     fc.assert(
       fc.property(worlds(20), ({ authors }) => {
         const records = authors.map(recordOf)
@@ -45,7 +45,7 @@ describe('a record at rest', () => {
     )
   })
 
-  test('[CONV-1] is used without being woken', () => {
+  test('[CONV-1] is touched without decoding its document', () => {
     fc.assert(
       fc.property(worlds(10), ({ authors }) => {
         const resting = rested(recordOf(authors[0]!))

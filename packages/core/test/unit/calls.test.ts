@@ -1,3 +1,4 @@
+/** The table of session calls, from which methods and requests are derived. */
 import { CALL_NAMES, CALLS, Call, type CallName, type Lifetimes, SessionCalls } from '@sojourn/core/internal'
 import { callIn, callOf, requestOf } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
@@ -46,21 +47,24 @@ class Recorder extends SessionCalls {
 const argumentsFor = (name: CallName): unknown[] => CALLS[name].takes.map((parameter) => ARGUMENTS[parameter])
 
 describe('the table of calls', () => {
-  it.each(CALL_NAMES)('leads %s to one function, and from its name back to the call', (name) => {
+  it.each(CALL_NAMES)('dispatches %s to its method, which builds the same call again', (name) => {
     const calls: unknown[] = []
     const args = [...argumentsFor(name), OPTIONS[name]]
     new Call(name, args).on(new Recorder(calls))
     expect(calls).toEqual([[name, ...args]])
   })
 
-  it.each(CALL_NAMES.filter((name) => CALLS[name].gives !== 'list'))('sends %s with all it was given', (name) => {
-    const options = OPTIONS[name]
-    const request = requestOf(CALLS[name], argumentsFor(name), options)
-    expect(callOf(request).name).toBe(name)
-    expect(callIn(request, undefined).args).toEqual([...argumentsFor(name), ...(options ? [options] : [])])
-  })
+  it.each(CALL_NAMES.filter((name) => CALLS[name].gives !== 'list'))(
+    'sends %s with all its arguments and options',
+    (name) => {
+      const options = OPTIONS[name]
+      const request = requestOf(CALLS[name], argumentsFor(name), options)
+      expect(callOf(request).name).toBe(name)
+      expect(callIn(request, undefined).args).toEqual([...argumentsFor(name), ...(options ? [options] : [])])
+    },
+  )
 
-  it('sends no choices where no options are given', () => {
+  it('sends empty options if the caller gives none', () => {
     const request = requestOf(CALLS.rotate, ['an-id'])
     expect(request).toEqual({ type: 'rotate', number: 0, id: 'an-id', choices: {} })
     expect(callIn(request, undefined).args).toEqual(['an-id', {}])

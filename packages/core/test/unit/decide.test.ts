@@ -1,3 +1,4 @@
+/** The pure functions that decide what a call or a peer's item does to a record. */
 import type {
   Data,
   Decided,
@@ -23,8 +24,6 @@ import {
   touchSession,
 } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
-
-/** Decisions depend on a record, a time and a request only, without store, clock and disk. */
 
 const KEY = '5e'.repeat(16)
 const OURS = 'aa'.repeat(16)
@@ -70,8 +69,8 @@ const changed = (current: SessionRecord | undefined, now: number, edits: readonl
 const ended = (): SessionRecord => endSession(created(), T, END).next!
 const END = { key: KEY, reason: 'logout', stamps: OURS, maxLifetimeMs: 30 * 24 * HOUR } as const
 
-describe('creating', () => {
-  test('[API-1] makes a record that lives from now on, for its idle timeout and its lifetime', () => {
+describe('creating a session', () => {
+  test('[API-1] starts its idle timeout and its lifetime at the current time', () => {
     const decision = decided(createSession(undefined, T, request({ n: 1 })))
     expect(decision).toMatchObject({ item: undefined, event: { name: 'created' } })
     expect(decision.next).toMatchObject({
@@ -86,14 +85,14 @@ describe('creating', () => {
     ['lives', created, T, 'live'],
     ['has expired and is not purged', created, T + HOUR, 'expired'],
     ['has ended', ended, T, 'ended'],
-  ])('[END-1] under an id whose session %s is refused', (_, current, now, state) => {
+  ])('[END-1] is refused if the id belongs to a session that %s', (_, current, now, state) => {
     const made = createSession(current(), now, request({}))
     expect(made).toMatchObject({ refusal: { code: 'SESSION_EXISTS', state } })
   })
 })
 
-describe('changing', () => {
-  test('[API-1] gives the changes and the renewed lease as one delta', () => {
+describe('changing a session', () => {
+  test('[API-1] returns the changes and the renewed idle deadline as one delta', () => {
     const now = T + 10 * MINUTE
     const decision = decided(changed(created(), now, [set('/n', 2)]))
     expect(dataOf(decision.next)).toEqual({ n: 2 })
@@ -102,13 +101,13 @@ describe('changing', () => {
     expect((decision.item as Item & { type: 'changes' }).changes).toHaveLength(1)
   })
 
-  test('[EXP-3] without a touch leaves the lease alone', () => {
+  test('[EXP-3] keeps the idle deadline if `touch` is false', () => {
     const decision = decided(changed(created(), T + 10 * MINUTE, [set('/n', 2)], false))
     expect(decision.item).toMatchObject({ type: 'changes', lease: undefined })
     expect((decision.next as LiveRecord).lease.deadline).toBe(T + 30 * MINUTE)
   })
 
-  test('[EXP-3] that changes nothing renews the lease only; soon after a renewal, not even that', () => {
+  test('[EXP-3] without edits only renews it, and writes nothing soon after a renewal', () => {
     const record = created()
     const now = T + 10 * MINUTE
     expect(decided(changed(record, now, []))).toMatchObject({
@@ -123,7 +122,7 @@ describe('changing', () => {
     ['is unknown', undefined, T],
     ['expires at this millisecond', created(), T + 30 * MINUTE],
     ['has ended', ended(), T],
-  ])('[END-1] a session that %s is refused, as are a touch and a rotation of it', (_, current, now) => {
+  ])('[END-1] is refused, like a touch or a rotation, if it %s', (_, current, now) => {
     const refused = { refusal: { code: 'SESSION_NOT_FOUND' } }
     expect(changed(current, now, [set('/n', 2)])).toMatchObject(refused)
     expect(touchSession(current, now, { key: KEY, renewal: {}, stamps: OURS })).toMatchObject(refused)
@@ -132,16 +131,16 @@ describe('changing', () => {
     ).toMatchObject(refused)
   })
 
-  test('[API-1] a millisecond earlier it is taken', () => {
+  test('[API-1] succeeds one millisecond before it expires', () => {
     expect(dataOf(decided(changed(created(), T + 30 * MINUTE - 1, [set('/n', 2)])).next)).toEqual({ n: 2 })
   })
 })
 
-describe('touching', () => {
+describe('touching a session', () => {
   const touched = (now: number, renewal = {}) =>
     decided(touchSession(created(), now, { key: KEY, renewal, stamps: OURS }))
 
-  test('[EXP-3] reaches a twentieth of the idle timeout further, and is written again when that is used up', () => {
+  test('[EXP-3] adds a twentieth of the idle timeout, and writes again only when that margin is used up', () => {
     const first = touched(T + 1)
     expect(first).toMatchObject({ item: { type: 'lease', lease: { deadline: T + 1 + REACH } }, event: undefined })
     const again = (now: number, renewal = {}) =>
@@ -153,18 +152,18 @@ describe('touching', () => {
     expect(again(T + 2, { idleTimeoutMs: HOUR })).toMatchObject({ item: { lease: { idleTimeoutMs: HOUR } } })
   })
 
-  test('[EXP-5] with a granularity of 0 is exact', () => {
+  test('[EXP-5] sets the exact deadline if the granularity is 0', () => {
     expect(touched(T + 1, { granularityMs: 0 })).toMatchObject({ item: { lease: { deadline: T + 1 + 30 * MINUTE } } })
   })
 
-  test('[EXP-2] a shorter idle timeout keeps the horizon, so that who missed it does not show a session that was purged', () => {
+  test('[EXP-2] with a shorter idle timeout keeps the horizon, so that a stale copy cannot revive it after a purge', () => {
     const { next } = touched(T + 2 * MINUTE, { idleTimeoutMs: MINUTE, granularityMs: 0 })
     expect((next as LiveRecord).lease).toMatchObject({ deadline: T + 3 * MINUTE, horizon: T + 30 * MINUTE })
   })
 })
 
-describe('ending', () => {
-  test('[END-1] leaves no data and lasts as long as any copy could show the session', () => {
+describe('ending a session', () => {
+  test('[END-1] leaves a tombstone without data that outlives every copy', () => {
     const decision = endSession(created(), T + MINUTE, END)
     expect(decision).toMatchObject({ event: { name: 'ended', reason: 'logout' }, wasVisible: true })
     expect(decision.next).toEqual({
@@ -174,18 +173,18 @@ describe('ending', () => {
     expect(decision.item).toMatchObject({ type: 'end', key: KEY })
   })
 
-  test('[END-1] of a session that is unknown here holds for one that lives elsewhere', () => {
+  test('[END-1] that is unknown here leaves a tombstone for copies in other regions', () => {
     const decision = endSession(undefined, T, END)
     expect(decision).toMatchObject({ wasVisible: false, next: { end: { horizon: T + 60 * 24 * HOUR } } })
   })
 
-  test('[END-1] twice is nothing, and an expired one did not show', () => {
+  test('[END-1] a second time writes nothing, and an expired one is reported as not visible', () => {
     expect(endSession(ended(), T, END)).toMatchObject({ next: undefined, event: undefined, wasVisible: false })
     expect(endSession(created(), T + HOUR, END)).toMatchObject({ next: { kind: 'ended' }, wasVisible: false })
   })
 })
 
-test('[API-1] a rotation keeps the limit and the idle timeout, and has the data that it is given', () => {
+test('[API-1] a rotation keeps the lifetime and the idle timeout, and stores the given data', () => {
   const now = T + 10 * MINUTE
   const { next, event } = decided(
     succeedSession(created(), now, { document: () => documentOf({ role: 'admin' }), stamps: OURS, secret: SECRET }),
@@ -198,7 +197,7 @@ test('[API-1] a rotation keeps the limit and the idle timeout, and has the data 
   expect(dataOf(next)).toEqual({ role: 'admin' })
 })
 
-describe('what a peer sends', () => {
+describe('an item from a peer', () => {
   const record = created()
   const theirWriter = { stamps: THEIRS, actorFor: () => THEIRS }
   const theirs = (current: LiveRecord, now: number, edits: readonly Edit[]) =>
@@ -213,7 +212,7 @@ describe('what a peer sends', () => {
       }),
     )
 
-  test('[CONV-1] a change is taken once, and travels on as it came', () => {
+  test('[CONV-1] is applied once, and is forwarded unchanged', () => {
     const { item } = theirs(record, T + 10 * MINUTE, [set('/n', 2)])
     const first = takeItem(record, item!, { ...CONTEXT, now: T + 10 * MINUTE })
     expect(dataOf(first.next)).toEqual({ n: 2 })
@@ -222,20 +221,20 @@ describe('what a peer sends', () => {
     expect(takeItem(first.next, item!, CONTEXT)).toMatchObject({ next: undefined, event: undefined })
   })
 
-  test('[SYNC-1] a change that builds on what is not here asks for the whole record', () => {
+  test('[SYNC-1] needs the whole record if an earlier change is missing', () => {
     const first = theirs(record, T + 1, [set('/n', 2)])
     const second = theirs(first.next as LiveRecord, T + 2, [set('/n', 3)])
     expect(takeItem(record, second.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })
     expect(takeItem(undefined, first.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })
   })
 
-  test('[END-1] nothing changes a session that has ended', () => {
+  test('[END-1] cannot change a session that has ended', () => {
     const { item, next } = theirs(record, T + 1, [set('/n', 2)])
     expect(takeItem(ended(), item!, CONTEXT).next).toBeUndefined()
     expect(takeRecord(ended(), next!, CONTEXT).next).toBeUndefined()
   })
 
-  test('[END-1] an end is emitted once, under the reason that it came with', () => {
+  test("[END-1] that ends a session emits one event with the peer's reason", () => {
     const { item } = endSession(record, T, { ...END, reason: 'revoked', stamps: THEIRS })
     expect(takeItem(record, item!, CONTEXT)).toMatchObject({
       next: { kind: 'ended' },
@@ -244,7 +243,7 @@ describe('what a peer sends', () => {
     expect(takeItem(ended(), item!, CONTEXT).event).toBeUndefined()
   })
 
-  test('[EXP-2] a renewal that comes late revives what has expired here, and the record must travel whole', () => {
+  test('[EXP-2] with a late renewal revives an expired session, which is then forwarded as a whole record', () => {
     const { item, next } = theirs(record, T + 29 * MINUTE, [])
     const late = { ...CONTEXT, now: T + 40 * MINUTE }
     const revived = { isRevived: true, item: undefined, event: { name: 'updated' } }
@@ -252,14 +251,14 @@ describe('what a peer sends', () => {
     expect(takeRecord(record, next!, late)).toMatchObject(revived)
   })
 
-  test('[CLOCK-2] a lease stamped by a clock that is far ahead is refused, and so is a record with one', () => {
+  test('[CLOCK-2] is refused if its renewal was stamped by a clock that is far ahead', () => {
     const { item, next } = theirs(record, T + 10 * MINUTE, [])
     const early = { ...CONTEXT, now: T - 48 * HOUR }
     expect(takeItem(record, item!, early)).toMatchObject({ isRefused: true, next: undefined })
     expect(takeRecord(record, next!, early)).toMatchObject({ isRefused: true, next: undefined })
   })
 
-  test('[CONV-1] a whole record that was unknown is taken with the bytes that it came in', () => {
+  test('[CONV-1] with an unknown record is stored in the bytes in which it arrived', () => {
     const encoded = encodeRecord(record)
     const taken = takeItem(undefined, { type: 'record', key: KEY, record: encoded }, CONTEXT)
     expect(taken).toMatchObject({ event: { name: 'created' } })
@@ -268,6 +267,6 @@ describe('what a peer sends', () => {
   })
 })
 
-test('[CONV-1] an empty document is a session, too', () => {
+test('[CONV-1] a session can be created with empty data', () => {
   expect(created({}).document).toEqual(EMPTY_FOLD)
 })

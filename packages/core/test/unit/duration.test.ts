@@ -1,3 +1,4 @@
+/** Parsing of durations such as '30m'. */
 import { parseDuration } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 

@@ -1,3 +1,4 @@
+/** Grace periods of superseded secrets, and comparisons of write positions. */
 import { hasWrite, newSessionId, opensUntil, resolveId, systemRandom, writtenToken } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { newCredentials, opening, supersede } from '../../src/logins/credentials.js'
@@ -5,8 +6,8 @@ import { newCredentials, opening, supersede } from '../../src/logins/credentials
 const secrets = [0, 1, 2].map(() => resolveId(newSessionId(systemRandom)).secret!)
 const [first, second, third] = secrets as [string, string, string]
 
-describe('until when a secret opens a session', () => {
-  it('[API-1] is not known before it is superseded, and is the end of its grace then, as `opening` has it', () => {
+describe('the time until which a secret opens a session', () => {
+  it('[API-1] is undefined until the secret is superseded, and is then the end of its grace period', () => {
     const made = newCredentials(first, 1_000)
     const never = () => expect.unreachable('it is not asked where none was superseded')
     expect(opensUntil(made, never)).toBeUndefined()
@@ -22,17 +23,17 @@ describe('until when a secret opens a session', () => {
     expect(opensUntil(twice, () => undefined)).toBeUndefined()
   })
 
-  it('[CRED-2] is over at once without a grace, also in a region whose clock is behind', () => {
+  it('[CRED-2] has passed at once without a grace period, even in a region whose clock is behind', () => {
     const rotated = supersede(newCredentials(first, 1_000), first, second, 5_000, 0)
     expect([first, second].map((secret) => opening(rotated, secret, 4_000))).toEqual(['reused', 'open'])
   })
 })
 
-describe('whether who shows one write has another', () => {
+describe('hasWrite', () => {
   const [feed, other] = ['a'.repeat(32), 'b'.repeat(32)]
   const at = (sequence: number, of = feed) => writtenToken({ feed: of, sequence })
 
-  it('[API-1] is known of one feed, by the sequence and not by its text', () => {
+  it('[API-1] compares positions of the same feed by number, and is false for other feeds and malformed tokens', () => {
     expect([hasWrite(at(36), at(35)), hasWrite(at(35), at(35)), hasWrite(at(35), at(36))]).toEqual([true, true, false])
     expect(hasWrite(at(9), at(5, other))).toBe(false)
     for (const odd of ['', 'no token', `${feed}.`, `${feed}.-1`, feed]) {

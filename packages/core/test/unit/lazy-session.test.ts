@@ -1,3 +1,4 @@
+/** `LazySession`, which computes its data, login and handle on first access. */
 import { LazySession, type SessionSource, sessionKey } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
@@ -14,8 +15,8 @@ const made = (id: string, data: () => unknown, more: Partial<SessionSource> = {}
     ...more,
   })
 
-describe('sessions whose data is made when it is read', () => {
-  test('[API-1] the data is made once, when it is first read', () => {
+describe('a lazy session', () => {
+  test('[API-1] computes its data once, on first access', () => {
     let count = 0
     const session = made('id', () => ({ made: ++count }))
     expect(count).toBe(0)
@@ -24,7 +25,7 @@ describe('sessions whose data is made when it is read', () => {
     expect(session.data).toBe(data)
   })
 
-  test('[API-1] what cannot be made is tried again', () => {
+  test('[API-1] computes its data again if the first attempt throws', () => {
     let isBroken = true
     const session = made('id', () => {
       if (isBroken) throw new Error('broken')
@@ -35,7 +36,7 @@ describe('sessions whose data is made when it is read', () => {
     expect(session.data).toEqual({ user: 'ada' })
   })
 
-  test('[API-1] to its user it is a plain object: copied, compared and turned into JSON as one', () => {
+  test('[API-1] can be spread, cloned and serialized like a plain object', () => {
     const session = () => made('id', () => ({ user: 'ada' }))
     const { id, handle, ...times } = facts()
     const plain = { id, handle, data: { user: 'ada' }, ...times }
@@ -45,12 +46,12 @@ describe('sessions whose data is made when it is read', () => {
     expect(Object.keys(session())).toEqual(Object.keys(plain))
   })
 
-  test('[API-1] each has data of its own', () => {
+  test('[API-1] shares no data with other sessions', () => {
     const [one, other] = [made('1', () => ({ n: 1 })), made('2', () => ({ n: 2 }))]
     expect([one.data, other.data, one.data]).toEqual([{ n: 1 }, { n: 2 }, { n: 1 }])
   })
 
-  test('[API-1] who logged in is looked up once, when it is first asked for, and shown like all else', () => {
+  test('[API-1] looks up its login once, on first access, and lists it among its fields', () => {
     let count = 0
     const auth = { time: 5, amr: ['pwd'] }
     const identity = () => {
@@ -65,7 +66,7 @@ describe('sessions whose data is made when it is read', () => {
     expect(Object.keys(made('id', () => ({})))).not.toContain('subject')
   })
 
-  test('[API-1] where its last commit is, and until when its id opens it, is there and not shown', () => {
+  test('[API-1] has `written` and `opensUntil`, but leaves them out of JSON', () => {
     const more: Partial<SessionSource> = { written: () => `${'a'.repeat(32)}.1z`, opensUntil: () => 7 }
     const session = made('id', () => ({}), more)
     expect([session.written, session.opensUntil]).toEqual([`${'a'.repeat(32)}.1z`, 7])
@@ -73,7 +74,7 @@ describe('sessions whose data is made when it is read', () => {
     expect([made('id', () => ({})).written, made('id', () => ({})).opensUntil]).toEqual([undefined, undefined])
   })
 
-  test('[API-1] a handle that was not given is computed when it is first read, and shown like one that was', () => {
+  test('[API-1] computes a missing handle on first access, and lists it among its fields', () => {
     const session = () => made('id', () => ({ user: 'ada' }), { handle: undefined })
     expect(session().handle).toBe(sessionKey('id'))
     expect(JSON.stringify(session())).toBe(JSON.stringify(made('id', () => ({ user: 'ada' }))))

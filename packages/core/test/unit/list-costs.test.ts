@@ -1,3 +1,4 @@
+/** The size and CPU cost of arrays that are edited element by element. */
 import { describe, expect, test } from 'vitest'
 import { type Change, type Draft, listRegions } from '../../../../test/support/documents/list-world.js'
 import { EVERYTHING } from '../../../../test/support/runs.js'
@@ -22,7 +23,7 @@ describe('[LIST-5] a list of ten', () => {
       ][below(5)]!(),
   }
 
-  test.each(Object.keys(CHANGES))('keeps its size when it is changed %s', (name) => {
+  test.each(Object.keys(CHANGES))('stays small when it is edited %s', (name) => {
     const [region] = listRegions({ cart: lines(10) })
     let largest = 0
     const many = name.startsWith('in every way') ? 100_000 : 10_000
@@ -40,7 +41,7 @@ test.each<[string, Change]>([
   ['added', ({ cart }) => cart.push({ id: -1 })],
   ['removed', ({ cart }) => cart.pop()],
   ['changed', ({ cart }) => cart[99].quantity++],
-])('[LIST-5] the other lines stay the same objects when one is %s', (_, change) => {
+])('[LIST-5] the other elements keep their identity when one is %s', (_, change) => {
   const [region, peer] = listRegions({ cart: lines(99) })
   region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
   peer.take(region)
@@ -59,7 +60,7 @@ test('[LIST-5] an array that is never edited has the bytes of format 1', () => {
   const [now, before] = listRegions({ roles: ['admin'], cart: lines(100) })
   before.format = 1
   for (const region of [now, before]) region.write((draft) => Object.assign(draft, { more: lines(100) }))
-  // The time of the one operation.
+  // The extra bytes are the time of the one operation.
   expect(now.bytes.length - before.bytes.length).toBe(7)
 })
 
@@ -68,7 +69,7 @@ test.each<[string, Change]>([
   ['reversed', ({ cart }) => cart.reverse()],
   ['edited in every element', ({ cart }) => cart.map((line: Draft) => line.quantity++)],
   ['copied in reverse', (draft) => Object.assign(draft, { cart: structuredClone(draft.cart).reverse() })],
-])('[LIST-5] work grows no faster than the length of an array that is %s', (_, change) => {
+])('[LIST-5] CPU time grows linearly with the length of an array that is %s', (_, change) => {
   const cpuOf = (length: number) => {
     const [region, peer] = listRegions({ cart: lines(length) })
     const before = process.cpuUsage()

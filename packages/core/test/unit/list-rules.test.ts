@@ -1,3 +1,4 @@
+/** Examples of two concurrent writes to arrays and objects: the result, and the conflicts that are reported. */
 import { describe, expect, test } from 'vitest'
 import {
   type Change,
@@ -110,7 +111,7 @@ const ROWS: Row[] = [
     ['overwritten /total'],
   ],
   [
-    '[LIST-4] a pair that is changed in both places stays a pair',
+    '[LIST-4] a pair whose two elements change stays a pair',
     { cart: [10, 20] },
     ({ cart }) => cart.splice(0, 2, 20, 30),
     ({ cart }) => cart.splice(0, 2, 0, 10),
@@ -126,7 +127,7 @@ const ROWS: Row[] = [
     [],
   ],
   [
-    '[LIST-2] an edit goes with its removed element',
+    '[LIST-2] an edit is dropped with its removed element',
     { cart: [TEA, POT] },
     (draft) => draft.cart.shift(),
     more,
@@ -169,7 +170,7 @@ const ROWS: Row[] = [
     COUNTED,
   ],
   [
-    '[LIST-4] counters in items are no change',
+    '[LIST-4] counters in items do not keep an array from merging',
     { cart: [TEA, POT], at: 0 },
     both(more, ({ cart }) => cart[1].quantity++, set({ at: 1 })),
     both(more, push(1)),
@@ -265,7 +266,7 @@ const ROWS: Row[] = [
     { merge: ['/*/items'] },
   ],
   [
-    '[LIST-6] merge takes assignments as edits, also beside a scalar',
+    '[LIST-6] merge treats assignments as edits, even beside a changed scalar',
     { cart: [TEA], user: {} },
     set({ cart: [], user: { a: 1 } }),
     set({ cart: [TEA, POT], user: { b: 1 }, at: 1 }),
@@ -310,7 +311,7 @@ const ROWS: Row[] = [
   ],
 ]
 
-describe('two concurrent writes, and the edits that they lose', () => {
+describe('with two concurrent writes,', () => {
   test.each(ROWS)('%s', (...[, data, first, second, after, lost, declared]) => {
     for (const outcome of outcomes(data, first, second, declared)) expect(outcome).toEqual({ data: after, lost })
   })
@@ -333,7 +334,7 @@ describe('a later edit of an array that was replaced', () => {
   })
 })
 
-test('[CONFLICT-1] a late creation reports the object that it replaces', () => {
+test('[CONFLICT-1] a late creation reports a conflict for the object that it replaces', () => {
   const [region] = listRegions({})
   const base = region.data
   for (const cart of [{ tea: 1 }, { tea: 1, jam: 1 }]) region.write(set({ cart }))

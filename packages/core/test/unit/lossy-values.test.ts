@@ -1,3 +1,4 @@
+/** Warnings for values that a session returns as a different type. */
 import { expect, it, onTestFinished, vi } from 'vitest'
 
 it.each([

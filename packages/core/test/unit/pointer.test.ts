@@ -1,3 +1,4 @@
+/** Validation and escaping of the JSON pointers that name fields. */
 import { checkPointer, editsFor, pointerFault } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
@@ -19,7 +20,7 @@ describe('pointers', () => {
     ['/prototype/a'],
     ['/__proto__x'],
     ['/\0'],
-  ])('[DATA-1] %j names a field', (pointer) => {
+  ])('[DATA-1] accept %j', (pointer) => {
     expect(pointerFault(pointer)).toBeUndefined()
     expect(checkPointer(pointer)).toBe(pointer)
   })
@@ -37,12 +38,12 @@ describe('pointers', () => {
     ['/\ud800'],
     ['/a/\udc00'],
     ['#/a'],
-  ])('[DATA-1] %j names none', (pointer) => {
+  ])('[DATA-1] refuse the malformed or reserved %j', (pointer) => {
     expect(pointerFault(pointer)).toEqual(expect.any(String))
     expect(() => checkPointer(pointer)).toThrow(expect.objectContaining({ code: 'INVALID_DATA', path: pointer }))
   })
 
-  test.each([[undefined], [null], [1], [['/a']], [{}]])('[DATA-1] %j is no pointer', (pointer) => {
+  test.each([[undefined], [null], [1], [['/a']], [{}]])('[DATA-1] refuse %j, which is not a string', (pointer) => {
     expect(() => checkPointer(pointer as unknown as string)).toThrow(expect.objectContaining({ code: 'INVALID_DATA' }))
   })
 
@@ -54,7 +55,7 @@ describe('pointers', () => {
     [{ '': 1 }, '/'],
     [{ '': { '': 1 } }, '//'],
     [{ a: { 'b/c': { '~': 1 } } }, '/a/b~1c/~0'],
-  ])('[DATA-1] the field of %j is %j', (data, pointer) => {
+  ])('[DATA-1] name the field of %j as %j', (data, pointer) => {
     const counters = new Set([pointer])
     expect(editsFor(data, { maxDepth: 8, counters }).at(-1)).toMatchObject({ kind: 'increment', path: pointer, by: 1 })
   })

@@ -23,7 +23,7 @@ const unmet = () =>
 describe('errors', () => {
   // Uncaught errors are printed without their own inspect functions.
   test.each([{}, { customInspect: false }])(
-    '[ERR-1] show the code once, and the fields that they have: %j',
+    '[ERR-1] print their code once, and only the fields that are set: %j',
     (options) => {
       const text = printed(unmet(), { ...options, depth: 5 })
       expect(text).toMatch(/^SojournError: QUORUM_UNMET: 1 of the 2 regions needed answered in time \("eu"\)/)
@@ -37,7 +37,7 @@ describe('errors', () => {
     },
   )
 
-  test('[ERR-1] give loggers their code, in loops over their fields and in JSON, and no fields that they do not have', () => {
+  test('[ERR-1] expose their code to for-in loops and JSON, and omit fields that are not set', () => {
     const error = unmet()
     expect(Object.keys(error)).toEqual(['need', 'got', 'regions', 'mayHaveApplied'])
     const met: string[] = []
@@ -65,7 +65,7 @@ describe('sessions', () => {
   const session = (data: object) =>
     new LazySession({ ...facts, ...nobody, data: () => data, written: () => undefined, opensUntil: () => undefined })
 
-  test('[ERR-1] show their data, as plain objects do', () => {
+  test('[ERR-1] print their data like plain objects', () => {
     const data = { user: 'ada', cart: { items: [{ sku: 1, more: { deep: true } }] } }
     const { id, handle, ...times } = facts
     const plain = { id, handle, data, ...times }
@@ -76,12 +76,12 @@ describe('sessions', () => {
     expect(inspect(session(data))).not.toContain('Getter')
   })
 
-  test('[ERR-1] and have nothing more for that: one shape, and no field of its own', () => {
+  test('[ERR-1] have no own properties besides their documented fields', () => {
     expect(Reflect.ownKeys(session({}))).toEqual(['id', 'handle', 'data', 'createdAt', 'expiresAt', 'lastUsedAt'])
   })
 })
 
-describe('names that were probably meant', () => {
+describe('nearestName', () => {
   const names = ['write', 'read', 'timeout', 'idleTimeout', 'maxLifetime', 'id']
   test.each([
     ['wirte', 'write'],
@@ -97,12 +97,12 @@ describe('names that were probably meant', () => {
     ['', undefined],
     ['ship', undefined],
     ['x'.repeat(1_000_000), undefined],
-  ])('[OPT-2] %.20s: %s', (given, meant) => {
+  ])('[OPT-2] corrects %.20s to %s', (given, meant) => {
     expect(nearestName(given, names)).toBe(meant)
   })
 })
 
-test('[ERR-1] an error of another realm as its cause is shown', () => {
+test('[ERR-1] an error prints its cause even if the cause comes from another realm', () => {
   const cause: unknown = runInNewContext('new TypeError("from elsewhere")')
   expect(printed(new SojournError('STORE_FAILED', 'no', { cause }))).toContain('from elsewhere')
 })

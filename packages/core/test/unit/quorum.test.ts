@@ -1,8 +1,9 @@
+/** How many regions a consistency level needs, and when a quorum is met. */
 import type { Level, Verdict } from '@sojourn/core/internal'
 import { answer, fail, quorumUnmet, regionsNeeded, startTally, verdict } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
-describe('how many regions a level asks for', () => {
+describe('the number of regions that a level needs', () => {
   test.each<[Level, number, number]>([
     ['local', 1, 1],
     ['local', 5, 1],
@@ -15,12 +16,12 @@ describe('how many regions a level asks for', () => {
     ['all', 4, 4],
     [1, 3, 1],
     [3, 3, 3],
-  ])('[QUO-1] %j of %d is %d', (level, members, need) => {
+  ])('[QUO-1] for %j with %d members is %d', (level, members, need) => {
     expect(regionsNeeded(level, members, 'write')).toBe(need)
   })
 
   test.each([[0], [4], [-1], [1.5], [Number.NaN], ['quorum'], ['2'], [null], [undefined], [{}]])(
-    '[QUO-1] %j of 3 is refused',
+    '[QUO-1] is not defined for %j with 3 members',
     (level) => {
       expect(() => regionsNeeded(level as Level, 3, 'write')).toThrow(
         expect.objectContaining({ code: 'INVALID_OPTION', option: 'write' }),
@@ -28,13 +29,13 @@ describe('how many regions a level asks for', () => {
     },
   )
 
-  test('[QUO-1] two majorities of the same members always meet', () => {
+  test('[QUO-1] makes any two majorities overlap', () => {
     for (let members = 1; members <= 50; members++)
       expect(2 * regionsNeeded('majority', members, 'write')).toBeGreaterThan(members)
   })
 })
 
-describe('the tally', () => {
+describe('a quorum', () => {
   /** `+b`: region b has answered. `-b`: it will not answer. */
   test.each<[need: number, members: number, events: string, after: Verdict]>([
     [1, 3, '', 'met'],
@@ -58,7 +59,7 @@ describe('the tally', () => {
     [3, 5, '-b -c +d', 'open'],
     [3, 5, '-b -c -d', 'unmet'],
     [3, 5, '-b -c +d +e', 'met'],
-  ])('[QUO-1] %d of %d after "%s" is %s', (need, members, events, after) => {
+  ])('[QUO-1] of %d out of %d regions after "%s" is %s', (need, members, events, after) => {
     let tally = startTally(need, members, 'a')
     for (const event of events.split(' ').filter(Boolean)) {
       const before = structuredClone(tally)
@@ -69,7 +70,7 @@ describe('the tally', () => {
     expect(verdict(tally)).toBe(after)
   })
 
-  test('[QUO-1] a region that cannot read its own copy is none of those that answered, until it can', () => {
+  test('[QUO-1] does not count a region whose own copy is corrupt, until it is repaired', () => {
     const asking = startTally(2, 3, 'a', true)
     expect(verdict(answer(asking, 'b'))).toBe('open')
     expect(verdict(fail(asking, 'b'))).toBe('unmet')
@@ -78,7 +79,7 @@ describe('the tally', () => {
     expect(verdict(startTally(1, 3, 'a', true))).toBe('open')
   })
 
-  test('[QUO-1] an unmet write says that it may have been applied, an unmet read does not', () => {
+  test('[QUO-1] that is not met reports `mayHaveApplied` for a write, but not for a read', () => {
     const tally = answer(startTally(3, 4, 'a'), 'b')
     const details = { code: 'QUORUM_UNMET', need: 3, got: 2, regions: ['a', 'b'] }
     expect(quorumUnmet(tally, true)).toMatchObject({ ...details, mayHaveApplied: true })

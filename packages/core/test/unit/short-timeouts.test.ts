@@ -1,3 +1,4 @@
+/** Warnings for durations that were probably not meant as milliseconds. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 
 const warnings = vi.fn()
@@ -9,7 +10,7 @@ beforeEach(() => {
 })
 afterEach(() => vi.restoreAllMocks())
 
-it('a timeout of 30 is 30 milliseconds, and whoever gives it is told once', async () => {
+it('a call with an idle timeout of 30 warns once that this means milliseconds', async () => {
   // A new copy of the module, which has not warned yet.
   const core = await import('@sojourn/core/internal')
   for (const options of [{}, { idleTimeout: '30ms' }, { idleTimeout: 1_000, maxLifetime: '1s' }] as const)
@@ -24,7 +25,7 @@ it('a timeout of 30 is 30 milliseconds, and whoever gives it is told once', asyn
   })
 })
 
-it('so is whoever opens a replica with it', async () => {
+it('openReplica warns once about a lifetime of 500 milliseconds', async () => {
   const { openReplica } = await import('@sojourn/replica')
   const replica = await openReplica({ region: 'eu', location: ':memory:', session: { maxLifetime: 500 } })
   expect(replica.lifetimes()).toMatchObject({ idleTimeoutMs: 500, maxLifetimeMs: 500 })
@@ -39,7 +40,7 @@ it.each([
   ['erasureInterval', { erasureInterval: 600 }],
   ['events.retainFor', { events: { retainFor: 600 } }],
   ['events.takeoverAfter', { events: { takeoverAfter: 600 } }],
-])('so is whoever gives %s without a unit', async (name, options) => {
+])('openRegion warns once if %s is a small number without a unit', async (name, options) => {
   const { openRegion } = await import('@sojourn/region')
   await (await openRegion({ region: 'eu', location: ':memory:', ...options })).close()
   expect(warnings).toHaveBeenCalledExactlyOnceWith(

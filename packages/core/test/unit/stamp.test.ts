@@ -1,4 +1,4 @@
-/** Stamps and operations at the end of their ranges can still be stored, sent and followed. */
+/** Stamps and operation numbers at the end of their ranges. */
 import {
   compareStamps,
   decodeRecord,
@@ -17,15 +17,15 @@ const OTHER = '0b'.repeat(16)
 const MOST = 2 ** 31
 const LATEST = 8.64e15 / 2
 
-describe('the stamp after another', () => {
-  it('[HOST-10] is later than it, by the clock where that has gone on, and by its count where it has not', () => {
+describe('the next stamp', () => {
+  it("[HOST-10] takes the clock's time if that is later, and otherwise increments the count", () => {
     const stamp = { time: 1_000, count: 7, actor: OTHER }
     expect(nextStamp(stamp, 1_001, ACTOR)).toEqual({ time: 1_001, count: 0, actor: ACTOR })
     for (const now of [1_000, 999, 0, -1])
       expect(nextStamp(stamp, now, ACTOR)).toEqual({ time: 1_000, count: 8, actor: ACTOR })
   })
 
-  it('[HOST-10] is a millisecond later where no count is left', () => {
+  it('[HOST-10] moves on by a millisecond when the count is exhausted', () => {
     expect(nextStamp({ time: 1_000, count: MOST - 1, actor: OTHER }, 0, ACTOR).count).toBe(MOST)
     const last = { time: 1_000, count: MOST, actor: OTHER }
     const next = nextStamp(last, 0, ACTOR)
@@ -44,14 +44,14 @@ const refused = expect.objectContaining({ code: 'RECORD_INVALID' })
 
 describe('a record', () => {
   it.each(['createdAt', 'deadline', 'horizon'] as const)(
-    '[HOST-10] has no %s of its limit beyond the last time',
+    '[HOST-10] is refused if the %s of its limit exceeds the latest time',
     (name) => {
       expect(read({ limit: { ...live.limit, [name]: LATEST } })).toMatchObject({ limit: { [name]: LATEST } })
       expect(() => read({ limit: { ...live.limit, [name]: LATEST + 1 } })).toThrow(refused)
     },
   )
 
-  it.each(['time', 'count'] as const)('[HOST-10] has no %s of a stamp that could not be followed', (name) => {
+  it.each(['time', 'count'] as const)('[HOST-10] is refused if the %s of a stamp exceeds its maximum', (name) => {
     const most = name === 'time' ? LATEST : MOST
     const at = (value: number) => ({ lease: { ...live.lease, stamp: { ...live.lease.stamp, [name]: value } } })
     expect(read(at(most))).toMatchObject({ lease: { stamp: { [name]: most } } })
@@ -60,7 +60,7 @@ describe('a record', () => {
 })
 
 describe('a document', () => {
-  it('[HOST-10] that has no number left for an operation refuses a change, and is as it was', () => {
+  it('[HOST-10] refuses a change and stays unchanged when its operation numbers are exhausted', () => {
     const document = createdFold({ a: 1 }, ACTOR)
     const at = (maxOp: number) => ({ ...document, seen: new Map([[ACTOR, { seq: 1, maxOp }]]) })
     const edits = diff({ a: 1 }, { a: 2 }, { maxDepth: 4 })

@@ -1,7 +1,8 @@
+/** `Task`, the lifecycle of background work, and exponential backoff. */
 import { backoffMs, Task } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 
-/** Its timers never fire. */
+/** A clock whose timers never fire. */
 const clock = { after: () => ({ cancel() {}, hold() {}, release() {} }) }
 
 describe('a task', () => {
@@ -12,7 +13,7 @@ describe('a task', () => {
     await expect(Promise.all([task.sleep(1), task.close(), task.sleep(1)])).resolves.toHaveLength(3)
   })
 
-  it('aborts its signal when it is closed, also if the signal is first used afterwards', () => {
+  it('aborts its signal when it is closed, even if the signal is first read afterwards', () => {
     const [early, late] = [new Task(clock), new Task(clock)]
     const { signal } = early
     expect(signal.aborted).toBe(false)
@@ -21,6 +22,6 @@ describe('a task', () => {
   })
 })
 
-it('doubles a backoff with each failure, up to its limit', () => {
+it('backoffMs doubles the delay with each failure, up to its limit', () => {
   expect([1, 2, 3, 2_000].map((failures) => backoffMs(failures, 25, 80))).toEqual([25, 50, 80, 80])
 })

@@ -1,8 +1,9 @@
+/** Version vectors, and the position from which a peer resumes a feed. */
 import { type Ancestor, heldThrough, raise, resumeFrom } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
 describe('vectors', () => {
-  test('[SYNC-1] entries rise and never fall, and the longest unmoved stands first', () => {
+  test('[SYNC-1] only raise their entries, and list the least recently raised first', () => {
     const vector = new Map<string, number>()
     const moves: readonly (readonly [feed: string, through: number, moved: boolean, order: string])[] = [
       ['a', 0, false, ''],
@@ -33,17 +34,17 @@ describe('vectors', () => {
   ]
   test.each<[held: Record<string, number>, from: number, why: string]>([
     [{}, 0, 'nothing is held'],
-    [{ other: 99 }, 0, 'another feed says nothing'],
+    [{ other: 99 }, 0, 'other feeds are ignored'],
     [{ z: 30 }, 30, 'the present feed is held'],
     [{ x: 4 }, 4, 'a part of an ancestor is held'],
     [{ x: 10 }, 10, 'all of an ancestor that was left is held'],
-    [{ x: 14 }, 10, 'what the store lost of its ancestor has other numbers now'],
+    [{ x: 14 }, 10, 'the store has reused the numbers that it lost'],
     [{ y: 20 }, 20, 'a part of the next one'],
     [{ x: 14, y: 20 }, 20, 'the latest of the ancestors counts'],
-    [{ x: 14, y: 99 }, 25, 'but no further than the store went on from it'],
+    [{ x: 14, y: 99 }, 25, 'an ancestor counts only up to where the store left it'],
     [{ x: 10, y: 25, z: 26 }, 26, 'the present feed goes on from there'],
     [{ y: 25, z: 3 }, 25, 'an ancestor can be held further than the present feed'],
-  ])('[SYNC-1] a holder of %j is served from %d: %s', (held, from) => {
+  ])('[SYNC-1] resume a peer that has %j from %d: %s', (held, from) => {
     expect(resumeFrom(new Map(Object.entries(held)), 'z', lineage)).toBe(from)
   })
 })

@@ -6,7 +6,7 @@ import { toldOf, withFormerMetrics } from '../../../server/src/deprecated.js'
 afterEach(() => vi.restoreAllMocks())
 
 describe('[UPGRADE-2] names of the first version', () => {
-  it('of a replica work, and warn once', async () => {
+  it('still work on a replica, and warn once', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockReturnValue()
     await using replica = await openReplica({
       region: 'eu',
@@ -26,7 +26,7 @@ describe('[UPGRADE-2] names of the first version', () => {
     expect([links.us!.behind, totals.rotten]).toEqual([links.us!.unacked, totals.corrupt])
   })
 
-  it('of metrics stand beside the present ones', () => {
+  it('are exported next to the current metrics', () => {
     const text =
       '# HELP sojourn_corrupt_records_total Records\n# TYPE sojourn_corrupt_records_total counter\nsojourn_corrupt_records_total{region="eu"} 2\n'
     expect(withFormerMetrics(text)).toBe(
@@ -34,7 +34,7 @@ describe('[UPGRADE-2] names of the first version', () => {
     )
   })
 
-  it('of the answer about regions, too', () => {
+  it('are still used for the regions that were notified', () => {
     expect(toldOf({ us: 'notified', ap: 'unreachable' })).toEqual({ us: 'told', ap: 'unreachable' })
   })
 })

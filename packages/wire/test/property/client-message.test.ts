@@ -1,3 +1,4 @@
+/** Encoding and decoding of the client protocol's messages and of session data. */
 import { ByteWriter, isSojournError } from '@sojourn/core/internal'
 import { decodeData, encodeData, readFromClient, readFromServer, writeFromClient, writeFromServer } from '@sojourn/wire'
 import fc from 'fast-check'
@@ -212,7 +213,7 @@ describe.each(ways)('messages of %s', (_who, arbitrary, write, read) => {
     return out.finish()
   }
 
-  it('[NET-1] are read as they were written, as many to a frame as there are', () => {
+  it('[NET-1] decode to what was encoded, with any number of them in a frame', () => {
     fc.assert(
       fc.property(fc.array(arbitrary, { maxLength: 5 }), (messages) => {
         expect([...read(encode(messages), 1_000_000)]).toEqual(messages)
@@ -221,7 +222,7 @@ describe.each(ways)('messages of %s', (_who, arbitrary, write, read) => {
     )
   })
 
-  it('[NET-7] with bytes changed, cut off or put in are other messages, or FRAME_INVALID', () => {
+  it('[NET-7] with changed, missing or extra bytes decode to valid messages or fail with FRAME_INVALID', () => {
     fc.assert(
       fc.property(spoiled(arbitrary.map((said) => encode([said]))), (bad) => {
         try {
@@ -235,7 +236,7 @@ describe.each(ways)('messages of %s', (_who, arbitrary, write, read) => {
   })
 })
 
-describe('data', () => {
+describe('encoded session data', () => {
   // Sessions have no key `__proto__`: it is refused in writes and in reads.
   const key = fc.oneof(
     text.filter((name) => name !== '__proto__'),
@@ -258,7 +259,7 @@ describe('data', () => {
   }))
   const data = fc.dictionary(key, value, { maxKeys: 6, noNullPrototype: true })
 
-  it('[NET-1] comes out as it went in', () => {
+  it('[NET-1] decodes to the same values', () => {
     fc.assert(
       fc.property(data, (value) => {
         expect(decodeData(encodeData(value))).toStrictEqual(value)
@@ -267,7 +268,7 @@ describe('data', () => {
     )
   })
 
-  it('[NET-1] comes out in the order in which it went in', () => {
+  it('[NET-1] keeps the order of its keys', () => {
     fc.assert(
       fc.property(data, (value) => {
         expect(JSON.stringify(decodeData(encodeData(value)))).toBe(JSON.stringify(value))
@@ -276,7 +277,7 @@ describe('data', () => {
     )
   })
 
-  it('[NET-1] is never what only a program can hold, and shares no memory with what it came in', () => {
+  it('[NET-1] decodes to plain values that share no memory with the input', () => {
     const encoded = encodeData({ bytes: Uint8Array.of(1, 2), date: new Date(5) })
     const decoded = decodeData(encoded)
     encoded.fill(0)
@@ -284,11 +285,11 @@ describe('data', () => {
     expect(Object.getPrototypeOf(decoded.bytes)).toBe(Uint8Array.prototype)
   })
 
-  it.each(HOSTILE_DATA)('[NET-7] that is $what is FRAME_INVALID', ({ bytes: hostile }) => {
+  it.each(HOSTILE_DATA)('[NET-7] fails with FRAME_INVALID if it is $what', ({ bytes: hostile }) => {
     expect(() => decodeData(hostile)).toThrow(expect.objectContaining({ code: 'FRAME_INVALID' }))
   })
 
-  it('[NET-7] whatever the bytes, it is data or FRAME_INVALID', () => {
+  it('[NET-7] with arbitrary bytes decodes to valid data or fails with FRAME_INVALID', () => {
     const changed = fc.tuple(data, fc.nat(), fc.nat(255)).map(([some, at, byte]) => {
       const good = encodeData(some)
       return good.with(at % good.length, byte)

@@ -1,3 +1,4 @@
+/** The compact form of writes and answers, which lists only the fields that changed. */
 import { type Data, sameValue, thaw, tokensOf } from '@sojourn/core/internal'
 import { editsBetween } from '@sojourn/wire'
 import fc from 'fast-check'
@@ -37,7 +38,7 @@ const changed = (data: object, all: Changes): Plain => {
   return next
 }
 
-it('[REC-2] edits of scalars stand for the same write as two pruned copies', () => {
+it('[REC-2] a list of field edits describes the same write as the pruned base and next data', () => {
   let listed = 0
   fc.assert(
     fc.property(changes, changes, key, (earlier, later, assigned) => {
@@ -55,7 +56,7 @@ it('[REC-2] edits of scalars stand for the same write as two pruned copies', () 
   expect(listed).toBeGreaterThan(50)
 })
 
-it('[REC-2] the answer to a write is the session that the server has, whatever the writer has missed', async () => {
+it("[REC-2] the answer to a write equals the server's session, even if the client has missed other writes", async () => {
   const { replica, url, listener } = await opened.serve({ region: { subjectKey: SECRET } })
   const [client, earlier] = [
     await opened.connect({ url }),

@@ -1,3 +1,4 @@
+/** Encoding and decoding of the messages between regions. */
 import { isSojournError } from '@sojourn/core/internal'
 import { decodeMessage, encodeMessage, type Message } from '@sojourn/wire'
 import fc from 'fast-check'
@@ -95,8 +96,8 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
 const any = fc.oneof(...Object.values(MESSAGES))
 const read = (frame: Uint8Array) => decodeMessage(frame, 1_000_000)
 
-describe('messages of links', () => {
-  it('[WIRE-3] are read as they were written', () => {
+describe('messages between regions', () => {
+  it('[WIRE-3] decode to what was encoded', () => {
     fc.assert(
       fc.property(any, (said) => {
         expect(read(encodeMessage(said))).toEqual(said)
@@ -105,7 +106,7 @@ describe('messages of links', () => {
     )
   })
 
-  it('[WIRE-3] have one form: with bytes changed, cut off or put in they are other messages, or FRAME_INVALID', () => {
+  it('[WIRE-3] with changed, missing or extra bytes are canonical encodings of other messages, or fail with FRAME_INVALID', () => {
     fc.assert(
       fc.property(spoiled(any.map(encodeMessage)), (bad) => {
         try {
@@ -118,7 +119,7 @@ describe('messages of links', () => {
     )
   })
 
-  it('[WIRE-3] of random bytes are FRAME_INVALID', () => {
+  it('[WIRE-3] fail with FRAME_INVALID if they are random bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         try {
@@ -131,25 +132,28 @@ describe('messages of links', () => {
     )
   })
 
-  it.each(HOSTILE_VALUES)('[WIRE-3] $what is neither a number, a name, an id nor a list', ({ bytes: hostile }) => {
-    const [key, proofs] = [bin(...Buffer.alloc(32)), bin(...Buffer.alloc(65, 97))]
-    const frames = [
-      hostile,
-      array(15, 0, hostile),
-      array(15, hostile, 0),
-      array(hostile, 0, 0),
-      array(2, 2, array(), hostile, proofs),
-      array(2, hostile, array(), 1, proofs),
-      array(2, 2, array(hostile), 1, proofs),
-      array(2, 2, array(), 1, hostile),
-      array(8, 1, 1, hostile),
-      array(9, 1, array(hostile), key),
-      array(13, 0, 0, array(hostile), 0, false),
-    ]
-    for (const frame of frames) expect(() => read(frame)).toThrow(expect.objectContaining({ code: 'FRAME_INVALID' }))
-  })
+  it.each(HOSTILE_VALUES)(
+    '[WIRE-3] fail with FRAME_INVALID if a number, name, id or list is $what',
+    ({ bytes: hostile }) => {
+      const [key, proofs] = [bin(...Buffer.alloc(32)), bin(...Buffer.alloc(65, 97))]
+      const frames = [
+        hostile,
+        array(15, 0, hostile),
+        array(15, hostile, 0),
+        array(hostile, 0, 0),
+        array(2, 2, array(), hostile, proofs),
+        array(2, hostile, array(), 1, proofs),
+        array(2, 2, array(hostile), 1, proofs),
+        array(2, 2, array(), 1, hostile),
+        array(8, 1, 1, hostile),
+        array(9, 1, array(hostile), key),
+        array(13, 0, 0, array(hostile), 0, false),
+      ]
+      for (const frame of frames) expect(() => read(frame)).toThrow(expect.objectContaining({ code: 'FRAME_INVALID' }))
+    },
+  )
 
-  it('[WIRE-3] with lists or byte strings that are not as long as announced are FRAME_INVALID', () => {
+  it('[WIRE-3] fail with FRAME_INVALID if a list or byte string differs from its announced length', () => {
     const [one, two] = [bin(...Buffer.alloc(16)), bin(...Buffer.alloc(32))]
     const segment = (items: Uint8Array, tail: Uint8Array) => array(5, 0, 0, 1, 0, array(), array(), items, tail)
     expect(read(array(8, 1, 1, 1, one))).toMatchObject({ linked: ['0'.repeat(32)] })
@@ -172,7 +176,7 @@ describe('messages of links', () => {
     for (const frame of bad) expect(() => read(frame)).toThrow(expect.objectContaining({ code: 'FRAME_INVALID' }))
   })
 
-  it('[WIRE-3] that are longer than allowed are FRAME_TOO_LARGE, unread', () => {
+  it('[WIRE-3] fail with FRAME_TOO_LARGE before they are parsed if they exceed the limit', () => {
     expect(() => decodeMessage(new Uint8Array(11), 10)).toThrow(expect.objectContaining({ code: 'FRAME_TOO_LARGE' }))
   })
 })

@@ -26,7 +26,7 @@ describe('[CON-9] a pasted text', () => {
     ['the same, decoded', `s:${signed(CHOSEN)}`, CHOSEN],
     ['a cookie of @fastify/session', `sessionId=${encodeURIComponent(signed(CHOSEN))}`, CHOSEN],
     ['a Cookie header', `Cookie: theme=dark; bad=%; connect.sid=${encodeURIComponent(`s:${signed(MADE)}`)}`, MADE],
-  ])('is known as an id if it is %s', (_, text, id) => {
+  ])('is recognized as an id if it is %s', (_, text, id) => {
     const { form, handles } = readPasted(text)
     expect([form, handles[0]]).toEqual(['id', sessionKey(id)])
   })
@@ -41,7 +41,7 @@ describe('[CON-9] a pasted text', () => {
     (text) => expect(readPasted(text)).toEqual({ form: 'text', handles: [sessionKey(text)] }),
   )
 
-  it('has few readings, however long it is', () => {
+  it('yields at most 16 candidate handles, however long it is', () => {
     const cookies = Array.from({ length: 50_000 }, (_, index) => `c=${CHOSEN}${index}`)
     expect(readPasted(cookies.join('; ')).handles).toHaveLength(16)
   })

@@ -14,7 +14,7 @@ import { expect, it } from 'vitest'
 /** In UTF-8, a character takes 1, 2, 3 or (as two UTF-16 code units) 4 bytes. */
 const LONGEST = ['x', 'é', '漢', '🚲'].map((character) => character.repeat(MAX_ID_CHARS / character.length))
 
-it.each(LONGEST)('[OPT-4] the longest id, %.2s…, is taken where one is chosen, looked up, and sent', (id) => {
+it.each(LONGEST)('[OPT-4] the longest id, %.2s…, can be chosen, looked up and sent', (id) => {
   const { takes } = CALL_OPTIONS.CreateOptions.id
   expect(checkId(id)).toBe(id)
   expect(takes(id, 'id', 'create')).toBe(true)
@@ -24,7 +24,7 @@ it.each(LONGEST)('[OPT-4] the longest id, %.2s…, is taken where one is chosen,
   expect(takes(`${id}x`, 'id', 'create')).toBe(false)
 })
 
-it('a text that can be no id is looked up as one that no session has', () => {
+it('a string that cannot be an id resolves to a key that no session has', () => {
   const none = resolveId('')
   for (const odd of ['x'.repeat(MAX_ID_CHARS + 1), 'x'.repeat(100_000), 'a\ud800', '\udc00', '\0']) {
     expect(CALL_OPTIONS.CreateOptions.id.takes(odd, 'id', 'create'), JSON.stringify(odd).slice(0, 20)).toBe(false)
