@@ -37,7 +37,7 @@ describe('several ids of one session in the near cache', () => {
     expect(requests()).toBe(before + 3)
   })
 
-  it('[NET-15] Simulated worlds with apps, in which the real client calls real servers over a simulated network.', async () => {
+  it('[NET-15] a superseded id is refused once the rotation is known, and the server sees its reuse', async () => {
     const { client, replica, cache } = await cached()
     const reused: string[] = []
     replica.on('reused', ({ key }) => reused.push(key))

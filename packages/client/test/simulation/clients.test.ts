@@ -1,4 +1,4 @@
-/** Worlds with apps: the real client calls real servers over a simulated network. */
+/** Simulated worlds with apps, in which the real client calls real servers over a simulated network. */
 import { clientPlanOf, type OperationStep, type Plan, planOf, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { expectClean, worldSeeds } from '../../../../test/support/simulation/clean-world.js'
