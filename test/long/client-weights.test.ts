@@ -1,3 +1,4 @@
+/** Checks the byte weights that the gateway charges for watches and remembered replies against real heap use. */
 import type { FromClient } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
 import { WEIGHTS } from '../../packages/gateway/src/limits.js'
@@ -13,7 +14,7 @@ afterEach(() => opened.close())
 const MB = 1024 * 1024
 
 describe('watches', () => {
-  it('[BUDGET-1] of ids that do not exist cost nothing: 200,000 of them', async () => {
+  it('[BUDGET-1] of 200,000 unknown ids use no memory', async () => {
     const served = await opened.serve({ tokens })
     const caller = await joined(direct(served), { token: 'read' })
     await say(caller, 4_000, (n) => watch(n + 1, `warm ${n}`))
@@ -24,7 +25,7 @@ describe('watches', () => {
     expect(status(served)).toMatchObject({ watched: 0, kept: { watches: 0, requests: 0 } })
   })
 
-  it('[BUDGET-1] weigh no more than what they are counted as', async () => {
+  it('[BUDGET-1] use no more memory than their accounted weight', async () => {
     const limits = { maxWatched: 100_000 }
     const served = await opened.serve({ tokens, limits, region: { limits: { maxCacheEntries: 1 } } })
     const count = 30_000
@@ -52,7 +53,7 @@ describe('remembered answers', () => {
     choices: {},
   })
 
-  it('[BUDGET-1] of a flood from many clients with one token: bytes in all are bounded, and other tokens keep theirs', async () => {
+  it('[BUDGET-1] stay within their byte limit when one token floods the server, and other tokens keep theirs', async () => {
     const max = 2 * MB
     const served = await opened.serve({ tokens, limits: { maxRememberedBytesInAll: max, maxAwayClients: 1_000 } })
     await served.replica.create({ n: 0, text: 'x'.repeat(4_000) }, { id: 'a' })
@@ -73,14 +74,14 @@ describe('remembered answers', () => {
     expect(status(served).kept.replies).toBeGreaterThan(max / 2 - 10_000)
     expect(status(served).exceeded.replies).toBeGreaterThan(19_000)
     expect(await heldBytes()).toBeLessThan(before + max + 10 * MB)
-    // Silent for so long, the victim may have been cut off.
+    // The victim has been idle for so long that it may have been disconnected.
     const again = await joined(direct(served), { token: 'victim', client })
     again.say(increment(1))
     expect(await again.hears('foundWho')).toEqual(answer)
     expect(await served.replica.get('a')).toMatchObject({ data: { n: 20_001 } })
   })
 
-  it('[BUDGET-1] weigh no more than what they are counted as', async () => {
+  it('[BUDGET-1] use no more memory than their accounted weight', async () => {
     const limits = { maxRemembered: 100_000, maxRememberedBytes: 100 * MB, maxRememberedBytesInAll: 200 * MB }
     const served = await opened.serve({ tokens, limits })
     await served.replica.create({ n: 0 }, { id: 'a' })

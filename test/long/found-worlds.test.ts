@@ -1,4 +1,4 @@
-/** Plans of worlds that found a bug. Each must be clean, and must fail again if its fix is undone. */
+/** Replays simulation plans that once found a bug. Each must pass, and must fail again if its fix is undone. */
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { ALL_MUTATIONS, type FoundWorld, runPlan } from '@sojourn/sim'
@@ -8,7 +8,7 @@ import { EVERYTHING } from '../support/runs.js'
 import { expectClean } from '../support/simulation/clean-world.js'
 import { filesBelow, ROOT, readSource } from '../support/sources.js'
 
-/** A change of the product shifts the order of events, so that one schedule alone would soon miss the bug. */
+/** Changes to the product shift the order of events, so a single schedule would soon miss the bug. */
 const SCHEDULES = 20
 const SIM = join(ROOT, 'packages/sim/dist')
 
@@ -17,12 +17,12 @@ const worlds = filesBelow('test/long/found-worlds', '.json').map(
 )
 
 describe.each(worlds)('%s', (path, { found, breaks, bug, plan }) => {
-  it(`[SIM-1] is clean, where once ${found}`, async () => {
+  it(`[SIM-1] passes, although once ${found}`, async () => {
     for (let schedule = 0; schedule < (EVERYTHING ? SCHEDULES : 1); schedule++)
       expectClean(await runPlan({ ...plan, seed: plan.seed + schedule }), `--plan ${path} --seeds ${SCHEDULES}`)
   })
 
-  it(`[SIM-4] breaks ${breaks} without the fix`, async () => {
+  it(`[SIM-4] violates ${breaks} without the fix`, async () => {
     const edits = typeof bug === 'string' ? ALL_MUTATIONS.find(({ name }) => name === bug)!.edits : bug
     const loader = pathToFileURL(join(SIM, 'bugs/mutation-loader.js')).href
     const args = ['--import', loader, join(SIM, 'main.js'), '--plan', join(ROOT, path), '--seeds', `${SCHEDULES}`]

@@ -1,18 +1,22 @@
+/** Checks that the simulator detects every seeded bug, so that a clean run means something. */
 import { AIMED_BUGS, ALL_MUTATIONS, aimedAt, BASIC_PLANS, runPlan, tryMutation, type WorldKind } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { EVERYTHING } from '../support/runs.js'
 import { expectClean } from '../support/simulation/clean-world.js'
 
-describe('a simulator that finds nothing must be able to', () => {
-  it.runIf(EVERYTHING).each(AIMED_BUGS)('[SIM-1] the worlds that aim at %s are clean without it', async (bug) => {
-    const { worlds = 'regions' } = ALL_MUTATIONS.find(({ name }) => name === bug)!
-    for (let seed = 1; seed <= 5; seed++)
-      expectClean(await runPlan(aimedAt(bug, BASIC_PLANS[worlds as WorldKind](seed))), bug)
-  })
+describe('the simulator', () => {
+  it.runIf(EVERYTHING).each(AIMED_BUGS)(
+    '[SIM-1] finds no violation in the plans aimed at %s while that bug is off',
+    async (bug) => {
+      const { worlds = 'regions' } = ALL_MUTATIONS.find(({ name }) => name === bug)!
+      for (let seed = 1; seed <= 5; seed++)
+        expectClean(await runPlan(aimedAt(bug, BASIC_PLANS[worlds as WorldKind](seed))), bug)
+    },
+  )
 
   // Searching for all of them takes minutes. found-worlds.test.ts replays some from stored plans.
   it.runIf(EVERYTHING).concurrent.each(ALL_MUTATIONS.map((each) => [each.name, each] as const))(
-    '[SIM-4] %s is noticed',
+    '[SIM-4] detects the seeded bug %s',
     { timeout: 1_800_000 },
     async (_, mutation) => {
       const caught = await tryMutation(mutation)

@@ -1,4 +1,4 @@
-/** Regions whose files repeatedly lose bits. */
+/** Regions whose files repeatedly suffer bit flips. */
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ import { seeded } from '../support/seeded.js'
 import { compareUntil, flipIn, journalAt, make, rowsAt } from '../support/stores/rot.js'
 import { until } from '../support/until.js'
 
-describe('bits of the files themselves', () => {
+describe('after bit flips on disk', () => {
   const TRIALS = 12
   const parts = {
     rows: { directory: rowsAt, files: /\.(ldb|log)$/ },
@@ -19,7 +19,7 @@ describe('bits of the files themselves', () => {
   }
 
   test.each(Object.entries(parts))(
-    `[ROT-3] ${TRIALS} trials, %s: it opens or says why, and is whole with its peers`,
+    `[ROT-3] in ${TRIALS} trials on the %s, a region opens or reports the damage, and recovers from its peer`,
     async (part, { directory, files }) => {
       const random = seeded(20_261_123)
       const location = await mkdtemp(join(tmpdir(), 'sojourn-rot-'))
@@ -63,8 +63,8 @@ describe('bits of the files themselves', () => {
           if (trial % 2 === 0) await region.close()
           else await region.kill()
         } catch (error) {
-          // LevelDB may be unable to continue, and says so. Then do as an operator would: delete the directory, and the
-          // region recovers from its peers.
+          // LevelDB may report that it cannot continue. The test then does what an operator would: it deletes the
+          // directory, and the region recovers from its peers.
           outcome = /STORE_CORRUPT|STORE_FAILED|SIGABRT/.exec(String(error))?.[0] ?? expect.fail(String(error))
           await region?.kill()
           await rm(location, { recursive: true })

@@ -1,7 +1,8 @@
+/** A long random run of the simulation behind the demo page. */
 import { QUIET_MS, REPAIRS, ShopWorld } from '@sojourn/sim/shop'
 import { expect, it } from 'vitest'
 
-it('[DEMO-8] ten thousand random clicks lose nothing in Sojourn, and something in the blob', async () => {
+it('[DEMO-8] ten thousand random clicks lose no write in Sojourn, but many in the blob store', async () => {
   const world = await ShopWorld.open(4711)
   const { sojourn, blob, writes } = world
   for (let click = 0; click < 10_000; click++) {

@@ -5,7 +5,7 @@ import { linkAs } from '../support/hostile/peer.js'
 import { openRegions } from '../support/regions/region.js'
 import { until } from '../support/until.js'
 
-describe('a peer that stops reading', () => {
+describe('a stalled peer', () => {
   const UPDATES = 50_000
   const MAX_BUFFERED = 256 * 1024
   const LIMITS = { maxBufferedBytes: MAX_BUFFERED, maxUnackedBytes: 1024 * 1024, maxRecentBytes: 1024 * 1024 }
@@ -25,7 +25,7 @@ describe('a peer that stops reading', () => {
     return ids
   }
 
-  test('[BOUND-1] a link that stalls: the sender stays small, others are in step, and it catches up', async () => {
+  test("[BOUND-1] keeps the sender's memory bounded, does not delay other peers, and catches up later", async () => {
     await using regions = await openRegions(['a', 'b', 'c'], {
       limits: LIMITS,
       links: { heartbeat: 50, timeout: '30s', maxReconnectDelay: 100, digestInterval: '1h' },
@@ -53,7 +53,7 @@ describe('a peer that stops reading', () => {
     await regions.settled()
   })
 
-  test('[BOUND-1] a peer that beats but never reads', async () => {
+  test('[BOUND-1] cannot grow the send buffer beyond its limit by still sending heartbeats', async () => {
     await using regions = await openRegions(['a', 'c'], {
       limits: LIMITS,
       each: { a: { peers: { b: null, c: null } } },
@@ -76,7 +76,7 @@ describe('a peer that stops reading', () => {
     peer.socket.terminate()
   })
 
-  test('[BOUND-1] a peer that reads but never acknowledges', async () => {
+  test('[BOUND-1] is sent no more than maxUnackedBytes if it reads but never acknowledges', async () => {
     await using regions = await openRegions(['a', 'c'], {
       limits: LIMITS,
       each: { a: { peers: { b: null, c: null } } },

@@ -1,3 +1,4 @@
+/** The timeout for slow request bodies on the client listener. */
 import { request as openRequest } from 'node:http'
 import { afterEach, expect, it } from 'vitest'
 import { Opened } from '../support/regions/serve.js'

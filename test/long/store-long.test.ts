@@ -1,3 +1,4 @@
+/** A long run of concurrent writes, backups, listings and catch-ups on a real disk. */
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { systemClock } from '@sojourn/core/internal'
@@ -16,14 +17,14 @@ const MINUTE = 60_000
 const HOUR = 60 * MINUTE
 
 const later = (ms: number) => ({ ...systemClock, now: () => systemClock.now() + ms })
-const turn = () => new Promise<void>((resolve) => setImmediate(resolve))
+const tick = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 interface Written {
   n: number
   text: string
 }
 
-/** Writes to its own sessions one after the other, and remembers the acknowledged state of each. */
+/** Writes to its own sessions one at a time, and records the acknowledged state of each. */
 class Worker {
   readonly #replica: Replica
   readonly #random: (limit: number) => number
@@ -72,22 +73,22 @@ class Worker {
   }
 }
 
-/** Retries: catching up with a million writes takes long. */
-const patiently = async (what: () => Promise<void>): Promise<void> => {
+/** Retries an action, because catching up with a million writes takes long. */
+const withRetries = async (action: () => Promise<void>): Promise<void> => {
   for (let tries = EVERYTHING ? 20 : 1; ; tries--)
     try {
-      return await what()
+      return await action()
     } catch (error) {
       if (tries === 1) throw error
     }
 }
 
-/** Repeats something until the caller stops it. */
-const again = async (isOver: () => boolean, what: () => Promise<void>): Promise<number> => {
+/** Repeats an action until `isOver` returns true, and returns the number of runs. */
+const repeatUntil = async (isOver: () => boolean, action: () => Promise<void>): Promise<number> => {
   let times = 0
   for (; !isOver(); times++) {
-    await what()
-    await turn()
+    await action()
+    await tick()
   }
   return times
 }
@@ -105,7 +106,7 @@ const bytesIn = async (directory: string): Promise<number> => {
 }
 
 test(
-  `[STORE-5] ${WRITES} writes beside backups, listings, catch-ups and checkpoints: every record is at its last acknowledged state`,
+  `[STORE-5] every record keeps its last acknowledged state through ${WRITES} writes with concurrent backups, listings and catch-ups`,
   async () => {
     await using regions = await openRegions(['a', 'b'], {
       disk: true,
@@ -131,20 +132,20 @@ test(
       }),
     )
     const [backups, listings, catchUps] = await Promise.all([
-      again(isOver, async () => {
+      repeatUntil(isOver, async () => {
         for (const replica of [regions.a, regions.b])
           for await (const chunk of replica.rows()) {
             expect(chunk.length).toBeGreaterThan(0)
-            for (let count = 0; count < 20 && !isOver(); count++) await turn()
+            for (let count = 0; count < 20 && !isOver(); count++) await tick()
           }
       }),
-      again(isOver, async () => {
+      repeatUntil(isOver, async () => {
         for (const replica of [regions.a, regions.b]) for await (const _ of replica.sessions()) if (isOver()) break
       }),
-      again(isOver, async () => {
+      repeatUntil(isOver, async () => {
         await regions.cut('a', 'b')
         const until_ = left - WRITES / 20
-        while (left > until_ && !isOver()) await turn()
+        while (left > until_ && !isOver()) await tick()
         regions.heal('a', 'b')
         // Catching up before the next cut depends on the load of this machine.
         await until(() => regions.a.status().links.b!.state !== 'down', 'the link')
@@ -163,17 +164,17 @@ test(
       }
       expect(regions.faults).toEqual([])
     }
-    await patiently(() => regions.settled())
+    await withRetries(() => regions.settled())
     await expectAll()
     for (const name of regions.names) await regions.reopen(name)
-    await patiently(() => regions.settled())
+    await withRetries(() => regions.settled())
     await expectAll()
 
     // All sessions are purged two lifetimes later: a login may have prolonged an ended one.
     for (const name of regions.names) await regions.shut(name)
     for (const name of regions.names) await regions.reopen(name, { ports: { clock: later(6 * HOUR) } })
     const isEmpty = () => regions.all.every((each) => each.status().sessions + each.status().tombstones === 0)
-    await patiently(async () => void (await until(isEmpty, 'all to be purged')))
+    await withRetries(async () => void (await until(isEmpty, 'all to be purged')))
     for (const name of regions.names) {
       await regions.shut(name)
       const location = regions.location(name)
@@ -182,7 +183,7 @@ test(
       for await (const chunk of storage.rows.scan())
         for (const [key] of chunk) rows.push(Buffer.from(key).toString('latin1'))
       await storage.close()
-      // The store's own state.
+      // Only the store's own state is left.
       expect(rows.filter((key) => key.startsWith('r'))).toEqual([])
       expect(rows).toContain('s')
       expect(await bytesIn(join(location, 'journal'))).toBeLessThan(64 * 1024)

@@ -1,3 +1,4 @@
+/** The memory that listing the sessions of one subject needs. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

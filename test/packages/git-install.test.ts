@@ -18,7 +18,7 @@ const top = read('package.json')
 const published = read('packages/sojourn/package.json')
 
 describe('[PACK-6] the package at the top of the repository', () => {
-  it('has the doors of `sojourn`', () => {
+  it('has the same entry points as `sojourn`', () => {
     const moved = JSON.parse(JSON.stringify(published.exports).replaceAll('"./dist/', '"./lib/sojourn/dist/'))
     expect(top.exports).toEqual(moved)
     expect([top.name, top.version, top.peerDependencies]).toEqual([
@@ -28,7 +28,7 @@ describe('[PACK-6] the package at the top of the repository', () => {
     ])
   })
 
-  it('depends on what the packages in it depend on', () => {
+  it('has the dependencies of all packages that it bundles', () => {
     const needed = new Map<string, string>()
     const visit = (name: string): void => {
       for (const [other, range] of Object.entries(read(`packages/${name}/package.json`).dependencies ?? {}))
@@ -39,7 +39,7 @@ describe('[PACK-6] the package at the top of the repository', () => {
     expect(top.dependencies).toEqual(Object.fromEntries(needed))
   })
 
-  it('is for the versions of Node.js that all packages are for', () => {
+  it('supports the same Node.js versions as all other packages', () => {
     const engines = ['package.json', 'demo/package.json', ...filesBelow('packages', 'package.json')].map(
       (path) => (read(path) as Manifest & { engines: { node: string } }).engines.node,
     )

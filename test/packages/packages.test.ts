@@ -57,7 +57,7 @@ const builtOf = (source: string): string[] => {
 }
 
 describe.each(names)('the tarball of %s', (name) => {
-  it('[PACK-1] holds licence, page and build, and nothing that an earlier build or a test left', () => {
+  it('[PACK-1] contains licence, README and build, and no leftovers of earlier builds or tests', () => {
     const { files, folder, manifest } = packed(name)
     expect(files.get('LICENSE')).toBe(readFileSync(join(ROOT, 'LICENSE'), 'utf8'))
     expect(files.get('README.md')).toMatch(/^# /)
@@ -68,7 +68,7 @@ describe.each(names)('the tarball of %s', (name) => {
     expect(compiled.sort()).toEqual([...paths, ...paths.flatMap(builtOf), ...rest].sort())
   })
 
-  it('[PACK-1] has source maps that lead to sources which are there', () => {
+  it('[PACK-1] has source maps whose sources are included', () => {
     const { files } = packed(name)
     const maps = ending(packed(name), /\.map$/)
     expect(maps.length).toBeGreaterThan(1)
@@ -80,7 +80,7 @@ describe.each(names)('the tarball of %s', (name) => {
     expect(missing).toEqual([])
   })
 
-  it('[PACK-1] says what it is, and names no place that there is not', () => {
+  it('[PACK-1] declares its licence, engines and keywords, and contains no URLs', () => {
     const { manifest } = packed(name)
     expect(manifest).toMatchObject({
       license: 'MIT',
@@ -91,7 +91,7 @@ describe.each(names)('the tarball of %s', (name) => {
     expect(JSON.stringify(manifest)).not.toMatch(/https?:|git[+@]/)
   })
 
-  it('[PACK-2] depends on what its code and its types import', () => {
+  it('[PACK-2] declares every package that its code and types import', () => {
     const { dependencies, peerDependencies } = packed(name).manifest
     const declared = { ...dependencies, ...peerDependencies }
     const strays: string[] = []
@@ -107,18 +107,18 @@ describe.each(names)('the tarball of %s', (name) => {
     expect(strays.filter((stray) => stray !== 'bin/sojourn.js: @sojourn/cli')).toEqual([])
   })
 
-  it('[PACK-2] pins what is released together, and leaves apps a range of what they may have, too', () => {
+  it('[PACK-2] pins the packages of the same release, and uses ranges for other dependencies', () => {
     const { manifest } = packed(name)
     for (const [other, range] of Object.entries(manifest.dependencies ?? {})) {
       if (other.startsWith('@sojourn/')) expect([other, range]).toEqual([other, manifest.version])
       else if (other !== 'msgpackr') expect(`${other} ${range}`).toMatch(/ (\^|>=)/)
     }
-    // npm refuses the whole install if even an optional peer is there in another version.
+    // npm fails the whole install if even an optional peer is installed in another version.
     for (const [other, range] of Object.entries(manifest.peerDependencies ?? {}))
       expect(`${other} ${range}`).toMatch(manifest.peerDependenciesMeta?.[other]?.optional ? / \*$/ : / \^/)
   })
 
-  it('[PACK-3] is clean to publint and attw', async () => {
+  it('[PACK-3] passes publint and attw', async () => {
     const { tarball } = packed(name)
     const bytes = new Uint8Array(await readFile(tarball))
     const { messages, pkg } = await publint({ strict: true, pack: { tarball: bytes.buffer } })
@@ -206,7 +206,7 @@ const countsViews = async (code: string, file: string, node?: string): Promise<v
   expect(running.output()).toBe('')
 }
 
-describe('the app of the README, where the packages are installed', () => {
+describe("the README's app, with the packages installed", () => {
   it('[PACK-4] runs as an ES module', () => countsViews(app, 'app.mjs'))
 
   it('[PACK-4] runs as CommonJS', () => countsViews(asCommonJs(app), 'app.cjs'))
@@ -244,7 +244,7 @@ describe('the app of the README, where the packages are installed', () => {
     INSTALLING_MS,
   )
 
-  it('[PACK-4] gives CommonJS the very things that ES modules get, by every door', async () => {
+  it('[PACK-4] gets the same objects from require and import at every entry point', async () => {
     const doors = packing.packages.flatMap(({ manifest }) =>
       Object.keys(manifest.exports)
         .filter((door) => door !== './package.json')
@@ -276,7 +276,7 @@ Promise.all(${JSON.stringify(doors.map((door) => `sojourn${door.slice(1)}`))}.ma
     expect(await output(process.execPath, flags, { cwd: dirname(modules) })).toMatch(/^ada true\s*$/)
   })
 
-  it('[PACK-4] says how to install the driver of a database', async () => {
+  it('[PACK-4] is told how to install a missing database driver', async () => {
     const code = `import { openRegion } from '@sojourn/region'
 const location = 'postgres://db.example.net/shop'
 openRegion({ region: 'eu', location, secret: 'a secret of the tests' }).catch(({ message }) => console.log(message))`
@@ -307,7 +307,7 @@ const pages = names.flatMap((name) => {
   return snippets.map((snippet) => [name, snippet] as const)
 })
 
-describe('the page of a package', () => {
+describe('the README of a package', () => {
   const opened = new Opened()
   afterAll(() => opened.close())
 
@@ -315,7 +315,7 @@ describe('the page of a package', () => {
     expect(names.filter((name) => !pages.some(([other]) => other === name))).toEqual([])
   })
 
-  it.each(names)('[PACK-5] of %s leads to nothing that is not published with it', (name) => {
+  it.each(names)('[PACK-5] %s has no links to files outside the package', (name) => {
     const links = [
       ...packed(name)
         .files.get('README.md')!
@@ -324,9 +324,9 @@ describe('the page of a package', () => {
     expect(links.filter((to) => !to!.startsWith('#'))).toEqual([])
   })
 
-  // An engine's example takes a server. test/services-* run it.
+  // The example of a storage engine needs a database server, so test/services-* runs it.
   const running = pages.filter(([, { mark }]) => !mark?.startsWith('not run'))
-  it.each(running)('[PACK-5] of %s has an example that runs', async (_name, snippet) => {
+  it.each(running)('[PACK-5] %s has an example that runs', async (_name, snippet) => {
     if (isApp(snippet)) return countsViews(snippet.code, 'app.mjs')
     if (isClient(snippet)) {
       const { listener } = await opened.serve()

@@ -55,7 +55,7 @@ const keyPair = async (directory: string, name: string) => {
 }
 
 describe('[CRYPT-8] a backup to age recipients', () => {
-  test('[CRYPT-8] shows nothing, needs an identity and no ring, and gives every session back', async () => {
+  test('[CRYPT-8] contains no plain text, and restores every session with an identity and without the key ring', async () => {
     const directory = await emptyPlace()
     const [mine, theirs, other] = await Promise.all(['mine', 'theirs', 'other'].map((name) => keyPair(directory, name)))
     const ring = join(directory, 'ring')
@@ -106,7 +106,7 @@ describe('[CRYPT-8] a backup to age recipients', () => {
     await clear.stop()
   })
 
-  test('[CRYPT-8] that was cut or altered is refused, and leaves no data directory', async () => {
+  test('[CRYPT-8] is rejected if truncated or altered, and leaves no data directory', async () => {
     const directory = await emptyPlace()
     const { recipient, file: key } = await keyPair(directory, 'mine')
     const server = await started(join(directory, 'old'), {})
@@ -130,7 +130,7 @@ describe('[CRYPT-8] a backup to age recipients', () => {
     expect(await readdir(directory)).not.toContain('new')
   })
 
-  test('[CRYPT-8] flags that name no key, or are of no use, are refused before anything is written', async () => {
+  test('[CRYPT-8] fails on invalid or needless age flags before it writes anything', async () => {
     const directory = await emptyPlace()
     const { identity, recipient, file: key } = await keyPair(directory, 'mine')
     const server = await started(join(directory, 'old'), {})

@@ -69,7 +69,7 @@ describe.each(SHELLS)('[CLI-4] completion', (shell) => {
     },
   )
 
-  it(`${shell} is given every command, flag and choice of the table`, () => {
+  it(`the ${shell} script contains every command, flag and choice`, () => {
     for (const { path, command } of commandPaths(COMMANDS)) {
       for (const word of path) expect(script).toContain(word)
       for (const [name, { choices = [] }] of Object.entries(command.flags)) {
@@ -94,7 +94,7 @@ it.skipIf(!hasShell('bash'))('[CLI-4] bash offers exactly the flags of each comm
     )
 })
 
-it('[CLI-4] a shell that there is no script for is refused', async () => {
+it('[CLI-4] rejects an unsupported shell', async () => {
   expect(await sojourn(['completion', 'csh'])).toMatchObject({
     code: 2,
     stdout: '',

@@ -24,7 +24,7 @@ const file = async (name: string, text: string): Promise<string> => {
 const check = (args: readonly string[], env: NodeJS.ProcessEnv = {}) => sojourn(['config', 'check', ...args], env)
 
 describe('[CLI-5] sojourn config check', () => {
-  it('shows what is in force and where it comes from; a flag wins, then the environment, then the file', async () => {
+  it('shows each effective setting and its source, with flags over the environment over the file', async () => {
     const yaml = await file(
       'good.yaml',
       'region: eu\nfsync: always\nlinks: { port: 1, heartbeat: 2s }\npeers: { us: wss://me:pass@us:1 }\n',
@@ -49,7 +49,7 @@ describe('[CLI-5] sojourn config check', () => {
     expect(stdout).not.toContain('pass')
   })
 
-  it('answers programs with JSON, of what was given alone where that is asked for', async () => {
+  it('prints JSON with --json, and only the settings that were set with --given', async () => {
     const tokens = `app:write:${TOKEN}`
     const env = { SOJOURN_REGION: 'eu', SOJOURN_TOKENS: tokens, SOJOURN_SUBJECT_KEY: KEY, SOJOURN_REGIO: 'x' }
     const { code, stdout } = await check(['--given', '--json', '--clients-port', '0'], env)
@@ -67,7 +67,7 @@ describe('[CLI-5] sojourn config check', () => {
     })
   })
 
-  it('warns of what serve would warn of', async () => {
+  it('prints the same warnings as serve', async () => {
     await using certificates = await CertificateDirectory.open()
     const { certFile, keyFile, caFile } = await certificates.issue('eu', { clientAuth: false })
     const tls = ['--links-tls-cert-file', certFile, '--links-tls-key-file', keyFile, '--links-tls-ca-file', caFile]
@@ -91,7 +91,7 @@ describe('[CLI-5] sojourn config check', () => {
     expect(stdout + stderr).not.toContain(KEY)
   })
 
-  it('says all that is wrong, as serve does, and ends with 2', async () => {
+  it('reports all errors as serve does, and exits with 2', async () => {
     const yaml = await file('bad.yaml', 'fsync: soon\nclients: { prot: 1 }\n')
     const env = { SOJOURN_LINKS_PORT: 'x', SOJOURN_SECRET: 'geheim' }
     const [checked, served, json] = await Promise.all([
@@ -137,7 +137,7 @@ describe('[CLI-5] sojourn config check', () => {
       })
   })
 
-  it('says what is wrong in all files at once, which listeners share a port, and which limits do not fit', async () => {
+  it('reports errors in all files at once, shared ports, and contradictory limits', async () => {
     const nothing = join(directory, 'nothing')
     const wrong = await file('wrong.pem', 'no certificate')
     const files = ['--secret-file', nothing, '--encryption-keys-file', nothing, '--tokens-file', nothing]

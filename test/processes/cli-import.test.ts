@@ -1,4 +1,4 @@
-/** `sojourn import` fills a running server, and says what is wrong with its source or target. */
+/** `sojourn import` into a running server or a directory, and its errors about source and target. */
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
@@ -25,7 +25,7 @@ it('[CLI-10] import fills a running server, from standard input', async () => {
   expect(await client.get('id-7')).toMatchObject({ subject: 'user-7', data: { user: 'user-7' } })
 })
 
-it('[CLI-10] import shortens no session to a lifetime that it has only guessed', async () => {
+it('[CLI-10] import shortens sessions only to a maximum lifetime that was given explicitly', async () => {
   const location = await mkdtemp(join(tmpdir(), 'sojourn-import-'))
   onTestFinished(() => rm(location, { recursive: true }))
   const inDays = (days: number) => Date.now() + days * DAY_MS
@@ -45,7 +45,7 @@ it('[CLI-10] import shortens no session to a lifetime that it has only guessed',
   expect(await Promise.all(lines.map(daysOf))).toEqual([3, 300, 400, 7])
 })
 
-it.each(['stopped', 'running'])('[CLI-10] import and its dry run have the limits of a %s app', async (state) => {
+it.each(['stopped', 'running'])('[CLI-10] import and its dry run apply the limits of a %s app', async (state) => {
   const location = await mkdtemp(join(tmpdir(), 'sojourn-import-'))
   onTestFinished(() => rm(location, { recursive: true }))
   const limits = { maxSessionBytes: 6e6, maxRecordBytes: 12e6, maxFrameBytes: 13e6, maxKeyBytes: 2_000, maxDepth: 50 }
@@ -68,14 +68,14 @@ it.each(['stopped', 'running'])('[CLI-10] import and its dry run have the limits
   for (const [id, data] of Object.entries(fitting)) expect((await sessions.get(id))?.data).toEqual(data)
 })
 
-it('[CLI-10] import finds the user in an array, and refuses a pointer to several', async () => {
+it('[CLI-10] import accepts a subject pointer into an array, and rejects one with a wildcard', async () => {
   const line = JSON.stringify({ id: 'one', data: { users: [{ id: {} }] } })
   const check = (pointer: string) => sojourn(['import', 'jsonl', '-', '--dry-run', '--subject', pointer], {}, line)
   expect((await check('/users/0/id')).stdout).toContain('/users/0/id is not the id of a user')
   expect(await check('/users/*/id')).toMatchObject({ code: 2, stderr: expect.stringContaining('one field') })
 })
 
-it('[CLI-10] import names a missing target, and a source that does not answer, without its password', async () => {
+it('[CLI-10] import reports a missing target and an unreachable source, without showing the password', async () => {
   const { code, stderr } = await sojourn(['import', 'jsonl', '-'], {}, '')
   expect({ code, stderr }).toEqual({
     code: 2,

@@ -19,12 +19,12 @@ beforeAll(async () => {
 })
 afterAll(() => rm(directory, { recursive: true }))
 
-describe('a file of settings counts for each command that reads settings', () => {
+describe('every command that reads settings', () => {
   const backup = join(ROOT, 'test/fixtures/store-format-4/clear.backup')
   const runIn = (cwd: string, ...args: string[]) =>
     spawnSync(process.execPath, [BIN, ...args], { cwd, encoding: 'utf8' })
 
-  it('so one that was not named is reported', async () => {
+  it('reports a sojourn.yaml that was not passed with --config', async () => {
     const cwd = await mkdtemp(join(directory, 'unread-'))
     await writeFile(join(cwd, 'sojourn.yaml'), 'region: eu\ndata: elsewhere\n')
     for (const args of [['serve'], ['restore', backup]]) {
@@ -33,7 +33,7 @@ describe('a file of settings counts for each command that reads settings', () =>
     }
   })
 
-  it('and a wrong name in it is refused, before a store is in the clear that was to be encrypted', async () => {
+  it('rejects a misspelt setting, so that a restore cannot skip encryption by mistake', async () => {
     const cwd = await mkdtemp(join(directory, 'wrong-'))
     await writeFile(join(cwd, 'a.yaml'), 'encryptionKeyFile: keys\n')
     const { status, stderr } = runIn(cwd, 'restore', backup, '--config', 'a.yaml')
@@ -41,7 +41,7 @@ describe('a file of settings counts for each command that reads settings', () =>
   })
 })
 
-it('a program that calls it keeps its own listeners, and gets no others', async () => {
+it('main() leaves the event listeners of the calling program unchanged', async () => {
   const all = () =>
     [process, process.stdout, process.stderr].map((emitter) =>
       emitter.eventNames().map((name) => [name, emitter.listeners(name as 'exit')]),
@@ -61,14 +61,14 @@ it('a program that calls it keeps its own listeners, and gets no others', async 
   }
 })
 
-describe('takes what people type', () => {
+describe('the command line accepts', () => {
   it('`version` and `--version`', async () => {
     const [word, flag] = [await sojourn(['version']), await sojourn(['--version'])]
     expect(word).toEqual(flag)
     expect(word).toMatchObject({ code: 0, stderr: '', stdout: expect.stringMatching(/^\d+\.\d+\.\d+/) })
   })
 
-  it('a file after `config check`, also where it ends in .yml', async () => {
+  it('a file name after `config check`, with .yml or .yaml', async () => {
     const file = join(directory, 'sojourn.yml')
     await writeFile(file, 'region: eu\n')
     for (const name of [file, file.replace('.yml', '.yaml')])
@@ -90,7 +90,7 @@ describe('takes what people type', () => {
     }
   })
 
-  it('repeated flags of a list or map, which add up after the last empty one', async () => {
+  it('repeated list and map flags, which accumulate until an empty value resets them', async () => {
     const flags = [
       ...['--keyspace-final', 'a:*', '--keyspace-final', 'b:*, c:*'],
       ...['--keyspace-unpooled', 'a:*', '--keyspace-unpooled', ''],
@@ -105,7 +105,7 @@ describe('takes what people type', () => {
     })
   })
 
-  it('flags by the names of the first version, with a warning', async () => {
+  it('former flag names, with a deprecation warning', async () => {
     const check = ['config', 'check', '--region', 'eu', '--given']
     expect(await sojourn([...check, '--clients-limits-max-walks', '3'])).toMatchObject({
       code: 0,

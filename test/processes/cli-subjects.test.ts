@@ -37,7 +37,7 @@ const heal = async (servers: Two) => {
 const HELD = { eu: 'held', us: 'held' }
 const PENDING = { eu: 'held', us: 'pending' }
 
-it('[CON-7] the commands show what the console shows, and wait for a pending region', async () => {
+it('[CON-7] the commands show the same data as the console, and can wait for a pending region', async () => {
   await using servers = await openServers(REGIONS, { options: { flags: { 'console.showData': '/cart' } } })
   const eu = servers.get('eu')
   const client = await clientOf(eu)
@@ -56,7 +56,7 @@ it('[CON-7] the commands show what the console shows, and wait for a pending reg
   expect(await json(eu, ['inspect', '0'.repeat(32)], 1)).toEqual({ state: 'unknown' })
 })
 
-it("[CLI-1] no control character of a session's data is printed, and its JSON keeps the value", async () => {
+it('[CLI-1] control characters in session data are never printed raw, and JSON output keeps their values', async () => {
   await using servers = await openServers(['eu'], { options: { flags: { 'console.showData': '/cart' } } })
   const eu = servers.get('eu')
   const [words, controls] = ['Zoë 👩\u200d🔧 می\u200cروم', '\u001b[2J\u007f\u009b31m\u202e\u2028\u{e0041}']
@@ -77,7 +77,7 @@ it("[CLI-1] no control character of a session's data is printed, and its JSON ke
 })
 
 describe('[CLI-9] sojourn sessions', () => {
-  it('lists what a subject has, and never an id; the subject is an argument or on standard input', async () => {
+  it('lists the sessions of a subject from an argument or standard input, without their ids', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -121,7 +121,7 @@ describe('[CLI-9] sojourn sessions', () => {
     await client.close()
   })
 
-  it('[CON-8] lists the recent sessions in pages, and names browsers', async () => {
+  it('[CON-8] lists recent sessions in pages, with browser names', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -142,7 +142,7 @@ describe('[CLI-9] sojourn sessions', () => {
       expect((await run(eu, ['sessions', ...wrong])).code).toBe(2)
   })
 
-  it('ends with 1 where there is none, and with 2 where no subject is given', async () => {
+  it('exits with 1 if there is no session, and with 2 if no subject is given', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     expect(await json(eu, ['sessions', '--subject'], 1, 'nobody')).toEqual({ sessions: [] })
@@ -163,7 +163,7 @@ describe('[CLI-9] sojourn sessions', () => {
     }
   })
 
-  it('finds subjects under the key of subjects, and says so where there is none', async () => {
+  it('finds sessions only with the right subject key, and reports a missing key', async () => {
     const [key, other] = ['a-key-of-subjects-of-the-tests', 'another-key-of-subjects-of-them']
     const env = { SOJOURN_SUBJECT_KEY: key }
     await using servers = await openServers(['eu'], { options: { env, flags: { 'log.level': 'trace' } } })
@@ -191,7 +191,7 @@ describe('[CLI-9] sojourn sessions', () => {
     await none.stop()
   })
 
-  it('shows whose a session is to who has its id', async () => {
+  it('shows the subject of a session to a caller who has its id', async () => {
     await using servers = await openServers(['eu'])
     const client = await clientOf(servers.get('eu'))
     const { id, handle } = await login(client, ADA, 'Phone')
@@ -205,7 +205,7 @@ describe('[CLI-9] sojourn sessions', () => {
 })
 
 describe('[CLI-9] sojourn end', () => {
-  it('ends the sessions of a subject; the receipt names the region that does not hold it yet', async () => {
+  it('ends the sessions of a subject, and lists regions that have not received the end as pending', async () => {
     await using servers = await openServers(['eu', 'us'])
     const [eu, us] = REGIONS.map((name) => servers.get(name)) as [Server, Server]
     const [here, there] = [await clientOf(eu), await clientOf(us)]
@@ -258,12 +258,12 @@ describe('[CLI-9] sojourn end', () => {
     expect(await json(eu, ['end', '--handle', phone.handle], 0)).toEqual({ ended: 1, regions: HELD })
     expect(await client.get(phone.id)).toBeUndefined()
     expect(await client.get(laptop.id)).toBeDefined()
-    // It has ended already: the answer is no.
+    // The session has already ended, so the command exits with 1.
     expect(await json(eu, ['end', '--handle', phone.handle], 1)).toMatchObject({ ended: 0 })
     await client.close()
   })
 
-  it('ends all, here and where it arrives', async () => {
+  it('ends all sessions in every region with --all', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -278,7 +278,7 @@ describe('[CLI-9] sojourn end', () => {
     await client.close()
   })
 
-  it('takes one of id, subject, handle and all, and repeats none of them where it is wrong', async () => {
+  it('requires exactly one of id, subject, handle and --all, and shows none of them in errors', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const handle = 'a'.repeat(32)
@@ -305,7 +305,7 @@ describe('[CLI-9] sojourn end', () => {
   })
 })
 
-describe('[ADM-7] the sessions of a subject over the admin API', () => {
+describe('[ADM-7] the admin calls for sessions of a subject', () => {
   const bodies: [path: string, body: unknown][] = [
     ['/sessions', { subject: ADA }],
     ['/end', { call: 'subject', subject: ADA, except: ['b'.repeat(32)] }],
@@ -313,7 +313,7 @@ describe('[ADM-7] the sessions of a subject over the admin API', () => {
     ['/end-all', {}],
   ]
 
-  it('are for tokens with the scope admin', async () => {
+  it('require a token with the admin scope', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     for (const [path, body] of bodies) {
@@ -324,7 +324,7 @@ describe('[ADM-7] the sessions of a subject over the admin API', () => {
     }
   })
 
-  it('leave the subject in no log, metric or status, whatever becomes of the call', async () => {
+  it('never write the subject to logs, metrics or status, even if they fail', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { 'log.level': 'trace' } } })
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -372,7 +372,7 @@ describe('[ADM-7] the sessions of a subject over the admin API', () => {
     await client.close()
   })
 
-  it('say in lines how many are left, and in the last one what became of it', async () => {
+  it('stream the progress of end-all in lines, with the result in the last line', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.timeout': '3s' } } })
     const eu = servers.get('eu')
     const client = await clientOf(eu)

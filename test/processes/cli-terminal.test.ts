@@ -26,7 +26,7 @@ afterAll(() => rm(directory, { recursive: true }))
 describe.skipIf(!HAS_TERMINAL)(
   `[CLI-7] on a terminal${HAS_TERMINAL ? '' : ' (skipped: no script(1) of util-linux)'}`,
   () => {
-    it('states are in colour, unless NO_COLOR is set; in a pipe they are not, unless FORCE_COLOR is', async () => {
+    it('colours states unless NO_COLOR is set, and in a pipe only if FORCE_COLOR is set', async () => {
       await using servers = await openServers(['eu'])
       const env = envOf(servers.get('eu'))
       const green = `${ESCAPE}[32mready${ESCAPE}[39m`
@@ -39,7 +39,7 @@ describe.skipIf(!HAS_TERMINAL)(
       expect((await sojourn(['--help'], env)).stdout).not.toContain(ESCAPE)
     })
 
-    it('status --watch draws over what it showed; in a pipe one look follows the other', async () => {
+    it('status --watch redraws the screen, but appends each update in a pipe', async () => {
       await using servers = await openServers(['eu'])
       const env = envOf(servers.get('eu'))
       const args = ['status', '--watch', '--times', '3', '--interval', '1ms']
@@ -47,7 +47,7 @@ describe.skipIf(!HAS_TERMINAL)(
       const shown = await sojournOnTerminal(args, env)
       expect(shown.code).toBe(0)
       expect(shown.stdout.split(clear)).toHaveLength(4)
-      // On a terminal that cannot redraw lines, and in a pipe, each look is printed below the last.
+      // On a terminal that cannot redraw lines, and in a pipe, each update is printed below the last.
       expect((await sojournOnTerminal(args, { ...env, TERM: 'dumb' })).stdout).not.toContain(ESCAPE)
       const piped = await sojourn(args, env)
       expect(piped.stdout).not.toContain(ESCAPE)
@@ -60,7 +60,7 @@ describe.skipIf(!HAS_TERMINAL)(
       })
     })
 
-    it('backup, restore and verify show how far they are, on a line that is cleared, unless --quiet', async () => {
+    it('backup, restore and verify show progress on one line and clear it, unless --quiet is given', async () => {
       await using servers = await openServers(['eu'])
       const client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.write })
       await client.create({ a: 1 })
@@ -91,7 +91,7 @@ describe.skipIf(!HAS_TERMINAL)(
   },
 )
 
-it('[CLI-7] status --watch goes on while nobody answers, and says so', async () => {
+it('[CLI-7] status --watch keeps running and reports the error when the server stops answering', async () => {
   await using servers = await openServers(['eu'])
   const env = { ...envOf(servers.get('eu')) }
   const watching = startSojourn(['status', '--watch', '--json', '--interval', '10ms'], env)
@@ -104,7 +104,7 @@ it('[CLI-7] status --watch goes on while nobody answers, and says so', async () 
   expect(none).toMatchObject({ code: 5, stdout: '', stderr: expect.stringContaining('cannot be reached') })
 })
 
-it('[CLI-7] in a pipe, what lasts writes a plain line now and then to standard error, unless --quiet', async () => {
+it('[CLI-7] in a pipe, a long command writes plain progress lines to standard error, unless --quiet is given', async () => {
   await using servers = await openServers(['eu', 'us'])
   const client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.write })
   await servers.settled()
@@ -126,7 +126,7 @@ it('[CLI-7] in a pipe, what lasts writes a plain line now and then to standard e
   expect(JSON.parse(quiet.stdout)).toMatchObject({ agree: false, differ: [{ versions: { eu: expect.any(String) } }] })
 })
 
-it('[CLI-3] a pipe that is closed after the first line is no error', async () => {
+it('[CLI-3] a command exits normally if its pipe is closed after the first line', async () => {
   await using servers = await openServers(['eu'])
   const env = { PATH: process.env.PATH, ...envOf(servers.get('eu')) }
   const sojournCommand = `"${process.execPath}" "${BIN}"`
@@ -146,7 +146,7 @@ it('[CLI-3] a pipe that is closed after the first line is no error', async () =>
   }
 })
 
-it('[CLI-8] what there is not is refused, with the nearest name and where to look', async () => {
+it('[CLI-8] a usage error suggests the closest name and points to --help', async () => {
   const cases: [args: string[], says: string, where: string][] = [
     [['statsu'], "unknown command 'statsu'; did you mean status?", '`sojourn --help`'],
     [['region', 'ad', 'x', 'null'], "unknown command 'ad'; did you mean add?", '`sojourn region --help`'],

@@ -1,3 +1,4 @@
+/** A client whose server is killed while requests are in flight. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,7 +13,7 @@ const TOKEN = 'a-client-token-of-the-tests'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-it('[NET-3] kill -9 of the server in mid-request: what was acknowledged is there, and all that is not is owned up to', async () => {
+it('[NET-3] after kill -9 of the server, acknowledged writes are kept and interrupted ones fail with mayHaveApplied', async () => {
   const data = await mkdtemp(join(tmpdir(), 'sojourn-kill-'))
   opened.add({ close: () => rm(data, { recursive: true, force: true }) })
   let server: ServerProcess | undefined

@@ -1,3 +1,4 @@
+/** The three-region demo app, run as a real process. */
 import { once } from 'node:events'
 import { mkdtemp, rm, stat } from 'node:fs/promises'
 import { createServer } from 'node:net'
@@ -28,7 +29,7 @@ afterEach(async () => {
 
 const urls = () => [0, 1, 2].map((index) => `http://127.0.0.1:${port + index}`) as [string, string, string]
 
-/** The answer of a region to a browser, without the count of views, which each look changes. */
+/** Returns a region's response to a browser, without the view count, which every request changes. */
 const lookAt = async (browser: Browser, url: string) => {
   const { views: _, ...rest } = await browser.json('GET', url)
   return rest
@@ -49,7 +50,7 @@ const isRefused = async (browser: Browser, url: string): Promise<boolean> =>
   (await browser.request('GET', `${url}/account`)).status === 401
 
 describe('the demo', () => {
-  it('[DEMO-5] prints the address of the page in its first line, when the page can be opened, and three more', async () => {
+  it("[DEMO-5] prints the page's address as soon as it can be opened, followed by three more lines", async () => {
     const demo = startDemo()
     await demo.said('\n')
     expect(demo.output.split('\n')[0]).toContain(`http://localhost:${port}/demo/`)
@@ -62,7 +63,7 @@ describe('the demo', () => {
     expect(await (await fetch(urls()[0] + commands)).text()).toContain('curl -c jar')
   })
 
-  it('[DEMO-1] one cart from two regions, both halves of a cut, a logout everywhere', async () => {
+  it('[DEMO-1] merges a cart across regions and a partition, and logs out everywhere', async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu, us, ap] = urls()
@@ -102,7 +103,7 @@ describe('the demo', () => {
     expect(demo.output).not.toMatch(/fault|Error/)
   })
 
-  it('[DEMO-2] Ctrl-C stops all three; started again, the sessions are there, and the secrets are the owner’s', async () => {
+  it('[DEMO-2] stops all three regions on Ctrl-C, keeps sessions across a restart, and keeps its secrets private', async () => {
     const first = startDemo()
     await first.said(READY)
     const ada = new Browser()
@@ -118,7 +119,7 @@ describe('the demo', () => {
       await until(async () => (await lookAt(ada, url)).cart?.tea === 1, `the session of ada to be at ${url} again`)
   })
 
-  it('[DEMO-1] a login gives a new id: a cookie from before it gets nobody in', async () => {
+  it('[DEMO-1] rotates the id at a login, so an earlier cookie no longer works', async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu] = urls()
@@ -130,7 +131,7 @@ describe('the demo', () => {
     expect(await lookAt(old, eu)).toMatchObject({ user: null })
   })
 
-  it('[DEMO-4] two devices of one user: a new login, and a new password while a region is cut off', async () => {
+  it('[DEMO-4] handles two devices of one user through a new login, and a password change during a partition', async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu, us, ap] = urls()
@@ -159,7 +160,7 @@ describe('the demo', () => {
     const stale = laptop.copy()
     await laptop.json('POST', `${us}/account/login?user=ada&device=Laptop`)
     for (const url of [eu, us, ap]) {
-      // The cookie brings the login to the next region, which then knows it.
+      // The cookie names the login's write, so the next region waits for it.
       expect((await devicesAt(laptop, url)).map(({ handle }) => handle)).toEqual(shown.map(({ handle }) => handle))
       expect(await isRefused(stale, url)).toBe(true)
     }
@@ -188,7 +189,7 @@ describe('the demo', () => {
     expect(demo.output).not.toMatch(/fault|Error|Warning/)
   })
 
-  it('[DEMO-4] a login shows in the next region at once, because the cookie names it', async () => {
+  it('[DEMO-4] shows a login in the next region at once, because the cookie names the write', async () => {
     const demo = startDemo()
     await demo.said(READY)
     // Many at a time, so that writes reach the other regions later than the browser does.
@@ -207,7 +208,7 @@ describe('the demo', () => {
     )
   })
 
-  it('[DEMO-4] an account is written to by its own pages and by programs, and by no page of another site', async () => {
+  it('[DEMO-4] accepts account writes from its own pages and from programs, but not from other sites', async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu] = urls()
@@ -223,7 +224,7 @@ describe('the demo', () => {
     expect((await fetch(`${eu}/account/login?user=ada`, { method: 'POST' })).status).toBe(400)
   })
 
-  it('[DEMO-3] a port that is taken: says which, and what to set, and stops', async () => {
+  it('[DEMO-3] exits if a port is in use, and names the port and the variable to set', async () => {
     for (const [offset, variable] of [
       [1, 'SOJOURN_DEMO_PORT'],
       [5, 'SOJOURN_DEMO_LINK_PORT'],
@@ -239,7 +240,7 @@ describe('the demo', () => {
     }
   })
 
-  it('[DEMO-3] a second demo on the same data says so, and leaves the first alone', async () => {
+  it('[DEMO-3] exits if another demo uses the same data, and leaves that one running', async () => {
     const first = startDemo()
     await first.said(READY)
     const second = startDemo()

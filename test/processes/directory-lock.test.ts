@@ -1,6 +1,4 @@
-/**
- * A store's directory has one owner, whatever path is used, whichever process asks, and however the last owner ended.
- */
+/** The lock on a store's directory: it has one owner, whatever path is used and however the last owner exited. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
@@ -19,24 +17,24 @@ const hasProc = process.platform === 'linux'
 
 afterEach(closeOpened)
 
-const place = async (): Promise<string> => join(await temporary(), 'store')
+const newLocation = async (): Promise<string> => join(await temporary(), 'store')
 
-const claims = async (location: string): Promise<string[]> =>
+const ownerFiles = async (location: string): Promise<string[]> =>
   (await readdir(location)).filter((name) => name.startsWith('owner.')).sort()
 
-/** Rewrites a claim file with other content. */
+/** Changes fields of the owner file. */
 const forge = async (location: string, change: object): Promise<void> => {
-  const [name] = await claims(location)
+  const [name] = await ownerFiles(location)
   const path = join(location, name!)
   const claim = JSON.parse(await readFile(path, 'utf8')) as object
   await writeFile(path, JSON.stringify({ ...claim, ...change }))
 }
 
-/** A claim of this process without the kernel's lock, as earlier versions make it, on a directory that is not open. */
-const claimed = async (location: string): Promise<void> => {
+/** Leaves an owner file of this process in a closed directory, without the kernel lock, as earlier versions do. */
+const leaveOwnerFile = async (location: string): Promise<void> => {
   const lock = lockDirectory(location)
   lock.confirm()
-  const [name] = await claims(location)
+  const [name] = await ownerFiles(location)
   const text = await readFile(join(location, name!), 'utf8')
   await lock.release()
   await writeFile(join(location, name!), text)
@@ -55,8 +53,8 @@ const openInWorker = (location: string): Worker =>
   )
 
 describe('[LOCK-1] a directory has one owner', () => {
-  it('and a refused open does not open it to another process: what was acknowledged is there', async () => {
-    const location = await place()
+  it('and a refused open neither releases the lock nor loses acknowledged writes', async () => {
+    const location = await newLocation()
     const first = await open({ location })
     const ids: string[] = []
     const write = async (count: number) => {
@@ -75,8 +73,8 @@ describe('[LOCK-1] a directory has one owner', () => {
     for (const id of ids) expect(await second.get(id)).toBeDefined()
   })
 
-  it('by its real path, whatever it is called', async () => {
-    const location = await place()
+  it('under any spelling of its path, and through symbolic links', async () => {
+    const location = await newLocation()
     const link = join(await temporary(), 'link')
     const first = await open({ location })
     await symlink(location, link)
@@ -90,8 +88,8 @@ describe('[LOCK-1] a directory has one owner', () => {
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
   })
 
-  it('also where a store is filled or repaired', async () => {
-    const location = await place()
+  it('even for a restore or a repair', async () => {
+    const location = await newLocation()
     await open({ location })
     const nothing = (async function* () {})()
     await expect(fillStore(levelEngine, `${location}/`, nothing)).rejects.toThrow(/^STORE_LOCKED: .* is open already/)
@@ -101,8 +99,8 @@ describe('[LOCK-1] a directory has one owner', () => {
     expect(await readFile(join(location, 'CURRENT'), 'utf8')).toBe('nonsense')
   })
 
-  it('also among the threads of a process, of which one can end without a word', async () => {
-    const location = await place()
+  it('even among the threads of a process, and a terminated thread releases it', async () => {
+    const location = await newLocation()
     const worker = openInWorker(location)
     expect(await once(worker, 'message')).toEqual(['open'])
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
@@ -116,8 +114,8 @@ describe('[LOCK-1] a directory has one owner', () => {
     await expect(openRegionProcess({ region: 'eu', location })).rejects.toThrow(/STORE_LOCKED/)
   })
 
-  it('of many that ask at one time one gets it', async () => {
-    const location = await place()
+  it('when many callers open it at the same time', async () => {
+    const location = await newLocation()
     const asked = await Promise.allSettled([
       ...Array.from({ length: 4 }, () => openReplica({ region: 'eu', location })),
       ...Array.from({ length: 3 }, () => openRegionProcess({ region: 'eu', location })),
@@ -126,12 +124,12 @@ describe('[LOCK-1] a directory has one owner', () => {
     expect(opened).toHaveLength(1)
     for (const one of asked) if (one.status === 'rejected') expect(String(one.reason)).toMatch(/STORE_LOCKED/)
     await Promise.all(opened.map((one) => one.close()))
-    expect(await claims(location)).toHaveLength(1)
+    expect(await ownerFiles(location)).toHaveLength(1)
     await open({ location })
   })
 
-  it('also while its rows are closed, as they are for a moment when their buffer grows', async () => {
-    const location = await place()
+  it('even while its rows are briefly closed to grow their buffer', async () => {
+    const location = await newLocation()
     const storage = await levelEngine.open(location, 'eu')
     await (storage.rows as unknown as { close(): Promise<void> }).close()
     await forge(location, { pids: 'pid:[1]' })
@@ -139,8 +137,8 @@ describe('[LOCK-1] a directory has one owner', () => {
     await storage.close()
   })
 
-  it('and says who that is, since when, and what to do', async () => {
-    const location = await place()
+  it('and the error names the owner, its start time and the remedy', async () => {
+    const location = await newLocation()
     const before = Date.now()
     const first = await open({ location })
     const refused = (reason: Error) => reason.message
@@ -155,27 +153,27 @@ describe('[LOCK-1] a directory has one owner', () => {
   })
 })
 
-describe('[LOCK-2] an owner that is gone locks nobody out', () => {
-  it('where it was killed', async () => {
-    const location = await place()
+describe('[LOCK-2] a directory whose owner is gone can be opened', () => {
+  it('after the owner was killed', async () => {
+    const location = await newLocation()
     const child = await openRegionProcess({ region: 'eu', location })
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
     await child.kill()
     await open({ location })
-    expect(await claims(location)).toHaveLength(1)
+    expect(await ownerFiles(location)).toHaveLength(1)
   })
 
-  it('where it was killed, and its number now belongs to a live process that looks the same', async () => {
-    const location = await place()
+  it("after the owner's process id was reused by a live process that looks the same", async () => {
+    const location = await newLocation()
     const own = await open({ location })
-    const text = await readFile(join(location, (await claims(location))[0]!), 'utf8')
+    const text = await readFile(join(location, (await ownerFiles(location))[0]!), 'utf8')
     await own.close()
-    await writeFile(join(location, (await claims(location))[0]!), text)
+    await writeFile(join(location, (await ownerFiles(location))[0]!), text)
     await (await openRegionProcess({ region: 'eu', location })).close()
   })
 
-  it('where the files of the lock are damaged or missing', async () => {
-    const location = await place()
+  it('if the lock files are damaged or missing', async () => {
+    const location = await newLocation()
     await (await open({ location })).close()
     for (const damage of [(path: string) => writeFile(path, 'nonsense'), rm])
       for (const pattern of [/CURRENT/, /MANIFEST/, /./]) {
@@ -185,21 +183,21 @@ describe('[LOCK-2] an owner that is gone locks nobody out', () => {
       }
   })
 
-  it.skipIf(!hasProc)('where its number was given to another process, this one or not', async () => {
-    const location = await place()
-    await claimed(location)
+  it.skipIf(!hasProc)("if the owner's process id now belongs to this or another process", async () => {
+    const location = await newLocation()
+    await leaveOwnerFile(location)
     await forge(location, { started: '1' })
     await (await open({ location })).close()
 
     const other = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'])
     await once(other, 'spawn')
-    await claimed(location)
+    await leaveOwnerFile(location)
     await forge(location, { pid: other.pid, started: '1' })
     await (await open({ location })).close()
     // The same process id and start time: that is the owner.
     const stat = await readFile(`/proc/${other.pid}/stat`, 'utf8')
     const started = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19]
-    await claimed(location)
+    await leaveOwnerFile(location)
     await forge(location, { pid: other.pid, started })
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
     other.kill()
@@ -208,32 +206,32 @@ describe('[LOCK-2] an owner that is gone locks nobody out', () => {
   })
 
   it.each([
-    ['the machine was started again', { boot: 'another' }],
-    ['it ran in a container that is gone', { pids: 'pid:[1]' }],
-    ['the claim is of another directory', { directory: '1:1' }],
-  ])('where %s', async (_, change) => {
-    const location = await place()
-    await claimed(location)
+    ['the machine was rebooted', { boot: 'another' }],
+    ['the owner ran in a container that is gone', { pids: 'pid:[1]' }],
+    ['the owner file belongs to another directory', { directory: '1:1' }],
+  ])('if %s', async (_, change) => {
+    const location = await newLocation()
+    await leaveOwnerFile(location)
     await forge(location, { pid: process.ppid, ...change })
     await open({ location })
   })
 
-  it('where its claim was cut off, or is nonsense', async () => {
-    const location = await place()
+  it('if the owner file is truncated or invalid', async () => {
+    const location = await newLocation()
     for (const text of ['', '{', 'null', '{"pid":"x"}']) {
-      await claimed(location)
-      await writeFile(join(location, (await claims(location))[0]!), text)
+      await leaveOwnerFile(location)
+      await writeFile(join(location, (await ownerFiles(location))[0]!), text)
       await (await open({ location })).close()
     }
   })
 
-  it('nor does a copy of its directory, nor the place that it was moved from', async () => {
-    const location = await place()
+  it('as can a copy of an open directory, and the old path of a moved one', async () => {
+    const location = await newLocation()
     const first = await open({ location })
     const { id } = await first.create({})
     await first.close()
     const second = await open({ location })
-    const copy = await place()
+    const copy = await newLocation()
     await cp(location, copy, { recursive: true })
     const copied = await open({ location: copy })
     expect(await copied.get(id)).toBeDefined()
@@ -243,14 +241,14 @@ describe('[LOCK-2] an owner that is gone locks nobody out', () => {
     await open({ location })
   })
 
-  it('and is not taken for gone because it runs in another container or on another machine', async () => {
-    const location = await place()
+  it('but a live owner in another container or on another machine still holds it', async () => {
+    const location = await newLocation()
     const child = await openRegionProcess({ region: 'eu', location })
     await forge(location, { pids: 'pid:[1]', host: 'other' })
-    const before = await claims(location)
+    const before = await ownerFiles(location)
     const refused = await openReplica({ region: 'eu', location }).then(String, (error: Error) => error.message)
     expect(refused).toMatch(/^STORE_LOCKED: .* on "other" has had it .* A directory serves one machine/)
-    expect(await claims(location)).toEqual(before)
+    expect(await ownerFiles(location)).toEqual(before)
     await child.kill()
     await open({ location })
   })

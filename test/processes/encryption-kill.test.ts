@@ -1,3 +1,4 @@
+/** Encrypted regions that are killed under load and during a rekey. */
 import { type Encryption, openReplica, type Replica } from '@sojourn/replica'
 import { describe, expect, test } from 'vitest'
 import { type Acknowledged, nothingAcknowledged, openRegionProcess } from '../support/processes/region-process.js'
@@ -14,7 +15,7 @@ const open = async (location: string, encryption?: Encryption): Promise<Replica>
   return replica
 }
 
-/** Every acknowledged write is there. */
+/** Checks that every acknowledged write is present. */
 const expectKept = async (replica: Replica, { counts, ended }: Acknowledged): Promise<void> => {
   for (const [id, count] of counts) {
     const session = await replica.get(id)
@@ -29,7 +30,7 @@ const expectKept = async (replica: Replica, { counts, ended }: Acknowledged): Pr
 const only = (ring: ReturnType<typeof ringOf>, id: string) => ({ keys: { [id]: ring.keys[id]! }, active: id })
 
 describe('[CRYPT-4] an encrypted region', () => {
-  test('[CRYPT-4] under load is killed, opened again, and keyed anew, again and again; no old key is needed', async () => {
+  test('[CRYPT-4] survives repeated kills and rekeys under load, and never needs an old key', async () => {
     const location = await emptyPlace()
     const ring = ringOf('a', 'b', 'c', 'd')
     const acknowledged = nothingAcknowledged()
@@ -59,7 +60,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     await refuses(openReplica({ region: 'a', location, encryption: only(ring, 'a') }), 'ENCRYPTION_KEY')
   })
 
-  test('[CRYPT-4] that is killed in the midst of a rekey has everything, needs the new key alone, and says what waits', async () => {
+  test('[CRYPT-4] that is killed during a rekey keeps all sessions, needs only the new key, and reports the remaining work', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     const acknowledged = nothingAcknowledged()

@@ -164,7 +164,7 @@ const logins = async ([eu, us, ap]: readonly string[]): Promise<void> => {
   expect([forged.status, await forged.json()]).toEqual([403, { error: 'CSRF_REFUSED' }])
 }
 
-describe('[EXAMPLE-1] each example runs as it stands', () => {
+describe('[EXAMPLE-1] each example runs unmodified', () => {
   const OTHERS = ['client-and-server', 'logins', 'three-regions']
   it.each(names.filter((name) => !OTHERS.includes(name)))('%s', async (name) => {
     const { urls, stop } = await start(await copyOf(name), ['eu'])
@@ -214,8 +214,8 @@ const fits = (version: string, range: string): boolean => {
   return at === -1 || have[at]! > want[at]!
 }
 
-describe('[EXAMPLE-2] each example names what it needs', () => {
-  it.each(names)('%s: in versions that the tests run', (name) => {
+describe('[EXAMPLE-2] each example declares its dependencies', () => {
+  it.each(names)('%s: in the versions that the tests run', (name) => {
     const { dependencies, devDependencies } = manifestOf(join(EXAMPLES, name))
     for (const [dependency, range] of Object.entries({ ...dependencies, ...devDependencies })) {
       expect(range).toMatch(/^\^\d+\.\d+\.\d+$/)
@@ -224,7 +224,7 @@ describe('[EXAMPLE-2] each example names what it needs', () => {
     }
   })
 
-  it.each(names)('%s: nothing that it does not name', (name) => {
+  it.each(names)('%s: exactly those that it imports', (name) => {
     const { dependencies } = manifestOf(join(EXAMPLES, name))
     const source = ['app.js', 'src/app.ts'].map((file) => join(EXAMPLES, name, file)).find(existsSync)!
     const imports = [...readFileSync(source, 'utf8').matchAll(/from '([^.'][^']*)'/g)].map(([, target]) => target!)

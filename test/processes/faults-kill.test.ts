@@ -1,3 +1,4 @@
+/** Regions that are killed with SIGKILL under load, and the cost of catching up afterwards. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -18,7 +19,7 @@ const temporary = async (): Promise<string> => {
   return directory
 }
 
-/** Every acknowledged write is there, and nothing besides the writes that were in progress. */
+/** Checks that every acknowledged write is present, allowing for the writes that were in flight. */
 const expectKept = async (replica: Replica, { counts, ended }: Acknowledged) => {
   for (const [id, count] of counts) {
     const session = await replica.get(id)
@@ -34,7 +35,7 @@ const alive = ({ counts, ended }: Acknowledged) => [...counts.keys()].filter((id
 
 describe('kill -9', () => {
   test.each(['everysec', 'always', 'never'] as const)(
-    '[KEEP-1] under load, again and again: nothing acknowledged is lost (fsync %s)',
+    '[KEEP-1] repeated under load loses no acknowledged write (fsync %s)',
     async (fsync) => {
       const location = await temporary()
       const acknowledged = nothingAcknowledged()
@@ -56,7 +57,7 @@ describe('kill -9', () => {
     },
   )
 
-  test('[KEEP-1] of a linked region under load: afterwards all agree, and all that was acknowledged is everywhere', async () => {
+  test('[KEEP-1] of a linked region under load leaves all regions in agreement, with every acknowledged write', async () => {
     const location = await temporary()
     const common = { location: ':memory:', secret: SECRET, links: LINKS, listen: { port: 0 } }
     await using b = await openReplica({ ...common, region: 'b', peers: { a: null, c: null } })
@@ -116,7 +117,7 @@ describe('kill -9', () => {
 describe('catching up', () => {
   const SESSIONS = 20_000
 
-  test('[CATCH-1] [CATCH-2] 20,000 sessions changed while a region was down; then ten more', async () => {
+  test('[CATCH-1] [CATCH-2] needs bounded memory for 20,000 changed sessions, and few bytes for ten', async () => {
     const common = { secret: SECRET, links: LINKS }
     await using b = await openReplica({
       ...common,

@@ -59,7 +59,7 @@ const twoRegions = async () => {
     start(build, { ...options, region: 'us', location: locations.us, peers: { eu: proxy.url }, ...more })
   const { id } = await eu.call('create', { cart: [{ id: 'a' }] })
 
-  /** Each region pushes an item without knowing of the other one's. Resolves with the cart on which they agree. */
+  /** Pushes an item in each region during a partition. Resolves with the cart on which they then agree. */
   const pushApart = async (us: MemberProcess, item: string): Promise<string[]> => {
     await eu.call('update', id, { round: item }, EVERYWHERE)
     proxy.cut()
@@ -73,7 +73,7 @@ const twoRegions = async () => {
   return { eu, startUs, id, pushApart }
 }
 
-it('[FORMAT-1] [UPGRADE-1] two regions edit an array through an upgrade, a rollback and the switch, and agree', async () => {
+it('[FORMAT-1] [UPGRADE-1] two regions agree on an array through an upgrade, a rollback and the format switch', async () => {
   const { eu, startUs, id, pushApart } = await twoRegions()
   let us = await startUs('earlier')
   expect(await pushApart(us, 'b')).toHaveLength(2)
@@ -101,7 +101,7 @@ it('[FORMAT-1] [UPGRADE-1] two regions edit an array through an upgrade, a rollb
   for (const each of [eu, us, late]) expect(await cartAt(each, id)).toEqual([...merged, 'f'])
 })
 
-it('[FORMAT-3] an earlier version refuses the store after a crash and after a close, and is refused as a peer', async () => {
+it('[FORMAT-3] an earlier version refuses a format 5 store after a crash or a close, and is refused as a peer', async () => {
   const { eu, startUs, id } = await twoRegions()
   for (const end of [(member: MemberProcess) => member.close(), stop]) {
     const us = await startUs('current')
@@ -116,7 +116,7 @@ it('[FORMAT-3] an earlier version refuses the store after a crash and after a cl
   expect(await empty.call('count')).toBe(0)
 })
 
-it('[FORMAT-1] [FORMAT-3] a process of an earlier version delays the switch, and gets no shard after it', async () => {
+it('[FORMAT-1] [FORMAT-3] a process of an earlier version delays the format switch, and gets no shard after it', async () => {
   const place = { region: 'eu', location: await temporary(), shards: 4 }
   const shardsOf = async (member: MemberProcess) =>
     (await member.call<RegionStatus>('status')).shards.flatMap(({ replica }) => replica ?? [])

@@ -30,7 +30,7 @@ await inFullRun('a guard in Next.js', async () => {
       { ...FILES, ...files },
     )
 
-    it.skipIf(!project)(`[README-1] lets only users through in Next.js ${next}`, async () => {
+    it.skipIf(!project)(`[README-1] lets only logged-in users through in Next.js ${next}`, async () => {
       const { url, stop } = await startProject(project!)
       onTestFinished(stop)
       const statusOf = async (cookie = '') =>

@@ -1,4 +1,4 @@
-/** Porcupine's check of the nemesis: it accepts what SPEC.md allows, and nothing else. */
+/** The linearizability check of the nemesis, with Porcupine: it accepts exactly the histories that SPEC.md allows. */
 import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -23,7 +23,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true })
 })
 
-/** A call that writes the time of its start, if it writes a value. @param shown `n` and `v` of the answer, or `ok` */
+/** Builds a call. A write uses its start time as its value. `shown` is `n` and `v` of the result, or its `ok`. */
 const call = (
   kind: Kind,
   [calledAt, returnedAt]: [number, number],
@@ -45,10 +45,14 @@ const judged = async (history: History, timeoutMs?: number): Promise<readonly st
 }
 
 const ALLOWED: { readonly [name: string]: History } = {
-  'an old state during a write': [call('patch', [2, 9], [0, 2]), call('get', [3, 4], [0, 0])],
-  'an open write that is never made': [open('increment', 2), call('get', [3, 4], [0, 0])],
-  'an open write that is made late': [open('patch', 2), call('get', [3, 4], [0, 0]), call('get', [5, 6], [0, 2])],
-  'an open end': [open('end', 2), call('get', [3, 4], false)],
+  'reading the old state during a write': [call('patch', [2, 9], [0, 2]), call('get', [3, 4], [0, 0])],
+  'an unanswered write that is never applied': [open('increment', 2), call('get', [3, 4], [0, 0])],
+  'an unanswered write that is applied late': [
+    open('patch', 2),
+    call('get', [3, 4], [0, 0]),
+    call('get', [5, 6], [0, 2]),
+  ],
+  'an unanswered end': [open('end', 2), call('get', [3, 4], false)],
   'the later count in a repeated increment': [
     call('increment', [2, 9], [2, 0], REPEATED),
     call('increment', [3, 4], [2, 0]),
@@ -63,7 +67,7 @@ const FORBIDDEN: { readonly [name: string]: History } = {
     call('get', [3, 4], [0, 2]),
     call('touch', [5, 6], [0, 0]),
   ],
-  'a live session that is not found': [call('get', [2, 3], false)],
+  'missing a live session': [call('get', [2, 3], false)],
   'a session after its end': [call('end', [2, 3], false), call('isLive', [4, 5], true)],
   'two ends that answer true': [call('end', [2, 5], true), call('end', [3, 4], true)],
   'a second creation': [call('create', [2, 3], [0, 2])],
@@ -72,14 +76,14 @@ const FORBIDDEN: { readonly [name: string]: History } = {
     call('update', [3, 8], [0, 3], { saw: { n: 0, v: 0 } }),
   ],
   'a value that nobody has written': [call('get', [2, 3], [0, 7])],
-  'an open write that is made twice': [open('increment', 2), call('get', [3, 4], [2, 0])],
-  'an open write that is undone': [open('patch', 2), call('get', [3, 4], [0, 2]), call('get', [5, 6], [0, 0])],
+  'an unanswered write that is applied twice': [open('increment', 2), call('get', [3, 4], [2, 0])],
+  'an unanswered write that is undone': [open('patch', 2), call('get', [3, 4], [0, 2]), call('get', [5, 6], [0, 0])],
   'the same count in two increments that were not repeated': [
     call('increment', [2, 9], [2, 0]),
     call('increment', [3, 4], [2, 0]),
   ],
   'a repeated write that answers with the state before it': [call('increment', [2, 3], [0, 0], REPEATED)],
-  'a repeated write that is made twice': [call('increment', [2, 3], [2, 0], REPEATED)],
+  'a repeated write that is applied twice': [call('increment', [2, 3], [2, 0], REPEATED)],
 }
 
 describe.runIf(isChecked)('the model of a session', () => {
@@ -98,14 +102,14 @@ describe.runIf(isChecked)('the model of a session', () => {
     expect((await readdir(saved!)).sort()).toEqual(['history.html', 'history.json'])
   })
 
-  it('[NEM-5] takes a timeout for a failure', async () => {
+  it('[NEM-5] treats a timeout as a failure', async () => {
     const writes = Array.from({ length: 60 }, (_, at) => open('patch', 2 + at))
     expect(await judged([...writes, call('get', [98, 99], [1, 0])], 50)).toEqual([
       expect.stringMatching(/^undecided: /),
     ])
   })
 
-  it('[NEM-5] takes histories without contention for a failure', async () => {
+  it('[NEM-5] treats histories without contention as a failure', async () => {
     const porcupine = await Porcupine.find()
     await porcupine.judge([[CREATED]])
     expect(porcupine.findings).toEqual(['no two processes have used a session at the same time'])
@@ -133,7 +137,7 @@ describe.runIf(isChecked)('real processes', () => {
 })
 
 describe('without Go', () => {
-  it('[CI-1] the nemesis says that it has skipped the check', async () => {
+  it('[CI-1] the nemesis reports that it skipped the check', async () => {
     // A shell function that hides Go, wherever it is installed.
     vi.stubEnv('BASH_FUNC_command%%', '() { [[ $2 != go ]] && builtin command "$@"; }')
     for (const name of ['CI', 'INSTALL']) vi.stubEnv(name, '')

@@ -14,7 +14,7 @@ import { until } from '../support/until.js'
 const EVERYWHERE = { write: 'all', timeout: '60s' } as const
 const DECLARATIONS = [{}, {}, { merge: ['/cart'] }, { merge: [''] }]
 
-describe.runIf(EVERYTHING)('beside commit 224c603', () => {
+describe.runIf(EVERYTHING)('together with a build of commit 224c603', () => {
   let openEarlier: typeof openReplica
   beforeAll(async () => {
     openEarlier = (await import((await buildOf('224c6030'))('replica'))).openReplica
@@ -30,16 +30,16 @@ describe.runIf(EVERYTHING)('beside commit 224c603', () => {
   /** Makes a random edit, which must store exactly its data. */
   const edit = async (region: Replica, id: string): Promise<void> => {
     const handler = anyHandler(random)
-    const meant = serially((await region.get(id))!.data, [handler])
+    const expected = serially((await region.get(id))!.data, [handler])
     const { data } = await region.update<Draft>(id, (draft) => void handler.run(draft), DECLARATIONS[random.below(4)])
-    expect(data, handler.name).toEqual(meant)
+    expect(data, handler.name).toEqual(expected)
   }
   const create = (region: Replica) =>
     Promise.all(Array.from({ length: runs(200) }, async () => (await region.create(anySession(random), EVERYWHERE)).id))
   const dataOf = (region: Replica, ids: readonly string[]) =>
     Promise.all(ids.map(async (id) => (await region.get(id))!.data))
 
-  it('[UPGRADE-1] each build opens the store of the other one, and edits its lists', async () => {
+  it("[UPGRADE-1] each build opens the other's store and edits its lists", async () => {
     const options = { region: 'eu', location: await temporary() }
     let region = opened.add(await openEarlier(options))
     const ids = await create(region)
@@ -52,7 +52,7 @@ describe.runIf(EVERYTHING)('beside commit 224c603', () => {
     }
   })
 
-  it('[UPGRADE-1] [DOC-5] two regions agree on the arrays that they edit apart', async () => {
+  it('[UPGRADE-1] [DOC-5] two regions agree on arrays that both edit during a partition', async () => {
     const options = { secret: SECRET, location: ':memory:', links: { maxReconnectDelay: 100 } }
     const eu = opened.add(await openReplica({ ...options, region: 'eu', listen: { port: 0 }, peers: { us: null } }))
     const us = opened.add(

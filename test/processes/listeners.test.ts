@@ -1,3 +1,4 @@
+/** Behavior that all listeners share: ports, keep-alive, pings and probes. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { Agent, type IncomingMessage, request } from 'node:http'
@@ -44,13 +45,13 @@ describe('a listener', () => {
     expect(JSON.parse(stdout)).toEqual([{ host: '127.0.0.1', port: expect.any(Number) }, { refused: 'EADDRINUSE' }])
   })
 
-  it('of HTTP keeps an idle connection longer than load balancers do', async () => {
+  it('for HTTP keeps an idle connection open longer than load balancers do', async () => {
     const answer = await ask(await start(), '/livez', keptAlive())
     const seconds = Number(/^timeout=(\d+)$/.exec(String(answer.headers['keep-alive']))?.[1])
     expect(seconds).toBeGreaterThan(600)
   })
 
-  it('of HTTP closes an idle connection of a known caller where another one needs the place', async () => {
+  it('for HTTP closes the oldest idle authenticated connection when it is full', async () => {
     const server = await start({ 'admin.limits.maxConnections': '2' })
     const agents = Array.from({ length: 4 }, keptAlive)
     for (const agent of agents) expect((await ask(server, '/status', agent, TOKENS.read)).statusCode).toBe(200)
@@ -58,7 +59,7 @@ describe('a listener', () => {
     await until(() => open().join() === '0,0,1,1', 'the two that were used longest ago to be closed')
   })
 
-  it('of WebSockets closes the connection after an answer without one', async () => {
+  it('for WebSockets closes the connection after answering a plain HTTP request', async () => {
     await using servers = await openServers(['eu'])
     for (const listener of ['links', 'clients'] as const) {
       const asked = request(servers.get('eu').url(listener, 'http'), { agent: keptAlive() }).end()
@@ -71,7 +72,7 @@ describe('a listener', () => {
   it.each([
     ['links', LINK_PROTOCOL],
     ['clients', CLIENT_PROTOCOL],
-  ] as const)('of %s answers the pings of WebSockets, the latest at least', async (listener, protocol) => {
+  ] as const)('for %s answers WebSocket pings, at least the latest one', async (listener, protocol) => {
     await using servers = await openServers(['eu'])
     const socket = new WebSocket(servers.get('eu').url(listener), protocol)
     await once(socket, 'open')
@@ -87,7 +88,7 @@ describe('a listener', () => {
 })
 
 describe('a probe', () => {
-  it.each(['GET', 'HEAD', 'OPTIONS'])('is answered by %s', async (method) => {
+  it.each(['GET', 'HEAD', 'OPTIONS'])('answers %s requests', async (method) => {
     const server = await start()
     await until(() => server.status().ready, 'readiness')
     for (const path of ['/livez', '/readyz']) expect((await server.ask(path, { method })).status, path).toBe(200)

@@ -88,7 +88,7 @@ describe.skipIf(!installed)('[EXPR-16] express-openid-connect', () => {
     return () => warn.mock.calls.map(([, options]) => (options as AnyData)?.code)
   }
 
-  it('makes every back-channel logout of a user with the stores of the manual', async () => {
+  it('applies every back-channel logout of a user with the stores from the manual', async () => {
     const directory = await emptyDirectory()
     onTestFinished(() => rm(directory, { recursive: true }))
     const file = join(directory, 'openid-stores.mjs')

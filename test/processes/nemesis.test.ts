@@ -1,11 +1,10 @@
+/** The command `npm run nemesis`: its arguments, and its cleanup. */
 import { spawn } from 'node:child_process'
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { ROOT } from '../support/sources.js'
-
-/** The command `npm run nemesis`. */
 
 const MAIN = join(ROOT, 'test/nemesis/dist/main.js')
 
@@ -18,11 +17,11 @@ afterEach(() => rm(directory, { recursive: true, force: true }))
 const run = (...args: readonly string[]) => {
   const child = spawn(process.execPath, [MAIN, '--dir', directory, ...args])
   let text = ''
-  const heard = new Set<() => void>()
+  const listeners = new Set<() => void>()
   for (const stream of [child.stdout, child.stderr])
     stream.on('data', (chunk: Buffer) => {
       text += chunk.toString()
-      for (const each of heard) each()
+      for (const each of listeners) each()
     })
   return {
     child,
@@ -34,7 +33,7 @@ const run = (...args: readonly string[]) => {
         const look = () => {
           if (text.includes(what)) resolve()
         }
-        heard.add(look)
+        listeners.add(look)
         look()
       }),
   }
@@ -47,8 +46,8 @@ const serversLeft = async (): Promise<string[]> => {
   return lines.filter((line) => line.includes(directory) && line.includes('serve'))
 }
 
-describe('the command', () => {
-  it('[NEM-4] ends cleanly when it is interrupted: no process, no mount, no directory is left', async () => {
+describe('npm run nemesis', () => {
+  it('[NEM-4] leaves no process, mount or directory behind when it is interrupted', async () => {
     const { child, ended, says } = run('--seed', '3', '--minutes', '5')
     await says('going wrong')
     if (process.platform === 'linux') expect((await serversLeft()).length).toBeGreaterThan(0)
@@ -73,7 +72,7 @@ describe('the command', () => {
     expect(await readdir(directory)).toEqual([])
   })
 
-  it('[NEM-4] says with --help which faults there are', async () => {
+  it('[NEM-4] lists the available faults with --help', async () => {
     const { code, text } = await run('--help').ended
     expect(code).toBe(0)
     for (const fault of ['half-open', 'SIGSTOP', 'SIGKILL', 'SIGTERM', 'libfaketime']) expect(text).toContain(fault)

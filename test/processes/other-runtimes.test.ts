@@ -27,7 +27,7 @@ await sessions.update(id, (draft) => { draft.cart.tea += 1 })
 console.log(JSON.stringify((await sessions.get(id)).data))
 await sessions.close()`
 
-inEach('[EDGE-4] runs in %s', async (runtime, ...args) => {
+inEach('[EDGE-4] the client over fetch runs in %s', async (runtime, ...args) => {
   const { listener } = await opened.serve()
   const input = programFor(`http://127.0.0.1:${listener.address.port}`)
   const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, '-'], {
@@ -62,12 +62,15 @@ parentPort.postMessage((await (await open()).create({ n: 1 })).id)
 setInterval(() => {}, 1000)
 `
 
-inEach('[LOCK-2] in %s, a terminated thread is replaced, also in a long path', async (runtime, ...args) => {
-  const cwd = await linkedProject()
-  await writeFile(join(cwd, 'threads.mjs'), THREADS)
-  const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, 'threads.mjs'], {
-    cwd,
-    env: QUIET,
-  })
-  expect(printed).toBe('{"n":3}')
-})
+inEach(
+  '[LOCK-2] in %s, another thread takes over from a terminated one, even in a long path',
+  async (runtime, ...args) => {
+    const cwd = await linkedProject()
+    await writeFile(join(cwd, 'threads.mjs'), THREADS)
+    const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, 'threads.mjs'], {
+      cwd,
+      env: QUIET,
+    })
+    expect(printed).toBe('{"n":3}')
+  },
+)

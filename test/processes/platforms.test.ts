@@ -24,28 +24,28 @@ const node = (flags: readonly string[], code: string, location: string, env: Nod
 
 it(`[RUN-1] the README's app runs on Node.js ${process.versions.node}`, () => expectReadmeApp([process.execPath]))
 
-it('[RUN-2] a named pipe needs the passwords in its file', async () => {
+it('[RUN-2] a named pipe accepts only callers that have the passwords from its file', async () => {
   const printed = await output(process.execPath, [join(ROOT, 'test/support/processes/named-pipe.mjs')], {
     cwd: await temporary(),
   })
   expect(printed).toBe('passed')
 })
 
-describe('[RUN-3] only a directory loads a native module', () => {
-  it('so importing `sojourn` loads none', async () => {
+describe('[RUN-3] the native module is loaded only for a directory location', () => {
+  it('so importing `sojourn` does not load it', async () => {
     const code = `const { cache } = (await import('node:module')).createRequire(import.meta.url)
       console.log(Object.keys(cache).filter((path) => path.endsWith('.node')))`
     expect(await node([], code, '')).toBe('[]')
     expect(await node([], `await (await import('@sojourn/store')).loadLevel()\n${code}`, '')).toContain('classic-level')
   })
 
-  it('and names it where addons are off', async () => {
+  it('and the error names it if addons are disabled', async () => {
     expect(await node(['--no-addons'], OPEN, await temporary())).toMatch(/^STORE_FAILED: LevelDB's native module/)
   })
 })
 
-describe('[RUN-4] a directory that cannot be used is refused with the remedy', () => {
-  it('under --permission, also if it exists', async () => {
+describe('[RUN-4] an unusable directory is rejected with a remedy', () => {
+  it('under --permission, even if it exists', async () => {
     const location = await temporary()
     const known = (...flags: string[]) => flags.filter((flag) => process.allowedNodeEnvironmentFlags.has(flag))
     const flags = [known('--permission')[0] ?? '--experimental-permission', '--allow-fs-read=*', '--allow-fs-write=*']

@@ -35,7 +35,7 @@ const modesIn = async (path: string) => {
 }
 
 describe('[SRV-5] an embedded store', () => {
-  it('makes its directory, and those above it, for its owner alone', async () => {
+  it('creates its directory and any missing parents with owner-only permissions', async () => {
     const location = join(directory, 'above', 'store')
     const replica = await openReplica({ region: 'eu', location })
     expect([await modeOf(join(directory, 'above')), await modeOf(location)]).toEqual(['700', '700'])
@@ -43,7 +43,7 @@ describe('[SRV-5] an embedded store', () => {
     await replica.close()
   })
 
-  it('takes a directory and files that were there from everybody else', async () => {
+  it('tightens the permissions of an existing directory and its files', async () => {
     const location = join(directory, 'store')
     const first = await openReplica({ region: 'eu', location })
     const { id } = await first.create({ a: 1 })
@@ -58,7 +58,7 @@ describe('[SRV-5] an embedded store', () => {
     await second.close()
   })
 
-  it('says so where there can be no directory', async () => {
+  it('fails with STORE_FAILED if the location is a file', async () => {
     await writeFile(join(directory, 'file'), '')
     await expect(openReplica({ region: 'eu', location: join(directory, 'file') })).rejects.toMatchObject({
       code: 'STORE_FAILED',
@@ -66,7 +66,7 @@ describe('[SRV-5] an embedded store', () => {
   })
 })
 
-it('[SRV-5] a server writes nothing that others may read, also where others could read before', async () => {
+it('[SRV-5] a server writes only owner-readable files, even over files that others could read', async () => {
   const data = join(directory, 'data')
   await mkdir(data, { mode: 0o755 })
   // Files left by a crash of an older version.

@@ -11,7 +11,7 @@ afterEach(() => opened.close())
 const SAID = { code: 0, stderr: '' }
 
 describe.each(['module', 'commonjs'] as const)('a program with nothing else open, as %s', (kind) => {
-  it('[LIFE-1] waits for a server that does not come', async () => {
+  it('[LIFE-1] waits until connecting to an absent server times out', async () => {
     const ran = await runScript(
       kind,
       { '@sojourn/client': ['connect'] },
@@ -20,7 +20,7 @@ describe.each(['module', 'commonjs'] as const)('a program with nothing else open
     expect(ran).toEqual({ ...SAID, stdout: 'UNAVAILABLE\n' })
   })
 
-  it('[LIFE-1] waits for a majority that is not there, and is not kept alive by the replica that it leaves open', async () => {
+  it('[LIFE-1] waits for an unreachable majority, and exits although it leaves the replica open', async () => {
     const ran = await runScript(
       kind,
       { '@sojourn/replica': ['openReplica'] },
@@ -33,7 +33,7 @@ describe.each(['module', 'commonjs'] as const)('a program with nothing else open
     expect(ran).toEqual({ ...SAID, stdout: 'QUORUM_UNMET\nQUORUM_UNMET\n' })
   })
 
-  it('[LIFE-1] waits for a call while the server is away, and is not kept alive by the client that it leaves open', async () => {
+  it('[LIFE-1] waits for a call while the server is down, and exits although it leaves the client open', async () => {
     const { url, proxy } = await opened.serve()
     const running = runScript(
       kind,
@@ -54,7 +54,7 @@ describe.each(['module', 'commonjs'] as const)('a program with nothing else open
     expect(await running).toEqual({ ...SAID, stdout: 'UNAVAILABLE\n' })
   })
 
-  it('[LIFE-1] waits for the adapter to give up sessions that never answer', async () => {
+  it('[LIFE-1] waits for the adapter to time out on calls that never return', async () => {
     const ran = await runScript(
       kind,
       { '@sojourn/express': ['SojournStore'] },

@@ -1,7 +1,8 @@
+/** Closing a region in a process that nothing else keeps alive. */
 import { expect, it } from 'vitest'
 import { runSnippet } from '../support/pages/snippets.js'
 
-it('a process with nothing else to do gets its answers, and closes its region, before it ends', async () => {
+it('an otherwise idle process completes its calls and closes its region before it exits', async () => {
   const code = `
     import { openRegion } from 'sojourn/region'
     const open = () => openRegion({ region: 'eu', location: './data' })

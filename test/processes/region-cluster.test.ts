@@ -7,7 +7,7 @@ import { until } from '../support/until.js'
 const app = snippetsOfPage('docs/getting-started.md').find(({ mark }) => mark === 'run: app')!.code
 
 describe('[PROC-1] the app of the manual under node:cluster', () => {
-  it('counts right, whichever workers answer', async () => {
+  it('counts every view, whichever worker answers', async () => {
     await using workers = await startWorkers(app)
     const visitor = new Visitor()
     expect((await visitor.ask(workers.url)).body).toEqual({ views: 1 })
@@ -19,7 +19,7 @@ describe('[PROC-1] the app of the manual under node:cluster', () => {
 })
 
 describe('[PROC-2] when the worker that runs the store is killed under load', () => {
-  it('the others go on without a failed request, and nobody is logged out', async () => {
+  it('the other workers continue without a failed request, and nobody is logged out', async () => {
     await using workers = await startWorkers(app, { env: KILLABLE })
     const { visitors, answers, stop } = startLoad(workers.url, 6)
     for (let round = 0; round < 3; round++) {
@@ -42,5 +42,8 @@ describe('[PROC-2] when the worker that runs the store is killed under load', ()
   })
 })
 
-/** The kernel shares connections out, and ends those of a killed worker. The primary would leave some open for ever. */
+/**
+ * With this policy the kernel distributes connections and resets those of a killed worker. The primary would leave some
+ * open forever.
+ */
 const KILLABLE = { NODE_CLUSTER_SCHED_POLICY: 'none' }

@@ -14,7 +14,7 @@ afterEach(async () => {
   await closeOpened()
 })
 
-it('[PROC-1] a majority answers after the process with the port of the links was killed', async () => {
+it('[PROC-1] majority calls succeed after the process that listens for links was killed', async () => {
   const ports = { eu: await freePort(), us: await freePort() }
   const start = async (region: 'eu' | 'us', peer: 'eu' | 'us') => {
     const options: RegionOptions = {
@@ -31,7 +31,8 @@ it('[PROC-1] a majority answers after the process with the port of the links was
   }
   const [first, second] = await start('eu', 'us')
   const [, other] = await start('us', 'eu')
-  // A majority read fails while the other region hands the shard over (QUO-1), so `us` shares its shards out first.
+  // A majority read fails while the other region hands a shard over (QUO-1), so wait until `us` has balanced its
+  // shards.
   const runs = async () => (await other.call<RegionStatus>('status')).shards.filter(({ replica }) => replica).length
   await until(async () => (await runs()) === 2, 'two shards in each process of us')
   const ids = await Promise.all(

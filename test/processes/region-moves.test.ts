@@ -41,7 +41,7 @@ const hasText = async (directory: string): Promise<boolean> => {
   return (await Promise.all(contents)).some((content) => content.includes(TEXT))
 }
 
-it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards, and say so', async () => {
+it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards under load, and report their progress', async () => {
   const root = await temporary()
   const [old, data] = [join(root, 'old'), join(root, 'new')]
   const flags = { 'redis.port': '0', 'events.sinks': `file://${root}/events.ndjson` }
@@ -80,7 +80,7 @@ it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards, a
   await expect(startServer('eu', old)).rejects.toThrow(`the region has moved to ${join(data, 'store')}`)
 })
 
-it('[MOVE-4] [MOVE-6] a split leaves no sessions in the old files, and an encrypted copy has none in the clear', async () => {
+it('[MOVE-4] [MOVE-6] a split leaves no sessions in the old files, and writes no plain text if the region is encrypted', async () => {
   const root = await temporary()
   const encryption = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
   for (const options of [{ location: join(root, 'sealed'), encryption }, { location: join(root, 'plain') }]) {

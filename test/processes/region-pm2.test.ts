@@ -64,7 +64,7 @@ const start = async (directory: string, app: string) => {
 }
 
 describe('PM2 in cluster mode', () => {
-  it('[PROC-1] runs the app of the manual, which counts right', async ({ skip }) => {
+  it("[PROC-1] runs the manual's app, which counts every view", async ({ skip }) => {
     skip(!isInstalled, NEEDS_REGISTRY)
     const directory = await emptyDirectory()
     const app = snippetsOfPage('docs/getting-started.md').find(({ mark }) => mark === 'run: app')!.code

@@ -61,7 +61,7 @@ const count = async (members: readonly MemberProcess[]) => {
 }
 
 describe('[PROC-2] the process that runs the store', () => {
-  it.each([1, 4])('is killed: what it acknowledged is there, with %i shards', async (shards) => {
+  it.each([1, 4])('can be killed without losing an acknowledged write, with %i shards', async (shards) => {
     const location = join(await temporary(), 'eu')
     const members = [
       await enter(location, { shards }),
@@ -75,7 +75,7 @@ describe('[PROC-2] the process that runs the store', () => {
     await expectKept(members[1]!, false)
   })
 
-  it('is paused: calls wait, and each one is made once when it continues', async () => {
+  it('can be paused: calls wait, and each is applied once when it resumes', async () => {
     const location = join(await temporary(), 'eu')
     const members = [await enter(location), await enter(location), await enter(location)]
     const impatient = await enter(location, { processes: { timeout: '2s' } })
@@ -91,7 +91,7 @@ describe('[PROC-2] the process that runs the store', () => {
     await expectKept(members[2]!, true)
   })
 
-  it.each([1, 4])('is replaced, and so are all others: no call fails, with %i shards', async (shards) => {
+  it.each([1, 4])('can be replaced in a rolling restart without a failed call, with %i shards', async (shards) => {
     const location = join(await temporary(), 'eu')
     const old = [await enter(location, { shards }), await enter(location, { shards })]
     const steady = await enter(location, { shards })
@@ -109,7 +109,7 @@ describe('[PROC-2] the process that runs the store', () => {
 })
 
 describe('[PROC-2] worker_threads', () => {
-  it('are members like processes, and may be terminated', async () => {
+  it('join a region as processes do, and can be terminated', async () => {
     const options = { region: 'eu', location: join(await temporary(), 'eu') }
     const threads = [await startThread(options), await startThread(options), await startThread(options)]
     for (const thread of threads) opened.add(thread)
@@ -130,13 +130,13 @@ const isAllowed = (program: string, ...args: readonly string[]): boolean => {
   }
 }
 
-/** Its own process numbers, and its own mounts. */
+/** Runs a command with its own process ids and mounts. */
 const CONTAINER = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc']
 const mayContain = isAllowed(CONTAINER[0]!, ...CONTAINER.slice(1), 'true')
 if (!mayContain) console.warn('skipped: containers; this process may not create namespaces')
 
 describe.skipIf(!mayContain)('[PROC-2] processes in containers', () => {
-  it('share a volume that each has mounted elsewhere, and take over from each other', async () => {
+  it('share a volume that is mounted at different paths, and take over from each other', async () => {
     const place = await temporary()
     const location = join(place, 'volume')
     await mkdir(location)

@@ -1,3 +1,4 @@
+/** The command that replays a script of the demo page. */
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'

@@ -11,7 +11,7 @@ import { until } from '../support/until.js'
 const FIXTURE = join(import.meta.dirname, '../fixtures/store-format-1')
 
 describe('[BACKUP-3] a restored region without peers', () => {
-  test('takes its region from the backup, also from one of version 0.1.0, and lets nobody in until the operator decides', async () => {
+  test('reads its name from the backup, even one of version 0.1.0, and accepts no clients until the operator decides', async () => {
     const data = join(await temporary(), 'data')
     const restored = await sojourn(['restore', join(FIXTURE, 'eu.backup'), '--data', data, '--json'])
     expect(restored).toMatchObject({ code: 0, stderr: '' })
@@ -38,7 +38,7 @@ describe('[BACKUP-3] a restored region without peers', () => {
     await serving.ended
   })
 
-  test('--location fills the directory of an app, which opens it only once the operator has decided', async () => {
+  test("can be restored into an app's directory with --location, and opens only after the operator decides", async () => {
     const [waiting, atOnce] = [join(await temporary(), 'eu'), await temporary()]
     const [location, file] = [await temporary(), join(await temporary(), 'eu.backup')]
     const app = await openRegion({ region: 'eu', location, shards: 4 })

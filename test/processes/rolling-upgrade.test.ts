@@ -1,3 +1,7 @@
+/**
+ * A rolling upgrade and rollback of three server processes. The "older" build is this one, limited to the older
+ * protocol versions.
+ */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -10,11 +14,6 @@ import { openProxy, type TcpProxy } from '../support/regions/proxy.js'
 import { SECRET } from '../support/regions/region.js'
 import { Opened } from '../support/regions/serve.js'
 import { until } from '../support/until.js'
-
-/**
- * Three servers in their own processes, each of one of two builds: this one, or this one set to use the older protocol
- * versions.
- */
 
 const REGIONS = ['eu', 'us', 'ap'] as const
 type Region = (typeof REGIONS)[number]
@@ -164,7 +163,7 @@ const more = async (writers: readonly Writer[], count: number): Promise<void> =>
   await until(() => writers.every((writer, place) => writer.count >= before[place]! + count), 'more to be written')
 }
 
-it('[UPGRADE-1] a cluster goes to the next build and back, one process at a time, under load: nothing acknowledged is lost, nothing torn', async () => {
+it('[UPGRADE-1] a rolling upgrade and rollback under load loses no acknowledged write and applies none partially', async () => {
   const cluster = await Cluster.open('older')
   expect(new Set(Object.values(await cluster.versions()))).toEqual(new Set([1]))
   const writers = await writersOf(cluster)

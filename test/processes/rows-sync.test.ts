@@ -1,3 +1,4 @@
+/** Uses strace to check that a synced write to LevelDB also syncs all earlier writes. */
 import { execFile } from 'node:child_process'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -32,8 +33,8 @@ const callsIn = (trace: string): string[] => {
 }
 
 /**
- * LevelDB's logs that were written but neither synced nor deleted when the marker was requested; and all that were
- * written.
+ * Returns the LevelDB logs that had been written when the marker appears in the trace, and those among them that were
+ * neither synced nor deleted.
  */
 const logsAt = (calls: readonly string[], marker: string) => {
   const unsynced = new Set<string>()
@@ -50,7 +51,7 @@ const logsAt = (calls: readonly string[], marker: string) => {
 }
 
 test.skipIf(!canTrace)(
-  '[STORE-6] a row that waits for the disk waits for all rows before it, also where LevelDB has begun another log',
+  '[STORE-6] a synced row write also syncs all earlier rows, even if LevelDB has started a new log',
   async () => {
     const location = await mkdtemp(join(tmpdir(), 'sojourn-sync-'))
     onTestFinished(() => rm(location, { recursive: true }))

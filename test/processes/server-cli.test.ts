@@ -1,3 +1,4 @@
+/** The operator commands against running servers: status, top, get, end, verify, backup and restore. */
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
@@ -30,7 +31,7 @@ beforeAll(async () => {
 afterAll(() => rm(directory, { recursive: true }))
 
 describe('[CLI-1] the command line', () => {
-  it('shows regions, links and what they do', async () => {
+  it('shows regions, links and their activity', async () => {
     await using servers = await openServers(['eu', 'us'])
     const [eu, us] = [servers.get('eu'), servers.get('us')]
     const client = await clientOf(eu)
@@ -60,7 +61,7 @@ describe('[CLI-1] the command line', () => {
     await client.close()
   })
 
-  it('reports in its tables a region that is gone, and soon one that is silent', async () => {
+  it('reports an unreachable region in its tables, and a silent one after a short timeout', async () => {
     // Accepts connections and never answers, like a paused process or a network that drops packets.
     const silent = createServer().listen(0, '127.0.0.1')
     await once(silent, 'listening')
@@ -86,7 +87,7 @@ describe('[CLI-1] the command line', () => {
     silent.close()
   })
 
-  it('[ADM-6] takes no answer of another shape, says which field is wrong, and ends with 5', async () => {
+  it('[ADM-6] rejects a response of the wrong shape, names the field, and exits with 5', async () => {
     let body = ''
     const server = createHttpServer((_request, response) => response.end(body)).listen(0, '127.0.0.1')
     await once(server, 'listening')
@@ -121,7 +122,7 @@ describe('[CLI-1] the command line', () => {
     server.close()
   })
 
-  it('[CLI-3] says of each region that it was given and that is down why, and ends with 5', async () => {
+  it('[CLI-3] reports why each given region is down, and exits with 5', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'])
     const eu = servers.get('eu')
     const gone = servers.get('us').url('admin')
@@ -136,7 +137,7 @@ describe('[CLI-1] the command line', () => {
         .find((line) => line.startsWith(`${name} `))!
         .replace(/ +/, ': ')
     expect(row(gone)).toBe(`${gone}: UNAVAILABLE: ${gone} cannot be reached (ECONNREFUSED)`)
-    // It has not told its region.
+    // The address did not answer, so its region is unknown.
     for (const name of ['us', 'ap'])
       expect(row(name)).toBe(
         `${name}: its admin address is not known here (--admin, admin.peers, --location), unless it has the address ${gone}, which did not answer`,
@@ -159,7 +160,7 @@ describe('[CLI-1] the command line', () => {
     for (const url of [gone, nobody]) expect(none.stderr).toContain(`${url} cannot be reached`)
   })
 
-  it('shows the help of each command, and nothing that draws over it in a pipe', async () => {
+  it('prints help for each command, and no redraw codes in a pipe', async () => {
     await using servers = await openServers(['eu'])
     for (const command of ['get', 'touch', 'end']) {
       const { code, stdout } = await run(undefined, [command, '--help'])
@@ -173,7 +174,7 @@ describe('[CLI-1] the command line', () => {
     expect(top.stdout.match(/^REGION /gm)).toHaveLength(3)
   })
 
-  it('[CLI-3] ends quietly when nobody reads on', async () => {
+  it('[CLI-3] exits quietly when its output pipe is closed', async () => {
     await using servers = await openServers(['eu'])
     const env = { SOJOURN_ADMIN_URL: servers.get('eu').url('admin') }
     const commands = [['serve', '--help'], ['settings'], ['top', '--interval', '1ms'], ['status']]
@@ -181,7 +182,7 @@ describe('[CLI-1] the command line', () => {
       expect(await sojournUnread(args, env), args.join(' ')).toEqual({ code: 0, stdout: '', stderr: '' })
   })
 
-  it('shows, renews and ends a session, and repeats no id', async () => {
+  it('shows, renews and ends a session without printing its id', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -225,7 +226,7 @@ describe('[CLI-1] the command line', () => {
     await client.close()
   })
 
-  it('reports what it cannot reach, and who is refused, by its code', async () => {
+  it('exits with the matching code for unreachable servers, refused tokens and invalid arguments', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const tokenFile = join(directory, 'token')
@@ -277,7 +278,7 @@ describe('[CLI-1] the command line', () => {
   })
 })
 
-it('[CLI-2] verify reports whether regions hold the same, and what they do not', async () => {
+it('[CLI-2] verify reports whether the regions agree, and lists the records that differ', async () => {
   await using servers = await openServers(['eu', 'us'])
   const [eu, us] = [servers.get('eu'), servers.get('us')]
   const all = ['--admin', eu.url('admin'), '--admin', us.url('admin')]
@@ -328,7 +329,7 @@ it('[CLI-2] verify reports whether regions hold the same, and what they do not',
 })
 
 describe('[BACKUP-2] sojourn backup', () => {
-  it('copies a region that goes on; a damaged copy, or a place that is taken, is refused', async () => {
+  it('copies a running region, and restore rejects a damaged copy or an existing target', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -411,7 +412,7 @@ describe('[BACKUP-2] sojourn backup', () => {
 })
 
 describe('[BACKUP-3] sojourn restore', () => {
-  it('brings no ended session back: no client is let in before every peer has reported what ended', async () => {
+  it('revives no ended session, because it accepts clients only after catching up with every peer', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'], { options: { flags: { readyPeerWait: '1ms' } } })
     const eu = servers.get('eu')
     const client = await clientOf(servers.get('us'))
@@ -462,7 +463,7 @@ describe('[BACKUP-3] sojourn restore', () => {
     await client.close()
   })
 
-  it('serves at once where a setting with a frightening name says so', async () => {
+  it('serves immediately if restoredDangerouslyServeAtOnce is set', async () => {
     await using servers = await openServers(['eu', 'us'])
     const client = await clientOf(servers.get('eu'))
     const { id } = await client.create({ n: 1 })

@@ -1,3 +1,4 @@
+/** Encrypted servers, with the commands keygen, rekey, backup and restore. */
 import { randomBytes } from 'node:crypto'
 import { appendFile, chmod, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -53,8 +54,8 @@ const expectAll = async (server: Server, ids: readonly string[]): Promise<void> 
   await client.close()
 }
 
-describe('[CRYPT-7] a server with a file of keys', () => {
-  test('[CRYPT-7] goes on after a rekey by the command without the key from before', async () => {
+describe('[CRYPT-7] a server with a key file', () => {
+  test('[CRYPT-7] no longer needs the previous key after `sojourn rekey`', async () => {
     const { keysFile, start } = await place()
     const first = await start()
     const ids = await fill(first, 50)
@@ -89,7 +90,7 @@ describe('[CRYPT-7] a server with a file of keys', () => {
     })
   })
 
-  test('[CRYPT-4] has no file afterwards that holds what a rekey by the command replaced', async () => {
+  test('[CRYPT-4] keeps no row under the previous key on disk after `sojourn rekey`', async () => {
     const { keysFile, data, start } = await place()
     const filled = await start()
     await fill(filled, 50)
@@ -103,7 +104,7 @@ describe('[CRYPT-7] a server with a file of keys', () => {
     await server.stop()
   })
 
-  test('[CRYPT-7] a rekey that fails says why, to the command and in the status; in the clear there is none', async () => {
+  test('[CRYPT-7] reports why a rekey fails, and refuses to rekey an unencrypted store', async () => {
     const { keysFile, data, start } = await place()
     const server = await start()
     await writeFile(keysFile, 'no key\n')
@@ -131,7 +132,7 @@ describe('[CRYPT-7] a server with a file of keys', () => {
 })
 
 describe('[CRYPT-6] a backup of an encrypted region', () => {
-  test('[CRYPT-5][CRYPT-6] shows nothing, and is restored with the key alone', async () => {
+  test('[CRYPT-5][CRYPT-6] contains no plain text, and is restored only with its key', async () => {
     const { directory, keysFile, data, start } = await place()
     const server = await start()
     const ids = await fill(server, 40)
@@ -160,7 +161,7 @@ describe('[CRYPT-6] a backup of an encrypted region', () => {
     await again.stop()
   })
 
-  test('[CRYPT-6] in the clear it seals a store that is restored with keys: so a store becomes encrypted', async () => {
+  test('[CRYPT-6] is not needed to encrypt a store: a plain backup can be restored with keys', async () => {
     const { directory, keysFile, data, start } = await place()
     const flags = { 'clients.port': '0' }
     const clear = await started(data, flags)

@@ -1,3 +1,4 @@
+/** Adding and removing regions at runtime, and the authentication of member lists. */
 import { createHmac } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
@@ -29,7 +30,7 @@ const namesOf = (server: Server) =>
     .sort()
 
 describe('[MEM-3] sojourn region', () => {
-  it('adds a region at one region, while another is down: all hear of it, the one that was down when it is back', async () => {
+  it('adds a region everywhere, including a region that was down, once it is back', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'], { later: ['sa'] })
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -67,13 +68,13 @@ describe('[MEM-3] sojourn region', () => {
     await client.close()
   })
 
-  it('removes a region while another is down, and keeps that over restarts, whatever the settings say', async () => {
+  it('removes a region while another is down, and the removal survives restarts and overrides the settings', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'])
     await servers.stop('us')
     const removed = await region(servers.get('eu'), 'remove', 'ap')
     expect(JSON.parse(removed.stdout)).toMatchObject({ changed: true, notified: { us: 'unreachable' } })
     expect(await region(servers.get('eu'), 'remove', 'ap')).toMatchObject({ code: 1 })
-    // It knows that it was removed: requests should go elsewhere.
+    // The removed region reports that it is not ready, so that requests go elsewhere.
     const ap = servers.get('ap')
     await until(() => !ap.status().ready, 'ap to hear')
     expect(await (await ap.ask('/readyz')).text()).toBe('this region was removed from the others\n')
@@ -98,7 +99,7 @@ describe('[MEM-3] sojourn region', () => {
     await client.close()
   })
 
-  it('refuses what cannot be, and changes nothing', async () => {
+  it('rejects invalid changes and leaves the list unchanged', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.write': '2' } } })
     const eu = servers.get('eu')
     for (const [args, says] of [
@@ -112,7 +113,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(namesOf(await servers.start('eu'))).toEqual(['us'])
   })
 
-  it('adds no region that does not answer, unless it is told to', async () => {
+  it('adds a region that does not answer only with --force', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     expect(await region(eu, 'add', 'us', SILENT)).toMatchObject({
@@ -124,7 +125,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(namesOf(eu)).toEqual(['us'])
   })
 
-  it('adds no region at the address of another one, or of another listener', async () => {
+  it('rejects the address of another region or of the wrong listener', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'])
     const eu = servers.get('eu')
     await region(eu, 'remove', 'ap')
@@ -138,7 +139,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(namesOf(eu)).toEqual(['us'])
   })
 
-  it('adds no region whose certificate it does not trust, and says so', async () => {
+  it('rejects a region with which TLS fails, and gives the reason', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
     const { cert, key } = await openAuthority()
@@ -154,7 +155,7 @@ describe('[MEM-3] sojourn region', () => {
     secure.close()
   })
 
-  it('a region that was removed while it was down lets no clients in', async () => {
+  it('keeps a region that was removed while it was down from accepting clients', async () => {
     await using servers = await openServers(['eu', 'us'])
     await servers.settled()
     await servers.stop('us')
@@ -167,7 +168,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(us.status().listeners.clients).toBeUndefined()
   })
 
-  it('leaves everything as it was where the disk refuses', async () => {
+  it('changes nothing if the member list cannot be written', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
     // A directory in place of the temporary file.
@@ -181,7 +182,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(namesOf(servers.get('us'))).toEqual(['eu'])
   })
 
-  it('a damaged list of regions is refused at the start', async () => {
+  it('stores its changes in a file that a server refuses to start with if it is damaged', async () => {
     await using servers = await openServers(['eu'])
     await servers.stop('eu')
     const file = join(servers.data('eu'), 'members.json')
@@ -202,7 +203,7 @@ describe('[MEM-3] sojourn region', () => {
   })
 })
 
-describe('[MEM-4] who does not know the secret changes no regions', () => {
+describe('[MEM-4] the member list', () => {
   const entry = { region: 'evil', version: 9, present: true, url: SILENT }
   const prove = (body: string, secret = SECRET, role = 'request') =>
     createHmac('sha256', secret).update(`sojourn members ${role}\0${body}`).digest('hex')
@@ -213,7 +214,7 @@ describe('[MEM-4] who does not know the secret changes no regions', () => {
       ...(proof !== undefined && { headers: { 'sojourn-proof': proof } }),
     })
 
-  it('by no proof, another secret, a reflected proof or another body', async () => {
+  it('is not changed by a request with a missing, wrong, reflected or mismatched proof', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'links.port': '0' } })
     const body = JSON.stringify([entry])
     for (const proof of [
@@ -238,7 +239,7 @@ describe('[MEM-4] who does not know the secret changes no regions', () => {
     await server.stop()
   })
 
-  it('and a peer that says nonsense changes nothing either', async () => {
+  it('is not changed by an invalid list from an authenticated peer', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'links.port': '0' } })
     const nonsense = [
       'x',
@@ -262,7 +263,7 @@ describe('[MEM-4] who does not know the secret changes no regions', () => {
     await server.stop()
   })
 
-  it('news in any order, and sent again, lead to the same', async () => {
+  it('converges, whatever the order and repetition of updates', async () => {
     const entries = [
       { ...entry, region: 'ap', version: 1 },
       { ...entry, region: 'ap', version: 2, present: false },
@@ -287,7 +288,7 @@ describe('[MEM-4] who does not know the secret changes no regions', () => {
   })
 })
 
-it('[MEM-3] the list is kept in a file that says what it is', async () => {
+it('[MEM-3] the member list is stored in members.json with a format number', async () => {
   await using servers = await openServers(['eu'])
   await region(servers.get('eu'), 'add', 'us', 'null')
   expect(JSON.parse(await readFile(join(servers.data('eu'), 'members.json'), 'utf8'))).toEqual({

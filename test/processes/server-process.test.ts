@@ -1,3 +1,4 @@
+/** `sojourn serve` as a real process: startup, signals, exit codes and help. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { openSync } from 'node:fs'
@@ -48,7 +49,7 @@ const adminOf = ({ ports }: ServerProcess) => `http://127.0.0.1:${ports.admin}`
 const connectTo = ({ ports }: ServerProcess) => connect({ url: `ws://127.0.0.1:${ports.clients}`, token: APP })
 
 describe('[SRV-1] sojourn serve', () => {
-  it('serves clients, and finds their sessions again when it was stopped and started', async () => {
+  it('serves clients, and keeps their sessions across a restart', async () => {
     const data = await directory()
     const first = await start(data)
     const client = await connectTo(first)
@@ -63,9 +64,9 @@ describe('[SRV-1] sojourn serve', () => {
   })
 
   it.each([
-    ['has no reader any more', 'pipe'],
+    ['has lost its reader', 'pipe'],
     ['is on a full disk', '/dev/full'],
-  ])('goes on when its log %s', async (_, log) => {
+  ])('keeps running when its log %s', async (_, log) => {
     if (log !== 'pipe' && process.platform !== 'linux') return
     const port = await freePort()
     const args = ['serve', '--region', 'eu', '--data', await directory(), '--admin-port', String(port)]
@@ -111,8 +112,8 @@ describe('[SRV-1] sojourn serve', () => {
   })
 })
 
-describe('[SRV-2] a signal', () => {
-  it('SIGHUP reads tokens anew, and nothing ends', async () => {
+describe('[SRV-2] on a signal, a server', () => {
+  it('reloads its tokens for SIGHUP and keeps running', async () => {
     const data = await directory()
     const file = join(data, 'tokens')
     await writeFile(file, `app:write:${APP}`)
@@ -126,7 +127,7 @@ describe('[SRV-2] a signal', () => {
     await client.close()
   })
 
-  it('answers what is in flight, and ends with 0', async () => {
+  it('answers the requests in flight and exits with 0', async () => {
     const data = await directory()
     const server = await start(data, ['--peers', 'us=null', '--links-port', '0', '--ready-peer-wait', '1ms']).catch(
       (error: Error) => error,
@@ -156,7 +157,7 @@ describe('[SRV-2] a signal', () => {
   it.each([
     ['SIGTERM', 143],
     ['SIGINT', 130],
-  ] as const)('the second one, %s, leaves at once, with %i', async (signal, code) => {
+  ] as const)('exits immediately if a second signal (%s) follows, with %i', async (signal, code) => {
     const data = await directory()
     await writeFile(join(data, 'secret'), 'a secret of the tests')
     const server = await start(data, [
@@ -181,7 +182,7 @@ describe('[SRV-2] a signal', () => {
   })
 
   it.skipIf(spawnSync('prlimit', ['--version']).error !== undefined)(
-    'that finds a disk which takes nothing any more is no bug, and what was acknowledged is there afterwards',
+    'stops cleanly even if its disk is full, and keeps acknowledged writes',
     async () => {
       const data = await directory()
       const server = await start(data)
@@ -201,7 +202,7 @@ describe('[SRV-2] a signal', () => {
     },
   )
 
-  it('that takes longer than shutdownTimeout cuts what is in flight, and ends with 6', async () => {
+  it('aborts requests in flight after shutdownTimeout, and exits with 6', async () => {
     const data = await directory()
     await writeFile(join(data, 'secret'), 'a secret of the tests')
     const server = await start(data, [
@@ -218,8 +219,8 @@ describe('[SRV-2] a signal', () => {
   })
 })
 
-describe('[SRV-3] what cannot start says why, and ends with a code that says what', () => {
-  it('2: a setting, 3: the store, 4: an address', async () => {
+describe('[SRV-3] a server that cannot start', () => {
+  it('gives the reason, and exits with 2 for a setting, 3 for the store and 4 for an address', async () => {
     const data = await directory()
     const args = ['serve', '--region', 'eu', '--admin-port', '0']
     expect(await sojourn([...args, '--fsync', 'x'])).toMatchObject({
@@ -274,7 +275,7 @@ describe('[SRV-3] what cannot start says why, and ends with a code that says wha
       expect(await sojourn([...nowhere, ...args])).toMatchObject({ code: 4, stderr: expect.stringContaining(says) })
   })
 
-  it('says of each way in which an address can be refused what to do', () => {
+  it('suggests a remedy for each error of listening on an address', () => {
     const at = { name: 'links', option: 'links.port', host: '::1', port: 80 }
     const says = (code: string) => cannotListen(at, Object.assign(new Error(code), { code })).message
     expect(says('EACCES')).toBe(
@@ -286,7 +287,7 @@ describe('[SRV-3] what cannot start says why, and ends with a code that says wha
   })
 })
 
-it('[CFG-4] the help is complete', async () => {
+it('[CFG-4] the help lists every setting, variable and command', async () => {
   const { stdout, code } = await sojourn(['serve', '--help'])
   const { stdout: reference } = await sojourn(['settings'])
   expect(code).toBe(0)

@@ -18,7 +18,7 @@ const script = async (commands: string): Promise<Ran> => {
 }
 
 describe.runIf(process.platform === 'linux')('a node of a service', () => {
-  it('is up after it has left its directory, as Java does while it starts', async () => {
+  it('still counts as up after it changes its working directory, as Java does at startup', async () => {
     const ran = await script(`
       start_node a bash -c 'cd / && echo moved && exec sleep 300'
       await_node a grep -q moved "$dir/a.log"
@@ -28,12 +28,12 @@ describe.runIf(process.platform === 'linux')('a node of a service', () => {
     expect(ran).toEqual({ code: 0, stdout: 'up\ndown\n', stderr: '' })
   })
 
-  it('is reported with its log if it ends at once', async () => {
+  it('is reported with its log if it exits immediately', async () => {
     const ran = await script(`start_node a echo no licence; await_node a false`)
     expect(ran).toMatchObject({ code: 1, stderr: 'example: node a did not start: no licence\n' })
   })
 
-  it('is not confused with another process that has its id', async () => {
+  it('is not confused with another process that reuses its process id', async () => {
     const ran = await script(`
       start_node a sleep 300
       echo 1 >"$dir/b.pid"

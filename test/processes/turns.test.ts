@@ -1,4 +1,4 @@
-/** Requests that take turns in worker processes, which are killed. */
+/** The session lock across worker processes that are killed. */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -21,7 +21,7 @@ const startWorker = async (location: string) => {
 }
 
 it.each(['holder', 'owner'] as const)(
-  '[TURN-1] [TURN-3] [TURN-4] the queue goes on in its order after kill -9 of the %s',
+  '[TURN-1] [TURN-3] [TURN-4] waiting requests get the lock in order after kill -9 of the %s',
   async (victim) => {
     const location = await mkdtemp(join(tmpdir(), 'sojourn-turns-'))
     onTestFinished(() => rm(location, { recursive: true }))

@@ -10,7 +10,7 @@ import { readSource } from '../support/sources.js'
 const results = savedResults()
 const resultOf = (name: string): Result => results.find(({ suite }) => suite === name)!
 
-describe('[BENCH-1] the pages', () => {
+describe('[BENCH-1] the benchmark pages', () => {
   it.each(PAGES)('%s shows bench/results; otherwise, run node bench/dist/readme.js', (page) => {
     const { text } = readSource(page)
     expect(text).toContain('<!-- figures: ')
@@ -22,7 +22,7 @@ describe('[BENCH-1] the pages', () => {
     expect(fill('<!-- figures: headlines -->\n<!-- /figures -->', results)).not.toContain('–')
   })
 
-  it('say which suites are from another commit', () => {
+  it('name the suites that were measured at another commit', () => {
     const first = results[0]!
     const origin = showOrigin([first, { ...first, suite: 'server', commit: 'abcdef1' }])
     expect(origin).toMatch(/figures of process are from .* figures of server are from .*abcdef1/)
@@ -47,7 +47,7 @@ describe('[BENCH-1] the pages', () => {
 })
 
 describe('[BENCH-1] the targets', () => {
-  it('name figures of the saved results', () => {
+  it('all refer to figures in the saved results', () => {
     const own = TARGETS.filter((target) => !('to' in target && target.to === BESIDE))
     expect(own.filter((target) => judge(target, resultOf(target.suite)).outcome === 'not measured')).toEqual([])
   })
@@ -67,7 +67,7 @@ describe('[BENCH-1] the targets', () => {
 })
 
 describe('the arguments of the benchmarks', () => {
-  it('take former suites, and name their replacements', () => {
+  it('accept former suite names, and warn with their replacements', () => {
     const warnings: string[] = []
     const { suites } = readArguments(['--only', 'throughput, workers,lag,cpu'], (text) => warnings.push(text))
     expect(suites).toEqual(['process', 'workers', 'regions'])

@@ -14,31 +14,31 @@ It also does that.
 `
 
 describe('[RELEASE-1] a release', () => {
-  it('moves what was unreleased, and the text of each changeset, under its version', () => {
+  it('moves the unreleased notes and all changesets under the new version', () => {
     const before = '# Changelog\n\n## Unreleased\n\n- One.\n- Two.\n\n## 0.1.0\n\nThe first version.\n'
     expect(released(before, [noteOf(CHANGESET), '- Four.'], '0.2.0')).toBe(
       '# Changelog\n\n## Unreleased\n\n## 0.2.0\n\n- One.\n- Two.\n- `SojournStore` does this.\n  It also does that.\n- Four.\n\n## 0.1.0\n\nThe first version.\n',
     )
   })
 
-  it('adds the changesets to what is new, above the steps of an upgrade', () => {
+  it('adds the changesets to the New section, above the upgrade steps', () => {
     const before = '# Changelog\n\n## Unreleased\n\n### New\n\n- One.\n\n### Upgrading\n\n1. Back up.\n'
     expect(released(before, ['Two.'], '0.2.0')).toBe(
       '# Changelog\n\n## Unreleased\n\n## 0.2.0\n\n### New\n\n- One.\n- Two.\n\n### Upgrading\n\n1. Back up.\n',
     )
   })
 
-  it('needs nothing that was written by hand, and no earlier version', () => {
+  it('works without existing notes or an earlier version', () => {
     expect(released('# Changelog\n\n## Unreleased\n', ['Note.'], '0.2.0')).toBe(
       '# Changelog\n\n## Unreleased\n\n## 0.2.0\n\n- Note.\n',
     )
   })
 
-  it('refuses a changelog without a place for it', () => {
+  it('rejects a changelog without an Unreleased heading', () => {
     expect(() => released('# Changelog\n', ['Note.'], '0.2.0')).toThrow('Unreleased')
   })
 
-  it('keeps each line of the changelog that there is', () => {
+  it('keeps every line of the existing changelog', () => {
     const changelog = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8')
     const after = released(changelog, ['Note.'], '9.9.9')
     expect(after.split('\n').filter((line) => line !== '')).toEqual(

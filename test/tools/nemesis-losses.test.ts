@@ -1,7 +1,6 @@
+/** What the history checkers require of a write whose region later lost its directory. */
 import { CHECKERS, type History, type Loss, type Operation, type SessionName } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-
-/** The checkers' requirements for a write whose region lost its directory afterwards. */
 
 const SESSION: SessionName = { name: 's1', id: 'an id', ownId: false, base: undefined }
 const SEEN = { data: { f0: 'v1', cart: { i1: 1 } }, createdAt: 0, expiresAt: 1_000_000 }
@@ -88,20 +87,20 @@ const read = (invokedAt: number) =>
   })
 
 describe('a region that lost its directory', () => {
-  it('[NEM-2] may have taken with it what nobody else had acknowledged', () => {
+  it('[NEM-2] may lose writes that no other region had acknowledged', () => {
     expect(broken([operation({})], EMPTIED)).toEqual([])
     expect(broken([operation({})], { ...EMPTIED, sparedBefore: 50 })).toEqual([])
   })
 
-  it('[NEM-2] gets back what every region had', () => {
+  it('[NEM-2] must recover writes that every region had', () => {
     expect(broken([operation({})], { ...EMPTIED, sparedBefore: 200 })).toEqual(['KEEP-1'])
   })
 
-  it('[NEM-2] has not taken what a majority acknowledged', () => {
+  it('[NEM-2] must not lose writes that a majority acknowledged', () => {
     expect(broken([operation({ level: 'majority', need: 2 })], EMPTIED)).toEqual(['KEEP-1'])
   })
 
-  it('[NEM-2] need not show what it gets back until it has caught up', () => {
+  it('[NEM-2] need not return recovered writes until it has caught up', () => {
     const loss = { ...EMPTIED, sparedBefore: 200, wholeAt: 900 }
     expect(broken([operation({}), read(600)], loss)).toEqual(['KEEP-1'])
     expect(broken([operation({}), read(950)], loss)).toEqual(['KEEP-1', 'EXP-1'])
@@ -109,7 +108,7 @@ describe('a region that lost its directory', () => {
 })
 
 describe('a clock that was hours off', () => {
-  it('[NEM-2] binds nobody by how long it let a session live', () => {
+  it('[NEM-2] exempts the sessions that it timed from the lifetime checks', () => {
     const never = { ...EMPTIED, at: -1 }
     expect(broken([operation({})], never)).toEqual(['KEEP-1'])
     expect(broken([operation({ hadWrongClock: true })], never)).toEqual([])

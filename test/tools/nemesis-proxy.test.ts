@@ -1,17 +1,16 @@
+/** The faults that the nemesis proxy injects into TCP connections. */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { LaneFault } from '../nemesis/src/lane.js'
 import { openProxy, type TcpProxy } from '../nemesis/src/proxy.js'
 import { until } from '../support/until.js'
 
-/** The faults that the nemesis causes on connections. */
-
-interface Line {
+interface Connection {
   readonly proxy: TcpProxy
   readonly client: Socket
   readonly server: Socket
   /** The text that each side has received. */
-  readonly heard: { client: string; server: string }
+  readonly received: { client: string; server: string }
   readonly closed: { client: boolean; server: boolean }
 }
 
@@ -20,7 +19,7 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close()
 })
 
-const open = async (): Promise<Line> => {
+const open = async (): Promise<Connection> => {
   let accepted: Socket | undefined
   const listener = createServer((socket) => {
     accepted = socket
@@ -54,7 +53,7 @@ describe('a direction of a proxied connection', () => {
   it.each<LaneFault>([
     { kind: 'delay', ms: 20 },
     { kind: 'slow', bytesPerMs: 20 },
-  ])('[NEM-3] keeps the order of bytes that are late ($kind)', async (fault) => {
+  ])('[NEM-3] keeps delayed bytes in order ($kind)', async (fault) => {
     const { proxy, client, server, heard } = await open()
     const undo = proxy.spoil('there', fault)
     for (const digit of DIGITS.slice(0, 100)) client.write(digit)
@@ -67,7 +66,7 @@ describe('a direction of a proxied connection', () => {
     await until(() => heard.client === 'back', 'the other direction')
   })
 
-  it('[NEM-3] that stalls goes on where it was', async () => {
+  it('[NEM-3] resumes without loss after a stall', async () => {
     const { proxy, client, server, heard } = await open()
     const undo = proxy.spoil('there', { kind: 'stall' })
     client.write('held')
@@ -78,7 +77,7 @@ describe('a direction of a proxied connection', () => {
     await until(() => heard.server === 'held', 'what was held')
   })
 
-  it('[NEM-3] that swallowed bytes does not go on without them', async () => {
+  it('[NEM-3] is closed instead of resumed after it has dropped bytes', async () => {
     const { proxy, client, server, heard, closed } = await open()
     const undo = proxy.spoil('there', { kind: 'swallow' })
     client.write('gone')
@@ -90,7 +89,7 @@ describe('a direction of a proxied connection', () => {
     expect(heard.server).toBe('')
   })
 
-  it('[NEM-3] that swallows does not carry the end of a connection either', async () => {
+  it('[NEM-3] does not forward a close while it drops bytes', async () => {
     const { proxy, client, server, closed } = await open()
     const undo = proxy.spoil('there', { kind: 'swallow' })
     client.destroy()
@@ -102,7 +101,7 @@ describe('a direction of a proxied connection', () => {
     await until(() => closed.server, 'the server to hear of it')
   })
 
-  it('[NEM-3] half open: one end is gone, the other hears nothing', async () => {
+  it('[NEM-3] can be half open: one end is closed and the other does not notice', async () => {
     const { proxy, client, server, heard, closed } = await open()
     proxy.halfOpen('target')
     await until(() => closed.server, 'the target to be closed')

@@ -1,22 +1,21 @@
+/** The fault schedule that the seed of a nemesis run determines. */
 import { describe, expect, it } from 'vitest'
 import { FAULTS, planOf, REGIONS, smallRegionOf } from '../nemesis/src/schedule.js'
-
-/** The parts of a nemesis run that its seed determines. */
 
 const SEEDS = Array.from({ length: 50 }, (_, index) => index + 1)
 
 describe('the schedule of a nemesis', () => {
-  it('[NEM-1] follows from seed and round alone', () => {
+  it('[NEM-1] depends only on the seed and the round', () => {
     for (const seed of SEEDS) expect(planOf(seed, 3)).toEqual(planOf(seed, 3))
     expect(planOf(1, 1)).not.toEqual(planOf(2, 1))
     expect(planOf(1, 1).steps).not.toEqual(planOf(1, 2).steps)
   })
 
-  it('[NEM-1] is data: what is printed of it is all that there is', () => {
+  it('[NEM-1] is plain data that survives a JSON round trip', () => {
     for (const seed of SEEDS) expect(JSON.parse(JSON.stringify(planOf(seed, 1)))).toEqual(planOf(seed, 1))
   })
 
-  it('[NEM-1] keeps the rest as it is where a kind of fault is left out', () => {
+  it('[NEM-1] keeps its other steps if one kind of fault is excluded', () => {
     for (const seed of SEEDS) {
       const { steps } = planOf(seed, 2)
       const without = planOf(
@@ -29,7 +28,7 @@ describe('the schedule of a nemesis', () => {
     }
   })
 
-  it('[NEM-1] brings about every kind of fault within a few rounds, all of them while the round lasts', () => {
+  it('[NEM-1] covers every kind of fault within a few seeds, each before its round ends', () => {
     const plans = SEEDS.map((seed) => planOf(seed, 2))
     expect(new Set(plans.flatMap(({ steps }) => steps.map(({ fault }) => fault)))).toEqual(new Set(FAULTS))
     for (const { steps, ms, seed } of plans)

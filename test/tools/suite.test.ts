@@ -1,3 +1,4 @@
+/** The runner of the whole test suite: its summary, and its coverage of all test folders. */
 import { describe, expect, it } from 'vitest'
 import { PARTS } from '../suite/src/parts.js'
 import { type FileReport, showReports } from '../suite/src/reports.js'
@@ -10,7 +11,7 @@ const file = (path: string, status: string, ...tests: string[]): FileReport => (
 })
 
 describe('[CI-1] a run', () => {
-  it('ends with what ran and what was skipped, and counts a file that did not load as failed', () => {
+  it('ends with a summary of passed and skipped tests, and counts a file that did not load as failed', () => {
     const files = [
       file('test/services-sinks/kafka.test.ts', 'passed', 'passed', 'skipped', 'skipped', 'skipped'),
       file('packages/core/test/unit/a.test.ts', 'failed', 'passed', 'failed'),

@@ -55,7 +55,7 @@ describe('[CLI-10] import', () => {
     expect((await eu.get('a'))!.expiresAt).toBeGreaterThan(inMinutes(29))
   })
 
-  it('leaves alone what Sojourn has, and what has ended there: it can run again', async () => {
+  it('skips sessions that already exist or have ended, so it can be run again', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const lines = ['a', 'b', 'c']
       .map((id) => JSON.stringify({ id, data: { n: 1 }, expiresAt: inMinutes(10) }))
@@ -68,7 +68,7 @@ describe('[CLI-10] import', () => {
     expect(await eu.get('b')).toBeUndefined()
   })
 
-  it('imports values of a database as their JSON, and dates as such', async () => {
+  it('converts database values such as ObjectId to JSON, and keeps dates as dates', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const found = async function* () {
       yield {
@@ -83,7 +83,7 @@ describe('[CLI-10] import', () => {
     expect((await eu.get('a'))!.data).toEqual({ owner: '0123456789abcdef01234567', at: new Date(now) })
   })
 
-  it('imports no session of a user who has logged out everywhere since', async () => {
+  it('skips the session of a user who has since been logged out everywhere', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', secret, ports: { clock } })
     const lines = ['ada', 'bob'].map((user) => JSON.stringify({ id: user, data: { user } })).join('\n')
     await eu.endSubject('ada')
@@ -94,10 +94,16 @@ describe('[CLI-10] import', () => {
   })
 
   it.each([
-    ['its own names', { id: 'a', data: { n: 1 }, expiresAt: inMinutes(10) }],
-    ['those of connect-pg-simple, in seconds', { sid: 'a', sess: { n: 1 }, expire: inMinutes(10) / 1_000 }],
-    ['those of connect-mongo', { _id: 'a', session: '{"n":1}', expires: new Date(inMinutes(10)) }],
-    ['those of mongoexport', { _id: 'a', session: { n: 1 }, expires: { $date: { $numberLong: `${inMinutes(10)}` } } }],
+    ['the field names of Sojourn', { id: 'a', data: { n: 1 }, expiresAt: inMinutes(10) }],
+    [
+      'the field names of connect-pg-simple, with the expiry in seconds',
+      { sid: 'a', sess: { n: 1 }, expire: inMinutes(10) / 1_000 },
+    ],
+    ['the field names of connect-mongo', { _id: 'a', session: '{"n":1}', expires: new Date(inMinutes(10)) }],
+    [
+      'the field names of mongoexport',
+      { _id: 'a', session: { n: 1 }, expires: { $date: { $numberLong: `${inMinutes(10)}` } } },
+    ],
   ])('reads %s', async (_, line) => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     expect(await importing(JSON.stringify(line), eu)).toMatchObject({ imported: 1 })
@@ -106,8 +112,8 @@ describe('[CLI-10] import', () => {
     expect(Math.abs(session.expiresAt - inMinutes(10))).toBeLessThan(MINUTE_MS)
   })
 
-  it('reads gzip, UTF-16, a byte-order mark, and any line ends', async () => {
-    const text = 'é'.repeat(15_000) // characters that lie across the chunks of a file
+  it('reads gzip, UTF-16, a byte-order mark, and any line ending', async () => {
+    const text = 'é'.repeat(15_000) // multi-byte characters that span the chunks of the file
     const line = (id: number) => JSON.stringify({ id: `${id}`, data: { text } })
     const lines = `\ufeff${[1, 2, 3, 4, 5].map(line).join('\r\n\r\n')}\r\n`
     for (const bytes of [lines, gzipSync(lines), Buffer.from(lines, 'utf16le'), lines.replaceAll('\n', '')]) {
@@ -129,18 +135,18 @@ describe('[CLI-10] import', () => {
     ['{"id":7,"data":{}}', 'id is not a string'],
     ['{"id":"a","data":{},"expiresAt":"01/02/2099"}', 'expiry is not a time'],
     ['{"id":"a","data":{},"expiresAt":true}', 'expiry is not a time'],
-  ])('names the fault of %s', async (line, fault) => {
+  ])('reports what is wrong with the line %s', async (line, fault) => {
     expect(await importing(line)).toMatchObject({ code: 1, problems: [expect.stringContaining(fault)] })
   })
 
   it.each(['', '2099-01-02 10:00:00+01', 'Fri, 02 Jan 2099 10:00:00 GMT'])(
-    'takes the expiry "%s"',
+    'accepts the expiry "%s"',
     async (expiresAt) => {
       expect(await importing(JSON.stringify({ id: 'a', data: {}, expiresAt }))).toMatchObject({ code: 0, imported: 1 })
     },
   )
 
-  it('counts and names what it cannot import, without ids and data, and a dry run writes nothing', async () => {
+  it('reports failed sessions without their ids or data, and writes nothing in a dry run', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const lines = [
       { id: 'secret-1', data: { n: 1 } },

@@ -1,4 +1,4 @@
-/** Encryption to age recipients, byte by byte, with truncated, long, slow and damaged input. */
+/** Backups encrypted to age recipients, including truncated, oversized, slow and damaged input. */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -62,7 +62,7 @@ describe('[CRYPT-8] an age file', () => {
   it.each([
     ['X25519', generateX25519Identity],
     ['post-quantum', generateHybridIdentity],
-  ])('is opened by the identity of its recipient (%s), and by no other', async (_, make) => {
+  ])('can be decrypted only with the identity of its recipient (%s)', async (_, make) => {
     const { recipients, identities } = await keyPair(make)
     const backup = await all(encodeBackup(ABOUT, rows()))
     const file = await all(recipients.encrypt(chunksOf(backup)))
@@ -72,13 +72,13 @@ describe('[CRYPT-8] an age file', () => {
     await expect(all(openAge(chunksOf(file), undefined))).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
   })
 
-  it('that the command age wrote is opened', async () => {
+  it('can be decrypted if the age command wrote it', async () => {
     const { identities } = await keyPair(async () => OF_AGE.identity)
     const header = { region: 'eu', takenAt: 1_764_000_000_000, version: '1.0.0' }
     expect(await checkBackup(openAge(chunksOf(OF_AGE.file), identities))).toEqual({ header, rows: 0 })
   })
 
-  it('is refused wherever it is cut, and with bytes after its end', async () => {
+  it('is rejected if it is truncated at any offset or has trailing bytes', async () => {
     const { recipients, identities } = await keyPair()
     const file = await all(recipients.encrypt(encodeBackup(ABOUT, rows())))
     const places = [...Array(260).keys(), 65_000, 66_000, file.length - 17, file.length - 16, file.length - 1]
@@ -91,7 +91,7 @@ describe('[CRYPT-8] an age file', () => {
     await expect(checkBackup(openAge(chunksOf(longer), identities))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
   })
 
-  it('with a header that does not end is refused before it fills the memory', async () => {
+  it('is rejected before it exhausts memory if its header never ends', async () => {
     const { identities } = await keyPair()
     let given = 0
     const endless = async function* () {
@@ -105,7 +105,7 @@ describe('[CRYPT-8] an age file', () => {
     expect(given).toBeLessThan(2 * 1024 * 1024)
   })
 
-  it('that is armored, or cannot be read, says so', async () => {
+  it('fails with STORE_FORMAT if it is armored, and with the read error if it cannot be read', async () => {
     const { recipients, identities } = await keyPair()
     const armored = chunksOf(Buffer.from('-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n'))
     await expect(all(openAge(armored, identities))).rejects.toMatchObject({ code: 'STORE_FORMAT' })
@@ -118,7 +118,7 @@ describe('[CRYPT-8] an age file', () => {
     await expect(all(openAge(failing(), identities))).rejects.toBe(fault)
   })
 
-  it('is encrypted no faster than it is written, and no longer than it is read', async () => {
+  it('is encrypted with backpressure, and closes its source when the reader stops', async () => {
     const { recipients } = await keyPair()
     let given = 0
     let end = (): void => {}
@@ -146,8 +146,8 @@ describe('[CRYPT-8] an age file', () => {
   })
 })
 
-describe('[CRYPT-8] a copy that nobody here can open', () => {
-  it('is what the region sent, and counts its rows', async () => {
+describe('[CRYPT-8] a backup encrypted to recipients whose identities are not available', () => {
+  it('contains the rows that the region sent, and reports their number', async () => {
     const { recipients, identities } = await keyPair()
     const copy = encryptedCopy(recipients)
     const file = await all(copy.written(encodeBackup(ABOUT, rows())))
@@ -155,7 +155,7 @@ describe('[CRYPT-8] a copy that nobody here can open', () => {
     expect((await checkBackup(openAge(chunksOf(file), identities))).rows).toBe(3)
   })
 
-  it('is refused where the disk gives something else back', async () => {
+  it('fails its check if the bytes read back from disk differ', async () => {
     const { recipients } = await keyPair()
     const copy = encryptedCopy(recipients)
     const file = await all(copy.written(encodeBackup(ABOUT, rows())))
@@ -163,7 +163,7 @@ describe('[CRYPT-8] a copy that nobody here can open', () => {
     await expect(copy.check(chunksOf(file))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
   })
 
-  it('is refused where the region sends what is cut or altered, however large, or fails', async () => {
+  it('fails if the stream from the region is truncated, altered or interrupted', async () => {
     const { recipients } = await keyPair()
     const backup = await all(encodeBackup(ABOUT, rows()))
     const altered = Buffer.from(backup)
@@ -181,7 +181,7 @@ describe('[CRYPT-8] a copy that nobody here can open', () => {
     await expect(all(encryptedCopy(recipients).written(failing()))).rejects.toBe(fault)
   })
 
-  it('fails as its disk does, and lets go of the region', async () => {
+  it('fails with the disk error if it cannot be written, and closes the stream from the region', async () => {
     const { recipients } = await keyPair()
     const full = new Error('ENOSPC')
     const disk = new Writable({ write: (_chunk, _encoding, done) => done(full) })
@@ -202,7 +202,7 @@ describe('[CRYPT-8] a copy that nobody here can open', () => {
     await ended
   })
 
-  it('is refused where an older server seals it all the same', async () => {
+  it('fails if an older server sends a backup that is already encrypted', async () => {
     const { recipients } = await keyPair()
     const seal = await BackupSeal.begin(ringOf('a'), systemRandom, ABOUT)
     const sent = encodeBackup(ABOUT, rows(), seal)
@@ -210,7 +210,7 @@ describe('[CRYPT-8] a copy that nobody here can open', () => {
   })
 })
 
-it('[CRYPT-8] refuses recipients of both kinds, and names one of each', async () => {
+it('[CRYPT-8] rejects a mix of post-quantum and classic recipients, and names one of each', async () => {
   const [safe, classic] = [
     await identityToRecipient(await generateHybridIdentity()),
     await identityToRecipient(await generateX25519Identity()),

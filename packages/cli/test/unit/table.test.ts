@@ -1,4 +1,4 @@
-/** Consistency of the table of commands. */
+/** The table of commands, and the rules for colours and progress output. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -14,7 +14,7 @@ const MAX_WORDS = 25
 const all = commandPaths(COMMANDS)
 
 describe('[CLI-8] the table of commands', () => {
-  it('says everything in sentences of at most 25 words', () => {
+  it('has no help sentence longer than 25 words', () => {
     const sentences = all.flatMap(({ path, command }) => [
       command.about,
       command.example.does,
@@ -31,7 +31,7 @@ describe('[CLI-8] the table of commands', () => {
     expect(sentences.length).toBeGreaterThan(60)
   })
 
-  it('is what the manual says', () => {
+  it('matches the table in docs/commands.md', () => {
     const rows = all.map(({ path, command }) => {
       const words = ['sojourn', ...path, ...command.arguments.map(argumentName)]
       return `| \`${words.join(' ')}\` | ${command.about} |`
@@ -44,7 +44,7 @@ describe('[CLI-8] the table of commands', () => {
     expect(page).toContain(table)
   })
 
-  it('has an example of each command, with flags that the command has', () => {
+  it('has an example for each command that uses only existing flags', () => {
     for (const { path, command } of all) {
       const { line } = command.example
       expect(line).toContain(`sojourn ${path.join(' ')}`)
@@ -56,13 +56,13 @@ describe('[CLI-8] the table of commands', () => {
 
 describe('[CLI-7] colours', () => {
   const cases: [what: string, env: NodeJS.ProcessEnv, onTerminal: boolean, elsewhere: boolean][] = [
-    ['go to terminals', { TERM: 'xterm' }, true, false],
-    ['not where NO_COLOR is set', { NO_COLOR: '1' }, false, false],
-    ['everywhere where FORCE_COLOR is', { FORCE_COLOR: '1' }, true, true],
-    ['nowhere where both are', { NO_COLOR: '1', FORCE_COLOR: '1' }, false, false],
-    ['nowhere where FORCE_COLOR says none', { FORCE_COLOR: '0' }, false, false],
-    ['where NO_COLOR is empty, as without it', { NO_COLOR: '' }, true, false],
-    ['not to a terminal that has none', { TERM: 'dumb' }, false, false],
+    ['are used only on terminals by default', { TERM: 'xterm' }, true, false],
+    ['are off if NO_COLOR is set', { NO_COLOR: '1' }, false, false],
+    ['are always on if FORCE_COLOR is set', { FORCE_COLOR: '1' }, true, true],
+    ['are off if both NO_COLOR and FORCE_COLOR are set', { NO_COLOR: '1', FORCE_COLOR: '1' }, false, false],
+    ['are off if FORCE_COLOR is 0', { FORCE_COLOR: '0' }, false, false],
+    ['follow the default if NO_COLOR is empty', { NO_COLOR: '' }, true, false],
+    ['are off on a dumb terminal', { TERM: 'dumb' }, false, false],
   ]
   it.each(cases)('%s', (_, env, onTerminal, elsewhere) => {
     expect([hasColours({ isTTY: true }, env), hasColours({}, env)]).toEqual([onTerminal, elsewhere])
@@ -82,7 +82,7 @@ describe('[CLI-7] progress', () => {
     return { progress, written, at }
   }
 
-  it('is one line on a terminal, drawn over ten times a second, no wider than it, and cleared', () => {
+  it('redraws one line on a terminal at most ten times a second, truncates it to fit, and clears it at the end', () => {
     const { progress, written, at } = open(true)
     at(0, 'first')
     at(99, 'too soon')
@@ -92,14 +92,14 @@ describe('[CLI-7] progress', () => {
     expect(written).toEqual(['\r\u001b[Kfirst', '\r\u001b[Ktwelve ch', '\r\u001b[K'])
   })
 
-  it('is a plain line every five seconds elsewhere', () => {
+  it('prints a plain line every five seconds if the output is not a terminal', () => {
     const { progress, written, at } = open(false)
     for (let ms = 0; ms < 11_000; ms += 100) at(ms, `line at ${ms}`)
     progress.end()
     expect(written).toEqual(['line at 5000\n', 'line at 10000\n'])
   })
 
-  it('is nothing where nothing lasts', () => {
+  it('prints nothing for work that ends quickly', () => {
     const { progress, written, at } = open(false)
     at(4_999, 'soon over')
     progress.end()

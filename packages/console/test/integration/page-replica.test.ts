@@ -1,3 +1,4 @@
+/** The replica as it is bundled for the demo page, run without the globals of Node.js. */
 import { runInNewContext } from 'node:vm'
 import { ShopWorld } from '@sojourn/sim/shop'
 import { expect, it } from 'vitest'
@@ -18,7 +19,7 @@ const outcomeOf = async (World: typeof ShopWorld) => {
 }
 
 // If this fails after a change of the replica, packages/console/web/demo/platform probably lacks something.
-it("[DEMO-6] the demo's bundle of the replica sends the same frames without Node.js", async () => {
+it('[DEMO-6] the browser bundle of the replica sends the same frames as the replica on Node.js', async () => {
   const globals = {
     TextEncoder,
     TextDecoder,

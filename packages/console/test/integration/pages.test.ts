@@ -1,10 +1,11 @@
+/** The static files of the demo and the console: size, compression, paths and links. */
 import { buffer } from 'node:stream/consumers'
 import { pageAnswer } from '@sojourn/console'
 import { describe, expect, it } from 'vitest'
 import { servePages } from '../../../../test/support/pages/page-server.js'
 
 describe.each(['demo', 'console'])('the files of the %s', (page) => {
-  it('[DEMO-9] have less than 135 kB with Brotli, and no inline code', async () => {
+  it('[DEMO-9] total less than 135 kB with Brotli, and contain no inline code', async () => {
     const { text, headers } = pageAnswer(`/${page}/`) as { text: string; headers: Record<string, string> }
     expect(headers['content-security-policy']).toMatch(/^default-src 'none'(; [a-z-]+ '(self|none)')+$/)
     expect(text).not.toMatch(/<style|<script[^>]*>[^<]|\/\//)
@@ -27,13 +28,13 @@ describe.each(['demo', 'console'])('the files of the %s', (page) => {
     expect(await answer.text()).toMatch(/^<!doctype html>/)
   })
 
-  it('[DEMO-9] are the only ones that a path can name', () => {
+  it('[DEMO-9] are the only files that a request path can reach', () => {
     for (const rest of ['/..', '/../../index.js', '/%2e%2e/index.js', '/index.html.br', '/constructor', '/no.js', 's/'])
       expect(pageAnswer(`/${page}${rest}`, 'br'), rest).toBeUndefined()
   })
 })
 
-it('[DEMO-5] the manual is served beside the demo, and its links lead to pages and headings', () => {
+it('[DEMO-5] the manual is served next to the demo, and all its links lead to existing pages and headings', () => {
   const read = (name: string) => (pageAnswer(`/demo/${name}`) as { text: string } | undefined)?.text ?? ''
   const names = new Set(['manual.html'])
   const dead: string[] = []

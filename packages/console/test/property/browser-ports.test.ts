@@ -1,3 +1,4 @@
+/** Compares the demo's browser implementations of Buffer, crypto and zlib with those of Node.js. */
 import * as nodeBuffer from 'node:buffer'
 import * as nodeCrypto from 'node:crypto'
 import * as nodeZlib from 'node:zlib'
@@ -19,7 +20,7 @@ const expectSame = (use: (platform: typeof NODE, bytes: Uint8Array, text: string
     { numRuns: runs(200) },
   )
 
-describe("[DEMO-6] the browser's ports give the results of Node.js", () => {
+describe('[DEMO-6] the browser implementations return the same results as Node.js', () => {
   it.each(['utf8', 'hex', 'latin1', 'base64', 'base64url'] as const)('for %s', (encoding) =>
     expectSame(({ Buffer }, bytes) => {
       const text = Buffer.from(bytes).toString(encoding, 1, 50)

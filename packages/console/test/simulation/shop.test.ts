@@ -1,3 +1,4 @@
+/** The simulated shop behind the demo page, and the ledger that counts its lost writes. */
 import {
   type Click,
   LINKS,
@@ -18,18 +19,21 @@ const played = async (script: Script, seed = 1): Promise<ShopWorld> => {
   return world
 }
 
-describe('the world of the demo page', () => {
-  it.each([1, 2, 4711])('[DEMO-7] ends each step of the tour with its totals, with seed %i', async (seed) => {
-    const world = await played([], seed)
-    const totals = []
-    for (const { script } of TOUR) {
-      await world.play(script)
-      totals.push(`${world.writes.length} ${world.sojourn.lost} ${world.blob.lost} ${world.sojourn.agrees}`)
-    }
-    expect(totals).toEqual(['3 0 1 true', '5 0 2 true', '7 0 2 false', '7 0 3 true'])
-  })
+describe('the simulation behind the demo page', () => {
+  it.each([1, 2, 4711])(
+    '[DEMO-7] reaches the expected totals after each step of the tour, with seed %i',
+    async (seed) => {
+      const world = await played([], seed)
+      const totals = []
+      for (const { script } of TOUR) {
+        await world.play(script)
+        totals.push(`${world.writes.length} ${world.sojourn.lost} ${world.blob.lost} ${world.sojourn.agrees}`)
+      }
+      expect(totals).toEqual(['3 0 1 true', '5 0 2 true', '7 0 2 false', '7 0 3 true'])
+    },
+  )
 
-  it('[DEMO-6] sends the same frames again from its seed and script, and others from another seed', async () => {
+  it('[DEMO-6] sends the same frames for the same seed and script, and different frames for another seed', async () => {
     const world = await played([])
     for (let click = 0; click < 40; click++) {
       await world.clickAtRandom()
@@ -41,7 +45,7 @@ describe('the world of the demo page', () => {
     expect((await played(script, 2)).fingerprint).not.toBe(world.fingerprint)
   })
 
-  it('[DEMO-8] is fair: without concurrent writes the blob loses nothing, despite cuts and stops', async () => {
+  it('[DEMO-8] loses no write in the blob store without concurrent writes, despite partitions and restarts', async () => {
     const { blob } = await played([
       'eu-ap.cut',
       'eu.login',
@@ -64,7 +68,7 @@ describe('the world of the demo page', () => {
     ])
   })
 
-  it('[DEMO-8] merges a full cart over the slowest links before time stands still', async () => {
+  it('[DEMO-8] merges a full cart over the slowest links before the simulation pauses', async () => {
     const apart = LINKS.flatMap((link): Click[] => [`${link}.400`, `${link}.cut`])
     const orders = Array<Click>(MAX_CART_LINES + 5).fill('eu.tea')
     const { sojourn } = await played([
@@ -91,7 +95,7 @@ describe('the ledger', () => {
     ['a session that disappears without a logout', ['login', 'tea'], [undefined], 2],
     ['a cart that a logout ends', ['tea', 'logout'], [undefined], 0],
     ['a logout that is undone for a while', ['logout'], [undefined, [], undefined], 1],
-  ] as const)('[DEMO-8] judges %s', (_name, actions: readonly ShopAction[], reads, lost) => {
+  ] as const)('[DEMO-8] counts the lost writes for %s', (_name, actions: readonly ShopAction[], reads, lost) => {
     const ledger = new Ledger()
     for (const [at, action] of actions.entries())
       ledger.acknowledged({ number: at + 1, session: 1, region: 'eu', action, at })

@@ -46,12 +46,12 @@ describe('[CON-7] the verdict', () => {
     expect(titles(region('eu', fault), region('us'))).toEqual([title])
   })
 
-  it('[FORMAT-1] notes a format that is held back, which is no fault', () => {
+  it('[FORMAT-1] reports a storage format that is held back as a note, not a fault', () => {
     const eu = region('eu', { replica: { format: { current: 4, reasons: ['maxFormat is 4'] } } })
     expect(titles(eu, region('us'))).toEqual(['good: Both regions are healthy', 'muted: eu keeps format 4'])
   })
 
-  it('tells a region that is gone from one whose admin address is missing', () => {
+  it('distinguishes an unreachable region from one whose admin address is missing', () => {
     const us = { name: 'us', samples: [], servers: [], why: 'no answer' }
     const missing = 'us is linked, but its figures are missing'
     expect(titles(region('eu'), us)).toEqual(['good: Both regions are linked', `muted: ${missing}`])
@@ -63,18 +63,18 @@ describe('[CON-7] the verdict', () => {
   })
 })
 
-it('[CON-3] a second is reported once every server has sampled it, with all calls and the worst lag', () => {
+it('[CON-3] reports a second once every server has sampled it, with the sum of calls and the worst lag', () => {
   const servers = [[sample(1_000, 2, 0, 30), sample(2_000, 9)], [sample(1_000, 3, 1, 20)]]
   const { samples } = joinActivities(servers.map((samples) => ({ samples, servers: [] })))
   expect(samples).toEqual([{ ...sample(1_000, 5, 1, 30), created: 2 }])
 })
 
-it('[CON-3] a rate counts seconds without a sample, and quantiles are bounds of buckets', () => {
+it('[CON-3] call rates include seconds without a sample, and quantiles are bucket bounds', () => {
   const samples = [sample(1_000, 2, 2, 0, '5'), sample(4_000, 98)]
   expect(callRate(samples)).toEqual({ perSecond: 25, errorsPerSecond: 0.5, p50Ms: 1, p99Ms: 5_000 })
 })
 
-it('[CON-6] a confirmed region stays confirmed while later commits are on their way', () => {
+it('[CON-6] a receipt keeps a region confirmed while later commits are still in flight', () => {
   const filled = fillReceipt(
     { ended: 1, regions: { us: 'held', ap: 'pending' } },
     { regions: { us: 'pending', ap: 'held' } },

@@ -1,3 +1,4 @@
+/** The admin listener of a server: response shapes, audit log, probes, authorization and metrics. */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
@@ -27,7 +28,7 @@ const scrape = async (server: Server): Promise<Map<string, number>> => {
 
 type Answer = AdminRoute['answer']
 
-/** The difference between an answer and its declaration. */
+/** Returns the first mismatch between a response and its declared shape, if any. */
 const faultIn = (answer: Exclude<Answer, string>, text: string) =>
   'line' in answer
     ? text
@@ -37,8 +38,8 @@ const faultIn = (answer: Exclude<Answer, string>, text: string) =>
         .find((fault) => fault !== undefined)
     : answer.fault(JSON.parse(text))
 
-describe('[ADM-6] a call of the admin API', () => {
-  it('is answered in the shape that is declared, also where links and clients failed', async () => {
+describe('[ADM-6] every admin API call', () => {
+  it('responds in its declared shape, even after a link has failed', async () => {
     const env = { SOJOURN_ENCRYPTION_KEYS: `only=${'5e'.repeat(32)}` }
     await using servers = await openServers(['eu', 'us', 'ap'], { options: { flags: { readyPeerWait: '1ms' }, env } })
     const eu = servers.get('eu')
@@ -94,8 +95,8 @@ describe('[ADM-6] a call of the admin API', () => {
   })
 })
 
-describe('[ADM-8] the log', () => {
-  it('names who called what, where sessions are shown or ended or the region is changed; no id, subject or token', async () => {
+describe('[ADM-8] the audit log', () => {
+  it('records the caller of each sensitive admin call, without ids, subjects or tokens', async () => {
     await using servers = await openServers(['eu'])
     const server = servers.get('eu')
     const client = await clientOf(server)
@@ -134,8 +135,8 @@ describe('[ADM-8] the log', () => {
   })
 })
 
-describe('[ADM-1] a probe', () => {
-  it('finds a replica ready when it has caught up with the peers that are there, and clients are let in then', async () => {
+describe('[ADM-1] the readiness probe', () => {
+  it('succeeds once the replica has caught up with its peers, and only then are clients accepted', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { readyPeerWait: '1h' } } })
     const eu = await clientOf(servers.get('eu'))
     const ids = await Promise.all(Array.from({ length: 200 }, async () => (await eu.create({ n: 1 })).id))
@@ -160,7 +161,7 @@ describe('[ADM-1] a probe', () => {
     const client = await clientOf(us)
     for (const id of ids) expect((await client.get(id))!.data.n).toBe(2)
 
-    // From now on no peer makes it unready.
+    // Once it has been ready, losing a peer does not make it unready.
     await servers.stop('eu')
     await until(() => us.status().replica.links.eu!.state === 'down', 'the link to go')
     expect((await us.ask('/readyz')).status).toBe(200)
@@ -168,7 +169,7 @@ describe('[ADM-1] a probe', () => {
     await eu.close()
   })
 
-  it('finds a replica ready although its peers are down, once it has waited for them', async () => {
+  it('succeeds after readyPeerWait even if the peers are down', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { readyPeerWait: '1ms' } } })
     await servers.stop('us')
     await servers.stop('eu')
@@ -199,7 +200,7 @@ describe('[ADM-2] the admin listener', () => {
     return server.ask(path, { method, token, ...(method === 'POST' && { body: {} }) })
   }
 
-  it('takes a token of the scope that a call needs', async () => {
+  it('requires a token with the scope that the call needs', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'admin.host': '0.0.0.0' } })
     for (const what of [...paths.read, ...paths.admin]) {
       for (const token of [undefined, '', 'nonsense', `${TOKENS.admin}x`])
@@ -221,14 +222,14 @@ describe('[ADM-2] the admin listener', () => {
     await server.stop()
   })
 
-  it('shows figures to who is on the same machine, and nothing else', async () => {
+  it('serves only metrics and status without a token when it listens on loopback', async () => {
     const server = await startServer('eu', ':memory:')
     for (const what of paths.read) expect((await asked(server, what)).status).toBe(200)
     for (const what of paths.admin) expect((await asked(server, what)).status).toBe(401)
     await server.stop()
   })
 
-  it('asks nobody where a setting with a frightening name says so', async () => {
+  it('requires no token if dangerouslyAllowAnyone is set', async () => {
     const server = await startServer('eu', ':memory:', {
       flags: { 'admin.host': '0.0.0.0', 'admin.dangerouslyAllowAnyone': 'true' },
     })
@@ -237,7 +238,7 @@ describe('[ADM-2] the admin listener', () => {
     await server.stop()
   })
 
-  it('answers no web page, whoever it lets in', async () => {
+  it('rejects requests from web pages, even if it requires no token', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'admin.dangerouslyAllowAnyone': 'true' } })
     const headers = { origin: 'http://evil.example.net' }
     expect((await fetch(`${server.url('admin')}/status`, { headers })).status).toBe(403)
@@ -247,7 +248,7 @@ describe('[ADM-2] the admin listener', () => {
     await server.stop()
   })
 
-  it('refuses what is no call of it, with a code, and goes on', async () => {
+  it('rejects invalid requests with an error code, and keeps serving', async () => {
     const server = await startServer('eu', ':memory:')
     const token = TOKENS.admin
     const refused = async (path: string, body: unknown, status: number, code: string) => {
@@ -301,7 +302,7 @@ describe('[ADM-2] the admin listener', () => {
   })
 })
 
-it('[ADM-3] the metrics answer how fast, how full, what fails, who logs in, how sessions die, how the links are', async () => {
+it('[ADM-3] the metrics cover latency, size, errors, logins, session ends and links', async () => {
   const options = { flags: { fsync: 'always', 'session.maxPerSubject': '2', reuse: 'end' } }
   await using servers = await openServers(['eu', 'us'], { options })
   const server = servers.get('eu')
@@ -314,8 +315,8 @@ it('[ADM-3] the metrics answer how fast, how full, what fails, who logs in, how 
   await client.end((await client.create({})).id, { reason: 'revoked' })
   await client.rotate((await client.create({}, { id: 'chosen by middleware' })).id)
   await client.create({}, { idleTimeout: 1 })
-  // Two logins of one user: the first is rotated, its old id is used, and it ends; then one login above the limit, and
-  // the end of all.
+  // One user logs in. The session is rotated, and ends when its old id is reused. The user then exceeds the limit of
+  // logins by one, and is finally logged out everywhere.
   const old = await client.create({})
   const { id } = await client.elevate(old.id, { subject: 'ada' })
   const { id: rotated } = await client.rotate(id)
@@ -369,7 +370,7 @@ it('[ADM-3] the metrics answer how fast, how full, what fails, who logs in, how 
   ])
     expect(value(name), name).toBeGreaterThan(100)
   expect(value('sojourn_cache_requests_total{result="hit"}')).toBeGreaterThan(0)
-  // The index knows without a read that a session does not exist.
+  // The index shows that a session does not exist, so no disk read is needed.
   expect(value('sojourn_cache_requests_total{result="miss"}')).toBe(0)
   // Errors.
   are({
@@ -423,7 +424,7 @@ it('[ADM-3] the metrics answer how fast, how full, what fails, who logs in, how 
   await client.close()
 })
 
-it('[ADM-4] a token that is taken away or given another scope is so at once', async () => {
+it('[ADM-4] removing a token or changing its scope takes effect on open connections at the next reload', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'sojourn-tokens-'))
   const file = `${directory}/tokens`
   await writeFile(file, `one:write:${TOKENS.write} two:admin:${TOKENS.admin}`)

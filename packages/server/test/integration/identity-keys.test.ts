@@ -1,4 +1,4 @@
-/** The keys of the identity listener: files that change, files that others may read, and a provider's URL. */
+/** The keys of the identity listener: reloading, file permissions, and fetching from a provider's URL. */
 import { writeFileSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -35,7 +35,7 @@ const logout = async (server: Server, key = provider, more: object = {}) =>
 const active = async (server: Server, token: string) =>
   ((await ask(server, '/introspect', { token })).body as { active: boolean }).active
 
-/** A server in place of a provider, which counts requests. */
+/** Starts a fake provider that counts its requests. */
 const publish = async (answer: RequestListener) => {
   let asked = 0
   const server = createServer((request, response) => {
@@ -53,7 +53,7 @@ const publish = async (answer: RequestListener) => {
 }
 
 describe('[OAUTH-7] keys from files', () => {
-  it('are read anew as they change; what is wrong with a file is logged, and what was goes on', async () => {
+  it('are reloaded when they change; an invalid file is logged and the previous keys stay in use', async () => {
     await using server = await startIdentity((keys) => ({
       'identity.logout.issuer': PROVIDER,
       'identity.logout.audience': CLIENT_ID,
@@ -93,7 +93,7 @@ describe('[OAUTH-7] keys from files', () => {
     expect(metrics).toMatch(/reloads_total\{file="identity.keysFile",outcome="INVALID_OPTION",region="eu"\} 3/)
   })
 
-  it('with a private key are for their owner alone, and its private half stays there', async () => {
+  it('must be readable only by their owner if one is private, and the private part is never published', async () => {
     using keys = keyDirectory()
     const flags = { 'identity.port': '0', 'identity.issuer': ISSUER, 'identity.audience': AUDIENCE }
     const start = (keysFile: string, more: Flags = {}) =>
@@ -110,12 +110,12 @@ describe('[OAUTH-7] keys from files', () => {
     await server.stop()
     const path = keys.write('public.json', jwksOf(OWN_KEY), 0o644)
     await (await start(path)).stop()
-    // As Windows saves text.
+    // UTF-16 with a byte-order mark, as Windows saves text.
     writeFileSync(path, `\ufeff${JSON.stringify(jwksOf(OWN_KEY))}`, 'utf16le')
     await (await start(path)).stop()
   })
 
-  it('that cannot be used are refused at once, and by `config check`, without what is in them', async () => {
+  it('are rejected at startup and by `config check` if invalid, without revealing their content', async () => {
     using keys = keyDirectory()
     const marker = 'marker-of-a-key'
     const file = (content: unknown) => keys.write('keys.json', content)
@@ -161,7 +161,7 @@ describe('[OAUTH-7] keys from files', () => {
     expect(checked.stderr).not.toContain(marker)
   })
 
-  it('and settings that do not go together are refused', async () => {
+  it('are rejected if the related settings are incomplete or contradictory', async () => {
     using keys = keyDirectory()
     const keysFile = keys.write('keys.json', jwksOf(OWN_KEY))
     const whole = { 'identity.issuer': ISSUER, 'identity.audience': AUDIENCE, 'identity.keysFile': keysFile }
@@ -191,14 +191,14 @@ describe('[OAUTH-7] keys from files', () => {
   })
 })
 
-describe('[OAUTH-7] keys from the address of a provider', () => {
+describe("[OAUTH-7] keys from a provider's URL", () => {
   const urlFlags = (url: string): Flags => ({
     'identity.logout.issuer': PROVIDER,
     'identity.logout.audience': CLIENT_ID,
     'identity.logout.keysUrl': url,
   })
 
-  it('are asked for when the first token comes, and not again for each', async () => {
+  it('are fetched for the first token and then cached', async () => {
     const site = await publish((_, response) => response.end(JSON.stringify(jwksOf(provider))))
     await using server = await startIdentity(urlFlags(site.url))
     expect(site.asked).toBe(0)
@@ -209,7 +209,7 @@ describe('[OAUTH-7] keys from the address of a provider', () => {
     expect(site.asked).toBe(1)
   })
 
-  it('that cannot be had make the provider send its token again, and are logged', async () => {
+  it('cause a 503 with Retry-After and a log line if they cannot be fetched', async () => {
     const site = await publish((_, response) => response.writeHead(500).end('marker of an error'))
     await using server = await startIdentity(urlFlags(site.url))
     const { status, headers, body } = await logout(server)
@@ -237,7 +237,7 @@ describe('[OAUTH-7] keys from the address of a provider', () => {
   }
   const MINUTE_MS = 60_000
 
-  it('are asked for anew where they are old, or one is not among them, and go on where there are none', async () => {
+  it('are fetched again when stale or when a key is unknown, and stay in use for a day if fetching fails', async () => {
     let answer: unknown = jwksOf(provider)
     const site = await publish((_, response) =>
       response.end(typeof answer === 'string' ? answer : JSON.stringify(answer)),
@@ -265,7 +265,7 @@ describe('[OAUTH-7] keys from the address of a provider', () => {
     await expect(get()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
 
-  it('do not come from elsewhere, and not slowly', async () => {
+  it('are fetched with a timeout and without following redirects', async () => {
     const elsewhere = await publish((_, response) => response.end(JSON.stringify(jwksOf(provider))))
     const site = await publish((_, response) => response.writeHead(302, { location: elsewhere.url }).end())
     await expect(remote(site.url).get()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
@@ -290,7 +290,7 @@ describe('[OAUTH-7] keys from the address of a provider', () => {
   })
 })
 
-it('[OAUTH-7] no token, id, subject or key is in logs, metrics or status', async () => {
+it('[OAUTH-7] logs, metrics and status contain no token, id, subject or key', async () => {
   const log = { 'log.level': 'trace' }
   await using server = await startIdentity((keys) => ({
     ...log,
@@ -315,7 +315,7 @@ it('[OAUTH-7] no token, id, subject or key is in logs, metrics or status', async
     expect(said).not.toContain(secret)
 })
 
-it('[SRV-2] a stop answers what is in flight on the identity listener', async () => {
+it('[SRV-2] a stopping server answers the requests in flight on the identity listener', async () => {
   const server = await startServer('eu', ':memory:', { flags: { 'identity.port': '0' } })
   const url = server.url('identity')
   const socket = dial(Number(new URL(url).port), '127.0.0.1')

@@ -34,7 +34,7 @@ const start = (): Promise<IdentityServer> =>
 
 const sign = (more: object = {}, header: object = {}) =>
   logoutToken(key, logoutClaims(Date.now(), { ...more }), { ...header })
-/** A provider has no token of the server. */
+/** Sends a logout token without a bearer token, as a provider does. */
 const logout = (server: Server, token: string) =>
   ask(server, '/backchannel-logout', { logout_token: token }, { token: null })
 const DONE = { status: 200, body: '' }
@@ -51,7 +51,7 @@ const outcomes = async (server: Server) =>
   )
 
 describe('[OAUTH-4] a logout token', () => {
-  it('of a subject ends all of its sessions, and their JWTs', async () => {
+  it('with a subject ends all sessions of that subject, and their JWTs', async () => {
     await using server = await start()
     await using app = await openApp(server)
     const [one, two, other] = [await app.login(), await app.login(), await app.login('bob')]
@@ -64,12 +64,12 @@ describe('[OAUTH-4] a logout token', () => {
     expect(await (await server.ask('/metrics')).text()).toMatch(
       /ended_total\{reason="logout",origin="local",region="eu"\} 2/,
     )
-    // A new login stays.
+    // A later login is not affected.
     const again = await app.login()
     expect(await app.client.get(again.session.id)).toBeDefined()
   })
 
-  it('whose sid is the handle of a session ends that one', async () => {
+  it('whose sid is a session handle ends only that session', async () => {
     await using server = await start()
     await using app = await openApp(server)
     const [one, two, three] = [await app.login(), await app.login(), await app.login()]
@@ -89,7 +89,7 @@ describe('[OAUTH-4] a logout token', () => {
     )
   })
 
-  it("whose sid is the provider's own ends the sessions whose login gave it", async () => {
+  it('with a sid of the provider ends the sessions that logged in with that sid', async () => {
     await using server = await start()
     await using app = await openApp(server)
     const login = (sid: string) => app.client.create({}, { subject: 'ada', auth: { sid } })
@@ -103,7 +103,7 @@ describe('[OAUTH-4] a logout token', () => {
     expect(await app.client.get(three.id)).toBeUndefined()
   })
 
-  it('whose sid no login gave ends all sessions of its subject', async () => {
+  it('with an unknown sid ends all sessions of its subject', async () => {
     await using server = await start()
     await using app = await openApp(server)
     for (const sid of ['08a5019c-17e1-4977-8f42-65a12843ea02', 'a'.repeat(32), 'A'.repeat(32)]) {
@@ -137,7 +137,7 @@ describe('[OAUTH-4] a logout token', () => {
     )
   })
 
-  it('that is not good is answered with 400, and ends nothing', async () => {
+  it('that is invalid is answered with 400 and ends no session', async () => {
     await using server = await start()
     await using app = await openApp(server)
     const { session, jwt } = await app.login()
@@ -185,7 +185,7 @@ describe('[OAUTH-4] a logout token', () => {
     expect((await ask(server, '/backchannel-logout', undefined)).status).toBe(405)
   })
 
-  it('may come again where its logout failed', async () => {
+  it('can be sent again if its logout failed', async () => {
     using keys = keyDirectory()
     const flags = {
       ...identityFlags(keys.write('own.json', jwksOf(OWN_KEY))),

@@ -47,7 +47,7 @@ const readyz = async (server: Server) => {
   return { status: response.status, text: await response.text() }
 }
 
-it('[LINK-1] [SRV-4] a peer that cannot be reached is in the log once a minute, in the metrics, and in `sojourn status`', async () => {
+it('[LINK-1] [SRV-4] reports an unreachable peer in the log once a minute, in the metrics, and in `sojourn status`', async () => {
   const refusing = createTcpServer()
   await new Promise<void>((resolve) => refusing.listen(0, '127.0.0.1', resolve))
   const { port } = refusing.address() as { port: number }
@@ -82,7 +82,7 @@ it('[LINK-1] [SRV-4] a peer that cannot be reached is in the log once a minute, 
   expect(shown.stdout).toMatch(/eu → ap +down: unknown-host \(getaddrinfo \w+ no-such-host.invalid\)/)
 })
 
-it('[LINK-2] options that differ are a warning in the log, and stand in the metrics and in `sojourn status`', async () => {
+it('[LINK-2] reports options that differ between regions in the log, in the metrics, and in `sojourn status`', async () => {
   await using servers = await openServers(['eu', 'us'])
   await servers.stop('us')
   await servers.start('us', { flags: { 'session.maxPerSubject': '3' } })
@@ -97,7 +97,7 @@ it('[LINK-2] options that differ are a warning in the log, and stand in the metr
   expect(shown.stdout).toContain('eu and us differ in session.maxPerSubject. Set the same in all regions')
 })
 
-it('[REGION-2] the second of two servers of one region is not ready, lets no client in, and says so', async () => {
+it('[REGION-2] a second server with the same region name is not ready, accepts no clients, and logs the reason', async () => {
   await using servers = await openServers(['eu', 'us'])
   const us = servers.get('us')
   const flags = { peers: `us=${servers.link('us').url}`, 'clients.port': '0' }
@@ -118,7 +118,7 @@ it('[REGION-2] the second of two servers of one region is not ready, lets no cli
   await until(() => second.status().ready && second.status().listeners.clients !== undefined, 'it to take over')
 })
 
-it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock jumped is not ready, and says so, until it is right again', async () => {
+it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock jumped reports that it is not ready until the clock is correct again', async () => {
   let ahead = 0
   const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead }
   await using servers = await openServers(['eu', 'us', 'ap'])
@@ -140,7 +140,7 @@ it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock jumped is not ready, and says
   expect(changes.at(-1)).toMatchObject({ msg: 'ready again' })
 })
 
-it('[GUEST-2] servers in the middle of a rotation of the secret link, and tell each other of regions', async () => {
+it('[GUEST-2] servers link and exchange member lists while the secret is being rotated', async () => {
   const NEW = 'the secret from tomorrow'
   await using servers = await openServers(['eu', 'us'], { options: { env: { SOJOURN_ACCEPTED_SECRET: NEW } } })
   await servers.stop('us')

@@ -1,4 +1,4 @@
-/** What operators do with a region of several servers, whichever server they ask. */
+/** Regions with several servers: every server answers admin calls and clients for the whole region. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -44,7 +44,7 @@ const spread = (servers: readonly Server[]) =>
     return shown.length === servers.length && shown.every(({ shards }) => shards.length === SHARDS / servers.length)
   }, 'the shards to be spread')
 
-it('[PROC-1] each server answers operators for all shards', async () => {
+it('[PROC-1] each server answers admin calls for all shards', async () => {
   const data = join(await openDirectory(), 'data')
   const servers = [await start(data), await start(data)]
   await spread(servers)
@@ -64,11 +64,11 @@ it('[PROC-1] each server answers operators for all shards', async () => {
   }
   const end = { call: 'subject', subject: 'ada' }
   expect(await ask(servers[1]!, '/end', end)).toEqual({ ended: 32, regions: { eu: 'held' } })
-  // Nobody sees them any more, but they are counted until each has been ended.
+  // The sessions are invisible at once, but count until each one has been ended.
   await until(async () => (await clients[0]!.count()) === 0, 'no session to be left')
 })
 
-it('[PROC-1] a client with a near cache sees what others write at another server', async () => {
+it('[PROC-1] a client with a near cache sees writes that were made through another server', async () => {
   const data = join(await openDirectory(), 'data')
   const first = await start(data)
   const cached = await connect({ url: first.url('clients'), token: TOKENS.write, nearCache: { maxStale: '1h' } })
@@ -77,7 +77,7 @@ it('[PROC-1] a client with a near cache sees what others write at another server
   const read = () => Promise.all(ids.map(async (id) => (await cached.get(id))!.data))
   await read()
   expect(cached.status().nearCache!.entries).toBe(16)
-  // Half of the sessions move, and the first server no longer hears of their changes.
+  // Half of the sessions move, so the first server is no longer notified of their changes.
   const second = await start(data)
   await spread([first, second])
   await read()
@@ -125,7 +125,7 @@ it('[NET-17] clients call the owner of a session directly, and no call fails whi
   expect(Math.min(toFirst!, toThird!)).toBeGreaterThan(100)
 })
 
-it('[MEM-1] a region that is added at one server is known to all', async () => {
+it('[MEM-1] a region that is added through one server appears on all servers', async () => {
   const data = join(await openDirectory(), 'data')
   const servers = [await start(data), await start(data)]
   await ask(servers[0]!, '/members', { call: 'add', region: 'us', url: null })
@@ -135,7 +135,7 @@ it('[MEM-1] a region that is added at one server is known to all', async () => {
   expect(servers.map(names)).toEqual([[], []])
 })
 
-it('[BACKUP-2] a backup has the sessions of all shards, and is restored to as many', async () => {
+it('[BACKUP-2] a backup contains the sessions of all shards, and restores into the same number of shards', async () => {
   const directory = await openDirectory()
   const keys = join(directory, 'keys')
   await writeFile(keys, `old=${'1d'.repeat(32)}\n`, { mode: 0o600 })

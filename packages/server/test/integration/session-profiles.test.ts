@@ -23,7 +23,7 @@ const NIST = [
 describe.each(NIST)('[PROF-1] $name', ({ name, idle, overall }) => {
   const session = { ...PROFILES[name], touchGranularity: 0 }
 
-  it('ends a session that nobody uses', async () => {
+  it('ends an unused session after the idle timeout', async () => {
     const [eu, clock] = await openStepped({ session })
     const { id } = await eu.create({})
     clock.advance(idle - MINUTE)
@@ -32,7 +32,7 @@ describe.each(NIST)('[PROF-1] $name', ({ name, idle, overall }) => {
     expect(await eu.get(id)).toBeUndefined()
   })
 
-  it('ends one that is used all the time, unless its user logs in anew', async () => {
+  it('ends an active session at its maximum lifetime, unless the user logs in again', async () => {
     const [eu, clock] = await openStepped({ session, subjectKey })
     const used = await eu.create({}, { subject: 'ada' })
     let other = await eu.create({}, { subject: 'ada' })
@@ -49,7 +49,7 @@ describe.each(NIST)('[PROF-1] $name', ({ name, idle, overall }) => {
     expect([await eu.get(used.id), (await eu.get(other.id))?.subject]).toEqual([undefined, 'ada'])
   })
 
-  it('fits a login, too, where the store allows longer ones', async () => {
+  it('can be applied to a single login if the store allows longer lifetimes', async () => {
     const [eu, clock] = await openStepped({ session: { touchGranularity: 0 }, subjectKey })
     const { id } = await eu.create({})
     const login = await eu.elevate(id, { subject: 'ada', ...PROFILES[name] })
@@ -71,14 +71,14 @@ describe('[PROF-1] session.profile of a server', () => {
     expect(load({ profile: name })).toMatchObject({ idleTimeout: idle, maxLifetime: overall })
   })
 
-  it('holds for its clients', async () => {
+  it("applies to the server's clients", async () => {
     await using servers = await openServers(['eu'], { options: { flags: { 'session.profile': 'aal3' } } })
     const client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.write })
     expect(client.lifetimes()).toMatchObject({ idleTimeoutMs: 15 * MINUTE, maxLifetimeMs: 12 * HOUR })
     await client.close()
   })
 
-  it('says of both timeouts where they come from', () => {
+  it('reports the source of each timeout', () => {
     const env = {
       SOJOURN_REGION: 'eu',
       SOJOURN_SESSION_PROFILE: 'aal2',
@@ -91,12 +91,12 @@ describe('[PROF-1] session.profile of a server', () => {
     ])
   })
 
-  it('and leaves alone what is shorter', () => {
+  it('keeps timeouts that are set to shorter values', () => {
     expect(load({ profile: 'aal2', idleTimeout: '20m' })).toMatchObject({ idleTimeout: 20 * MINUTE, maxLifetime: DAY })
     expect(load({ profile: 'aal2', maxLifetime: '2h' })).toMatchObject({ idleTimeout: HOUR, maxLifetime: 2 * HOUR })
   })
 
-  it('an idle timeout of a profile gives way to a shorter lifetime', () => {
+  it("lowers the profile's idle timeout to a shorter maximum lifetime", () => {
     expect(load({ profile: 'aal2', maxLifetime: '30m' })).toMatchObject({
       idleTimeout: 30 * MINUTE,
       maxLifetime: 30 * MINUTE,
@@ -106,16 +106,16 @@ describe('[PROF-1] session.profile of a server', () => {
   it.each([
     ['idleTimeout', '61m', 'session.idleTimeout (--session-idle-timeout) is 3660000 ms; give at most 1h'],
     ['maxLifetime', '25h', 'session.maxLifetime (--session-max-lifetime) is 90000000 ms; give at most 24h'],
-  ])('and refuses a longer %s', (name, value, message) => {
+  ])('rejects a longer %s', (name, value, message) => {
     expect(() => load({ profile: 'aal2', [name]: value })).toThrow(message)
   })
 
-  it('and is one of three', () => {
+  it('rejects an unknown profile', () => {
     expect(() => load({ profile: 'aal4' })).toThrow('one of aal1, aal2, aal3')
   })
 })
 
-it('[PROF-1] each is a pair of durations', () => {
+it('[PROF-1] each profile consists of an idle timeout and a maximum lifetime as NIST specifies', () => {
   expect(Object.keys(PROFILES)).toEqual(NIST.map(({ name }) => name))
   for (const { name, idle, overall } of NIST) {
     const { idleTimeout, maxLifetime }: { idleTimeout: Duration; maxLifetime: Duration } = PROFILES[name]

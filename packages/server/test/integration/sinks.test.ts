@@ -1,3 +1,4 @@
+/** Event sinks and the archive on a server: their settings, metrics and status. */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { loadConfig } from '@sojourn/server'
@@ -42,7 +43,7 @@ describe('[SINK-4] the settings of sinks', () => {
     })
   })
 
-  it('[STORE-23] let the archive read its file again', async () => {
+  it('[STORE-23] let the archive reread its URL file', async () => {
     const file = join(await scratchDirectory(), 'archive.url')
     await writeFile(file, 'postgres://app:first@a.test/shop\n')
     const { archive } = await load(`archive: { toFile: ${JSON.stringify(file)} }`)
@@ -60,7 +61,7 @@ describe('[SINK-4] the settings of sinks', () => {
     ['events: { sinks: ["nats://a.test/s?retention=7"] }', "such as '90d'"],
     ['events: { sinks: [{ url: "kafka://a.test/t", saslPassword: hunter2 }] }', 'a string of 7 characters'],
     ['archive: { keep: 90d }', 'archive.to: is not set'],
-  ])('%s is refused', async (yaml, cause) => {
+  ])('reject %s', async (yaml, cause) => {
     await expect(load(yaml)).rejects.toThrow(cause)
     await expect(load(yaml)).rejects.not.toThrow('hunter2')
   })
@@ -94,7 +95,7 @@ describe('[SINK-5] a server', () => {
     return { server, sessions, metric }
   }
 
-  it('reports a sink that fails, rejects and recovers, while another one goes on', async () => {
+  it("reports a sink's failures, rejections and recovery, while another sink keeps delivering", async () => {
     const receiver = await openReceiver()
     receiver.answer = () => 503
     const file = join(await scratchDirectory(), 'events.ndjson')
@@ -117,7 +118,7 @@ describe('[SINK-5] a server', () => {
     expect(receiver.accepted).toMatchObject([{ id: (await eventsInFile(file))[1]!.id }])
   })
 
-  it('counts the sessions that expire younger than twice their idle timeout', async () => {
+  it('counts sessions that expire before twice their idle timeout', async () => {
     const { sessions, metric } = await start()
     const old = await sessions.create({})
     await sessions.create({}, { idleTimeout: '50ms' })

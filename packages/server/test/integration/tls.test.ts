@@ -1,3 +1,4 @@
+/** TLS and mutual TLS on the link, client and admin listeners, and the reloading of certificates. */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { request } from 'node:https'
 import { tmpdir } from 'node:os'
@@ -70,7 +71,7 @@ const pair = async (flags: { readonly eu: Flags; readonly us: Flags }) => {
 const linkOf = (server: Server, peer: string) => server.status().replica.links[peer]!.state
 
 describe('[TLS-1] links', () => {
-  it('are encrypted, and both sides show a certificate', async () => {
+  it('are encrypted, and both sides present a certificate', async () => {
     const flags = (name: string) => ({ ...tlsOf('links', name), ...mutual('links') })
     await using servers = await pair({ eu: flags('eu'), us: flags('us') })
     const { eu, us } = servers
@@ -81,9 +82,12 @@ describe('[TLS-1] links', () => {
   })
 
   it.each([
-    ['of another authority', () => ({ ...tlsOf('links', 'mallory', 'foreign-ca'), ...mutual('links') })],
-    ['that is none, where one must be shown', (): Flags => ({ 'links.tls.caFile': file('ca') })],
-  ])('are refused a certificate %s, and the log says why', async (_, flags) => {
+    [
+      'a certificate from another authority',
+      () => ({ ...tlsOf('links', 'mallory', 'foreign-ca'), ...mutual('links') }),
+    ],
+    ['no certificate although one is required', (): Flags => ({ 'links.tls.caFile': file('ca') })],
+  ])('are refused if the peer has %s, and the log gives the reason', async (_, flags) => {
     await using servers = await pair({ eu: { ...tlsOf('links', 'eu'), ...mutual('links') }, us: flags() })
     const { us } = servers
     await until(() => us.status().replica.totals.refused.LINK_TLS, 'the refusal')
@@ -92,7 +96,7 @@ describe('[TLS-1] links', () => {
     expect(linkOf(servers.eu, 'us')).toBe('down')
   })
 
-  it('are refused a certificate that has expired, and stand once it is renewed, without a restart', async () => {
+  it('are refused with an expired certificate, and come up without a restart once it is renewed', async () => {
     await issue('stale', authority, -0.5)
     const flags = (name: string) => ({ ...tlsOf('links', name), ...mutual('links') })
     await using servers = await pair({ eu: flags('eu'), us: flags('stale') })
@@ -106,10 +110,10 @@ describe('[TLS-1] links', () => {
   })
 })
 
-describe('a certificate for servers only, as public authorities issue them', () => {
+describe('a certificate without clientAuth, as public authorities issue them', () => {
   const flags = (name: string) => ({ ...tlsOf('links', name), ...mutual('links') })
 
-  it('ends links with mutual TLS, and both sides log why', async () => {
+  it('makes links with mutual TLS fail, and both sides log the reason', async () => {
     await issue('public', authority, 30, [], false)
     await using servers = await pair({ eu: flags('eu'), us: flags('public') })
     const { eu, us } = servers
@@ -121,7 +125,7 @@ describe('a certificate for servers only, as public authorities issue them', () 
     await until(() => us.log.some((line) => /"peer":"eu","code":"LINK_TLS".*need clientAuth/.test(line)), 'us')
   })
 
-  it('does not take the place of a better one, so that links go on', async () => {
+  it('is rejected at a reload, so that links keep working with the previous certificate', async () => {
     await issue('renewed', authority)
     await using servers = await pair({ eu: flags('eu'), us: flags('renewed') })
     const { eu, us } = servers
@@ -142,7 +146,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
     for (const region of ['eu', 'us']) await issue(`bound-${region}`, authority, 30, [`${region}.sessions.test`])
   })
 
-  it('let regions link, and report each other the list of regions', async () => {
+  it('let regions link and exchange member lists', async () => {
     await using servers = await pair({ eu: bound('eu'), us: bound('us') })
     const { eu, us } = servers
     await until(() => linkOf(eu, 'us') === 'live' && linkOf(us, 'eu') === 'live', 'the links')
@@ -152,7 +156,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
   })
 
   it('keep a process with another certificate from linking, and from adding regions', async () => {
-    // It knows the secret, and its certificate is from the authority, but for no region.
+    // The process has the secret and a certificate from the authority, but the certificate names no region.
     await using servers = await pair({ eu: bound('eu'), us: { ...tlsOf('links', 'us'), ...mutual('links') } })
     const { eu, us } = servers
     await until(() => eu.status().replica.totals.refused.LINK_CERTIFICATE, 'the refusal')
@@ -176,7 +180,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
     expect(eu.status().members.map(({ region }) => region)).toEqual(['us', 'sa'])
   })
 
-  it('leave a region that was removed nothing to say', async () => {
+  it('prevent a removed region from adding regions', async () => {
     await using servers = await pair({ eu: bound('eu'), us: bound('us') })
     const { eu, us } = servers
     await until(() => linkOf(eu, 'us') === 'live' && linkOf(us, 'eu') === 'live', 'the links')
@@ -187,7 +191,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
     expect(eu.status().members).toEqual([])
   })
 
-  it('are looked at when a server starts', async () => {
+  it('are checked against the region name at startup', async () => {
     await expect(startServer('us', ':memory:', { flags: { 'links.port': '0', ...bound('eu') } })).rejects.toThrow(
       /links\.tls\.certFile: the certificate is not for "us\.sessions\.test"/,
     )
@@ -195,7 +199,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
 })
 
 describe('[TLS-1] clients', () => {
-  it('are served over TLS, and over mutual TLS with a certificate only', async () => {
+  it('can connect over mutual TLS only with a certificate', async () => {
     const server = await startServer('eu', ':memory:', {
       flags: { 'clients.port': '0', ...tlsOf('clients', 'eu'), ...mutual('clients') },
     })
@@ -215,7 +219,7 @@ describe('[TLS-1] clients', () => {
     await server.stop()
   })
 
-  it('[NET-17] call the other servers of a region with the same certificate and authorities', async () => {
+  it('[NET-17] connect to the other servers of a region with the same certificate and authorities', async () => {
     const flags = { 'clients.port': '0', shards: '2', ...tlsOf('clients', 'eu'), ...mutual('clients') }
     const data = join(directory, 'data')
     const servers = [await startServer('eu', data, { flags }), await startServer('eu', data, { flags })]
@@ -236,9 +240,9 @@ describe('[TLS-1] clients', () => {
 
 describe('[HOST-5] over TLS', () => {
   it.each([
-    ['that never begin it', 70, undefined],
-    ['that begin it and say nothing', 20, 16],
-  ])('connections %s make room for clients, and clients that are there stay', async (_how, count, limit) => {
+    ['that never start the handshake', 70, undefined],
+    ['that stay silent after the handshake', 20, 16],
+  ])('connections %s are evicted for new clients, and existing clients stay connected', async (_how, count, limit) => {
     const flags = {
       'clients.port': '0',
       ...tlsOf('clients', 'eu'),
@@ -322,7 +326,7 @@ describe('[TLS-2] certificates', () => {
     return Number(/^sojourn_certificate_expiry_timestamp_seconds\{listener="admin".*\} (\S+)$/m.exec(body)?.[1])
   }
 
-  it('are taken in anew without a restart, and the metrics report when they expire', async () => {
+  it('are reloaded without a restart, and the metrics report their expiry', async () => {
     await issue('fresh', authority, 10)
     const server = await startServer('eu', ':memory:', { flags: tlsOf('admin', 'fresh') })
     const before = await shown(server)
@@ -349,7 +353,7 @@ describe('[TLS-2] certificates', () => {
     await server.stop()
   })
 
-  it('are looked at now and then', async () => {
+  it('are reloaded periodically', async () => {
     await issue('timed', authority)
     const server = await startServer('eu', ':memory:', {
       flags: { ...tlsOf('admin', 'timed'), reloadInterval: '20ms' },
@@ -360,7 +364,7 @@ describe('[TLS-2] certificates', () => {
     await server.stop()
   })
 
-  it('that are none are refused at the start, with the setting that names them', async () => {
+  it('are rejected at startup if invalid or missing, with the name of the setting', async () => {
     await writeFile(file('none'), 'nonsense')
     await expect(
       startServer('eu', ':memory:', { flags: { ...tlsOf('admin', 'eu'), 'admin.tls.keyFile': file('none') } }),

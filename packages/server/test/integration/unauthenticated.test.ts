@@ -1,4 +1,4 @@
-/** Silent connections do not keep others out, at any listener. */
+/** Idle, unauthenticated connections cannot lock real users out of any listener. */
 import { type AddressInfo, createServer } from 'node:net'
 import { type Client, connect } from '@sojourn/client'
 import { ConnectionBudget } from '@sojourn/net'
@@ -26,12 +26,12 @@ const GET = 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n'
 const UPGRADE = (protocol: string) =>
   `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: ${protocol}\r\n\r\n`
 
-describe('[HOST-5] connections of which nobody knows who they are', () => {
+describe('[HOST-5] unauthenticated connections', () => {
   it.each([
-    ['say nothing', ''],
-    ['ask once and stay', GET],
-    ['drip', 'GET /livez HTTP/1.1\r\nX-Slow: '],
-  ])('300 of them on the admin listener %s, and probes, commands and scrapes are answered', async (_how, says) => {
+    ['send nothing', ''],
+    ['stay open after one request', GET],
+    ['send incomplete headers', 'GET /livez HTTP/1.1\r\nX-Slow: '],
+  ])('do not block probes, commands or scrapes on the admin listener if 300 of them %s', async (_how, says) => {
     const server = await startServer('eu', ':memory:')
     undo.push(() => server.stop())
     const opened = await idle({ port: portOf(server, 'admin'), count: 300, says })
@@ -46,7 +46,7 @@ describe('[HOST-5] connections of which nobody knows who they are', () => {
     expect(metrics).toMatch(/^sojourn_unauthenticated_evicted_total\{listener="admin",region="eu"\} \d{3}$/m)
   })
 
-  it('on the admin listener, who has shown a token is not closed to make room', async () => {
+  it('never evict an authenticated connection from the admin listener', async () => {
     const server = await startServer('eu', ':memory:')
     undo.push(() => server.stop())
     const port = portOf(server, 'admin')
@@ -57,7 +57,7 @@ describe('[HOST-5] connections of which nobody knows who they are', () => {
     expect(server.status().unauthenticated.admin!.evicted).toBeGreaterThanOrEqual(200 - 64)
   })
 
-  it('are given up on the admin listener, as soon as they may be', async () => {
+  it('are closed by the header and idle timeouts of the admin listener', async () => {
     const server = await startServer('eu', ':memory:', {
       flags: { 'admin.limits.maxHeadersMs': '100', 'admin.limits.maxIdleMs': '100' },
     })
@@ -72,7 +72,7 @@ describe('[HOST-5] connections of which nobody knows who they are', () => {
   it.each([
     ['as TCP', ''],
     ['as WebSockets', UPGRADE(CLIENT_PROTOCOL)],
-  ])('66 and more of them, %s, and a client gets in; those that were there stay', async (_as, says) => {
+  ])('do not block new clients or evict existing ones if 100 are opened %s', async (_as, says) => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const clientOf = (): Promise<Client> => connect({ url: eu.url('clients'), token: TOKENS.write })
@@ -92,7 +92,7 @@ describe('[HOST-5] connections of which nobody knows who they are', () => {
   it.each([
     ['as TCP', ''],
     ['as WebSockets', UPGRADE(LINK_PROTOCOL)],
-  ])('70 of them a region, %s, and links come up', async (_as, says) => {
+  ])('do not block links if 70 are opened to each region %s', async (_as, says) => {
     await using servers = await openServers(['eu', 'us', 'ap'])
     const names = ['eu', 'us', 'ap'] as const
     for (const name of names) servers.link(name).cut()
@@ -111,7 +111,7 @@ describe('[HOST-5] connections of which nobody knows who they are', () => {
     expect(eu.unauthenticated.links!.evicted).toBeGreaterThan(0)
   })
 
-  it('of one address make room among themselves; of several, the address that has the most does', async () => {
+  it('are evicted within their own address first, then from the address that has the most', async () => {
     const budget = new ConnectionBudget({ max: 6, maxPerAddress: 4 })
     const server = createServer()
     budget.watch(server as never)
@@ -131,28 +131,31 @@ describe('[HOST-5] connections of which nobody knows who they are', () => {
   })
 })
 
-describe('[HOST-15] before it is known who it is', () => {
+describe('[HOST-15] before authentication', () => {
   it.each([
     ['links', LINK_PROTOCOL],
     ['clients', CLIENT_PROTOCOL],
-  ] as const)('%s: a frame that is longer than a handshake is not waited for', async (listener, protocol) => {
-    await using servers = await openServers(['eu'])
-    const eu = servers.get('eu')
-    const refused = () =>
-      (listener === 'links' ? eu.status().replica.totals : eu.status().clients!.totals).refused.FRAME_TOO_LARGE ?? 0
-    const socket = new WebSocket(eu.url(listener), protocol)
-    let isOver = false
-    socket.on('error', () => {})
-    socket.on('close', () => {
-      isOver = true
-    })
-    await until(() => socket.readyState === WebSocket.OPEN, 'the connection')
-    // It announces 500 kB, sends ten, and then stops.
-    const raw = (socket as unknown as { _socket: { write(bytes: Uint8Array): void } })._socket
-    raw.write(Buffer.concat([Buffer.from('82ff000000000007a12000000000', 'hex'), Buffer.alloc(10_000)]))
-    await until(() => isOver, 'it to be refused')
-    expect(refused()).toBe(1)
-  })
+  ] as const)(
+    'the %s listener rejects a frame longer than a handshake without waiting for its end',
+    async (listener, protocol) => {
+      await using servers = await openServers(['eu'])
+      const eu = servers.get('eu')
+      const refused = () =>
+        (listener === 'links' ? eu.status().replica.totals : eu.status().clients!.totals).refused.FRAME_TOO_LARGE ?? 0
+      const socket = new WebSocket(eu.url(listener), protocol)
+      let isOver = false
+      socket.on('error', () => {})
+      socket.on('close', () => {
+        isOver = true
+      })
+      await until(() => socket.readyState === WebSocket.OPEN, 'the connection')
+      // It announces 500 kB, sends ten, and then stops.
+      const raw = (socket as unknown as { _socket: { write(bytes: Uint8Array): void } })._socket
+      raw.write(Buffer.concat([Buffer.from('82ff000000000007a12000000000', 'hex'), Buffer.alloc(10_000)]))
+      await until(() => isOver, 'it to be refused')
+      expect(refused()).toBe(1)
+    },
+  )
 })
 
 describe('[HOST-16] web pages', () => {
@@ -169,7 +172,7 @@ describe('[HOST-16] web pages', () => {
   it.each([
     ['links', LINK_PROTOCOL],
     ['clients', CLIENT_PROTOCOL],
-  ] as const)('%s: none gets in but those that the settings name', async (listener, protocol) => {
+  ] as const)('can connect to the %s listener only from the allowed origins', async (listener, protocol) => {
     const flags = { [`${listener}.allowedOrigins`]: 'https://app.example.net,http://localhost:3000' }
     await using servers = await openServers(['eu'], { options: { flags } })
     const url = servers.get('eu').url(listener)

@@ -1,3 +1,4 @@
+/** Backups encrypted with the key ring, and the parsing of key lists. */
 import { createHash, hash } from 'node:crypto'
 import { type Row, systemRandom } from '@sojourn/core/internal'
 import { checkBackup, decodeBackup } from '@sojourn/server/parts'
@@ -40,7 +41,7 @@ const partsOf = (backup: Buffer): { head: Buffer; chunks: Buffer[]; end: Buffer 
   return { head, chunks, end: backup.subarray(at, -32) }
 }
 
-/** With a correct checksum, which an attacker can compute, too. */
+/** Appends a correct checksum, which an attacker can compute, too. */
 const forged = (...parts: readonly Buffer[]): Buffer => {
   const body = Buffer.concat(parts)
   return Buffer.concat([body, createHash('sha256').update(body).digest()])
@@ -52,8 +53,8 @@ const stated = (end: Buffer, rows: number): Buffer => {
   return copy
 }
 
-describe('[CRYPT-6] a sealed backup', () => {
-  test('[CRYPT-6] gives its rows with the ring, and to who has none whether it is whole, and how many there are', async () => {
+describe('[CRYPT-6] an encrypted backup', () => {
+  test('[CRYPT-6] yields its rows with the key ring, and its completeness and row count without it', async () => {
     const ring = ringOf('old', 'a')
     const backup = await backupOf(ring)
     const { header, rows } = await decodeBackup(source([backup]), ring)
@@ -68,7 +69,7 @@ describe('[CRYPT-6] a sealed backup', () => {
     await refuses(checkBackup(source([backup.subarray(0, -1)]), 'closed'), 'STORE_CORRUPT')
   })
 
-  test('[CRYPT-6] without its key is refused with ENCRYPTION_KEY, which names the key', async () => {
+  test('[CRYPT-6] fails without its key with ENCRYPTION_KEY, and names the key', async () => {
     const backup = await backupOf()
     for (const ring of [undefined, ringOf('b'), ringOf('a')])
       await expect(checkBackup(source([backup]), ring)).rejects.toMatchObject({
@@ -77,7 +78,7 @@ describe('[CRYPT-6] a sealed backup', () => {
       })
   })
 
-  test('[CRYPT-6] that was altered, cut or put together anew is refused, although its sum is right', async () => {
+  test('[CRYPT-6] is rejected if it was altered, truncated or rearranged, even with a correct checksum', async () => {
     const ring = ringOf('a')
     const { head, chunks, end } = partsOf(await backupOf(ring))
     const other = partsOf(await backupOf(ring))
@@ -111,7 +112,7 @@ describe('[CRYPT-7] a list of keys', () => {
   const key = (byte: number) => Buffer.alloc(32, byte)
   const [one, two] = [key(1), key(2)]
 
-  test('[CRYPT-7] has one key an entry, in base64url or hex, the last one active', () => {
+  test('[CRYPT-7] has one key per entry, in base64url or hex, and the last one is active', () => {
     const text = `# ours\nfirst=${one.toString('hex')} # old\n\n2026-11.b_c=${two.toString('base64url')},third=${one.toString('base64url')}=\n`
     const { keys, active } = parseKeys(text)
     expect(active).toBe('third')
@@ -123,7 +124,7 @@ describe('[CRYPT-7] a list of keys', () => {
     expect(parseKeys(text, 'first').active).toBe('first')
   })
 
-  test('[CRYPT-7] that is wrong is reported by its place, and no key of it is shown', () => {
+  test('[CRYPT-7] reports the number of an invalid entry without showing any key', () => {
     const good = two.toString('base64url')
     for (const [text, why, active] of [
       ['', 'there is no key in it'],

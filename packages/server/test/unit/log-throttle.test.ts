@@ -51,8 +51,8 @@ const opened = () => {
   }
 }
 
-describe('[SRV-4] the log of what happens again and again', () => {
-  it('has the first line of a minute of each thing, and how many it did not log', () => {
+describe('[SRV-4] the log throttle', () => {
+  it('logs each kind of event once a minute, with the number of suppressed lines', () => {
     const { throttle, line, pass, shown } = opened()
     for (let n = 0; n < 5; n++) throttle.write(line('a', n))
     throttle.write(line('b', 0))
@@ -70,7 +70,7 @@ describe('[SRV-4] the log of what happens again and again', () => {
     ])
   })
 
-  it('has of a state some lines a minute, and then each one that lasts a second', () => {
+  it('logs a few state changes a minute, and after that only a state that lasts a second', () => {
     const { throttle, line, pass, shown } = opened()
     for (let n = 0; n < 1_000; n++) throttle.writeState(line('link us', n), 3)
     expect(shown()).toEqual([0, 1, 2].map((n) => ['link us', n, undefined]))
@@ -84,7 +84,7 @@ describe('[SRV-4] the log of what happens again and again', () => {
     expect(shown()).toEqual([['link us', 1_000, undefined]])
   })
 
-  it('has of a state that goes on changing as many lines in each minute', () => {
+  it('keeps to its limit in every minute while a state keeps flapping', () => {
     const { throttle, line, pass, lines } = opened()
     for (let n = 0; n < 6_000; n++) {
       throttle.writeState(line('link us', n), 3)
@@ -97,7 +97,7 @@ describe('[SRV-4] the log of what happens again and again', () => {
     expect(lines.reduce((sum, { suppressed = 0 }) => sum + suppressed, lines.length)).toBe(6_000)
   })
 
-  it('forgets what it logged where there are too many things, and logs it again', () => {
+  it('resets when it tracks too many kinds of events, and logs them again', () => {
     const { throttle, line, shown } = opened()
     for (let n = 0; n < 1_024; n++) throttle.write(line(`thing ${n}`, n))
     throttle.write(line('thing 0', 0))
@@ -131,7 +131,7 @@ describe('[SRV-4] "link up" is logged at once', () => {
     return { lines, log, change }
   }
 
-  it('although the link was busy', () => {
+  it('even after many state changes of the link', () => {
     const { lines, change } = linked(1)
     for (let n = 0; n < 50; n++) change(n % 2 ? 'live' : 'lagging')
     change('down')

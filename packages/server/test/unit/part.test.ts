@@ -5,7 +5,7 @@ import { type Part, startParts } from '../../src/part.js'
 const NEVER = new Promise<void>(() => {})
 
 /** Parts that record their events. */
-const house = () => {
+const recorder = () => {
   const happened: string[] = []
   const part = (name: string, more: Partial<Part> = {}): Part => ({
     name,
@@ -24,8 +24,8 @@ const house = () => {
 const fails = (why: string) => () => Promise.reject(new Error(why))
 
 describe('[SRV-7] the parts of a server', () => {
-  it('start in order, and stop in the reverse one', async () => {
-    const { happened, part } = house()
+  it('start in order and stop in reverse order', async () => {
+    const { happened, part } = recorder()
     const running = await startParts([part('a'), part('b'), part('c')])
     expect(happened).toEqual(['a starts', 'b starts', 'c starts'])
     happened.length = 0
@@ -33,23 +33,23 @@ describe('[SRV-7] the parts of a server', () => {
     expect(happened).toEqual(['c stops', 'b stops', 'a stops'])
   })
 
-  it('are stopped where a later one cannot start, whose error is thrown', async () => {
-    const { happened, part } = house()
+  it('are stopped if a later part fails to start, and its error is thrown', async () => {
+    const { happened, part } = recorder()
     const parts = [part('a'), part('b', { stop: fails('b stays') }), part('c', { start: fails('no port') }), part('d')]
     await expect(startParts(parts)).rejects.toThrow('no port')
     expect(happened).toEqual(['a starts', 'b starts', 'b stops', 'a stops'])
   })
 
-  it('are all stopped where one fails to stop, whose error is thrown', async () => {
-    const { happened, part } = house()
+  it('are all stopped even if one fails to stop, and its error is thrown', async () => {
+    const { happened, part } = recorder()
     const running = await startParts([part('a'), part('b', { stop: fails('the disk is full') }), part('c')])
     happened.length = 0
     await expect(running.stop(NEVER)).rejects.toThrow('the disk is full')
     expect(happened).toEqual(['c stops', 'b stops', 'a stops'])
   })
 
-  it('are cut when the time is over, and then none is waited for', async () => {
-    const { happened, part } = house()
+  it('are stopped without waiting once the deadline has passed', async () => {
+    const { happened, part } = recorder()
     const running = await startParts([part('a'), part('b', { stop: () => NEVER }), part('c')])
     happened.length = 0
     let over = () => {}

@@ -1,3 +1,4 @@
+/** The conditions under which a server reports that it is ready. */
 import type { ErrorCode, LinkStatus } from '@sojourn/replica'
 import { Readiness } from '@sojourn/server'
 import { expect, it } from 'vitest'
@@ -33,7 +34,7 @@ const open = (regions: readonly string[], awaitsAll = false) => {
     awaitsAll,
     isRemoved: () => removed.is,
   })
-  /** The reasons after the link to us has this state. */
+  /** Sets the status of the link to region `us`, and returns the reasons for not being ready. */
   const hear = (us: LinkStatus) => {
     links.us = us
     return readiness.reasons()
@@ -41,7 +42,7 @@ const open = (regions: readonly string[], awaitsAll = false) => {
   return { readiness, links, clock, takenAt, hear, removed, advance: stepped.advance }
 }
 
-it('[ADM-1] waits for what each linked peer has reported, and once, not for ever', () => {
+it('[ADM-1] waits to catch up with each linked peer once, and ignores later lag', () => {
   const { readiness, links, advance } = open(['us', 'ap'])
   expect(readiness.reasons()).toEqual(['no link to "us" yet', 'no link to "ap" yet'])
   links.us = link('live')
@@ -49,7 +50,7 @@ it('[ADM-1] waits for what each linked peer has reported, and once, not for ever
   links.us = link('live', 7)
   expect(readiness.reasons()).toContain('catching up with "us", 7 commits to come')
   links.us = link('lagging', 0)
-  // It was in step once, so later commits are not awaited.
+  // It has caught up once, so it does not wait for later commits.
   expect(readiness.reasons()).toEqual(['no link to "ap" yet'])
   links.us = link('down')
   expect(readiness.reasons()).toEqual(['no link to "ap" yet'])
@@ -60,7 +61,7 @@ it('[ADM-1] waits for what each linked peer has reported, and once, not for ever
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[ADM-1] waits for a peer that is there, however long that takes', () => {
+it('[ADM-1] waits without a time limit to catch up with a connected peer', () => {
   const { readiness, links, advance } = open(['us'])
   links.us = link('live', 1)
   advance(1_000_000)
@@ -69,14 +70,14 @@ it('[ADM-1] waits for a peer that is there, however long that takes', () => {
   expect(readiness.isCaughtUp).toBe(true)
 })
 
-it('[ADM-1] waits for what a peer had when it was first heard, not for a moment at which nothing is under way', () => {
+it('[ADM-1] waits only for the commits that a peer had when the link came up', () => {
   const { hear } = open(['us'])
   expect(hear(link('live', 7, 100))).toEqual(['catching up with "us", 7 commits to come'])
   expect(hear(link('live', 9, 105))).toEqual(['catching up with "us", 2 commits to come'])
   expect(hear(link('live', 9, 107))).toEqual([])
 })
 
-it('[ADM-1] does not wait for what a peer has lost', () => {
+it('[ADM-1] does not wait for commits that a peer has lost', () => {
   const { hear } = open(['us'])
   expect(hear(link('live', 50, 100))).toEqual(['catching up with "us", 50 commits to come'])
   // It starts again with an empty store.
@@ -84,7 +85,7 @@ it('[ADM-1] does not wait for what a peer has lost', () => {
   expect(hear(link('live', 1, 3))).toEqual([])
 })
 
-it('[ADM-1] is ready alone, and not while it stops or where it was removed', () => {
+it('[ADM-1] is ready without peers, but not while it stops or after its region was removed', () => {
   const { readiness, removed } = open([])
   expect(readiness.reasons()).toEqual([])
   removed.is = true
@@ -100,7 +101,7 @@ const refused = (code: ErrorCode): LinkStatus => ({
   lastError: { code, reason: code, why: 'because', at: 0 },
 })
 
-it('[ADM-1] is not ready while its clock cannot be trusted, and lets clients in all the same', () => {
+it('[ADM-1] is not ready while its clock cannot be trusted, but still accepts clients', () => {
   const { readiness, clock } = open([])
   Object.assign(clock, { isTrusted: false, offBy: 3_600_000 })
   expect(readiness.reasons()).toEqual(['its clock is ahead by 3600 s: it jumped, or most regions disagree with it'])
@@ -109,7 +110,7 @@ it('[ADM-1] is not ready while its clock cannot be trusted, and lets clients in 
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[ADM-1] is not ready where no region gets on with it, but where they are away, or only one of them does not', () => {
+it('[ADM-1] is not ready if all of several peers refuse its links, but is ready if one is only unreachable', () => {
   const { readiness, links, advance } = open(['us', 'ap'])
   advance(1_000_000)
   links.us = refused('LINK_SKEW')
@@ -123,7 +124,7 @@ it('[ADM-1] is not ready where no region gets on with it, but where they are awa
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[REGION-2] is not ready where every peer is linked with another process of its name, and until all let it in', () => {
+it('[REGION-2] is not ready once every peer is linked with another process of its name, until all accept it', () => {
   const { readiness, links, takenAt } = open(['us', 'ap'])
   links.us = link('live', 0)
   links.ap = refused('LINK_REGION_TAKEN')
@@ -140,7 +141,7 @@ it('[REGION-2] is not ready where every peer is linked with another process of i
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[BACKUP-3] a restored replica waits for every peer, down or not', () => {
+it('[BACKUP-3] a restored replica waits for every peer, even one that is down', () => {
   const { readiness, links, advance } = open(['us', 'ap'], true)
   advance(1_000_000)
   links.us = link('live', 0)
@@ -149,14 +150,14 @@ it('[BACKUP-3] a restored replica waits for every peer, down or not', () => {
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[BACKUP-3] a restored replica without peers waits for the operator, and says what there is to decide', () => {
+it('[BACKUP-3] a restored replica without peers waits for the operator, and names the choices', () => {
   const { readiness, advance } = open([], true)
   advance(1_000_000)
   expect(readiness.mayOpen).toBe(false)
   expect(readiness.reasons()).toEqual([expect.stringMatching(/sojourn end --all.*restoredDangerouslyServeAtOnce/)])
 })
 
-it('[BACKUP-3] waits for each shard: the commits of a busy one do not count for one that hangs', () => {
+it('[BACKUP-3] waits for each shard separately, so a busy shard does not hide a stalled one', () => {
   const shards = [{ links: { us: link('lagging', 5) } }, { links: { us: link('lagging', 5) } }]
   const readiness = new Readiness({
     clock: steppedClock(),

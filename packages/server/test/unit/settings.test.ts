@@ -1,3 +1,4 @@
+/** The settings of a server: their sources, validation messages, secrets and tokens. */
 import { hash } from 'node:crypto'
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -42,7 +43,7 @@ const TOKEN = 'a-token-of-the-tests'
 const KEY = 'a-key-of-subjects-of-the-tests'
 
 describe('[CFG-1] a setting comes from a file, the environment or a flag', () => {
-  it('and the flag wins over the environment, which wins over the file', () => {
+  it('and a flag overrides the environment, which overrides the file', () => {
     const yaml = 'region: eu\nfsync: always\nlinks:\n  port: 1\n  heartbeat: 2s\nlog: {level: warn}\n'
     const env = { SOJOURN_SECRET: SECRET, SOJOURN_LINKS_PORT: '2', SOJOURN_LINKS_HEARTBEAT: '3s' }
     const { settings, secret } = load({ yaml, env, flags: { 'links.heartbeat': '4s' } })
@@ -55,7 +56,7 @@ describe('[CFG-1] a setting comes from a file, the environment or a flag', () =>
     expect(secret).toBe(SECRET)
   })
 
-  it('in whatever kind of value', () => {
+  it('and every value type can be given in the environment as well as in the file', () => {
     const env = {
       SOJOURN_REGION: 'eu',
       SOJOURN_SECRET: SECRET,
@@ -89,57 +90,69 @@ clients:
   })
 })
 
-describe('[CFG-2] a wrong setting names itself, its value, and what is allowed', () => {
+describe('[CFG-2] the error for an invalid setting gives its name, its value and the allowed values', () => {
   const good = { SOJOURN_REGION: 'eu', SOJOURN_SECRET: SECRET }
   const cases: [what: string, given: Given, says: string[]][] = [
-    ['a missing one', {}, ['region is not set', 'such as eu', 'SOJOURN_REGION or --region']],
+    ['a missing setting', {}, ['region is not set', 'such as eu', 'SOJOURN_REGION or --region']],
     [
-      'one of the environment',
+      'a value from the environment',
       { env: { ...good, SOJOURN_LINKS_PORT: '7x' } },
       ['links.port (SOJOURN_LINKS_PORT) is "7x"', '0 to 65535'],
     ],
     [
-      'one of a flag',
+      'a value from a flag',
       { env: good, flags: { fsync: 'maybe' } },
       ['fsync (--fsync) is "maybe"', 'always, everysec, never'],
     ],
-    ['one of the file', { env: good, yaml: 'links: {heartbeat: soon}' }, ['links.heartbeat (', ') is "soon"', "'90s'"]],
-    ['a number where a text belongs', { env: good, yaml: 'data: 5' }, ['data (', 'is 5', 'directory']],
     [
-      'a port beyond the last',
-      { env: good, yaml: 'clients: {port: 65536}' },
-      ['clients.port', 'is 65536', '0 to 65535'],
+      'a value from the file',
+      { env: good, yaml: 'links: {heartbeat: soon}' },
+      ['links.heartbeat (', ') is "soon"', "'90s'"],
     ],
-    ['a level', { env: { ...good, SOJOURN_CONSISTENCY_READ: 'most' } }, ['consistency.read', '"most"', 'majority']],
+    ['a number instead of a string', { env: good, yaml: 'data: 5' }, ['data (', 'is 5', 'directory']],
+    ['a port above 65535', { env: good, yaml: 'clients: {port: 65536}' }, ['clients.port', 'is 65536', '0 to 65535']],
     [
-      'an address',
+      'an unknown consistency level',
+      { env: { ...good, SOJOURN_CONSISTENCY_READ: 'most' } },
+      ['consistency.read', '"most"', 'majority'],
+    ],
+    [
+      'a peer address with the wrong scheme',
       { env: { ...good, SOJOURN_PEERS: 'us=http://x' } },
       ['peers.us (SOJOURN_PEERS) is "http://x"', 'ws://'],
     ],
-    ['text that is no map', { env: { ...good, SOJOURN_PEERS: 'us' } }, ['peers (SOJOURN_PEERS) is "us"', 'us=wss://']],
     [
-      'a flag that is neither',
+      'a string instead of a map',
+      { env: { ...good, SOJOURN_PEERS: 'us' } },
+      ['peers (SOJOURN_PEERS) is "us"', 'us=wss://'],
+    ],
+    [
+      'a boolean that is neither true nor false',
       { env: { ...good, SOJOURN_CLIENTS_DANGEROUSLY_ALLOW_ANYONE: 'yes' } },
       ['is "yes"', 'true or false'],
     ],
-    ['a limit', { env: good, yaml: 'limits: {maxCacheBytes: 0}' }, ['limits.maxCacheBytes', 'is 0', '1 or more']],
     [
-      'a limit with a range',
+      'a limit below its minimum',
+      { env: good, yaml: 'limits: {maxCacheBytes: 0}' },
+      ['limits.maxCacheBytes', 'is 0', '1 or more'],
+    ],
+    [
+      'a limit above its maximum',
       { env: good, yaml: 'limits: {maxDepth: 257}' },
       ['is 257', 'a whole number from 1 to 256'],
     ],
     [
-      'a pointer that is none',
+      'an invalid JSON pointer',
       { env: { ...good, SOJOURN_SESSION_ATOMIC: '/a,user' } },
       ['session.atomic (SOJOURN_SESSION_ATOMIC) is ', '"user"', 'JSON pointers, such as /user'],
     ],
     [
-      'an origin',
+      'an invalid origin',
       { env: { ...good, SOJOURN_CLIENTS_ALLOWED_ORIGINS: 'https://a.example,b' } },
       ['clients.allowedOrigins.1 (SOJOURN_CLIENTS_ALLOWED_ORIGINS) is "b"', 'origins, such as'],
     ],
     [
-      'a misspelt one',
+      'a misspelt setting',
       { env: good, yaml: 'clients: {prot: 1}' },
       ['clients.prot (', 'is not a setting; did you mean clients.port?', 'host, port, advertise, tls'],
     ],
@@ -148,12 +161,12 @@ describe('[CFG-2] a wrong setting names itself, its value, and what is allowed',
       { env: good, yaml: 'client: {port: 1}' },
       ['client (', 'is not a setting; did you mean clients?', 'clients'],
     ],
-    ['a group that is none', { env: good, yaml: 'clients: 5' }, ['clients (', 'is a group', 'host, port']],
+    ['a scalar instead of a group', { env: good, yaml: 'clients: 5' }, ['clients (', 'is a group', 'host, port']],
     ['a file that is not valid YAML', { env: good, yaml: 'a: [' }, ['is not valid YAML']],
-    ['a file that is no map', { env: good, yaml: '- a' }, ['must hold settings']],
-    ['a name twice', { env: good, yaml: 'region: a\nregion: b' }, ['is not valid YAML', 'unique']],
+    ['a file that is not a map', { env: good, yaml: '- a' }, ['must hold settings']],
+    ['a duplicate key', { env: good, yaml: 'region: a\nregion: b' }, ['is not valid YAML', 'unique']],
     [
-      'aliases that unfold',
+      'YAML aliases that expand exponentially',
       {
         env: good,
         yaml: `a: &a [1]\n${[...'bcdefg'].map((n, i) => `${n}: &${n} [${`*${'abcdef'[i]},`.repeat(9)}]`).join('\n')}`,
@@ -161,18 +174,18 @@ describe('[CFG-2] a wrong setting names itself, its value, and what is allowed',
       ['is not valid YAML'],
     ],
   ]
-  it.each(cases)('%s', (_, given, says) => {
+  it.each(cases)('for %s', (_, given, says) => {
     const fault = faultOf(given)
     for (const part of says) expect(fault).toContain(part)
   })
 
-  it('all of them at once', () => {
+  it('for all invalid settings at once', () => {
     const fault = faultOf({ env: { SOJOURN_LINKS_PORT: 'x', SOJOURN_FSYNC: 'y' }, yaml: 'nonsense: 1' })
     for (const part of ['region', 'links.port', 'fsync', 'nonsense']) expect(fault).toContain(part)
     expect(fault.trim().split('\n')).toHaveLength(5)
   })
 
-  it('a file that is not there', () => {
+  it('for a missing file', () => {
     expect(() => loadConfig({ file: '/nowhere/x.yaml', env: {}, flags: new Map() })).toThrow(
       /config is "\/nowhere\/x.yaml", which cannot be read \(ENOENT\)/,
     )
@@ -181,7 +194,7 @@ describe('[CFG-2] a wrong setting names itself, its value, and what is allowed',
   const contradictions: [what: string, yaml: string, env: NodeJS.ProcessEnv, says: RegExp][] = [
     ['a region that is its own peer', "peers: {eu: 'ws://x'}", good, /peers\.eu \(.*\) is this region/],
     [
-      'a timeout within the heartbeat',
+      'a timeout that is not longer than the heartbeat',
       'links: {timeout: 1s}',
       good,
       /links\.timeout .* is 1000 ms; give more than links\.heartbeat, 1000 ms/,
@@ -189,13 +202,13 @@ describe('[CFG-2] a wrong setting names itself, its value, and what is allowed',
     ['a certificate without its key', 'admin: {tls: {certFile: x}}', good, /admin\.tls has certFile only/],
     ['mutual TLS without TLS', 'admin: {tls: {requireClientCertificate: true}}', good, /certFile, keyFile and caFile/],
     [
-      'regions known by certificates that nobody must show',
+      'bindRegion without required client certificates',
       "links: {tls: {bindRegion: '{region}.example.net'}}",
       good,
       /links\.tls\.bindRegion \(.*\) is set; set requireClientCertificate, too/,
     ],
     [
-      'a region whose name makes no host name',
+      'a region name that is not valid in a host name',
       "links: {tls: {bindRegion: '{region}.example.net'}}\npeers: {'New York': null}",
       good,
       /links\.tls\.bindRegion .* gives no valid host name for the region "New York"/,
@@ -208,7 +221,7 @@ describe('[CFG-2] a wrong setting names itself, its value, and what is allowed',
       /secret is not set, but links\.port is/,
     ],
     [
-      'two keys of subjects',
+      'two subject keys',
       'subjectKeyFile: x',
       { ...good, SOJOURN_SUBJECT_KEY: KEY },
       /subjectKey \(SOJOURN_SUBJECT_KEY\) and subjectKeyFile .* are both set/,
@@ -216,7 +229,7 @@ describe('[CFG-2] a wrong setting names itself, its value, and what is allowed',
     ['two secrets', 'secretFile: x', good, /secret \(SOJOURN_SECRET\) and secretFile .* are both set/],
     ['clients without tokens', 'clients: {port: 1}', good, /tokens is not set, but clients\.port is/],
   ]
-  it('[OPT-3] an idle timeout that outlasts every session; the default gives way to a short lifetime', () => {
+  it('[OPT-3] for an idle timeout longer than the lifetime, while the default is shortened to fit', () => {
     const yaml = 'region: eu\nsession: {idleTimeout: 24h, maxLifetime: 1h}'
     expect(faultOf({ yaml })).toMatch(
       /session\.idleTimeout \(.*\) is 86400000 ms; give at most session\.maxLifetime, 3600000 ms/,
@@ -245,9 +258,9 @@ describe('[CFG-2] a wrong setting names itself, its value, and what is allowed',
     })
   })
 
-  it.each(contradictions)('%s', (_, yaml, env, says) => expect(faultOf({ yaml, env })).toMatch(says))
+  it.each(contradictions)('for %s', (_, yaml, env, says) => expect(faultOf({ yaml, env })).toMatch(says))
 
-  it('clients without tokens are let in where a setting with a frightening name says so', () => {
+  it('but not for clients without tokens if dangerouslyAllowAnyone is set', () => {
     const yaml = 'clients: {port: 1, dangerouslyAllowAnyone: true}'
     expect(load({ yaml, env: good }).settings.clients.port).toBe(1)
   })
@@ -258,7 +271,7 @@ describe('[CRYPT-7] the key ring of a server', () => {
   const key = 'ab'.repeat(32)
   const ofYaml = (yaml: string) => faultOf({ env, yaml })
 
-  it('comes from the environment or from a file, which is read anew', () => {
+  it('comes from the environment or from a file, which is reread on each use', () => {
     expect(load({ env }).readKeys()).toBeUndefined()
     expect(load({ env: { ...env, SOJOURN_ENCRYPTION_KEYS: `a=${key},b=${key}` } }).readKeys()?.active).toBe('b')
     const path = file(`a=${key}\n`)
@@ -271,7 +284,7 @@ describe('[CRYPT-7] the key ring of a server', () => {
     expect(() => config.readKeys()).toThrow(/encryptionKeysFile: entry 1 is not id=key/)
   })
 
-  it('is refused where it is given twice, half, or in the file of settings, and is never shown', () => {
+  it('is rejected if it is given twice, incomplete, or in the config file, and is never shown', () => {
     const faults = [
       ofYaml(`encryptionKeys: a=${key}`),
       ofYaml('encryptionActive: a'),
@@ -291,7 +304,7 @@ describe('[CRYPT-7] the key ring of a server', () => {
 describe('[CFG-3] secrets come from the environment or from files', () => {
   const env = { SOJOURN_REGION: 'eu' }
 
-  it('from a file', () => {
+  it('and a tokens file is reread on each use', () => {
     const tokensFile = file(`# who\napp:write:${TOKEN}\n`)
     const config = load({ env: { ...env, SOJOURN_SECRET_FILE: file(`${SECRET}\n`), SOJOURN_TOKENS_FILE: tokensFile } })
     expect(config.secret).toBe(SECRET)
@@ -302,7 +315,7 @@ describe('[CFG-3] secrets come from the environment or from files', () => {
     expect(() => config.readTokens()).toThrow(/tokensFile: entry 1 is not name:scope:token/)
   })
 
-  it('and so does the key of subjects, which no flag takes', () => {
+  it('including the subject key, which has no flag', () => {
     expect(load({ env }).subjectKey).toBeUndefined()
     expect(load({ env: { ...env, SOJOURN_SUBJECT_KEY: KEY } }).subjectKey).toBe(KEY)
     expect(load({ env: { ...env, SOJOURN_SUBJECT_KEY_FILE: file(`${KEY}\n`) } }).subjectKey).toBe(KEY)
@@ -320,7 +333,7 @@ describe('[CFG-3] secrets come from the environment or from files', () => {
     expect(SETTINGS.find(({ path }) => path === 'subjectKey')).toMatchObject({ secret: true, flag: undefined })
   })
 
-  it('not from the file of settings, which is for all to see', () => {
+  it('but never from the config file, which anyone may read', () => {
     const fault = faultOf({ env, yaml: `secret: ${SECRET}\ntokens: x:read:${TOKEN}` })
     expect(fault).toMatch(/secret .* is a secret: give it as SOJOURN_SECRET, or in the file that secretFile names/)
     expect(fault).toMatch(/tokens .* SOJOURN_TOKENS/)
@@ -328,7 +341,7 @@ describe('[CFG-3] secrets come from the environment or from files', () => {
     expect(fault).not.toContain(TOKEN)
   })
 
-  it('and are not repeated where they are wrong', () => {
+  it('and are not shown in error messages', () => {
     const short = faultOf({ env: { ...env, SOJOURN_SECRET: 'geheim' } })
     expect(short).toContain('secret (SOJOURN_SECRET) is invalid; give at least 16 characters')
     const fromFile = faultOf({ env: { ...env, SOJOURN_SECRET_FILE: file('geheim') } })
@@ -339,7 +352,7 @@ describe('[CFG-3] secrets come from the environment or from files', () => {
   })
 })
 
-it('[CFG-4] every setting of the schema is in the manual, perhaps as an option of a region; limits of listeners are printed', () => {
+it('[CFG-4] the manual documents every setting, except the listener limits that `sojourn settings` prints', () => {
   const pages = ['docs/server.md', 'docs/options.md', 'docs/events.md'].map((path) =>
     readFileSync(join(ROOT, path), 'utf8'),
   )
@@ -358,7 +371,7 @@ it('[CFG-4] every setting of the schema is in the manual, perhaps as an option o
 })
 
 describe('[TOKEN-1] tokens', () => {
-  it('are known by themselves or by their hash, with their scopes', () => {
+  it('can be configured in plain text or as a hash, each with its scope', () => {
     const text = `a:read:${TOKEN}-a, b:write:${TOKEN}-b # b:admin:nonsense\nc:admin:sha256:${hash('sha256', `${TOKEN}-c`, 'hex')}`
     const tokens = new Tokens(parseTokens(text))
     expect(tokens.size).toBe(3)
@@ -377,9 +390,9 @@ describe('[TOKEN-1] tokens', () => {
     ['an unknown scope', `ok:read:${TOKEN} a:root:${TOKEN}`, /entry 2 has a scope that is not read, write, admin/],
     ['a bad name', `ä:read:${TOKEN}`, /entry 1 has a name/],
     ['a short token', 'a:read:short', /entry 1 has a token of fewer than 16 characters/],
-    ['a hash that is none', `a:read:sha256:${TOKEN}`, /entry 1 has a hash/],
-    ['a name twice', `a:read:${TOKEN} a:write:${TOKEN}2`, /entry 2 has the name of another entry/],
-  ])('are refused with %s, and not repeated', (_, text, says) => {
+    ['a malformed hash', `a:read:sha256:${TOKEN}`, /entry 1 has a hash/],
+    ['a duplicate name', `a:read:${TOKEN} a:write:${TOKEN}2`, /entry 2 has the name of another entry/],
+  ])('are rejected with %s, and the error does not show the token', (_, text, says) => {
     expect(() => parseTokens(text)).toThrow(says)
     expect(() => parseTokens(text)).not.toThrow(TOKEN)
   })

@@ -1,10 +1,9 @@
+/** Settings as people, editors and deployment tools really write them. */
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { loadConfig, parseTokens, Tokens } from '@sojourn/server'
 import { afterAll, describe, expect, it } from 'vitest'
-
-/** Settings as written by people, editors and deployment tools. */
 
 const directory = mkdtempSync(join(tmpdir(), 'sojourn-typed-'))
 afterAll(() => rmSync(directory, { recursive: true }))
@@ -22,7 +21,7 @@ const settingsOf = (env: NodeJS.ProcessEnv) => loadConfig({ file: undefined, env
 const TOKEN = 'a-token-of-the-tests'
 
 describe('the environment', () => {
-  it('may have the quotes and spaces that env files have', () => {
+  it('may contain the quotes and spaces that env files leave around values', () => {
     const settings = settingsOf({
       SOJOURN_REGION: '"eu"',
       SOJOURN_SECRET: 'a-secret-of-the-tests',
@@ -42,7 +41,7 @@ describe('the environment', () => {
     })
   })
 
-  it('gives secrets as they are, because what is stored under them depends on each character', () => {
+  it('passes secrets on unchanged, because stored data depends on every character', () => {
     const secret = '"a-secret-of-the-tests"'
     const { settings } = loadConfig({
       file: undefined,
@@ -52,7 +51,7 @@ describe('the environment', () => {
     expect(settings.secret).toBe(secret)
   })
 
-  it('names a directory with quotes where an earlier start made that one', () => {
+  it('keeps the quotes in a data path if an earlier start created a directory with them', () => {
     const data = `"${join(directory, 'quoted')}"`
     const before = process.cwd()
     process.chdir(directory)
@@ -65,7 +64,7 @@ describe('the environment', () => {
   })
 })
 
-describe('a file of settings', () => {
+describe('a config file', () => {
   it('may quote numbers and booleans, and write words in any case', () => {
     const yaml = `region: eu
 fsync: Always
@@ -87,27 +86,27 @@ peers: us=null`
   })
 
   it.each([
-    ['UTF-8 with a mark', Buffer.from('\ufeffregion: Zürich')],
+    ['UTF-8 with a byte-order mark', Buffer.from('\ufeffregion: Zürich')],
     ['UTF-16', Buffer.from('\ufeffregion: Zürich', 'utf16le')],
-    ['UTF-16 without a mark', Buffer.from('region: Zürich', 'utf16le')],
-    ['UTF-16 of the other order', Buffer.from('\ufeffregion: Zürich', 'utf16le').swap16()],
+    ['UTF-16 without a byte-order mark', Buffer.from('region: Zürich', 'utf16le')],
+    ['big-endian UTF-16', Buffer.from('\ufeffregion: Zürich', 'utf16le').swap16()],
   ])('may be in %s', (_, bytes) => expect(load(bytes).settings.region).toBe('Zürich'))
 
-  it('may have lines that end as on Windows or on an old Macintosh', () => {
+  it('may have CRLF or CR line endings', () => {
     for (const end of ['\r\n', '\r']) expect(load(`# shop${end}region: eu${end}`).settings.region).toBe('eu')
   })
 
-  it('is refused in another encoding, where that changes a value', () => {
+  it('is rejected in another encoding only if that changes a value', () => {
     expect(() => load(Buffer.from('region: Zürich', 'latin1'))).toThrow(/not in UTF-8\. Save it as UTF-8/)
     expect(load(Buffer.from('# für Zürich\nregion: eu', 'latin1')).settings.region).toBe('eu')
   })
 
-  it('with thousands of unknown names is refused quickly, with the first few and a count', () => {
+  it('with thousands of unknown names is rejected with the first few and a count', () => {
     const yaml = Array.from({ length: 8_000 }, (_, index) => `unknown${index}: 1`).join('\n')
     expect(() => load(yaml)).toThrow(/unknown19 .* is not a setting.*\n.* has 7980 more entries that are not settings/)
   })
 
-  it('is refused before it is parsed where it is longer than settings are', () => {
+  it('is rejected before parsing if it is too large', () => {
     expect(() => load(`# ${'x'.repeat(1024 * 1024)}`)).toThrow(/config is .*, which holds more than 1048576 bytes/)
     expect(() => load('unknown: 1\n'.repeat(20_000))).toThrow(
       /has 220000 characters without its comments; the limit is/,
@@ -115,18 +114,18 @@ peers: us=null`
     expect(load(`${'  # a comment\n'.repeat(20_000)}region: eu`).settings.region).toBe('eu')
   })
 
-  it('may not have the names that every object of JavaScript has', () => {
+  it('may not use property names of Object.prototype', () => {
     for (const name of ['constructor', 'toString', '__proto__'])
       expect(() => load(`region: eu\n${name}: 1`)).toThrow(`${name} (`)
   })
 
-  it('names what stands twice, and where', () => {
+  it('is rejected with the name and line of a duplicate key', () => {
     expect(() => load('region: eu\nlinks:\n  port: 1\n  port: 2')).toThrow(/unique, and port occurs twice.* line 4/)
     expect(() => load('region: eu\nlog: { level: info }\nlog.level: warn')).toThrow(/: log\.level is given twice/)
   })
 })
 
-it('a setting may have the name of the first version, once', () => {
+it('accepts the former name of a setting, unless the current name has a different value', () => {
   const former = { SOJOURN_REGION: 'eu', SOJOURN_CLIENTS_LIMITS_MAX_WALKS: '3' }
   expect(settingsOf(former).clients.limits.maxScans).toBe(3)
   expect(load('region: eu\nclients: { limits: { maxWalks: 4 } }').settings.clients.limits.maxScans).toBe(4)
@@ -137,7 +136,7 @@ it('a setting may have the name of the first version, once', () => {
 })
 
 describe('tokens', () => {
-  it('may have a # inside; one at the start of a line or after a space begins a comment', () => {
+  it('may contain a #, which begins a comment only at the start of an entry', () => {
     const text = `# apps\na:read:${TOKEN}#1 # the first\nb:write:${TOKEN}-b,# the second\n\t#c:admin:${TOKEN}-c`
     const tokens = new Tokens(parseTokens(text))
     expect(tokens.size).toBe(2)
@@ -146,18 +145,18 @@ describe('tokens', () => {
     expect(tokens.check(`${TOKEN}-b`)?.name).toBe('b')
   })
 
-  it('may have scopes and hashes in capitals', () => {
+  it('may have scopes and hashes in upper case', () => {
     const digest = '7A'.repeat(32)
     expect(parseTokens(`a:Admin:SHA256:${digest}`)).toEqual(parseTokens(`a:admin:sha256:${digest.toLowerCase()}`))
   })
 })
 
-describe.skipIf(process.platform === 'win32')('a file of keys that every user can open', () => {
+describe.skipIf(process.platform === 'win32')('a world-readable key file', () => {
   const key = `a=${'ab'.repeat(32)}`
   const read = (path: string) =>
     loadConfig({ file: undefined, env: { SOJOURN_REGION: 'eu', SOJOURN_ENCRYPTION_KEYS_FILE: path }, flags: new Map() })
 
-  it('is refused where chmod helps', () => {
+  it('is rejected if the process owns it and could run chmod', () => {
     const path = file(key)
     chmodSync(path, 0o644)
     expect(() => read(path)).toThrow(/every user can open it\. Run chmod 600/)
@@ -165,7 +164,7 @@ describe.skipIf(process.platform === 'win32')('a file of keys that every user ca
     expect(read(path).readKeys()?.active).toBe('a')
   })
 
-  it.skipIf(process.geteuid?.() !== 0)('is taken where another user owns it, as a mounted secret', () => {
+  it.skipIf(process.geteuid?.() !== 0)('is accepted if another user owns it, as with a mounted secret', () => {
     const path = file(key)
     chmodSync(path, 0o444)
     chownSync(path, 12_345, 12_345)
