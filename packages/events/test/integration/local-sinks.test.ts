@@ -1,3 +1,4 @@
+/** Tests the file and stdout sinks, the sink contract itself, and the parsing of sink URLs. */
 import { readdir, readFile, rename, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Writable } from 'node:stream'
@@ -18,7 +19,7 @@ import { parseBrokerUrl, pathOfUrl } from '../../src/sinks/url.js'
 const eventsIn = async (directory: string) =>
   (await Promise.all((await readdir(directory)).sort().map((name) => eventsInFile(join(directory, name))))).flat()
 
-const filePlace = async () => {
+const fileFixture = async () => {
   const directory = join(await scratchDirectory(), 'new')
   return {
     sink: fileSink({ path: join(directory, 'events.ndjson'), maxFileBytes: 1_000 }),
@@ -26,9 +27,9 @@ const filePlace = async () => {
     interrupt: () => rename(directory, `${directory}.gone`).then(() => () => rename(`${directory}.gone`, directory)),
   }
 }
-describeSink('[SINK-1] a file', filePlace, { describe, test })
+describeSink('[SINK-1] a file', fileFixture, { describe, test })
 
-const stdoutPlace = async () => {
+const stdoutFixture = async () => {
   const lines: string[] = []
   const stdout = vi.spyOn(process, 'stdout', 'get')
   onTestFinished(() => stdout.mockRestore())
@@ -42,7 +43,7 @@ const stdoutPlace = async () => {
     interrupt: async () => process.stdout.destroy() && connect,
   }
 }
-describeSink('[SINK-1] standard output', stdoutPlace, { describe, test })
+describeSink('[SINK-1] standard output', stdoutFixture, { describe, test })
 
 describe('[SINK-1] the contract fails a sink that', () => {
   type Fault = (sink: EventSink, events: readonly CloudEvent[]) => ReturnType<EventSink['send']>
@@ -53,7 +54,7 @@ describe('[SINK-1] the contract fails a sink that', () => {
   ])('%s', async (_, fault) => {
     const runs: Promise<void>[] = []
     const faulty = async () => {
-      const place = await filePlace()
+      const place = await fileFixture()
       return { ...place, sink: { ...place.sink, send: fault.bind(undefined, place.sink) } }
     }
     describeSink('', faulty, { describe: (_, body) => body(), test: (_, body) => runs.push(body()) })
@@ -83,7 +84,7 @@ describe('[SINK-1] a file sink', () => {
     expect(JSON.parse(line)).toEqual(event)
   })
 
-  it('starts a new line after a torn one', async () => {
+  it('starts a new line if the file ends with a partial one', async () => {
     const path = join(await scratchDirectory(), 'events.ndjson')
     await writeFile(path, '{"spec')
     await (await opened(fileSink({ path }))).send([sampleEvent(1)])
@@ -93,7 +94,7 @@ describe('[SINK-1] a file sink', () => {
 
 // None of these sinks is opened.
 describe('[SINK-4] the URL of a sink', () => {
-  it('has hosts, a login, a path and options', () => {
+  it('is parsed into hosts, credentials, a path and options', () => {
     expect(parseBrokerUrl('kafka://a%40b:p@ss:%2F@one.test, [::1]:7/topic/', 9)).toMatchObject({
       hosts: [
         { host: 'one.test', port: 9 },
@@ -131,12 +132,12 @@ describe('[SINK-4] the URL of a sink', () => {
     ['https://a.test/#secret=hunter2', 'openssl rand'],
     ['redis://u:hunter2@a.test', 'must begin with kafka://'],
     ['file:', 'the path of a file'],
-  ])('%s is refused without its password', (url, cause) => {
+  ])('%s is rejected with a message that names the cause and omits the password', (url, cause) => {
     expect(() => sinkFromUrl(url)).toThrow(cause)
     expect(() => sinkFromUrl(url)).not.toThrow('hunter2')
   })
 
-  it('leads to the command that installs a missing driver', async () => {
+  it('names the install command if its driver is missing', async () => {
     await expect(loadPackage('no-such-driver')).rejects.toThrow('npm install no-such-driver')
   })
 })

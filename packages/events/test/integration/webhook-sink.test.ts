@@ -1,3 +1,4 @@
+/** Tests the webhook sink: signatures, retries, timeouts, TLS and the guard against private addresses. */
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { systemClock } from '@sojourn/core'
@@ -17,7 +18,7 @@ import { isPublicAddress, publicAddresses } from '../../../net/src/public-addres
 const hook = (url: string, more: Partial<WebhookOptions> = {}) =>
   webhookSink({ url, secret, allowPrivate: true, timeout: '5m', ...more })
 
-const newPlace = async () => {
+const newFixture = async () => {
   const receiver = await openReceiver()
   const answerWith = async (status: number) => Object.assign(receiver, { answer: () => status })
   return {
@@ -26,13 +27,13 @@ const newPlace = async () => {
     interrupt: () => answerWith(503).then(() => () => answerWith(204)),
   }
 }
-describeSink('[SINK-1] the webhook', newPlace, { describe, test })
+describeSink('[SINK-1] the webhook', newFixture, { describe, test })
 
 // The first and the third belong to one session.
 const [first, other, third] = [sampleEvent(0), sampleEvent(1), sampleEvent(50)]
 
 describe('[SINK-2] a webhook', () => {
-  it('is verified by the library of Standard Webhooks, with each secret of a rotation', async () => {
+  it('signs requests so that the Standard Webhooks library verifies them with each secret of a rotation', async () => {
     const { url, requests } = await openReceiver()
     const next = `whsec_${'B'.repeat(32)}`
     const secretFile = join(await scratchDirectory(), 'secret')
@@ -47,7 +48,7 @@ describe('[SINK-2] a webhook', () => {
   })
 
   it.each([302, 400, 401, 404, 429, 500])(
-    'after %i, holds back that session, and repeats only its events',
+    'holds back only the affected session after status %i, and resends only its events',
     async (status) => {
       const receiver = await openReceiver()
       receiver.answer = ({ id }, response) => {
@@ -65,7 +66,7 @@ describe('[SINK-2] a webhook', () => {
     },
   )
 
-  it('rejects an event after 422 or maxAttempts, also if another shard sends in between', async () => {
+  it('rejects an event after status 422 or maxAttempts, even if another shard sends in between', async () => {
     const receiver = await openReceiver()
     receiver.answer = ({ id }) => ({ [first.id]: 500, [other.id]: 422 })[id] ?? 204
     const sink = await opened(hook(receiver.url, { maxAttempts: 2 }))
@@ -79,7 +80,7 @@ describe('[SINK-2] a webhook', () => {
     expect(receiver.requests).toHaveLength(5)
   })
 
-  it.each([429, 502, 503, 504])('does not count %i as an attempt', async (status) => {
+  it.each([429, 502, 503, 504])('does not count status %i toward maxAttempts', async (status) => {
     const receiver = await openReceiver()
     receiver.answer = () => status
     const sink = await opened(hook(receiver.url, { maxAttempts: 1 }))
@@ -103,7 +104,7 @@ describe('[SINK-2] a webhook', () => {
     expect(receiver.requests).toHaveLength(2)
   })
 
-  it('gives up on a silent endpoint', async () => {
+  it('times out if the endpoint does not respond', async () => {
     const receiver = await openReceiver()
     receiver.answer = () => undefined
     await expect((await opened(hook(receiver.url, { timeout: 20 }))).send([first])).rejects.toThrow(
@@ -111,7 +112,7 @@ describe('[SINK-2] a webhook', () => {
     )
   })
 
-  it('verifies the certificate', async () => {
+  it('verifies the TLS certificate of the endpoint', async () => {
     await using certificates = await CertificateDirectory.open()
     const { certFile, keyFile, caFile } = await certificates.issue('hook')
     const { url, accepted } = await openReceiver({
@@ -128,7 +129,7 @@ describe('[SINK-3] private addresses', () => {
   const PUBLIC = { address: '172.32.0.1', family: 4 }
   const LOOPBACK = { address: '127.0.0.1', family: 4 }
 
-  it('are told from public ones', () => {
+  it('are distinguished from public addresses', () => {
     const closed = `0.0.0.0 10.1.2.3 100.64.0.1 127.9.9.9 169.254.0.7 172.16.0.0 172.31.255.255 192.168.1.1 224.0.0.1 255.255.255.255
       :: ::1 ::ffff:10.0.0.1 ::ffff:7f00:1 64:ff9b::a00:1 2002:a00:1:: 2001::1 fd00::1 fe80::1%eth0 ff02::1 name`
     expect(closed.split(/\s+/).filter(isPublicAddress)).toEqual([])
@@ -136,7 +137,7 @@ describe('[SINK-3] private addresses', () => {
     expect(open.filter(isPublicAddress)).toEqual(open)
   })
 
-  it('are refused if a name has one among others', async () => {
+  it('are refused if a host name resolves to both public and private addresses', async () => {
     expect(await publicAddresses('hook.test', async () => [PUBLIC])).toEqual([PUBLIC])
     await expect(publicAddresses('hook.test', async () => [PUBLIC, LOOPBACK])).rejects.toThrow(
       '127.0.0.1 is not a public',
@@ -144,7 +145,7 @@ describe('[SINK-3] private addresses', () => {
   })
 
   it.each(['127.0.0.1', 'localhost', '2130706433', '[::ffff:127.0.0.1]'])(
-    'are refused by default as %s',
+    'are refused by default when written as %s',
     async (host) => {
       const { url } = await openReceiver()
       await expect(opened(webhookSink({ url: url.replace('127.0.0.1', host), secret }))).rejects.toThrow(
@@ -153,7 +154,7 @@ describe('[SINK-3] private addresses', () => {
     },
   )
 
-  it('are refused if a name changes to one later', async () => {
+  it('are refused if a host name resolves to one only after the sink has opened', async () => {
     const receiver = await openReceiver()
     const url = new URL(receiver.url.replace('127.0.0.1', 'hook.test'))
     const options = { clock: systemClock, timeoutMs: 300_000, resolve: async () => [address] }

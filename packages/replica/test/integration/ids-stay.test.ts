@@ -1,3 +1,4 @@
+/** Checks that session ids and subjects never appear in replication traffic, on disk, in logs or in metrics. */
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Client, connect } from '@sojourn/client'
@@ -13,12 +14,12 @@ import { until } from '../../../../test/support/until.js'
 
 const NAMES = ['eu', 'us'] as const
 const MARKER = 'a marker in the data'
-/** A subject without separators: see `formsOf`. */
+/** The subject has no dots, because `formsOf` splits at them and short parts could match by chance. */
 const USER = 'a-subject-that-nobody-may-see-0123456789'
-/** So that commits reach the rows too. */
+/** Logs everything, and checkpoints early so that commits also reach the rows. */
 const FLAGS = { 'log.level': 'trace', 'limits.checkpointBytes': '1024' }
 
-/** Every form in which an id, or a part of one, might be written. */
+/** Returns every encoding in which an id, or a part of one, might be written. */
 const formsOf = (id: string): Buffer[] => {
   const parts = [...new Set([id, ...id.split('.')])]
   return parts.flatMap((part) => {
@@ -47,7 +48,7 @@ const filesBelow = async (directory: string): Promise<Buffer> => {
   ])
 }
 
-/** Everything a server shows to an operator. */
+/** Returns everything that a server exposes to an operator: its log and its admin endpoints. */
 const shownBy = async (server: Server): Promise<Buffer> => {
   const pages = ['/metrics', '/status', '/readyz', '/backup'].map(async (path) => {
     const answer = await server.ask(path, { token: TOKENS.admin })
@@ -84,7 +85,7 @@ const useAll = async (client: Client): Promise<{ readonly kept: string; readonly
   return { kept, others: [old, ended, own, rotated, unknown, guest, login, other, USER] }
 }
 
-it('[SRV-1] no id and no subject goes from region to region, into a log or a figure, or onto a disk', async () => {
+it('[SRV-1] a server writes no id or subject to its peers, its log, its metrics or its disk', async () => {
   await using servers = await openServers(['eu', 'us'], { options: { flags: FLAGS } })
   const recordings = [servers.link('eu').record(), servers.link('us').record()]
   const cut = () => {
@@ -96,7 +97,7 @@ it('[SRV-1] no id and no subject goes from region to region, into a log or a fig
     for (const name of NAMES) servers.link(name).heal()
     return servers.settled()
   }
-  // The recording begins with the connections.
+  // Reconnect, so that the recording includes the handshakes.
   await cut()
   await heal()
   const client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.write })
@@ -112,7 +113,7 @@ it('[SRV-1] no id and no subject goes from region to region, into a log or a fig
   const running = await Promise.all(NAMES.map((name) => filesBelow(servers.data(name))))
   await servers.stop('eu')
   const stopped = await filesBelow(servers.data('eu'))
-  // The searched data does contain the session's key and its content.
+  // Prove that the search works: the captured bytes do contain the session's key and data.
   const key = Buffer.from(sessionKey(kept), 'hex')
   for (const place of [wire, ...running, stopped]) {
     expect(place.includes(key)).toBe(true)
@@ -159,7 +160,7 @@ const loggedIn = async (options: Parameters<typeof openRegions<'eu' | 'us'>>[1])
   return { places, ids: [visitor.id, first.id, id, other.id] }
 }
 
-it('[CRYPT-1] [TLS-1] with a key ring and TLS no data, subject, device, id or secret is in the directory, on the wire, or in what is reported', async () => {
+it('[CRYPT-1] [TLS-1] with encryption and TLS, no data, subject, device or id appears on disk, on the wire or in events', async () => {
   await using certificates = await CertificateDirectory.open()
   for (const name of NAMES) await certificates.issue(name)
   const tls = (name: string) => ({ tls: { ...certificates.paths(name), requireClientCertificate: true } })
@@ -172,7 +173,7 @@ it('[CRYPT-1] [TLS-1] with a key ring and TLS no data, subject, device, id or se
   }
 })
 
-it('[CRED-1] without them a disk and the wire hold data, and yet no subject, id or secret', async () => {
+it('[CRED-1] without encryption and TLS, session data appears on disk and on the wire, but subjects and ids do not', async () => {
   const { places, ids } = await loggedIn({})
   for (const name of ['wire', 'running', 'stopped'] as const) {
     expect(places[name].includes(MARKER), name).toBe(true)

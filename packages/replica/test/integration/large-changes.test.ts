@@ -1,6 +1,6 @@
 /**
- * Changes and records at the limits: a region must not accept anything that another region refuses, or that it cannot
- * read again itself.
+ * Tests changes and records near the size limits. A region must not accept a write that its peers would refuse, or that
+ * it could not read back itself.
  */
 import { cp } from 'node:fs/promises'
 import { openReplica, type ReplicaOptions } from '@sojourn/replica'
@@ -17,7 +17,7 @@ afterEach(() => served.close())
 const fields = (prefix: string, count: number) =>
   Object.fromEntries(Array.from({ length: count }, (_, n) => [prefix + n.toString(36), true]))
 
-describe('[DATA-3] a change that is larger than what travels as one', () => {
+describe('[DATA-3] a change that is too large for one replication item', () => {
   const counters = Object.fromEntries(Array.from({ length: 70 }, (_, n) => [`page${n}`, 1]))
   const CASES: readonly [
     what: string,
@@ -27,16 +27,22 @@ describe('[DATA-3] a change that is larger than what travels as one', () => {
     counted: string[],
   ][] = [
     [
-      'makes more counters than an item has changes',
+      'creates more counters than an item can hold',
       {},
       { text: 'x'.repeat(20_000), views: {} },
       { text: 'x'.repeat(20_000), views: counters },
       Object.keys(counters).map((name) => `/views/${name}`),
     ],
-    ['has more operations than a change', { maxSessionBytes: 400_000 }, fields('a', 9_000), fields('b', 9_000), []],
+    [
+      'has more operations than one change can hold',
+      { maxSessionBytes: 400_000 },
+      fields('a', 9_000),
+      fields('b', 9_000),
+      [],
+    ],
   ]
   it.each(CASES)(
-    '%s arrives, as all that comes after it, and is read from the journal',
+    '%s: it and later writes replicate, and it survives a crash',
     async (_, limits, data, next, counted) => {
       await using regions = await openRegions(['eu', 'us'], { disk: true, limits })
       const { eu, us } = regions
@@ -47,7 +53,7 @@ describe('[DATA-3] a change that is larger than what travels as one', () => {
       await eu.update(other.id, { n: 1 }, { write: 'all', timeout: '10s' })
       expect((await us.get(id))!.data).toEqual(next)
       expect(regions.faults).toEqual([])
-      // The state of the disk after a kill.
+      // A copy of the open directory is what a kill would leave on disk.
       const copy = await temporary()
       await cp(regions.location('eu'), copy, { recursive: true })
       await using again = await openReplica({ region: 'eu', location: copy, limits })
@@ -59,7 +65,7 @@ describe('[DATA-3] a change that is larger than what travels as one', () => {
 describe('[DATA-3] a record', () => {
   const limits = { maxSessionBytes: 4_096, maxRecordBytes: 8_192, maxCacheEntries: 1, checkpointBytes: 1_000 }
 
-  it('that regions have joined beyond maxRecordBytes is read where it is, and holds up no link', async () => {
+  it('that merges to more than maxRecordBytes stays readable in each region and blocks no link', async () => {
     const names = ['eu', 'us', 'ap'] as const
     await using regions = await openRegions(names, { disk: true, limits })
     const { id } = await regions.eu.create({})
@@ -80,7 +86,7 @@ describe('[DATA-3] a record', () => {
     expect(regions.faults.filter(({ code }) => code !== 'ITEM_REFUSED')).toEqual([])
   })
 
-  it('grows no further by changes that leave the data as large as it was', async () => {
+  it('stops growing at the limit when changes add metadata but no data', async () => {
     await using eu = await openReplica({ region: 'eu', location: await temporary(), limits })
     const { id } = await eu.create({ views: { p: 1 } })
     const change = async () => {
@@ -98,7 +104,7 @@ describe('[DATA-3] a record', () => {
     expect(await eu.end(id)).toBe(true)
   })
 
-  it('is what limits must leave room for', async () => {
+  it('must fit the limits: options that leave it too little space are rejected', async () => {
     const opening = (given: ReplicaOptions['limits']) =>
       openReplica({ region: 'eu', location: ':memory:', limits: given })
     await refuses(opening({ maxSessionBytes: 2 ** 21 }), 'INVALID_OPTION', { option: 'limits.maxRecordBytes' })
@@ -108,7 +114,7 @@ describe('[DATA-3] a record', () => {
 })
 
 describe('[NET-7] a client', () => {
-  it('gets the error of a long pointer as any other, and its other calls go on', async () => {
+  it('gets a short error for a very long pointer, and keeps its connection', async () => {
     const { url } = await served.serve()
     const client = await served.connect({ url })
     const { id } = await client.create({ user: 'ada', list: [1] })

@@ -1,4 +1,4 @@
-/** An unreachable peer is reported: by event, in the status, and with the reason. */
+/** Checks that an unreachable peer is reported with the reason, both as an event and in the status. */
 import { createServer } from 'node:http'
 import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net'
 import type { LinkChange, Replica } from '@sojourn/replica'
@@ -39,42 +39,52 @@ const free = async (): Promise<number> => {
 
 describe('[LINK-1] a peer that cannot be reached', () => {
   it.each<[string, string, string, () => Promise<string>]>([
-    ['where nobody listens', 'refused', 'LINK_UNREACHABLE', async () => `ws://127.0.0.1:${await free()}`],
-    ['under a name of several addresses', 'refused', 'LINK_UNREACHABLE', async () => `ws://localhost:${await free()}`],
-    ['whose name nobody knows', 'unknown-host', 'LINK_UNREACHABLE', async () => 'ws://no-such-host.invalid:1'],
     [
-      'where connections are reset',
+      'because nothing listens on the port',
+      'refused',
+      'LINK_UNREACHABLE',
+      async () => `ws://127.0.0.1:${await free()}`,
+    ],
+    ['at any address of its host name', 'refused', 'LINK_UNREACHABLE', async () => `ws://localhost:${await free()}`],
+    [
+      'because its host name does not resolve',
+      'unknown-host',
+      'LINK_UNREACHABLE',
+      async () => 'ws://no-such-host.invalid:1',
+    ],
+    [
+      'because it resets connections',
       'reset',
       'LINK_UNREACHABLE',
       async () => `ws://127.0.0.1:${await listening(createTcpServer((socket) => socket.resetAndDestroy()))}`,
     ],
     [
-      'where connections are closed',
+      'because it closes connections',
       'reset',
       'LINK_UNREACHABLE',
       async () => `ws://127.0.0.1:${await listening(createTcpServer((socket) => socket.end()))}`,
     ],
     [
-      'where something else answers',
+      'because it speaks another protocol',
       'not-websocket',
       'LINK_UNREACHABLE',
       async () =>
         `ws://127.0.0.1:${await listening(createTcpServer((socket) => socket.end('SSH-2.0-OpenSSH_9.9\r\n')))}`,
     ],
     [
-      'where a web server answers',
+      'because a plain web server responds',
       'not-websocket',
       'LINK_UNREACHABLE',
       async () => `ws://127.0.0.1:${await listening(answering(200))}`,
     ],
     [
-      'that is not found by a web server',
+      'because a web server responds with 404',
       'http-status',
       'LINK_UNREACHABLE',
       async () => `ws://127.0.0.1:${await listening(answering(404))}`,
     ],
     [
-      'where WebSockets of another kind are taken',
+      'because it uses another WebSocket subprotocol',
       'not-websocket',
       'LINK_UNREACHABLE',
       async () => {
@@ -84,18 +94,18 @@ describe('[LINK-1] a peer that cannot be reached', () => {
       },
     ],
     [
-      'where there is no TLS',
+      'because it does not speak TLS',
       'tls',
       'LINK_TLS',
       async () => `wss://127.0.0.1:${await listening(createTcpServer((socket) => socket.end('no TLS at all')))}`,
     ],
     [
-      'that says nothing',
+      'because it never responds',
       'timeout',
       'LINK_UNREACHABLE',
       async () => `ws://127.0.0.1:${await listening(createTcpServer(() => {}))}`,
     ],
-  ])('%s: %s, %s', async (_, reason, code, serve) => {
+  ])('%s is reported with reason %s and code %s', async (_, reason, code, serve) => {
     const url = await serve()
     const [eu, changes] = await dialing(url)
     await until(() => changes.length >= 2, 'two tries to be reported')
@@ -111,7 +121,7 @@ describe('[LINK-1] a peer that cannot be reached', () => {
     if (code === 'LINK_UNREACHABLE') expect(eu.status().totals.refused).toEqual({})
   })
 
-  it('that refuses is reported by its code, and what was last wrong stays reported when the link is up again', async () => {
+  it('because it rejects the secret is reported by code, and the last error remains after the link recovers', async () => {
     const us = await open({ region: 'us', listen: { port: 0 }, peers: { eu: null }, secret: 'another secret of tests' })
     const { port } = us.address!
     const [eu, changes] = await dialing(`ws://127.0.0.1:${port}`)
@@ -125,7 +135,7 @@ describe('[LINK-1] a peer that cannot be reached', () => {
     expect(Object.keys(eu.status().links.us!.failures).sort()).toContain('LINK_SECRET')
   })
 
-  it('is not reported by who closes, or isolates himself', async () => {
+  it('is not reported when the local replica closes or isolates itself', async () => {
     const [eu, changes] = await dialing(`ws://127.0.0.1:${await listening(createTcpServer(() => {}))}`)
     eu.isolate()
     eu.rejoin()

@@ -1,4 +1,4 @@
-/** A region that has lost a part of its store, with no peer that could send it again. */
+/** Tests how a region reports that it has lost a part of its store, with and without peers. */
 import { readdirSync } from 'node:fs'
 import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -31,7 +31,7 @@ const reopened = async (more?: Partial<ReplicaOptions>) => {
   return { eu, faults }
 }
 
-it('[ROT-3] a region alone whose rows are gone says that sessions are lost, and what to do', async () => {
+it('[ROT-3] a region without peers reports lost sessions and the remedy when its rows are deleted', async () => {
   await writeAndLose('rows')
   const { eu, faults } = await reopened()
   await using _ = eu
@@ -43,7 +43,7 @@ it('[ROT-3] a region alone whose rows are gone says that sessions are lost, and 
   expect(faults[0]!.message).toContain(losses![0])
 })
 
-it('[ROT-3] a region alone whose rows and journal are both gone says so, once', async () => {
+it('[ROT-3] a region without peers reports the loss once when both its rows and its journal are deleted', async () => {
   await writeAndLose('rows', 'journal')
   {
     const { eu, faults } = await reopened()
@@ -55,7 +55,7 @@ it('[ROT-3] a region alone whose rows and journal are both gone says so, once', 
   expect(eu.status().losses).toBeUndefined()
 })
 
-describe('[ROT-3] a region alone whose journal is gone', () => {
+describe('[ROT-3] a region without peers whose journal was deleted', () => {
   /** Some sessions are in the rows, and the last one only in the journal. */
   const write = async (eu: Replica) => {
     await Promise.all(Array.from({ length: 200 }, (_, n) => eu.create({ n, pad: 'x'.repeat(1_000) })))
@@ -63,7 +63,7 @@ describe('[ROT-3] a region alone whose journal is gone', () => {
     await eu.create({ n: 200 })
   }
 
-  it('after a kill says that sessions are lost, once', async () => {
+  it('reports lost sessions once if it had been killed', async () => {
     const killed = `${location}-killed`
     try {
       await using eu = await open({ limits: { checkpointBytes: 65_536 } })
@@ -82,7 +82,7 @@ describe('[ROT-3] a region alone whose journal is gone', () => {
     }
   })
 
-  it('after a kill soon after a clean close says so, too', async () => {
+  it('reports lost sessions if it had been killed soon after a clean restart', async () => {
     await writeAndLose()
     const killed = `${location}-killed`
     try {
@@ -98,7 +98,7 @@ describe('[ROT-3] a region alone whose journal is gone', () => {
     }
   })
 
-  it('after a clean close has all in its rows, and says nothing', async () => {
+  it('keeps all sessions and reports nothing if it had closed cleanly', async () => {
     {
       await using eu = await open({ limits: { checkpointBytes: 65_536 } })
       await write(eu)
@@ -110,7 +110,7 @@ describe('[ROT-3] a region alone whose journal is gone', () => {
   })
 })
 
-it('[ROT-3] one with peers says that they send everything again', async () => {
+it('[ROT-3] a region with peers reports that they will resend all records when its rows are deleted', async () => {
   await writeAndLose('rows')
   const { eu, faults } = await reopened({ peers: { us: null }, secret: 'a secret of tests' })
   await using _ = eu

@@ -1,4 +1,4 @@
-/** How a region reports the edits that concurrent writes lose. */
+/** Tests how a region reports edits that are lost to concurrent writes. */
 import { join } from 'node:path'
 import { openRegion, type Region } from '@sojourn/region'
 import { joinStatuses } from '@sojourn/region/admin'
@@ -11,58 +11,58 @@ import { until } from '../../../../test/support/until.js'
 afterEach(closeOpened)
 afterEach(() => vi.restoreAllMocks())
 
-const heardAt = (emitter: Replica | Region) => {
-  const heard: ReplicaEvents['conflict'][0][] = []
-  emitter.on('conflict', (event) => heard.push(event))
-  return heard
+const recordConflicts = (emitter: Replica | Region) => {
+  const emitted: ReplicaEvents['conflict'][0][] = []
+  emitter.on('conflict', (event) => emitted.push(event))
+  return emitted
 }
 
 const nested = ([key, ...keys]: readonly string[], value: string): object => ({
   [key!]: keys.length > 0 ? nested(keys, value) : value,
 })
 
-/** Two requests read a session, and set the same field. */
+/** Simulates two requests that read the same session and then set the same field. */
 const overlap = async (sessions: Pick<Replica, 'create' | 'replace'>, ...keys: string[]): Promise<string> => {
   const { id, handle, data: base } = await sessions.create(nested(keys, 'first value'))
   for (const value of ['lost value', 'last value']) await sessions.replace(id, nested(keys, value), { base })
   return handle
 }
 
-it('[CONFLICT-1] a region counts a lost edit and emits its pointer, but no value, and nothing without an overlap', async () => {
+it('[CONFLICT-1] a region counts a lost edit and emits its pointer without the value, but ignores sequential writes', async () => {
   const replica = await open()
-  const heard = heardAt(replica)
+  const emitted = recordConflicts(replica)
   const { id } = await replica.create({ step: 'a' })
   await replica.update(id, { step: 'b' })
   const key = await overlap(replica, 'wizard', 'step')
-  await until(() => heard.length > 0, 'the event')
-  expect(heard).toEqual([{ key, origin: 'local', pointer: '/wizard/step', kind: 'overwritten' }])
+  await until(() => emitted.length > 0, 'the event')
+  expect(emitted).toEqual([{ key, origin: 'local', pointer: '/wizard/step', kind: 'overwritten' }])
   expect(replica.status()).toMatchObject({ conflicts: { '/wizard/step': 1 }, totals: { conflicts: 1 } })
 })
 
-it('[CONFLICT-1] a conflict between regions names the other one, and is not counted again after a restart', async () => {
+it('[CONFLICT-1] a conflict between regions names the other region, and is not counted again after a restart', async () => {
   await using regions = await openRegions(['eu', 'us'])
-  const heard = heardAt(regions.eu)
+  const emitted = recordConflicts(regions.eu)
   const { id, handle } = await regions.eu.create({ theme: 'none' }, { write: 'all' })
   await regions.cutAll()
   for (const replica of regions.all) await replica.update(id, { theme: replica.region })
   regions.healAll()
   await regions.settled()
-  await until(() => heard.length > 0, 'the event')
-  expect(heard).toEqual([{ key: handle, origin: 'us', pointer: '/theme', kind: 'overwritten' }])
+  await until(() => emitted.length > 0, 'the event')
+  expect(emitted).toEqual([{ key: handle, origin: 'us', pointer: '/theme', kind: 'overwritten' }])
   await regions.reopen('eu')
   await regions.settled()
   expect(regions.eu.status().totals.conflicts).toBe(0)
 })
 
-it('[CONFLICT-1] in a region of several processes and shards, each is emitted once, and the status adds them up', async () => {
-  const place = { region: 'eu', location: join(await temporary(), 'eu'), shards: 4 }
-  await using first = await openRegion(place)
-  await using second = await openRegion(place)
-  const heard = [heardAt(first), heardAt(second)]
+it('[CONFLICT-1] a region with several processes and shards emits each conflict once, and sums them in its status', async () => {
+  const options = { region: 'eu', location: join(await temporary(), 'eu'), shards: 4 }
+  await using first = await openRegion(options)
+  await using second = await openRegion(options)
+  const emitted = [recordConflicts(first), recordConflicts(second)]
   await until(() => first.refresh().then(() => second.replicas.size === 2), 'half of the shards to move')
   const keys = await Promise.all(Array.from({ length: 12 }, () => overlap(second, 'step')))
-  await until(() => heard.flat().length >= keys.length, 'the events')
-  expect(heard.flatMap((events) => events.map(({ key }) => key)).sort()).toEqual(keys.sort())
+  await until(() => emitted.flat().length >= keys.length, 'the events')
+  expect(emitted.flatMap((events) => events.map(({ key }) => key)).sort()).toEqual(keys.sort())
   const statuses = [first, second].flatMap(({ replicas }) => [...replicas.values()].map((each) => each.status()))
   expect(joinStatuses('eu', statuses)).toMatchObject({ conflicts: { '/step': 12 }, totals: { conflicts: 12 } })
 })
@@ -75,15 +75,15 @@ it.each([
   [['seen', 'a/b'], '/seen/*'],
   [['x'.repeat(25)], '/*'],
   [['a', 'b', 'c', 'd', 'e'], '/a/b/c/d'],
-])('[CONFLICT-2] the pointer of %j is shown as %s', async (keys, pointer) => {
+])('[CONFLICT-2] a conflict at %j is reported with the pointer %s', async (keys, pointer) => {
   const replica = await open()
-  const heard = heardAt(replica)
+  const emitted = recordConflicts(replica)
   await overlap(replica, ...keys)
-  expect((await until(() => heard[0], 'the event')).pointer).toBe(pointer)
+  expect((await until(() => emitted[0], 'the event')).pointer).toBe(pointer)
   expect(replica.status().conflicts).toEqual({ [pointer]: 1 })
 })
 
-it('[CONFLICT-2] the status keeps the most frequent pointers, and a process warns once about each of twenty', async () => {
+it('[CONFLICT-2] the status keeps the most frequent pointers, and a process warns once each for at most 20 pointers', async () => {
   // Other tests of this process have used up its warnings.
   vi.resetModules()
   const { openReplica } = await import('@sojourn/replica')

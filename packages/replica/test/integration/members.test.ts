@@ -1,3 +1,4 @@
+/** Tests adding and removing peers while the regions keep running. */
 import { isSojournError, openReplica, type Replica } from '@sojourn/replica'
 import { describe, expect, test } from 'vitest'
 import { contents, openRegions, SECRET, steppedClock } from '../../../../test/support/regions/region.js'
@@ -15,14 +16,14 @@ const alone = (region: string, peers: Record<string, string | null>): Promise<Re
 
 const urlOf = (replica: Replica) => `ws://127.0.0.1:${replica.address!.port}`
 
-describe('[MEM-1] a region is added while the others run', () => {
-  test('and while one of them is away: it gets every session, and counts in majorities at once', async () => {
+describe('[MEM-1] adding a region at run time', () => {
+  test('gives it every session and counts it in majorities at once, even while another region is down', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const { id } = await regions.a.create({ n: 1 })
     await regions.settled()
     await regions.shut('c')
     await using d = await alone('d', { a: urlOf(regions.a), b: urlOf(regions.b), c: null })
-    // d connects to them, but they do not know it yet.
+    // d connects to a and b, which do not have it as a peer yet.
     await until(() => regions.a.status().totals.refused.LINK_REGION, 'd to be refused')
     expect(await d.get(id)).toBeUndefined()
 
@@ -37,7 +38,7 @@ describe('[MEM-1] a region is added while the others run', () => {
     await until(async () => (await contents(d)).sessions.length === 1, 'd to hold it')
   })
 
-  test('one that is a member already is not added twice; another address is dialed from the next time on', async () => {
+  test('only updates the address if the region is already a peer', async () => {
     await using a = await alone('a', {})
     await using b = await alone('b', { a: null })
     a.addPeer('b', 'ws://127.0.0.1:1')
@@ -48,7 +49,7 @@ describe('[MEM-1] a region is added while the others run', () => {
     expect(Object.keys(a.status().links)).toEqual(['b'])
   })
 
-  test('what is no region and no address is refused', async () => {
+  test('fails for an invalid name or URL, or without a secret', async () => {
     await using a = await alone('a', {})
     await using quiet = await openReplica({ region: 'q', location: ':memory:' })
     const cases: [Replica, string, string | null, RegExp][] = [
@@ -65,7 +66,7 @@ describe('[MEM-1] a region is added while the others run', () => {
   })
 })
 
-test('[API-1] the lag of a peer that is away grows', async () => {
+test('[API-1] the reported lag of a peer grows while it is disconnected', async () => {
   const clock = steppedClock()
   const monotonic = () => clock.now()
   await using regions = await openRegions(['eu', 'us'], { ports: { clock: { ...clock, monotonic } } })
@@ -80,8 +81,8 @@ test('[API-1] the lag of a peer that is away grows', async () => {
   await until(() => regions.eu.status().links.us!.lag === 0, 'the acks')
 })
 
-describe('[MEM-2] a region is removed while the others run', () => {
-  test('it is refused, what it holds counts for nothing, and the rest are a majority by themselves', async () => {
+describe('[MEM-2] removing a region at run time', () => {
+  test('refuses its connections and computes quorums from the remaining regions', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const { id } = await regions.a.create({ n: 1 })
     await regions.settled()
@@ -93,7 +94,7 @@ describe('[MEM-2] a region is removed while the others run', () => {
     expect(regions.a.removePeer('c')).toBe(true)
     expect(regions.b.removePeer('c')).toBe(true)
     expect(regions.a.removePeer('c')).toBe(false)
-    // All of two regions.
+    // `all` now means two regions.
     await regions.a.increment(id, '/n', 1, { write: 'all', timeout: '10s' })
     expect((await regions.b.get(id, { read: 'all' }))!.data.n).toBe(3)
     expect(Object.keys(regions.a.status().links)).toEqual(['b'])
@@ -104,20 +105,20 @@ describe('[MEM-2] a region is removed while the others run', () => {
     expect(regions.a.status().links.c).toBeUndefined()
   })
 
-  test('also where others, who have not heard of it, report that it holds a write', async () => {
+  test('excludes it from quorums even if another peer still relays its acknowledgements', async () => {
     await using regions = await openRegions(['a', 'b', 'c', 'd'])
     const { id } = await regions.a.create({ n: 1 })
     await regions.settled()
     await regions.cutOff('b')
     regions.a.removePeer('c')
     await until(() => regions.c.status().links.a!.state === 'down', 'the link to go')
-    // d passes it on to c, and reports that to a.
+    // d relays the write to c, and reports c's acknowledgement to a.
     const write = regions.a.increment(id, '/n', 1, { write: 3, timeout: 500 })
     await expect(write).rejects.toMatchObject({ code: 'QUORUM_UNMET', need: 3, regions: ['a', 'd'] })
     expect((await regions.c.get(id))!.data.n).toBe(2)
   })
 
-  test('and what it held counts for nothing when it is a member again: its disk may be another', async () => {
+  test('discards its acknowledgements, because it may rejoin with a different disk', async () => {
     await using regions = await openRegions(['a', 'b'])
     const { id } = await regions.a.create({})
     await regions.a.touch(id, { write: 'all', timeout: '10s' })
@@ -127,7 +128,7 @@ describe('[MEM-2] a region is removed while the others run', () => {
     await expect(regions.a.touch(id, { write: 'all', timeout: 50 })).rejects.toMatchObject({ regions: ['a'] })
   })
 
-  test('a link that stands is closed', async () => {
+  test('closes its open link', async () => {
     await using regions = await openRegions(['a', 'b'])
     regions.a.removePeer('b')
     await until(() => regions.b.status().links.a!.state === 'down', 'b to see the link go')
@@ -137,7 +138,7 @@ describe('[MEM-2] a region is removed while the others run', () => {
     expect(await regions.b.get(id)).toBeUndefined()
   })
 
-  test('not where the default levels ask for more regions than would be left', async () => {
+  test('fails if the default consistency level needs more regions than would remain', async () => {
     await using regions = await openRegions(['a', 'b'], { consistency: { write: 2 } })
     expect(() => regions.a.removePeer('b')).toThrow(/consistency\.write is 2/)
     expect(Object.keys(regions.a.status().links)).toEqual(['b'])

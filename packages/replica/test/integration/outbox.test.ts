@@ -1,4 +1,4 @@
-/** The options of events, shards that move, and the purge that waits for the archive. */
+/** Tests the `events` option, delivery after a shard moves, and purges that wait for the archive. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -25,12 +25,12 @@ it.each([
   [[memorySink({ name: undefined as never })], /events.0.name/],
   [[memorySink({ types: ['endet' as never] })], /did you mean "ended"/],
   [{ retainFor: '7d' }, /erasureInterval/],
-])('[EVENT-8] a wrong value of `events` is refused with its cause: %#', async (events, message) => {
+])('[EVENT-8] an invalid `events` option is rejected with its cause (case %#)', async (events, message) => {
   for (const open of [openReplica, openRegion])
     await expect(open({ region: 'eu', location: ':memory:', events: events as never })).rejects.toThrow(message)
 })
 
-it('[EVENT-9] a start is a position, a time or a duration', () => {
+it('[EVENT-9] the start of a replay can be given as a position, a time or a duration', () => {
   const now = Date.UTC(2026, 11, 24, 18)
   const forms = ['1h', '-1h', '1h ago', '2026-12-24T17:00:00.000Z', '2026-12-24 17:00', '2026-12-24T18:00+01:00']
   for (const text of [...forms, '2026-12-24T18:00 01:00', '1798131600', '1798131600000', 'us:1798131600000:0.7.1'])
@@ -40,7 +40,7 @@ it('[EVENT-9] a start is a position, a time or a duration', () => {
     expect(() => parsePosition(text, 'eu', now), text).toThrow(/neither a position nor a time/)
 })
 
-it('[EVENT-2] an end without details has another id than one with them', async () => {
+it('[EVENT-2] an `ended` event without session details has a different id than one with them', async () => {
   const sink = memorySink({ types: ['ended'] })
   await using home = await openReplica({ region: 'eu', location: ':memory:' })
   await using away = await openReplica({
@@ -59,7 +59,7 @@ it('[EVENT-2] an end without details has another id than one with them', async (
   ])
 })
 
-it('[EVENT-1] the next owner of a shard delivers its backlog, over one connection for all shards', async () => {
+it('[EVENT-1] the next owner of a shard delivers its backlog, using one connection for all shards', async () => {
   const options = { region: 'eu', location: await openDirectory(), shards: 4 }
   const [dead, next] = [memorySink(), memorySink()]
   dead.state = 'down'
@@ -74,8 +74,8 @@ it('[EVENT-1] the next owner of a shard delivers its backlog, over one connectio
 })
 
 it.each([
-  ['until it has the session', '1000d', 0],
-  ['no longer than its bound', '3m', 1],
+  ['until the session is archived', '1000d', 0],
+  ['no longer than maxPurgeDelay', '3m', 1],
 ] as const)('[EVENT-10] a purge waits for the archive %s', async (_, maxPurgeDelay, purgedUnarchived) => {
   const obstacle = join(await openDirectory(), 'archive')
   await writeFile(obstacle, 'a file in place of the directory')

@@ -1,11 +1,12 @@
+/** Tests the consistency levels and timeouts that a call can ask for. */
 import { type Duration, openReplica } from '@sojourn/replica'
 import { describe, expect, it } from 'vitest'
 import { consistency, dataIn, longer, THREE, unmetRead, unmetWrite } from '../../../../test/support/regions/quorum.js'
 import { openRegions, steppedClock } from '../../../../test/support/simulation/virtual-regions.js'
 import { until } from '../../../../test/support/until.js'
 
-describe('levels', () => {
-  it('[QUO-1] all needs every region', async () => {
+describe('consistency levels', () => {
+  it('[QUO-1] `all` fails unless every region responds', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, us, ap } = regions
     const { id } = await eu.create({ n: 0 }, { write: 'all' })
@@ -15,7 +16,7 @@ describe('levels', () => {
     await expect(eu.update(id, { n: 1 }, { write: 'all', timeout: longer })).rejects.toMatchObject(
       unmetWrite(3, ['eu', 'us']),
     )
-    // If a link is down the answer is known at once, and no region is asked.
+    // With a link down the read cannot succeed, so it fails at once without asking any region.
     await expect(us.get(id, { read: 'all' })).rejects.toMatchObject(unmetRead(3, ['us']))
     await expect(ap.get(id, { read: 'all' })).rejects.toMatchObject(unmetRead(3, ['ap']))
     regions.healAll()
@@ -23,7 +24,7 @@ describe('levels', () => {
     expect((await ap.get(id, { read: 'all' }))?.data).toEqual({ n: 1 })
   })
 
-  it('[QUO-1] a number counts regions, this one included', async () => {
+  it('[QUO-1] a numeric level counts regions, including the local one', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, us } = regions
     await regions.cutOff('ap')
@@ -36,7 +37,7 @@ describe('levels', () => {
     await expect(eu.get(id, { read: 3 })).rejects.toMatchObject(unmetRead(3, ['eu']))
   })
 
-  it('[QUO-1] a level that is none is refused, and nothing is written', async () => {
+  it('[QUO-1] an invalid level is rejected, and nothing is written', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu } = regions
     const { id } = await eu.create({ n: 0 })
@@ -60,7 +61,7 @@ describe('levels', () => {
     expect(eu.status().head).toBe(head)
   })
 
-  it('[QUO-1] a store by itself is all of its regions', async () => {
+  it('[QUO-1] a replica without peers satisfies `all` and `majority` by itself', async () => {
     await using replica = await openReplica({ region: 'eu', location: ':memory:' })
     const { id } = await replica.create({ n: 0 }, { write: 'all' })
     await replica.update(id, { n: 1 }, { write: 'majority' })
@@ -68,7 +69,7 @@ describe('levels', () => {
     await expect(replica.get(id, { read: 2 })).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'read' })
   })
 
-  it('[QUO-1] over a chain: what a peer relays is acknowledged back along it', async () => {
+  it('[QUO-1] a write with `all` succeeds when a middle region relays it and its acknowledgement', async () => {
     await using regions = await openRegions(THREE, {
       pairs: [
         ['eu', 'us'],
@@ -85,7 +86,7 @@ describe('levels', () => {
       }
   })
 
-  it('[QUO-1] a call that changes nothing is acknowledged where what it leaves is held', async () => {
+  it('[QUO-1] a call that changes nothing reaches its quorum without a new commit', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(THREE, {
       consistency,
@@ -94,7 +95,7 @@ describe('levels', () => {
     })
     const { eu, us } = regions
     const { id } = await eu.create({ n: 0 })
-    // A written renewal reaches further, so that the next ones need not be written.
+    // A stored renewal extends the horizon, so the following renewals need no write.
     clock.advance(60_000)
     await eu.touch(id, { write: 'all' })
     await regions.settled()
@@ -107,8 +108,8 @@ describe('levels', () => {
   })
 })
 
-describe('timeouts', () => {
-  it('[QUO-1] a call waits as long as it says, whatever the default is', async () => {
+describe('quorum timeouts', () => {
+  it('[QUO-1] the timeout of a call overrides the default', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(THREE, { consistency: { timeout: '1m' }, ports: { clock } })
     const { us, ap } = regions
@@ -124,7 +125,7 @@ describe('timeouts', () => {
     }
   })
 
-  it('[QUO-1] a timeout that is none is refused, and nothing is written', async () => {
+  it('[QUO-1] an invalid timeout is rejected, and nothing is written', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu } = regions
     const { head } = eu.status()
@@ -136,7 +137,7 @@ describe('timeouts', () => {
     expect(eu.status().head).toBe(head)
   })
 
-  it('[QUO-1] calls that wait are bounded: one more is refused before it is written', async () => {
+  it('[QUO-1] a call beyond maxPendingQuorums is rejected before anything is written', async () => {
     await using regions = await openRegions(THREE, {
       consistency: { timeout: '1m' },
       limits: { maxPendingQuorums: 2 },

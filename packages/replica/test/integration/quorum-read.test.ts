@@ -1,11 +1,12 @@
+/** Tests quorum reads and the repairs that they trigger. */
 import type { Replica } from '@sojourn/replica'
 import { describe, expect, it } from 'vitest'
 import { consistency, dataIn, THREE } from '../../../../test/support/regions/quorum.js'
 import { openRegions, type Regions } from '../../../../test/support/regions/region.js'
 import { until } from '../../../../test/support/until.js'
 
-describe('answers that come at one time', () => {
-  it('[QUO-6] are all counted, though what each brought has yet to reach the disk', async () => {
+describe('responses to a quorum read that arrive together', () => {
+  it('[QUO-6] are all counted, even before their records reach the disk', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], { disk: true, fsync: 'always' })
     const { eu, us, ap } = regions
     const { id } = await eu.create({ n: 0 }, { write: 'all', timeout: '10s' })
@@ -29,19 +30,19 @@ describe('a majority read sees every majority write', () => {
     }
   }
 
-  it('[QUO-3] in every region, whoever wrote', async () => {
+  it('[QUO-3] in every region, whichever region wrote', async () => {
     await using regions = await openRegions(THREE, { consistency })
     await increments(regions.all, regions.all, 60)
   })
 
-  it('[QUO-3] where the link between writer and reader is cut, and a third region has the write', async () => {
+  it('[QUO-3] when the link between writer and reader is cut, and a third region has the write', async () => {
     await using regions = await openRegions(THREE, { consistency })
     await regions.cut('eu', 'us')
     await increments([regions.eu], [regions.us], 40)
     await increments([regions.us], [regions.eu], 40)
   })
 
-  it('[QUO-3] where the writer is cut off as soon as the write is acknowledged', async () => {
+  it('[QUO-3] when the writer is cut off right after the write is acknowledged', async () => {
     for (let round = 0; round < 5; round++) {
       await using regions = await openRegions(THREE, { consistency })
       const { eu, us, ap } = regions
@@ -53,7 +54,7 @@ describe('a majority read sees every majority write', () => {
     }
   })
 
-  it('[QUO-3] an end, too: whoever asks a majority gets no session', async () => {
+  it('[QUO-3] including a logout, after which it returns no session', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const [eu, us, ap] = [regions.eu, regions.us, regions.ap]
     await regions.cut('eu', 'us')
@@ -79,7 +80,7 @@ describe('a majority read sees every majority write', () => {
     return id
   }
 
-  it('[QUO-3] by a region that has a long way to catch up', async () => {
+  it('[QUO-3] when the reader has a long backlog to catch up on', async () => {
     await using regions = await openRegions(THREE, { consistency, limits: SLOW })
     const { eu, us } = regions
     const id = await letLag(regions)
@@ -89,7 +90,7 @@ describe('a majority read sees every majority write', () => {
     expect((await us.get(id, { read: 'majority' }))?.data).toEqual({ n: 1 })
   })
 
-  it('[QUO-4] a reader that lagged is repaired by the read, before it has caught up', async () => {
+  it('[QUO-4] and repairs a lagging reader before it has caught up', async () => {
     await using regions = await openRegions(THREE, { consistency, limits: SLOW })
     const { eu, us } = regions
     const id = await letLag(regions)
@@ -105,7 +106,7 @@ describe('a majority read sees every majority write', () => {
     await regions.settled()
   })
 
-  it('[QUO-4] whom a read finds lagging is repaired, before it has caught up', async () => {
+  it('[QUO-4] and repairs a lagging peer before it has caught up', async () => {
     await using regions = await openRegions(THREE, { consistency, limits: SLOW })
     const { eu, us } = regions
     const id = await letLag(regions)
@@ -123,7 +124,7 @@ describe('a majority read sees every majority write', () => {
     for (const replica of regions.all) expect(await dataIn(replica, id)).toEqual({ n: 1 })
   })
 
-  it('[QUO-4] a read of equals repairs nothing, and writes nothing', async () => {
+  it('[QUO-4] and repairs and writes nothing when all copies are equal', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { id } = await regions.eu.create({ n: 0 })
     await regions.settled()
@@ -135,8 +136,8 @@ describe('a majority read sees every majority write', () => {
   })
 })
 
-describe('questions over a connection that is replaced', () => {
-  it('[QUO-3] are answered all the same, when both regions dial at one time', async () => {
+describe('a quorum read on a connection that gets replaced', () => {
+  it('[QUO-3] is still answered when both regions dial at the same time', async () => {
     await using regions = await openRegions(THREE, { consistency, links: { timeout: '10s' } })
     const { eu, us } = regions
     const { id } = await eu.create({ n: 0 })

@@ -1,3 +1,4 @@
+/** Tests quorum writes during partitions, and what happens to a write that misses its quorum. */
 import type { Replica } from '@sojourn/replica'
 import { describe, expect, it } from 'vitest'
 import { consistency, dataIn, THREE, timeout, unmetRead, unmetWrite } from '../../../../test/support/regions/quorum.js'
@@ -5,7 +6,7 @@ import { openRegions } from '../../../../test/support/simulation/virtual-regions
 import { until } from '../../../../test/support/until.js'
 
 describe('majorities with one region cut off', () => {
-  it('[QUO-1] writes and reads are answered on the larger side', async () => {
+  it('[QUO-1] writes and reads succeed on the majority side', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, ap } = regions
     await regions.cutOff('us')
@@ -23,7 +24,7 @@ describe('majorities with one region cut off', () => {
     expect(await eu.get(rotated.id, { read: 'majority' })).toBeUndefined()
   })
 
-  it('[QUO-1] on the smaller side they are unmet, and report what was needed and who answered', async () => {
+  it('[QUO-1] calls fail on the minority side, and report the needed count and the regions that responded', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, us } = regions
     const { id } = await eu.create({ n: 0 })
@@ -38,7 +39,7 @@ describe('majorities with one region cut off', () => {
     expect(us.status().pending).toMatchObject({ writes: 0, reads: 0 })
   })
 
-  it('[QUO-1] the levels of `consistency` are the default of every call', async () => {
+  it('[QUO-1] the `consistency` option sets the default level of every call', async () => {
     await using regions = await openRegions(THREE, {
       consistency: { read: 'majority', write: 'majority', timeout: '15s' },
     })
@@ -52,7 +53,7 @@ describe('majorities with one region cut off', () => {
     await us.create({}, { write: 'local' })
   })
 
-  it('[QUO-1] works again as soon as the region is back', async () => {
+  it('[QUO-1] a waiting write succeeds as soon as the region reconnects', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, us } = regions
     const { id } = await eu.create({ n: 0 })
@@ -70,7 +71,7 @@ describe('a write whose quorum was not met', () => {
   const WRITES: readonly {
     readonly what: string
     readonly write: (us: Replica, id: string) => Promise<unknown>
-    /** The result of a read, or of reading all sessions, in a region that has the write. */
+    /** Reads the effect of the write from a region. */
     readonly spread: (replica: Replica, id: string) => Promise<unknown>
     readonly as: unknown
   }[] = [
@@ -127,7 +128,7 @@ describe('a write whose quorum was not met', () => {
   ]
 
   for (const { what, write, spread, as } of WRITES)
-    it(`[QUO-2] ${what}: is reported as indeterminate, holds here, and spreads after the heal`, async () => {
+    it(`[QUO-2] ${what}: is reported as indeterminate, applies locally, and replicates after the partition heals`, async () => {
       await using regions = await openRegions(THREE, { consistency })
       const { us } = regions
       const { id } = await regions.eu.create({ n: 1 })
@@ -141,7 +142,7 @@ describe('a write whose quorum was not met', () => {
       for (const replica of regions.all) expect(await spread(replica, id), replica.region).toEqual(as)
     })
 
-  it('[QUO-2] is on the disk: it outlives the process, and spreads when that is back', async () => {
+  it('[QUO-2] survives a restart, and replicates afterwards', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { id } = await regions.eu.create({ n: 1 })
     await regions.settled()
@@ -157,7 +158,7 @@ describe('a write whose quorum was not met', () => {
     for (const replica of regions.all) expect(await dataIn(replica, id)).toEqual({ n: 2 })
   })
 
-  it('[QUO-2] merges with what the larger side wrote meanwhile: neither is rolled back', async () => {
+  it('[QUO-2] merges with concurrent writes of the majority side, and neither is rolled back', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, us } = regions
     const { id } = await eu.create({})
@@ -172,7 +173,7 @@ describe('a write whose quorum was not met', () => {
     for (const replica of regions.all) expect(await dataIn(replica, id)).toEqual({ eu: 1, us: 1 })
   })
 
-  it('[QUO-2] what was refused before it was written is no indeterminate write', async () => {
+  it('[QUO-2] is not reported as indeterminate if it was rejected before being written', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { us } = regions
     await regions.cutOff('us')
@@ -187,7 +188,7 @@ describe('a write whose quorum was not met', () => {
     expect(us.status().pending.writes).toBe(0)
   })
 
-  it('[QUO-2] closing the replica answers the calls that wait', async () => {
+  it('[QUO-2] fails at once when the replica closes, as does a waiting read', async () => {
     await using regions = await openRegions(THREE, { consistency: { timeout: '1m' } })
     const { us, ap } = regions
     await regions.cutOff('us')
@@ -202,8 +203,8 @@ describe('a write whose quorum was not met', () => {
 })
 
 describe('a write that changes nothing', () => {
-  it('[QUO-6] where what it leaves came from a peer, that peer is asked at once whether it has it', async () => {
-    // No heartbeat can help.
+  it('[QUO-6] asks the peer for its acknowledgement at once if the current state came from that peer', async () => {
+    // Heartbeats are too rare to carry the acknowledgement in time.
     await using regions = await openRegions(['eu', 'us'], {
       links: { heartbeat: '9m', timeout: '10m' },
       consistency: { timeout: '10s' },
@@ -218,7 +219,7 @@ describe('a write that changes nothing', () => {
 })
 
 describe('a region that hangs', () => {
-  it('[QUO-6] holds up no quorum that does without it, though what it wrote reached only some', async () => {
+  it('[QUO-6] does not delay a majority of the others, even if its last write reached only one of them', async () => {
     // While the link is open here, waiting for its acknowledgement would exceed the test's timeout.
     await using regions = await openRegions(THREE, { links: { timeout: '10m' }, consistency: { timeout: '10s' } })
     const { eu, us, ap } = regions

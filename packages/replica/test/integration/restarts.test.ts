@@ -1,3 +1,4 @@
+/** Checks that restarts do not add an actor to each session, unless reusing the actor would be unsafe. */
 import { cp, rename } from 'node:fs/promises'
 import { openReplica, type Replica } from '@sojourn/replica'
 import { describe, expect, test } from 'vitest'
@@ -25,7 +26,9 @@ const sizeOf = async (replica: Replica): Promise<number> => {
 /** An actor and its numbers take about 19 bytes. */
 const ACTOR_BYTES = 16
 
-/** The growth of a session, in bytes, by a value of the same length that is changed after the region was reopened. */
+/**
+ * Reopens the region, overwrites a value with one of the same length, and returns the bytes that the record grew by.
+ */
 const growth = async (location: string, id: string, peers?: { readonly [region: string]: null }): Promise<number> => {
   await using replica = await open(location, peers)
   const before = await sizeOf(replica)
@@ -33,15 +36,15 @@ const growth = async (location: string, id: string, peers?: { readonly [region: 
   return (await sizeOf(replica)) - before
 }
 
-const place = async () => {
+const storeWithSession = async () => {
   const location = `${await emptyPlace()}/store`
   await using replica = await open(location)
   return { location, id: (await replica.create({ text: 'abc', other: 1 })).id }
 }
 
 describe('a session that is changed after each restart of its region', () => {
-  test('stays as large as it is', async () => {
-    const { location, id } = await place()
+  test('does not grow', async () => {
+    const { location, id } = await storeWithSession()
     await growth(location, id)
     let grown = 0
     for (let restart = 0; restart < 20; restart++) grown += await growth(location, id)
@@ -50,19 +53,19 @@ describe('a session that is changed after each restart of its region', () => {
     expect(await growth(`${location}-moved`, id)).toBeLessThan(ACTOR_BYTES)
   })
 
-  test('[UNIQ-1] gets a new actor in a copy of the directory, and where the region has peers', async () => {
-    const { location, id } = await place()
+  test('[UNIQ-1] gets a new actor if the directory was copied or a peer cannot be reached', async () => {
+    const { location, id } = await storeWithSession()
     await cp(location, `${location}-copy`, { recursive: true })
     expect(await growth(`${location}-copy`, id)).toBeGreaterThanOrEqual(ACTOR_BYTES)
     expect(await growth(location, id, { us: null })).toBeGreaterThanOrEqual(ACTOR_BYTES)
     expect(await growth(location, id)).toBeGreaterThanOrEqual(ACTOR_BYTES)
   })
 
-  /** The time, in milliseconds, after which a peer has stored that it knows the region's new incarnation. */
+  /** The time that a peer needs to persist the region's new incarnation. */
   const NOTED_MS = 5_000
 
   test.each([[['eu', 'us'] as const], [['eu', 'us', 'ap'] as const]])(
-    'stays as large as it is in %j, each of which restarts',
+    'does not grow when the regions %j restart in turn',
     async (names) => {
       const clock = steppedClock()
       await using regions = await openRegions<'eu' | 'us' | 'ap'>(names, {
@@ -85,7 +88,7 @@ describe('a session that is changed after each restart of its region', () => {
         }
         sizes.push(await sizeOf(regions.eu))
       }
-      // Its numbers sometimes take a byte more.
+      // The actors' counters sometimes need one more byte.
       expect(sizes.at(-1)).toBeLessThan(sizes[0]! + 2 * ACTOR_BYTES)
     },
   )

@@ -1,4 +1,4 @@
-/** Scans of all sessions let other work run: a server still answers, and its links stay open. */
+/** Checks that scans of all sessions yield to the event loop, so that a server stays responsive. */
 import { openReplica, type Replica } from '@sojourn/replica'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 
@@ -11,18 +11,18 @@ beforeAll(async () => {
 })
 afterAll(() => eu.close())
 
-/** Counts the turns of the event loop while something runs. */
-const turnsDuring = async (run: () => Promise<unknown>): Promise<number> => {
-  let turns = 0
+/** Counts the ticks of the event loop while `run` is in progress. */
+const ticksDuring = async (run: () => Promise<unknown>): Promise<number> => {
+  let ticks = 0
   let isOver = false
-  const turn = () => {
-    turns++
-    if (!isOver) setImmediate(turn)
+  const tick = () => {
+    ticks++
+    if (!isOver) setImmediate(tick)
   }
-  setImmediate(turn)
+  setImmediate(tick)
   await run()
   isOver = true
-  return turns
+  return ticks
 }
 
 const all = async (sessions: AsyncIterable<unknown>) => {
@@ -31,7 +31,7 @@ const all = async (sessions: AsyncIterable<unknown>) => {
 
 it.each<[string, () => Promise<unknown>]>([
   [
-    'digests, as `sojourn verify` asks for them',
+    'computing digests for `sojourn verify`',
     async () => {
       for (let slice = 0; slice < 256; slice++) await eu.digest(slice, 0)
     },
@@ -39,6 +39,6 @@ it.each<[string, () => Promise<unknown>]>([
   ['a comparison with the peers', () => eu.compareDigests()],
   ['a listing', () => all(eu.sessions())],
   ['a backup', () => all(eu.rows())],
-])('[CLI-2] %s: others run at least once in 256 sessions', async (_, run) => {
-  expect(await turnsDuring(run)).toBeGreaterThanOrEqual(Math.floor(SESSIONS / 256))
+])('[CLI-2] %s yields to the event loop at least once per 256 sessions', async (_, run) => {
+  expect(await ticksDuring(run)).toBeGreaterThanOrEqual(Math.floor(SESSIONS / 256))
 })

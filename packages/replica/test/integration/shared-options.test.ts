@@ -1,11 +1,11 @@
-/** Options that must be the same in all regions. */
+/** Tests the detection of options that must be equal in all regions. */
 import { expect, it } from 'vitest'
 import { openRegions } from '../../../../test/support/regions/region.js'
 import { until } from '../../../../test/support/until.js'
 
 const linkOf = (replica: { status(): { links: Record<string, unknown> } }, peer: string) => replica.status().links[peer]
 
-it('[LINK-2] are reported by name on both sides where they differ, and the link stands', async () => {
+it('[LINK-2] both regions report differing shared options by name, and keep the link', async () => {
   const session = { maxLifetime: '7d', atomic: ['/b', '/a'], idleTimeout: '5m' } as const
   await using regions = await openRegions(['eu', 'us'], {
     session: { atomic: ['/a', '/b'] },
@@ -24,7 +24,7 @@ it('[LINK-2] are reported by name on both sides where they differ, and the link 
   }
 })
 
-it('[LINK-2] are not compared with a peer of an earlier version', async () => {
+it('[LINK-2] shared options are not compared with a peer of an earlier version', async () => {
   await using regions = await openRegions(['eu', 'us'], {
     each: { us: { session: { maxLifetime: '7d' }, links: { heartbeat: 50, timeout: '1s', maxVersion: 1 } } },
   })

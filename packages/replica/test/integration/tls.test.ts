@@ -1,3 +1,4 @@
+/** Tests links over TLS: mutual authentication, certificate renewal, and certificates bound to a region. */
 import { writeFile } from 'node:fs/promises'
 import { systemClock } from '@sojourn/core/internal'
 import { openReplica, type Replica, type ReplicaOptions, webSocketTransport } from '@sojourn/replica'
@@ -29,7 +30,7 @@ afterAll(() => certificates[Symbol.asyncDispose]())
 
 const mutual = (name: string): Tls => ({ ...certificates.paths(name), requireClientCertificate: true })
 
-/** Two regions; one of them may not connect to the other. */
+/** Opens two regions. If `dialer` is given, only that region connects to the other. */
 const pair = async (tls: { readonly eu: Tls; readonly us: Tls }, dialer?: 'eu' | 'us', scheme = 'wss:') => {
   const replicas: { eu?: Replica; us?: Replica } = {}
   const start = async (region: 'eu' | 'us', peer: 'eu' | 'us') => {
@@ -56,8 +57,8 @@ const areLinked = ({ eu, us }: { readonly eu: Replica; readonly us: Replica }) =
 
 describe('[TLS-1] links of embedded replicas', () => {
   it.each([
-    ['carry nothing that can be read with mutual TLS', true],
-    ['carry what can be read without TLS', false],
+    ['hide session data from an eavesdropper with mutual TLS', true],
+    ['expose session data to an eavesdropper without TLS', false],
   ])('%s', async (_, secure) => {
     const each = secure ? { eu: { tls: mutual('eu') }, us: { tls: mutual('us') } } : {}
     await using regions = await openRegions(['eu', 'us'], { secure, each })
@@ -83,9 +84,9 @@ describe('[TLS-1] links of embedded replicas', () => {
   }
   it.each([
     ['no certificate', none, 'us'],
-    ['one that has expired', expired, 'eu'],
-    ['one of another authority', foreign, 'eu'],
-  ] as const)('are refused %s, with LINK_TLS', async (_, tls, dialer) => {
+    ['an expired certificate', expired, 'eu'],
+    ['a certificate from another authority', foreign, 'eu'],
+  ] as const)('fail with LINK_TLS if a peer presents %s', async (_, tls, dialer) => {
     const regions = await pair({ eu: mutual('eu'), us: await tls() }, dialer)
     const { failures } = await until(() => {
       const link = linkOf(regions[dialer])
@@ -95,7 +96,7 @@ describe('[TLS-1] links of embedded replicas', () => {
     for (const replica of [regions.eu, regions.us]) expect(linkOf(replica).state).toBe('down')
   })
 
-  it('stand once a certificate is renewed, and again after one that cannot be used', async () => {
+  it('connect once a certificate is renewed, and keep the old one if its replacement is unusable', async () => {
     const { keyFile, certFile } = await certificates.issue('renewed', { days: -0.5 })
     const regions = await pair({ eu: mutual('eu'), us: mutual('renewed') })
     const { eu, us } = regions
@@ -129,22 +130,22 @@ describe('[TLS-1] links of embedded replicas', () => {
     ],
     ['a file that is not there', () => ({ tls: { caFile: '/none.pem' } }), /tls\.caFile is "\/none\.pem", .*ENOENT/],
     [
-      'a transport of its own beside it',
+      'both tls and a custom transport',
       () => ({ tls: mutual('eu'), ports: { transport: webSocketTransport(systemClock) } }),
       /tls: the transport in ports\.transport does not use it/,
     ],
     [
-      'regions that are to be known by certificates that nobody must show',
+      'bindRegion but no required client certificates',
       () => ({ tls: { ...certificates.paths('eu'), bindRegion: '{region}.sessions.test' } }),
       /tls\.bindRegion is set; set requireClientCertificate, too/,
     ],
     [
-      'a pattern without a place for the region',
+      'a bindRegion pattern that lacks {region}',
       () => ({ tls: { ...mutual('eu'), bindRegion: 'sessions.test' } }),
       /tls\.bindRegion .*\{region\} in it once/,
     ],
     [
-      'a region whose name makes no host name',
+      'a region name that gives an invalid host name',
       () => ({ tls: { ...mutual('eu'), ...BOUND }, peers: { 'New York': null } }),
       /tls\.bindRegion gives no valid host name for the region "New York"/,
     ],
@@ -153,7 +154,7 @@ describe('[TLS-1] links of embedded replicas', () => {
       () => ({ tls: { ...mutual('us'), ...BOUND } }),
       /tls\.certFile: the certificate is not for "eu\.sessions\.test", and peers would refuse it/,
     ],
-  ])('are not opened with %s', async (_, options, message) => {
+  ])('cannot be configured with %s', async (_, options, message) => {
     const opening = openReplica({ region: 'eu', location: ':memory:', secret: SECRET, ...options() })
     await refuses(opening, 'INVALID_OPTION')
     await expect(opening).rejects.toThrow(message)
@@ -163,7 +164,7 @@ describe('[TLS-1] links of embedded replicas', () => {
 const without = (name: string, file: keyof TlsPaths): Tls => ({ ...certificates.paths(name), [file]: undefined })
 
 describe('a certificate for servers only', () => {
-  it('is a fault on both sides of links with mutual TLS', async () => {
+  it('is reported as a fault on both sides of a link with mutual TLS', async () => {
     await certificates.issue('public', { clientAuth: false })
     const { eu, us } = await pair({ eu: mutual('eu'), us: mutual('public') })
     const faults: { readonly [region: string]: string[] } = { eu: [], us: [] }
@@ -179,7 +180,7 @@ describe('a certificate for servers only', () => {
 })
 
 describe('[TLS-4] a certificate that is bound to a region', () => {
-  it('is good for that one', async () => {
+  it('is accepted for that region', async () => {
     const regions = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: { ...mutual('us'), ...BOUND } })
     await until(() => areLinked(regions), 'the links')
     const { id } = await regions.us.create({ text: MARKER })
@@ -187,11 +188,11 @@ describe('[TLS-4] a certificate that is bound to a region', () => {
   })
 
   it.each([
-    ['of another region', ['ap.sessions.test']],
-    ['of its name below another one', ['us.sessions.test.example.net', 'x.us.sessions.test']],
-    ['of all regions', ['*.sessions.test']],
-    ['of none', []],
-  ])('is refused where it is one %s, whoever dials', async (_, hosts) => {
+    ['another region', ['ap.sessions.test']],
+    ['a longer name that contains the right one', ['us.sessions.test.example.net', 'x.us.sessions.test']],
+    ['a wildcard', ['*.sessions.test']],
+    ['no host', []],
+  ])('is refused if it was issued for %s, whichever side dials', async (_, hosts) => {
     for (const dialer of ['eu', 'us'] as const) {
       await certificates.issue('us.sessions.test', { hosts })
       const regions = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: mutual('us.sessions.test') }, dialer)
@@ -210,13 +211,13 @@ describe('[TLS-4] a certificate that is bound to a region', () => {
     }
   })
 
-  it('is missed where a peer is dialed without TLS', async () => {
+  it('is required even if a peer is dialed without TLS', async () => {
     const { eu } = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: {} }, 'eu', 'ws:')
     await until(() => linkOf(eu).failures.LINK_CERTIFICATE, 'the refusal')
     expect(linkOf(eu).lastError!.why).toBe('LINK_CERTIFICATE: no certificate shows that this is "us"')
   })
 
-  it('keeps out regions whose names make no host name', async () => {
+  it('makes addPeer reject a region whose name gives an invalid host name', async () => {
     const { eu } = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: { ...mutual('us'), ...BOUND } })
     expect(() => eu.addPeer('São Paulo', null)).toThrow(
       /INVALID_OPTION: peers\.São Paulo: tls\.bindRegion gives no valid host name/,
@@ -225,14 +226,14 @@ describe('[TLS-4] a certificate that is bound to a region', () => {
     expect(Object.keys(eu.status().links)).toEqual(['us', 'ap'])
   })
 
-  it('is not replaced by one of another region', async () => {
+  it('is not replaced by a renewed certificate for another region', async () => {
     await certificates.issue('moved', { hosts: ['us.sessions.test'] })
     const regions = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: { ...mutual('moved'), ...BOUND } })
     await until(() => areLinked(regions), 'the links')
     const faults: string[] = []
     regions.us.on('fault', ({ message }) => faults.push(message))
     await certificates.issue('moved', { hosts: ['ap.sessions.test'] })
-    // It may be read after the certificate was written but before the key: another fault, which soon disappears.
+    // A reload between the writes of the certificate and the key reports a different, temporary fault.
     const other = 'tls.certFile: the certificate is not for "us.sessions.test"'
     await until(() => faults.some((fault) => fault.includes(other)), 'the fault')
   })

@@ -1,3 +1,4 @@
+/** Tests the negotiation of protocol versions and capabilities, on links and on client connections. */
 import { type SojournError, sessionKey } from '@sojourn/core'
 import { encodeData, type FromClient, LINK_DIALECT, without } from '@sojourn/wire'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -14,7 +15,7 @@ describe('links', () => {
   beforeEach(() => openBoth({ links: { heartbeat: 20, timeout: '10s', maxReconnectDelay: 100, digestInterval: 1 } }))
   afterEach(closeBoth)
 
-  it('[WIRE-4] speak the latest version that both sides know, and say which', async () => {
+  it('[WIRE-4] use the latest version that both sides support, and report it in the status', async () => {
     expect(a.status().links.c).toMatchObject({
       version: LINK_DIALECT.newest,
       capabilities: ['digest', 'options', 'events', 'format', 'split'],
@@ -34,16 +35,16 @@ describe('links', () => {
 
   it.each([
     ['a later version', { max: 9 }, LINK_DIALECT.newest, ['digest', 'options', 'events', 'format', 'split']],
-    ['a capability that is unknown here', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
+    ['an unknown capability', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
     ['an older version', OLDER, 1, []],
-  ] as const)('[WIRE-4] %s of a peer is met', async (_what, speech, version, capabilities) => {
+  ] as const)('[WIRE-4] negotiate with a peer that offers %s', async (_what, speech, version, capabilities) => {
     const peer = await linkAs(a, 'b', {}, speech)
     await until(() => a.status().links.b?.state === 'live', 'the link')
     expect(a.status().links.b).toMatchObject({ version, capabilities })
     peer.socket.terminate()
   })
 
-  it('[WIRE-4] a peer that knows no digests is sent none, and one that knows them is', async () => {
+  it('[WIRE-4] send digests only to peers that support them', async () => {
     for (const [speech, isSent] of [
       [{}, true],
       [OLDER, false],
@@ -60,7 +61,7 @@ describe('links', () => {
     }
   })
 
-  it('[WIRE-4] what was not agreed on is refused', async () => {
+  it('[WIRE-4] refuse a message whose capability was not negotiated', async () => {
     const peer = await linkAs(a, 'b', {}, OLDER)
     await until(() => a.status().links.b?.state === 'live', 'the link')
     await expectRefusal(peer, 'FRAME_UNEXPECTED', () =>
@@ -73,7 +74,7 @@ describe('clients', () => {
   const opened = new Opened()
   afterEach(() => opened.close())
 
-  it('[WIRE-4] speak the latest version that both sides know, and say which', async () => {
+  it('[WIRE-4] use the latest version that both sides support, and report it in the status', async () => {
     for (const [mine, theirs, version] of [
       [3, 3, 3],
       [2, 3, 2],
@@ -89,7 +90,7 @@ describe('clients', () => {
     }
   })
 
-  it('[WIRE-4] what was not agreed on is refused', async () => {
+  it('[WIRE-4] are refused if they use an option that was not negotiated', async () => {
     const served = await opened.serve({ maxVersion: 1 })
     const create = { type: 'create', number: 1, data: NOTHING, choices: { atomic: ['/user'] } } as const
     const older = await joined(direct(served))
@@ -99,7 +100,7 @@ describe('clients', () => {
     expect(served.replica.status().head).toBe(0)
   })
 
-  it('[WIRE-4] what a server of an older version would do otherwise is not asked there, and the error says what to do', async () => {
+  it('[WIRE-4] fail a call that an older server does not support without sending it, and advise an upgrade', async () => {
     const served = await opened.serve({ maxVersion: 2, region: { subjectKey: 'a key for subjects' } })
     const client = await opened.connect({ url: served.url })
     const { id, handle, lastUsedAt, createdAt, written } = await client.create({ n: 1 })
@@ -129,13 +130,13 @@ describe('clients', () => {
     }
     expect(served.replica.status().head).toBe(head)
     expect(served.listener.status().totals.requests).toBe(requests)
-    // Calls that the older version knows work as before.
+    // Calls that the older version supports still work.
     const rotated = await client.rotate(id, { grace: 0 })
     expect(await client.get(rotated.id)).toMatchObject({ data: { n: 1 } })
     expect(await client.end(rotated.id, { reason: 'revoked' })).toBe(true)
   })
 
-  it('[WIRE-4] what was not agreed on of identity is refused', async () => {
+  it('[WIRE-4] are refused if they send identity requests without having negotiated them', async () => {
     const served = await opened.serve({ region: { subjectKey: 'a key for subjects' } })
     const said: FromClient[] = [
       { type: 'elevate', number: 1, id: 'a', subject: 'ada', choices: {} },
@@ -158,7 +159,7 @@ describe('clients', () => {
     expect(served.replica.status().head).toBe(0)
   })
 
-  it('[WIRE-4] what a server does not know of a write is left out of it', () => {
+  it('[WIRE-4] omit the options of a write that the server does not support', () => {
     const write = {
       type: 'replace',
       number: 7,

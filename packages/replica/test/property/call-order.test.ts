@@ -1,3 +1,4 @@
+/** Property test: calls made without awaiting each other give the same results as awaited calls. */
 import { sessionKey } from '@sojourn/core'
 import { isSojournError, newSessionId, type SessionApi, systemRandom } from '@sojourn/core/internal'
 import { openReplica } from '@sojourn/replica'
@@ -10,9 +11,9 @@ import { until } from '../../../../test/support/until.js'
 const opened = new Opened()
 afterAll(() => opened.close())
 
-/** The session of a call: three belong to one user. */
+/** The login at an identity provider that one of Ada's three sessions has. */
 const auth = { sid: 'at the provider' }
-/** His later login as Ada has another handle. */
+/** Elevating this session to Ada changes its handle. */
 const BOB = { subject: 'bob' }
 const SESSIONS = [{ subject: 'ada' }, { subject: 'ada' }, { subject: 'ada', auth }, BOB, {}]
 const [ada, bob] = ['ada', 'bob']
@@ -52,11 +53,11 @@ interface Step {
 }
 
 /**
- * The answers to the calls of a story.
- * @param isAwaited true to wait for each answer before the next call
+ * Makes the calls of a script and returns their results.
+ * @param isAwaited true to wait for each result before the next call
  * @param begin runs right before the first call
  */
-const tell = async (api: SessionApi, story: readonly Step[], isAwaited: boolean, begin = async () => {}) => {
+const runCalls = async (api: SessionApi, script: readonly Step[], isAwaited: boolean, begin = async () => {}) => {
   const ids: string[] = []
   for (const options of SESSIONS) {
     const id = newSessionId(systemRandom)
@@ -65,7 +66,7 @@ const tell = async (api: SessionApi, story: readonly Step[], isAwaited: boolean,
   }
   await begin()
   const answers: Promise<unknown>[] = []
-  for (const [n, { call, session, waits }] of story.entries()) {
+  for (const [n, { call, session, waits }] of script.entries()) {
     const answer = CALLS[call](api, ids[session]!, n).catch((error: unknown) => {
       if (isSojournError(error)) return error.code
       throw error
@@ -86,8 +87,8 @@ const step = fc.record({
   waits: fc.boolean(),
 })
 
-/** Calls about two sessions that are made at once, many of them in two steps. */
-const hurried = fc.record({
+/** Calls on two sessions that are never awaited. Many are drafts, which read first and then write. */
+const concurrentStep = fc.record({
   call: fc.oneof(
     fc.constant<Call>('draft'),
     fc.constantFrom<Call>('get', 'patch', 'increment'),
@@ -108,8 +109,8 @@ const expectOrder = async (
     opened.add(await openReplica({ region: 'us', location: ':memory:', subjectKey: KEY })),
   ]
   await fc.assert(
-    fc.asyncProperty(fc.array(steps, { minLength: 2, maxLength: 12 }), async (story) => {
-      expect(await tell(api, story, false, begin)).toEqual(await tell(awaited, story, true))
+    fc.asyncProperty(fc.array(steps, { minLength: 2, maxLength: 12 }), async (script) => {
+      expect(await runCalls(api, script, false, begin)).toEqual(await runCalls(awaited, script, true))
     }),
     { numRuns: runs(count) },
   )
@@ -117,18 +118,18 @@ const expectOrder = async (
 
 const KEY = 'a key for the subjects of these tests'
 
-describe('[NET-16] calls about a session take effect in the order in which they are made, whoever waits for them', () => {
-  it('in the process of the replica', () =>
+describe('[NET-16] calls on a session take effect in call order, whether or not they are awaited', () => {
+  it('on an embedded replica', () =>
     expectOrder(async () => opened.add(await openReplica({ region: 'eu', location: ':memory:', subjectKey: KEY })), 40))
 
-  it.each([false, true])('over a client, with a near cache: %s', (nearCache) =>
+  it.each([false, true])('through a client (near cache: %s)', (nearCache) =>
     expectOrder(async () => {
       const { url } = await opened.serve({ region: { subjectKey: KEY } })
       return opened.connect({ url, nearCache })
     }, 40),
   )
 
-  it('over a client that has no connection yet when they are made', async () => {
+  it('through a client that is disconnected when they are made', async () => {
     const { url, proxy } = await opened.serve({ region: { subjectKey: KEY } })
     const client = await opened.connect({ url, whenUnavailable: 'wait', nearCache: true, timeout: '60s' })
     const disconnect = async () => {
@@ -136,10 +137,10 @@ describe('[NET-16] calls about a session take effect in the order in which they 
       await until(() => client.status().url === undefined, 'the client to notice')
       proxy.heal()
     }
-    await expectOrder(async () => client, 15, hurried, disconnect)
+    await expectOrder(async () => client, 15, concurrentStep, disconnect)
   })
 
-  it('over a client, while the sessions move between two servers', async () => {
+  it('through a client while the sessions move between two servers', async () => {
     const first = await opened.serve({ region: { subjectKey: KEY } })
     const second = await opened.serve({ on: first.replica })
     const client = await opened.connect({ url: first.url, nearCache: true })

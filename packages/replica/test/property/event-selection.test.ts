@@ -1,4 +1,4 @@
-/** The session data that the pointers of a sink select. */
+/** Tests how the `data` pointers of a sink select session data. */
 import { type Data, isAtOrBelow, pointerSet } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -23,7 +23,7 @@ const pointer = fc.array(fc.constantFrom(...KEYS), { minLength: 1, maxLength: 3 
 const pointers = fc.array(pointer, { minLength: 1, maxLength: 3 })
 
 describe('[EVENT-7] the data of an event', () => {
-  it('has every key or item for a *, and an array stays one', () => {
+  it('includes every key or item for a * in a pointer, and keeps arrays as arrays', () => {
     const session = { cart: [{ sku: 'tea', note: 'private' }, 'gift', {}], seats: { a1: { row: 1, name: 'Ada' } } }
     expect(selected(session, ['/cart/*/sku', '/seats/*/row'])).toEqual({
       cart: [{ sku: 'tea' }, null, {}],
@@ -32,7 +32,7 @@ describe('[EVENT-7] the data of an event', () => {
     expect(selected(session, ['/cart/1'])).toEqual({ cart: { 1: 'gift' } })
   })
 
-  it('has exactly the values that its pointers match, whatever other sinks select', () => {
+  it('contains exactly the values that the pointers of its sink match, whatever other sinks select', () => {
     fc.assert(
       fc.property(data, pointers, pointers, (session, own, others) => {
         const allowed = numbersIn(session).filter(([at]) => isAtOrBelow(pointerSet(own)!, at))

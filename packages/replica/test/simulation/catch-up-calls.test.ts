@@ -1,3 +1,4 @@
+/** Tests calls on a region that has restarted and has not yet caught up with its peers. */
 import { isSojournError } from '@sojourn/core'
 import type { Replica } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
@@ -6,7 +7,7 @@ import { SECRET } from '../../../../test/support/regions/regions.js'
 import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
 
 const LATENCY_MS = 50
-/** Enough sessions to keep a catch-up busy for seconds on a thin wire. */
+/** Enough sessions to keep a catch-up busy for seconds on a slow link. */
 const CROWD = 300
 
 const options = {
@@ -14,7 +15,7 @@ const options = {
   limits: { maxPendingQuorums: 100, maxUnackedBytes: 2_048, targetFrameBytes: 1_024 },
 }
 
-/** Regions 50 ms apart. `us` has been stopped, after it received the session of Ada. */
+/** Starts regions 50 ms apart, and stops `us` after it has received Ada's session. */
 const afterStop = async (names = ['eu', 'us'], wire = {}) => {
   const world = new RegionWorld(calmPlan(names, options, { latencyMs: LATENCY_MS, ...wire }))
   const { time, network } = world
@@ -78,7 +79,7 @@ const CALLS: [string, (replica: Replica, session: Named) => Promise<unknown>, un
 
 describe('[CATCH-4] a region that has just started', () => {
   it.each(CALLS)(
-    '%s finds a login, and misses a logout, of the time that it was away',
+    '%s sees the logins and logouts that happened while the region was down',
     async (_, call, live, ended) => {
       const { world, eu, ada, start, crowd } = await afterStop()
       await crowd()
@@ -90,7 +91,7 @@ describe('[CATCH-4] a region that has just started', () => {
     },
   )
 
-  it('knows of a logout everywhere, of a new id, and of an id that was taken', async () => {
+  it('sees an endSubject, a rotation and a taken id that it missed', async () => {
     const { world, eu, ada, start, crowd } = await afterStop()
     await crowd()
     const [bob] = await world.during(Promise.all([eu.create({}, { subject: 'bob' }), eu.create({}, { id: 'taken' })]))
@@ -131,7 +132,7 @@ describe('[CATCH-4] a region that has just started', () => {
     expect(ms).toBeLessThan(LATENCY_MS)
   })
 
-  it('reads at once when it has caught up, and is never behind again', async () => {
+  it('reads synchronously once it has caught up, even if a peer restarts later', async () => {
     const { time, ada, start, stop, crowd } = await afterStop()
     await crowd()
     const us = await start('us')
@@ -145,7 +146,7 @@ describe('[CATCH-4] a region that has just started', () => {
     }
   })
 
-  it('waits two seconds for a peer that is down, once, or as long as the call allows', async () => {
+  it('waits once for a peer that is down, for two seconds or the timeout of the call', async () => {
     const { time, ada, start, stop, timed } = await afterStop()
     await stop('eu')
     const us = await start('us')
@@ -166,7 +167,7 @@ describe('[CATCH-4] a region that has just started', () => {
     expect([found, ms < 1_000]).toEqual([undefined, true])
   })
 
-  it('does not rely on a peer that has just started, too', async () => {
+  it('does not rely on a peer that has also just started', async () => {
     const { world, network, eu, ada, start, stop } = await afterStop(['ap', 'eu', 'us'])
     await stop('ap')
     await world.during(eu.end(ada.id))
@@ -177,7 +178,7 @@ describe('[CATCH-4] a region that has just started', () => {
     expect(await world.during(Promise.all(both.map((each) => each.get(ada.id))))).toEqual([undefined, undefined])
   })
 
-  it('waits once for a peer that hangs, and asks it again when it answers', async () => {
+  it('waits only once for a hanging peer, and queries it again when it recovers', async () => {
     const { world, time, network, eu, ada, start, timed, crowd } = await afterStop()
     await crowd()
     const us = await start('us')
@@ -191,7 +192,7 @@ describe('[CATCH-4] a region that has just started', () => {
     expect([await world.during(us.get(ada.id)), await us.isCaughtUp()]).toEqual([undefined, false])
   })
 
-  it('refuses calls beyond its limit, and answers none of them from its own store', async () => {
+  it('rejects calls beyond maxPendingQuorums instead of answering them from stale data', async () => {
     const { world, eu, ada, start } = await afterStop()
     await world.during(eu.end(ada.id))
     const us = await start('us')

@@ -1,3 +1,4 @@
+/** Tests quorum writes when two regions are connected only through a third. */
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
@@ -9,9 +10,9 @@ const HEARTBEAT_MS = 1_000
 const PLAN = calmPlan(REGIONS, { links: { heartbeat: HEARTBEAT_MS, timeout: 3_000 } }, { latencyMs: 1 })
 
 describe('a region that is reached through another one', () => {
-  // Found by CI: the middle region learned from a heartbeat what the far region holds, but passed it on only after an
-  // acknowledgement.
-  it('[QUO-1] counts for a write soon, whatever tells the middle that it holds the write', async () => {
+  // The middle region must relay the far region's progress at once, whether it learned of it from an acknowledgement or
+  // from a heartbeat.
+  it('[QUO-1] counts toward a write quorum promptly, whether it acknowledges by ack or by heartbeat', async () => {
     const world = new RegionWorld(PLAN)
     const { network, time } = world
     network.block('ap', 'us')

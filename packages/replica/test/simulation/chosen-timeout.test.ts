@@ -1,3 +1,4 @@
+/** Checks that an idle timeout chosen for one session survives concurrent renewals in other regions. */
 import { joinLeases, type Lease, nextStamp, openLease, renewLease, restoreChoice } from '@sojourn/core/internal'
 import { RegionWorld } from '@sojourn/sim'
 import fc from 'fast-check'
@@ -8,7 +9,7 @@ const MINUTE = 60_000
 const [SHORT, USUAL, LONG] = [MINUTE, 10 * MINUTE, 1_000 * MINUTE]
 const NAMES = ['ap', 'eu', 'us']
 
-/** Makes the calls in regions that are apart, a second after each other. Returns the minutes left in each region. */
+/** Partitions the regions, touches a session once per second as listed, and returns the minutes left after healing. */
 const minutesLeftAfter = async (...calls: (readonly [region: string, idleTimeout?: number])[]) => {
   const session = { idleTimeout: USUAL, maxLifetime: 2 * LONG, touchGranularity: 0 }
   const world = new RegionWorld(calmPlan(NAMES, { session, links: { digestInterval: '1h' } }))
@@ -30,11 +31,11 @@ const minutesLeftAfter = async (...calls: (readonly [region: string, idleTimeout
 }
 
 describe('[EXP-6] a chosen idle timeout', () => {
-  it.each([LONG, SHORT])('of %i ms stays, although other regions renew the session later', async (chosen) => {
+  it.each([LONG, SHORT])('of %i ms is kept when other regions renew the session later', async (chosen) => {
     expect(await minutesLeftAfter(['eu', chosen], ['us'], ['ap'], ['us', USUAL])).toBe(chosen / MINUTE)
   })
 
-  it('gives way to a later choice', async () => {
+  it('is replaced by a later choice', async () => {
     expect(await minutesLeftAfter(['eu', LONG], ['us', SHORT], ['eu'], ['ap'])).toBe(SHORT / MINUTE)
     expect(await minutesLeftAfter(['eu', SHORT], ['us', LONG], ['eu'], ['ap'])).toBe(LONG / MINUTE)
     expect(await minutesLeftAfter(['eu', LONG], ['eu', USUAL], ['us'])).toBe(USUAL / MINUTE)
@@ -49,7 +50,7 @@ describe('[EXP-6] a chosen idle timeout', () => {
     afterMs: fc.constantFrom(2, 1_000, 50_000),
   })
 
-  it('is the latest choice in any history, and regions agree also if one has an earlier version', () => {
+  it('converges to the latest choice in random histories, and regions agree even if one runs an earlier version', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), fc.option(region, { freq: 2 }), (steps, earlier) => {
         let [now, chosen] = [1e12, USUAL]

@@ -1,6 +1,6 @@
 /**
- * Clocks that are wrong for a minute or from the start: nothing is lost, links return, and every region is complete
- * within seconds.
+ * Tests clocks that are wrong for a minute or from the start. No session may be lost, and the regions must converge
+ * within seconds of the correction.
  */
 import type { Fault, Replica } from '@sojourn/replica'
 import { type Plan, RegionWorld } from '@sojourn/sim'
@@ -15,7 +15,7 @@ const planOf = (regions: readonly string[]): Plan => ({
   wildClocks: true,
 })
 
-class Story {
+class Scenario {
   readonly world: RegionWorld
   readonly regions: readonly string[]
   ids: string[] = []
@@ -50,20 +50,20 @@ class Story {
   }
 
   /** Uses every session, each time in another region. */
-  async use(turn: number): Promise<void> {
+  async use(round: number): Promise<void> {
     for (const [n, id] of this.ids.entries()) {
-      const at = this.at(this.regions[(n + turn) % this.regions.length]!)
-      await this.world.during(at.update(id, { [`turn${turn}`]: true }))
+      const at = this.at(this.regions[(n + round) % this.regions.length]!)
+      await this.world.during(at.update(id, { [`turn${round}`]: true }))
     }
   }
 
-  /** The data of the sessions that a region shows. */
+  /** Returns the data of the sessions that a region can read. */
   async shown(region: string): Promise<unknown[]> {
     const found = await Promise.all(this.ids.map((id) => this.world.during(this.at(region).get(id))))
     return found.flatMap((session) => (session ? [session.data] : []))
   }
 
-  async expectWhole(): Promise<void> {
+  async expectConverged(): Promise<void> {
     const [first, ...others] = this.regions
     const shown = await this.shown(first!)
     expect(shown).toHaveLength(this.ids.length)
@@ -75,89 +75,90 @@ class Story {
 describe('[CLOCK-1] a clock that is wrong for a minute', () => {
   it.each([
     ['49 hours ahead', ['eu', 'us', 'ap'], 49 * HOUR],
-    ['49 hours ahead, of two regions', ['eu', 'us'], 49 * HOUR],
+    ['49 hours ahead, with two regions', ['eu', 'us'], 49 * HOUR],
     ['an hour ahead', ['eu', 'us', 'ap'], HOUR],
-    ['an hour ahead, of two regions', ['eu', 'us'], HOUR],
-    ['an hour late', ['eu', 'us', 'ap'], -HOUR],
-    ['forty years late', ['eu', 'us', 'ap'], -40 * 365 * 24 * HOUR],
-  ])('%s: nothing is lost, and all is everywhere within seconds', async (_, regions, byMs) => {
-    const story = new Story(regions)
-    await story.begin()
-    story.step('eu', byMs)
-    await story.use(1)
-    await story.pass(40_000)
+    ['an hour ahead, with two regions', ['eu', 'us'], HOUR],
+    ['an hour behind', ['eu', 'us', 'ap'], -HOUR],
+    ['forty years behind', ['eu', 'us', 'ap'], -40 * 365 * 24 * HOUR],
+  ])('%s: loses no session, and the regions converge within seconds', async (_, regions, byMs) => {
+    const scenario = new Scenario(regions)
+    await scenario.begin()
+    scenario.step('eu', byMs)
+    await scenario.use(1)
+    await scenario.pass(40_000)
     // The region notices, uses the time of the others, and continues.
-    expect(story.at('eu').status().clock.isTrusted).toBe(false)
-    expect(Math.abs(story.at('eu').status().clock.offBy - byMs)).toBeLessThan(10_000)
-    for (const other of regions.slice(1)) expect(story.at(other).status().clock).toEqual({ isTrusted: true, offBy: 0 })
-    expect(story.faults.map(({ code }) => code)).toEqual(['CLOCK_UNTRUSTED'])
-    await story.use(2)
-    expect(await story.shown('eu')).toHaveLength(SESSIONS)
-    await story.pass(40_000)
-    expect(story.at('eu').status()).toMatchObject({ sessions: SESSIONS, expired: 0 })
-    expect(story.at('us').status().links.eu).toMatchObject({ state: 'down', lastError: { code: 'LINK_SKEW' } })
+    expect(scenario.at('eu').status().clock.isTrusted).toBe(false)
+    expect(Math.abs(scenario.at('eu').status().clock.offBy - byMs)).toBeLessThan(10_000)
+    for (const other of regions.slice(1))
+      expect(scenario.at(other).status().clock).toEqual({ isTrusted: true, offBy: 0 })
+    expect(scenario.faults.map(({ code }) => code)).toEqual(['CLOCK_UNTRUSTED'])
+    await scenario.use(2)
+    expect(await scenario.shown('eu')).toHaveLength(SESSIONS)
+    await scenario.pass(40_000)
+    expect(scenario.at('eu').status()).toMatchObject({ sessions: SESSIONS, expired: 0 })
+    expect(scenario.at('us').status().links.eu).toMatchObject({ state: 'down', lastError: { code: 'LINK_SKEW' } })
 
-    story.step('eu', -byMs)
-    await story.pass(10_000)
-    await story.expectWhole()
-    expect(story.at('eu').status().clock).toEqual({ isTrusted: true, offBy: 0 })
-    for (const region of regions) expect(story.at(region).status().totals.refusedItems).toBe(0)
+    scenario.step('eu', -byMs)
+    await scenario.pass(10_000)
+    await scenario.expectConverged()
+    expect(scenario.at('eu').status().clock).toEqual({ isTrusted: true, offBy: 0 })
+    for (const region of regions) expect(scenario.at(region).status().totals.refusedItems).toBe(0)
   })
 
-  it('49 hours ahead, and the process starts anew meanwhile', async () => {
-    const story = new Story(['eu', 'us', 'ap'])
-    await story.begin()
-    story.step('eu', 49 * HOUR)
-    const eu = story.world.regions.get('eu')!
+  it('loses no session if it is 49 hours ahead and the process restarts meanwhile', async () => {
+    const scenario = new Scenario(['eu', 'us', 'ap'])
+    await scenario.begin()
+    scenario.step('eu', 49 * HOUR)
+    const eu = scenario.world.regions.get('eu')!
     eu.kill(true)
-    await story.pass(1_000)
+    await scenario.pass(1_000)
     eu.start()
-    await story.pass(10_000)
-    expect(story.at('eu').status().clock.isTrusted).toBe(false)
-    await story.use(1)
-    await story.pass(70_000)
-    expect(story.at('eu').status().sessions).toBe(SESSIONS)
-    story.step('eu', -49 * HOUR)
-    await story.pass(10_000)
-    await story.expectWhole()
+    await scenario.pass(10_000)
+    expect(scenario.at('eu').status().clock.isTrusted).toBe(false)
+    await scenario.use(1)
+    await scenario.pass(70_000)
+    expect(scenario.at('eu').status().sessions).toBe(SESSIONS)
+    scenario.step('eu', -49 * HOUR)
+    await scenario.pass(10_000)
+    await scenario.expectConverged()
   })
 })
 
-describe('[CLOCK-2] leases of a clock that was wrong when nobody was there to say so', () => {
-  it('are left out elsewhere, hold up nothing, and are replaced when the sessions are used', async () => {
-    const story = new Story(['eu', 'us', 'ap'])
-    await story.begin()
-    const { network } = story.world
-    const eu = story.world.regions.get('eu')!
+describe('[CLOCK-2] deadlines that an isolated region wrote with a wrong clock', () => {
+  it('are refused by peers, block no other writes, and are replaced when the session is used', async () => {
+    const scenario = new Scenario(['eu', 'us', 'ap'])
+    await scenario.begin()
+    const { network } = scenario.world
+    const eu = scenario.world.regions.get('eu')!
     eu.kill(true)
     for (const other of ['us', 'ap']) {
       network.block('eu', other)
       network.block(other, 'eu')
     }
-    story.step('eu', 49 * HOUR)
+    scenario.step('eu', 49 * HOUR)
     eu.start()
-    await story.pass(1_000)
-    const { id } = await story.world.during(story.at('eu').create({ far: 'ahead' }))
-    await story.pass(20_000)
-    story.step('eu', -49 * HOUR)
+    await scenario.pass(1_000)
+    const { id } = await scenario.world.during(scenario.at('eu').create({ far: 'ahead' }))
+    await scenario.pass(20_000)
+    scenario.step('eu', -49 * HOUR)
     eu.kill(true)
     network.unblockAll()
-    await story.pass(1_000)
+    await scenario.pass(1_000)
     eu.start()
-    await story.pass(10_000)
-    // It delays nothing else, and is reported.
-    await story.use(1)
-    await story.pass(3_000)
-    await story.expectWhole()
+    await scenario.pass(10_000)
+    // The refused session delays no other session, and is reported.
+    await scenario.use(1)
+    await scenario.pass(3_000)
+    await scenario.expectConverged()
     for (const other of ['us', 'ap']) {
-      expect(story.at(other).status().totals.refusedItems).toBeGreaterThan(0)
-      expect(await story.at(other).get(id)).toBeUndefined()
+      expect(scenario.at(other).status().totals.refusedItems).toBeGreaterThan(0)
+      expect(await scenario.at(other).get(id)).toBeUndefined()
     }
-    expect(story.faults.map(({ code }) => code)).toContain('ITEM_REFUSED')
+    expect(scenario.faults.map(({ code }) => code)).toContain('ITEM_REFUSED')
 
-    await story.world.during(story.at('eu').touch(id))
-    await story.pass(3_000)
-    story.ids.push(id)
-    await story.expectWhole()
+    await scenario.world.during(scenario.at('eu').touch(id))
+    await scenario.pass(3_000)
+    scenario.ids.push(id)
+    await scenario.expectConverged()
   })
 })

@@ -1,4 +1,4 @@
-/** The switch of regions to the newest format. `links.maxVersion` imitates the links of an earlier version. */
+/** Tests how regions switch to the newest storage format. `links.maxVersion` imitates an earlier version. */
 import { levelEngine } from '@sojourn/store'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Regions } from '../../../../test/support/regions/regions.js'
@@ -11,7 +11,7 @@ afterEach(closeOpened)
 const LINKS = { heartbeat: 50, timeout: '30s', maxReconnectDelay: 100 } as const
 const EARLIER = { links: { ...LINKS, maxVersion: 2 } }
 const HELD = { maxFormat: 4 }
-/** Overrides both. */
+/** Overrides both `EARLIER` and `HELD`. */
 const UPGRADED = { links: LINKS, maxFormat: 5 }
 
 const emptyDisk = async () => ({ location: await temporary(), ports: { storage: levelEngine } })
@@ -24,19 +24,22 @@ describe('[FORMAT-1] regions', () => {
   it.each([
     ['an earlier version', EARLIER, 'links.maxVersion is 2', '"ap" runs an earlier version'],
     ['maxFormat', HELD, 'maxFormat is 4', '"ap" has a lower maxFormat'],
-  ])('wait for one with %s, say so, and switch when it is upgraded', async (_, ap, own, theirs) => {
-    await using regions = await openRegions(['eu', 'us', 'ap'], { each: { ap } })
-    await regions.eu.create({ n: 1 }, { write: 'all', timeout: '5s' })
-    await regions.settled()
-    expect(regions.ap.status().format).toEqual({ current: 4, reasons: [own] })
-    expect(regions.eu.status().format).toEqual({ current: 4, reasons: [expect.stringContaining(theirs)] })
-    await regions.reopen('ap', UPGRADED)
-    await switched(regions)
-    expect(regions.eu.status().format).toEqual({ current: 5, reasons: [] })
-    await regions.settled()
-  })
+  ])(
+    'keep the old format while a peer has %s, report why, and switch when it is upgraded',
+    async (_, ap, own, theirs) => {
+      await using regions = await openRegions(['eu', 'us', 'ap'], { each: { ap } })
+      await regions.eu.create({ n: 1 }, { write: 'all', timeout: '5s' })
+      await regions.settled()
+      expect(regions.ap.status().format).toEqual({ current: 4, reasons: [own] })
+      expect(regions.eu.status().format).toEqual({ current: 4, reasons: [expect.stringContaining(theirs)] })
+      await regions.reopen('ap', UPGRADED)
+      await switched(regions)
+      expect(regions.eu.status().format).toEqual({ current: 5, reasons: [] })
+      await regions.settled()
+    },
+  )
 
-  it('wait for one that is down, even if it was ready before, for it may come back with an earlier version', async () => {
+  it('keep the old format while a peer is down, because it may return with an earlier version', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], { each: { us: HELD } })
     await regions.settled()
     await regions.shut('ap')
@@ -48,7 +51,7 @@ describe('[FORMAT-1] regions', () => {
     expect(formatsOf(regions)).toEqual([4, 4, 4])
   })
 
-  it('do not take themselves for alone while an app adds its peers', async () => {
+  it('keep the old format while an app has yet to add its peers', async () => {
     await using regions = await openRegions(['eu', 'us'], { each: { us: EARLIER } })
     await regions.us.create({}, { write: 'all', timeout: '5s' })
     const eu = await regions.reopen('eu', { peers: {} })
@@ -59,13 +62,13 @@ describe('[FORMAT-1] regions', () => {
 })
 
 describe('[FORMAT-2] a region', () => {
-  it('follows one that is linked with all', async () => {
+  it('switches format when a peer that is linked to all regions has switched', async () => {
     const pairs = [['eu', 'us'] as const, ['us', 'ap'] as const]
     await using regions = await openRegions(['eu', 'us', 'ap'], { pairs })
     await switched(regions)
   })
 
-  it('follows with an empty store, although another peer is down', async () => {
+  it('switches format with an empty store, even though another peer is down', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     await switched(regions)
     await regions.eu.create({ n: 1 })
@@ -95,7 +98,7 @@ describe('[FORMAT-2] a region', () => {
     expect((await regions.eu.get(own.id))?.data).toEqual({ from: 'us' })
   })
 
-  it('does not follow a newcomer while that would cut an earlier peer off', async () => {
+  it('does not adopt the format of a new region if that would cut off an older peer', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], { each: { us: EARLIER } })
     await regions.reopen('ap', { ...(await emptyDisk()), peers: {} })
     regions.ap.addPeer('eu', null)

@@ -1,4 +1,4 @@
-/** The outbox in virtual time: what sinks receive, and when. */
+/** Tests in virtual time which events the sinks receive, and when. */
 import { decodeRecord, OWN_LIMITS } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
@@ -56,7 +56,7 @@ it('[EVENT-1] [EVENT-7] a sink gets each transition in order, with the login and
 })
 
 it.each(['down', 'hanging'] as const)(
-  '[EVENT-8] a sink that is %s holds up no call and no other sink',
+  '[EVENT-8] a sink that is %s blocks neither calls nor other sinks',
   async (state) => {
     const [sink, other] = [memorySink(), memorySink({ name: 'other' })]
     const { eu, run, pass, status } = await open({ eu: { events: [sink, other] } })
@@ -80,7 +80,7 @@ it.each(['down', 'hanging'] as const)(
   },
 )
 
-it('[EVENT-8] a rejected event becomes a dead letter, even if that sink is down for a while', async () => {
+it('[EVENT-8] a rejected event reaches the dead-letter sink, even if that is down for a while', async () => {
   const deadLetters = memorySink({ name: 'letters' })
   deadLetters.state = 'down'
   const sink = memorySink({ deadLetters, send: async ([first]) => [{ id: first!.id, reason: 'too large' }] })
@@ -104,7 +104,7 @@ it('[EVENT-1] closing delivers the last events, and a restart repeats none', asy
 })
 
 it.each([{ retainBytes: 3_000 }, { retainFor: '20s' as const }])(
-  '[EVENT-6] beyond %o, a sink gets a gap and the state of the sessions that changed, also after a crash',
+  '[EVENT-6] a sink that lags beyond %o gets a gap event and the state of each changed session, even after a crash',
   async (retention) => {
     const [dead, sink] = [memorySink(), memorySink({ data: 'all' })]
     const limits = { checkpointBytes: 1_000 }
@@ -131,7 +131,7 @@ it.each([{ retainBytes: 3_000 }, { retainFor: '20s' as const }])(
   },
 )
 
-it('[EVENT-6] a run without the option is a gap', async () => {
+it('[EVENT-6] a sink gets a gap event after the region has run without the `events` option', async () => {
   const sink = memorySink()
   const { eu, run, restart } = await open({ eu: { events: [sink] } })
   await restart({})
@@ -144,7 +144,7 @@ it('[EVENT-6] a run without the option is a gap', async () => {
   ])
 })
 
-it('[EVENT-4] a region takes over a minute after the other is gone, and not while only its sink fails', async () => {
+it('[EVENT-4] a region takes over delivery a minute after its peer dies, but not when only the peer’s sink fails', async () => {
   const [here, there] = [memorySink(), memorySink()]
   const { world, us, run, pass, status } = await open({ eu: { events: [here] }, us: { events: [there] } })
   const { id } = await run(us().create({}))
@@ -161,7 +161,7 @@ it('[EVENT-4] a region takes over a minute after the other is gone, and not whil
 })
 
 it.each([{}, { links: { maxVersion: 1 } }])(
-  '[EVENT-4] a region delivers at once for a peer without the sink: %o',
+  '[EVENT-4] a region delivers events at once for a peer that lacks the sink: %o',
   async (options) => {
     const sink = memorySink()
     const { us, run, pass } = await open({ eu: { events: [sink] }, us: options })
@@ -182,7 +182,7 @@ it('[EVENT-5] a session that expires while its region is down is reported with i
   ])
 })
 
-it('[EVENT-1] a sink for records gets all of them first, and then each change', async () => {
+it('[EVENT-1] a sink with `records` gets all existing records first, and then each change', async () => {
   const sink = memorySink({ records: true, maxBatchEvents: 2 })
   const { eu, run, pass, restart } = await open({ eu: {} })
   const [first] = await run(Promise.all([0, 1, 2].map((n) => eu().create({ n }))))

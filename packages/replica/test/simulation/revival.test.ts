@@ -1,3 +1,4 @@
+/** Tests a session that expires in some regions while another region keeps it alive. */
 import type { Replica } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
@@ -12,15 +13,16 @@ const options = {
 }
 
 const CALM = calmPlan(REGIONS, options)
-// A purged record of ap is not among its recent commits either.
+// ap purges at once and keeps only one recent commit, so it cannot relay the edit of a purged record.
 const PLAN = {
   ...CALM,
   options: { ...CALM.options, ap: { ...options, purgeGrace: 1, limits: { maxRecentCommits: 1 } } },
 }
 
-describe('a session that idled out and comes back', () => {
-  // Found by reasoning: ap's claim on us's feed covers an edit that ap has purged, so us never sends it to eu.
-  it('[EXP-2] has the edit of a region that still holds it, although another had purged it and reported that it was held', async () => {
+describe('a session that expired in two regions and is revived by a third', () => {
+  // ap's progress on the feed of us covers an edit that ap has purged. If eu adopted that progress, us would never send
+  // it the edit.
+  it('[EXP-2] keeps an edit that one region still has, although another acknowledged and then purged it', async () => {
     const world = new RegionWorld(PLAN)
     const { network, time } = world
     const cut = (a: string, b: string) => {

@@ -1,3 +1,4 @@
+/** Tests a region whose disk is rolled back to an earlier snapshot. */
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { calmPlan } from '../../../../test/support/simulation/calm-plan.js'
@@ -6,7 +7,7 @@ const REGIONS = ['ap', 'eu', 'us']
 
 const PLAN = calmPlan(REGIONS, { links: { heartbeat: 1_000, timeout: 3_000, maxReconnectDelay: 1_000 } })
 
-/** Longer than regions need to link and to know the last writer. */
+/** More time than the regions need to link and to confirm their previous incarnation. */
 const SURE_MS = 10_000
 
 const isolate = ({ network }: RegionWorld, region: string) => {
@@ -17,11 +18,11 @@ const isolate = ({ network }: RegionWorld, region: string) => {
   }
 }
 
-describe('a region whose disk was put back to a snapshot that was taken between two runs', () => {
+describe('a region whose disk was rolled back to a snapshot taken between two runs', () => {
   it.each([
-    ['it meets nobody', 'eu'],
-    ['it meets a region that does not hold that', 'us'],
-  ])('[UNIQ-1] [FAULT-3] keeps what it had changed since, and what it changes while %s', async (_when, isolated) => {
+    ['it is isolated', 'eu'],
+    ['it reaches only a region that lacks those writes', 'us'],
+  ])('[UNIQ-1] [FAULT-3] keeps its writes since the snapshot, and new ones made while %s', async (_when, isolated) => {
     const world = new RegionWorld(PLAN)
     const { time, network } = world
     const eu = world.regions.get('eu')!

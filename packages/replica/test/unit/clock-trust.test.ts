@@ -1,4 +1,4 @@
-/** The trust in a wall clock, and the time that is used without it. */
+/** Tests when a replica trusts its wall clock, and which time it uses otherwise. */
 import type { Clock } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { type ClockView, doubtOf } from '../../src/agreement/clock-trust.js'
@@ -16,27 +16,27 @@ const view = (more: Partial<ClockView> = {}): ClockView => ({
 })
 const around = (center: number) => ({ min: center - SKEW, max: center + SKEW })
 
-describe('[CLOCK-1] the judgment', () => {
+describe('[CLOCK-1] the decision to trust the wall clock', () => {
   it.each<[string, Partial<ClockView>, ReturnType<typeof doubtOf>]>([
-    ['nobody is heard, and it did not jump', {}, undefined],
-    ['nobody is heard, and it moved by as much as clocks may', { offset: SKEW }, undefined],
-    ['nobody is heard, and it jumped', { offset: HOUR }, around(0)],
-    ['nobody is heard, and it jumped back', { offset: -HOUR }, around(0)],
-    ['the only peer agrees', { peers: [SKEW] }, undefined],
-    ['the only peer agrees with what it jumped to', { offset: HOUR, peers: [HOUR] }, undefined],
-    ['it jumped, and the only peer did not', { offset: HOUR, peers: [1] }, around(1)],
-    ['both jumped, apart', { offset: HOUR, peers: [2 * HOUR] }, around(0)],
-    ['the only peer jumped', { peers: [HOUR] }, undefined],
+    ['trusts a steady clock without peers', {}, undefined],
+    ['trusts a drift within the allowed skew', { offset: SKEW }, undefined],
+    ['distrusts a jump forward without peers', { offset: HOUR }, around(0)],
+    ['distrusts a jump back without peers', { offset: -HOUR }, around(0)],
+    ['trusts it if the only peer agrees', { peers: [SKEW] }, undefined],
+    ['trusts a jump that the only peer confirms', { offset: HOUR, peers: [HOUR] }, undefined],
+    ['follows the only peer after a local jump', { offset: HOUR, peers: [1] }, around(1)],
+    ['keeps the last trusted time if both clocks jumped differently', { offset: HOUR, peers: [2 * HOUR] }, around(0)],
+    ['trusts it if only the peer jumped', { peers: [HOUR] }, undefined],
     [
-      'it never agreed with the only peer',
+      'caps the time if it never agreed with the only peer',
       { wasVerified: false, peers: [-HOUR] },
       { min: Number.NEGATIVE_INFINITY, max: SKEW - HOUR },
     ],
-    ['two disagree', { peers: [HOUR, HOUR + 1] }, around(HOUR)],
-    ['two disagree, though it never jumped', { peers: [-HOUR, -HOUR] }, around(-HOUR)],
-    ['one of two disagrees', { peers: [HOUR, 0] }, undefined],
-    ['two of three disagree', { peers: [HOUR, 0, HOUR] }, around(HOUR)],
-    ['two of four disagree', { peers: [HOUR, 0, HOUR, 0] }, undefined],
+    ['follows two peers that are both ahead', { peers: [HOUR, HOUR + 1] }, around(HOUR)],
+    ['follows two peers that are both behind', { peers: [-HOUR, -HOUR] }, around(-HOUR)],
+    ['trusts it if one of two peers disagrees', { peers: [HOUR, 0] }, undefined],
+    ['distrusts it if two of three peers disagree', { peers: [HOUR, 0, HOUR] }, around(HOUR)],
+    ['trusts it if two of four peers disagree', { peers: [HOUR, 0, HOUR, 0] }, undefined],
   ])('%s', (_, more, doubt) => {
     expect(doubtOf(view(more))).toEqual(doubt)
   })
@@ -82,7 +82,7 @@ const machine = (peers: readonly string[], knowsUptime = false) => {
       time.wall += ms
       time.uptime += ms
     },
-    /** A peer with the right clock is heard. */
+    /** Delivers a clock reading from a peer whose clock is correct. */
     hear: (region: string, ageMs = 0) => clock.heard(region, sure(START + time.monotonic - ageMs / 2), ageMs),
     settle() {
       for (const run of later.splice(0)) run()
@@ -90,8 +90,8 @@ const machine = (peers: readonly string[], knowsUptime = false) => {
   }
 }
 
-describe('[CLOCK-1] the time that a replica goes by', () => {
-  it('is the wall clock, where that drifts, too', () => {
+describe('[CLOCK-1] the trusted clock of a replica', () => {
+  it('follows the wall clock while that only drifts', () => {
     const { clock, pass, jump } = machine(['us'])
     for (let n = 0; n < 100; n++) {
       pass(1_000)
@@ -101,7 +101,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.isTrusted).toBe(true)
   })
 
-  it('is held to the peers where it jumps, and purges nothing until they agree', () => {
+  it('follows the peers after a jump, and allows no purge until they agree again', () => {
     const { clock, pass, jump, hear, changes, settle } = machine(['us', 'ap'])
     for (const peer of ['us', 'ap']) hear(peer)
     settle()
@@ -121,7 +121,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(changes).toEqual([true, true, true])
   })
 
-  it('believes a machine that slept, also where a peer was heard just before, and purges', () => {
+  it('accepts a jump caused by system sleep, and still allows purges', () => {
     const { clock, pass, sleep, jump, hear, changes, settle } = machine(['us'], true)
     hear('us')
     settle()
@@ -138,7 +138,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.isTrusted).toBe(false)
   })
 
-  it('believes a jump ahead that nobody speaks against, purges nothing for ten minutes, and asks the first peer that is back', () => {
+  it('accepts an uncontested jump forward, suspends purges, and defers to the first peer that returns', () => {
     const { clock, jump, pass, hear, settle, changes } = machine(['us'])
     hear('us')
     settle()
@@ -148,7 +148,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.mayPurge).toBe(false)
     pass(599_000)
     expect(clock.mayPurge).toBe(false)
-    // The clock was wrong after all, because it has jumped.
+    // The peer shows that the jump was wrong after all.
     hear('us')
     expect(clock.now()).toBe(START + 660_000 + SKEW)
     jump(-HOUR)
@@ -158,7 +158,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(changes).toEqual([true, true, true])
   })
 
-  it('does not believe a jump that a peer has spoken against, when that is heard no more', () => {
+  it('keeps rejecting a jump that a peer contradicted, even after that peer goes silent', () => {
     const { clock, jump, pass, hear } = machine(['us'])
     hear('us')
     jump(HOUR)
@@ -167,7 +167,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.isTrusted).toBe(false)
   })
 
-  it('believes a jump that the peers made, too', () => {
+  it('accepts a jump that the peers also made', () => {
     const { clock, jump } = machine(['us', 'ap'])
     jump(-HOUR)
     expect(clock.isTrusted).toBe(false)
@@ -177,7 +177,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.mayPurge).toBe(true)
   })
 
-  it('is not taken for wrong by a peer that doubts its own clock: after a start nobody else may be heard', () => {
+  it('ignores a peer that distrusts its own clock', () => {
     const { clock } = machine(['us', 'ap'])
     clock.heard('us', unsure(START - HOUR), 20)
     expect(clock.now()).toBe(START)
@@ -186,7 +186,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.isTrusted).toBe(false)
   })
 
-  it('says that it is in doubt while it is, and what the machine shows', () => {
+  it('reports the raw wall clock to peers, and whether it trusts it', () => {
     const { clock, jump, hear } = machine(['us', 'ap'])
     for (const peer of ['us', 'ap']) hear(peer)
     jump(-HOUR)
@@ -196,7 +196,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.shown()).toEqual(sure(START - HOUR))
   })
 
-  it('alone goes by its clock at once, and purges by it after ten minutes', () => {
+  it('accepts a jump forward at once without peers, and allows purges after ten minutes', () => {
     const { clock, jump, pass } = machine([])
     jump(HOUR)
     expect(clock.now()).toBe(START + HOUR)
@@ -207,7 +207,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.mayPurge).toBe(true)
   })
 
-  it('goes by a clock that jumped back after ten minutes in which no peer was heard', () => {
+  it('accepts a jump back after ten minutes without contact to a peer', () => {
     const { clock, jump, pass } = machine(['us'])
     jump(-HOUR)
     expect(clock.now()).toBe(START - SKEW)
@@ -218,7 +218,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.mayPurge).toBe(true)
   })
 
-  it('purges nothing before it has heard a peer, for a minute at most', () => {
+  it('allows no purge after a start until a peer reports its time or a minute passes', () => {
     const { clock, pass, hear } = machine(['us'])
     expect(clock.isKnown).toBe(false)
     hear('us', SKEW + 1)
@@ -230,7 +230,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(other.clock.mayPurge).toBe(true)
   })
 
-  it('is not misled by what waited for long because this process stood still', () => {
+  it('is not misled by clock readings that were delayed while this process was paused', () => {
     const { clock, pass } = machine(['us', 'ap'])
     pass(30_000)
     // Written half a minute ago, and only read now.
@@ -241,7 +241,7 @@ describe('[CLOCK-1] the time that a replica goes by', () => {
     expect(clock.isTrusted).toBe(true)
   })
 
-  it('forgets who is no longer a member, or was not heard for a minute', () => {
+  it('discards the clock readings of peers after a minute', () => {
     const members = ['us', 'ap']
     const { clock, pass } = machine(members)
     for (const peer of ['us', 'ap']) clock.heard(peer, sure(START + HOUR), 0)

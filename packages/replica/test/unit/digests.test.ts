@@ -1,4 +1,4 @@
-/** Digests repair records that differ, except those that are on their way or about to expire. */
+/** Checks that digests repair records that differ, except those that are in flight or about to expire. */
 import type { SessionKey } from '@sojourn/core/internal'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { Digests, type DigestsOptions } from '../../src/agreement/digests.js'
@@ -47,7 +47,7 @@ beforeEach(() => {
   later = []
 })
 
-/** The peer lists its copy. Then `meanwhile` runs during the delay. */
+/** Receives the peer's version, runs `meanwhile` during the recheck delay, and returns the repaired keys. */
 const compare = async (theirs: number | undefined, meanwhile = () => {}) => {
   const versions = theirs === undefined ? [] : [{ key: KEY, version: `0000000${theirs}00000000` }]
   const work = digests().compared(PEER, { type: 'versions', bits: 10, ranges: [3], versions })
@@ -57,8 +57,8 @@ const compare = async (theirs: number | undefined, meanwhile = () => {}) => {
   return repaired
 }
 
-describe('[ROT-2] a record that differs', () => {
-  it('and goes on to is repaired', async () => {
+describe('[ROT-2] a record that differs between two regions', () => {
+  it('is repaired if it still differs after a delay', async () => {
     expect(await compare(2)).toEqual([KEY])
     expect(await compare(undefined)).toEqual([KEY])
     isHere = false
@@ -66,18 +66,23 @@ describe('[ROT-2] a record that differs', () => {
   })
 
   it.each<[string, number | undefined, () => void, (() => void)?]>([
-    ['because a write was on its way here', 2, () => Object.assign(ours, { high: 2, sequence: 11 })],
+    ['because a write was in flight to this region', 2, () => Object.assign(ours, { high: 2, sequence: 11 })],
     [
-      'because a write was on its way there',
+      'because a write was in flight to the peer',
       2,
       () => Object.assign(ours, { held: 10 }),
       () => Object.assign(ours, { held: 9 }),
     ],
-    ['and the link is gone', 2, () => Object.assign(ours, { held: undefined })],
-    ['because others write to it all the time', 2, () => Object.assign(ours, { high: 3, sequence: 12 })],
-    ['because it is due there already', undefined, () => {}, () => Object.assign(ours, { deadline: NOW + 100 })],
-    ['because it is due here already', 2, () => {}, () => Object.assign(ours, { isDue: true })],
-  ])('%s is left alone', async (_, theirs, meanwhile, before = () => {}) => {
+    ['while the link is down', 2, () => Object.assign(ours, { held: undefined })],
+    ['because it is written continuously', 2, () => Object.assign(ours, { high: 3, sequence: 12 })],
+    [
+      'because it is about to expire at the peer',
+      undefined,
+      () => {},
+      () => Object.assign(ours, { deadline: NOW + 100 }),
+    ],
+    ['because it has expired locally', 2, () => {}, () => Object.assign(ours, { isDue: true })],
+  ])('%s is not repaired', async (_, theirs, meanwhile, before = () => {}) => {
     before()
     expect(await compare(theirs, meanwhile)).toEqual([])
   })

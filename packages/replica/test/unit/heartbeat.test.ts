@@ -1,4 +1,4 @@
-/** The clock checks of a link's first heartbeats, if these were delayed. */
+/** Tests the clock check of a link's first heartbeat when that heartbeat was delayed. */
 import type { Clock } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { TrustedClock } from '../../src/agreement/trusted-clock.js'
@@ -8,7 +8,7 @@ const START = 1_800_000_000_000
 const SKEW = 5_000
 
 /** A new link on a connection that was opened earlier, and a heartbeat that the peer wrote then. */
-const heardAfter = (waitedMs: number) => {
+const clockAfterDelay = (waitedMs: number) => {
   const raw: Clock = {
     now: () => START + waitedMs,
     monotonic: () => 1_000_000 + waitedMs,
@@ -24,8 +24,8 @@ const heardAfter = (waitedMs: number) => {
   return clock
 }
 
-it('[CLOCK-1] a heartbeat that waited while this process stood still says nothing against its clock', () => {
-  const clock = heardAfter(10_400)
+it('[CLOCK-1] a heartbeat that was delayed by a pause of this process does not make it distrust its clock', () => {
+  const clock = clockAfterDelay(10_400)
   expect(clock.isTrusted).toBe(true)
   expect(clock.now()).toBe(clock.wall())
 })

@@ -1,4 +1,4 @@
-/** The order of a link's segments while the engine reads their records. */
+/** Checks that a link applies segments in order while the engine reads their records asynchronously. */
 import type { Segment } from '@sojourn/wire'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { Inbound, type InboundOptions } from '../../src/peering/inbound.js'
@@ -41,7 +41,7 @@ const open = (maxPendingBytes = 1_000_000) =>
     failed: (error: unknown) => failures.push(error),
   } as unknown as InboundOptions)
 
-const turn = () => new Promise((resolve) => setImmediate(resolve))
+const nextTick = () => new Promise((resolve) => setImmediate(resolve))
 
 beforeEach(() => {
   reading = []
@@ -49,15 +49,15 @@ beforeEach(() => {
   failures = []
 })
 
-describe('[STORE-1] segments whose records are read as promises', () => {
-  it('are applied one after the other, in the order in which they came', async () => {
+describe('[STORE-1] segments whose records are read asynchronously', () => {
+  it('are applied one at a time, in order of arrival', async () => {
     const inbound = open()
     for (let from = 0; from < 5; from++) inbound.received(segment(from))
     expect(inbound.isWriting).toBe(true)
     for (let through = 1; through <= 5; through++) {
       expect(reading.map((each) => each.through)).toEqual([through])
       reading.pop()!.done({ writes: [], wants: [] })
-      await turn()
+      await nextTick()
       expect(received.at(-1)).toBe(through)
     }
     expect([reading, inbound.isWriting, inbound.position]).toEqual([[], false, 5])
@@ -66,24 +66,24 @@ describe('[STORE-1] segments whose records are read as promises', () => {
   it.each([
     ['frames', 1_000_000, 1 + MAX_PENDING],
     ['bytes', 3 * ITEM_BYTES, 4],
-  ])('are bounded in %s', (_what, maxPendingBytes, taken) => {
+  ])('overload the link when the queue exceeds its limit of %s', (_what, maxPendingBytes, taken) => {
     const inbound = open(maxPendingBytes)
     for (let from = 0; from < taken; from++) inbound.received(segment(from))
     expect(() => inbound.received(segment(taken))).toThrow('LINK_OVERLOADED')
   })
 
-  it('are not applied after one that failed, nor after the link has closed', async () => {
+  it('are not applied after an earlier one fails or the link closes', async () => {
     const failing = open()
     for (const from of [0, 1]) failing.received(segment(from))
     reading.pop()!.fail(new Error('the rows cannot be read'))
-    await turn()
+    await nextTick()
     expect([reading.length, failures.length]).toEqual([0, 1])
 
     const closing = open()
     for (const from of [0, 1]) closing.received(segment(from))
     closing.close()
     reading.pop()!.done({ writes: [], wants: [] })
-    await turn()
+    await nextTick()
     expect(reading).toEqual([])
   })
 })

@@ -1,4 +1,4 @@
-/** Items of peers, on an engine that reads its rows asynchronously. */
+/** Tests applying records from peers on an engine that reads its rows asynchronously. */
 import {
   changeSession,
   createDocument,
@@ -66,7 +66,7 @@ const WAYS: Record<string, (intake: Intake, ...records: SessionRecord[]) => Prom
 }
 
 it.each(Object.keys(WAYS))(
-  '[KEEP-1] after %s with a known and a new state of a session, a crash loses nothing',
+  '[KEEP-1] a crash loses nothing after %s delivers an old and a new state of one session',
   async (way) => {
     const machine = new Receiver({ seed: 1, appendMs: 1, isRemote: true })
     const { first, held, sent } = recordsAt(machine.now)

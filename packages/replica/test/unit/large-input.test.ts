@@ -1,4 +1,4 @@
-/** Data that is far too large or too deep is refused before it is read completely. */
+/** Checks that data which is far too large or too deep is rejected before it is fully traversed. */
 import { diff, editsFor, isSojournError } from '@sojourn/core/internal'
 import { openReplica } from '@sojourn/replica'
 import { expect, it } from 'vitest'
@@ -12,7 +12,7 @@ it.each([
     (touch: () => void) => Object.fromEntries(Array.from({ length: 5_000 }, (_, n) => [`key ${n}`, trap(touch)])),
   ],
   ['items', (touch: () => void) => ({ list: Array.from({ length: 5_000 }, () => trap(touch)) })],
-])('far too many %s are not looked at one by one', (_what, dataOf) => {
+])('data with far too many %s is rejected without visiting each one', (_what, dataOf) => {
   let touched = 0
   const data = dataOf(() => touched++)
   expect(() => editsFor(data, OPTIONS)).toThrow(refused('SESSION_TOO_LARGE'))
@@ -31,14 +31,14 @@ const trap = (touch: () => void): object =>
     },
   )
 
-it('a session that is larger than the limit already may be written anew, as long as it does not grow much', () => {
+it('a session that already exceeds the size limit can be rewritten if it does not grow much', () => {
   const large = Object.fromEntries(Array.from({ length: 500 }, (_, n) => [`key ${n}`, 'x'.repeat(20)]))
   expect(diff({ all: large }, { all: { ...large, more: 1 } }, OPTIONS)).toHaveLength(1)
   expect(diff({ all: large }, { other: large }, OPTIONS)).toHaveLength(2)
   expect(() => diff({}, { other: large }, OPTIONS)).toThrow(refused('SESSION_TOO_LARGE'))
 })
 
-it('data that is nested 20,000 deep is refused, also beside a base that is', async () => {
+it('data nested 20,000 levels deep is rejected, even with an equally deep base', async () => {
   const deep = () => {
     let data = {}
     for (let n = 0; n < 20_000; n++) data = { data }

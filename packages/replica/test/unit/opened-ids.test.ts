@@ -1,4 +1,4 @@
-/** The hashes of recently used ids are cached, but the record decides each time if they open the session. */
+/** Tests the cache of hashed ids. A cached id is still checked against the record on every call. */
 import { newSessionId, systemRandom } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
 import { heldBytes } from '../../../../test/support/heap.js'
@@ -7,8 +7,8 @@ import { OpenedIds, openId } from '../../src/calls/opened-ids.js'
 
 afterEach(closeOpened)
 
-describe('ids that opened a session', () => {
-  it('are remembered up to a bound, those used last before others', () => {
+describe('the cache of hashed session ids', () => {
+  it('is bounded, and keeps the most recently used ids', () => {
     const ids = new OpenedIds(8)
     const made = Array.from({ length: 40 }, () => newSessionId(systemRandom))
     for (const id of made) {
@@ -24,7 +24,7 @@ describe('ids that opened a session', () => {
     expect(ids.resolve(long)).toEqual(openId(long))
   })
 
-  it('do not keep the header in memory from which they were cut', async () => {
+  it('does not retain the header string that an id was sliced from', async () => {
     const headerBytes = 256 * 1024
     const ids = new OpenedIds(800)
     const made = Array.from({ length: 500 }, () => newSessionId(systemRandom))
@@ -36,7 +36,7 @@ describe('ids that opened a session', () => {
     expect(ids.get(made[0]!)).toBeDefined()
   })
 
-  it('[END-1] open it no longer than it lives, nor once their secret was superseded', async () => {
+  it('[END-1] does not let an id open a session that has ended, expired or been rotated', async () => {
     const [replica, clock] = await openStepped()
     const create = async (): Promise<string> => {
       const { id } = await replica.create({ n: 1 })
@@ -57,7 +57,7 @@ describe('ids that opened a session', () => {
     expect(await replica.get(expired)).toBeUndefined()
   })
 
-  it('[END-1] open it until the end of their grace, whether or not it changes meanwhile', async () => {
+  it('[END-1] lets a rotated id work only until its grace period ends, even if the session changes', async () => {
     const [replica, clock] = await openStepped()
     for (const isChanged of [false, true]) {
       const { id } = await replica.create({ n: 1 })
@@ -71,7 +71,7 @@ describe('ids that opened a session', () => {
     }
   })
 
-  it('lend nothing to an id with another secret', async () => {
+  it('does not accept an id with the same locator and a different secret', async () => {
     const [replica] = await openStepped()
     const { id } = await replica.create({ n: 1 })
     const forged = id.slice(0, 23) + 'A'.repeat(22)

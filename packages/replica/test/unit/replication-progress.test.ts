@@ -1,6 +1,6 @@
+/** Tests which feeds the version vector keeps and which it evicts. */
 import type { Held } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-// Internal to the package.
 import { ReplicationProgress } from '../../src/peering/replication-progress.js'
 
 const feedOf = (n: number) => n.toString(16).padStart(32, '0')
@@ -17,7 +17,7 @@ const open = (maxFeeds: number, restored: readonly Held[] = []) =>
     acked: () => {},
   })
 
-/** A region is linked. */
+/** Simulates the handshake with a region. */
 const link = (progress: ReplicationProgress, region: string, feed: string, lineage: readonly string[] = []) => {
   progress.introduce(region, feed, [])
   progress.retire(
@@ -27,8 +27,8 @@ const link = (progress: ReplicationProgress, region: string, feed: string, linea
   )
 }
 
-describe('[SYNC-2] a vector that is full', () => {
-  it('forgets the longest unmoved feed, but never one that a region writes now', () => {
+describe('[SYNC-2] the bounded version vector', () => {
+  it('evicts the feed that has been idle longest, but never the current feed of a region', () => {
     const progress = open(4)
     link(progress, 'b', feedOf(1))
     progress.claim(feedOf(1), 7)
@@ -37,7 +37,7 @@ describe('[SYNC-2] a vector that is full', () => {
     expect([...progress.vector.keys()]).toEqual([1, 27, 28, 29].map(feedOf))
   })
 
-  it('does not carry the incarnations that came before: not from a lineage, not from others who have not heard', () => {
+  it('drops the feeds of previous incarnations, and ignores later reports about them', () => {
     const progress = open(64, [{ feed: feedOf(1), through: 5 }])
     link(progress, 'b', feedOf(3), [feedOf(2), feedOf(1)])
     progress.claim(feedOf(1), 9)
@@ -52,7 +52,7 @@ describe('[SYNC-2] a vector that is full', () => {
     expect(progress.held()).toEqual([{ feed: feedOf(4), through: 1 }])
   })
 
-  it('is not made to forget by a region that lists what another writes', () => {
+  it('keeps the current feed of a region when another region lists it as an ancestor', () => {
     const progress = open(64)
     link(progress, 'b', feedOf(1))
     progress.claim(feedOf(1), 7)

@@ -1,7 +1,7 @@
+/** Tests how a restarted replica confirms with its peers that its store was not rolled back or copied. */
 import type { Ancestor, Held } from '@sojourn/core/internal'
 import { systemClock } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
-// Internal to the package.
 import { Succession } from '../../src/peering/succession.js'
 
 const [OWN, LAST, LOST, US, AP] = ['a0', 'a1', 'a2', 'b0', 'c0'].map((byte) => byte.repeat(16)) as [
@@ -29,7 +29,7 @@ const open = (regions: readonly string[], restored: readonly Held[] = []) => {
     },
     greeted: (region: string, vector: readonly Held[], feed = region === 'us' ? US : AP, lineage: Ancestor[] = []) =>
       succession.greeted(region, { feed, lineage, vector }),
-    /** The peer has answered this incarnation and stored that. */
+    /** Simulates a response from the peer, and waits until the peer has persisted this incarnation. */
     settled(region: string) {
       succession.answered(region)
       now += NOTED_MS
@@ -38,8 +38,8 @@ const open = (regions: readonly string[], restored: readonly Held[] = []) => {
   }
 }
 
-describe('[UNIQ-1] the last incarnation of a store', () => {
-  test('is the last one where each peer has its feed, and has had the time to note the present one', () => {
+describe('[UNIQ-1] the previous incarnation of a store', () => {
+  test('is confirmed as the latest once every peer has its feed and has had time to persist the new one', () => {
     const { succession, greeted, pass, settled } = open(['us', 'ap'])
     greeted('us', held(LAST))
     expect(settled('us')).toBe(false)
@@ -55,23 +55,23 @@ describe('[UNIQ-1] the last incarnation of a store', () => {
 
   test.each([
     ['has dropped its feed', held()],
-    ['holds more of it than there was', [{ feed: LAST, through: HEAD + 1 }]],
-    ['names a feed that nobody knows', held(LAST, LOST)],
-    ['names the feed that followed', held(LOST)],
-  ])('may not be where a peer %s', (_what, vector) => {
+    ['has more of its commits than the store', [{ feed: LAST, through: HEAD + 1 }]],
+    ['reports an unknown feed', held(LAST, LOST)],
+    ['reports a later feed instead', held(LOST)],
+  ])('is not confirmed if a peer %s', (_what, vector) => {
     const { greeted, settled } = open(['us'])
     greeted('us', vector)
     expect(settled('us')).toBe(false)
   })
 
-  test('may not be once a peer has known better, whatever that peer says later', () => {
+  test('stays unconfirmed once a peer has contradicted it, whatever that peer reports later', () => {
     const { greeted, settled } = open(['us'])
     greeted('us', held(LOST))
     greeted('us', held(LAST))
     expect(settled('us')).toBe(false)
   })
 
-  test('is judged by what a peer said before it met this incarnation', () => {
+  test('is judged by the vector that a peer had before it met the current incarnation', () => {
     const [met, unmet] = [open(['us']), open(['us'])]
     met.greeted('us', held(LAST))
     met.greeted('us', held(OWN))
@@ -83,7 +83,7 @@ describe('[UNIQ-1] the last incarnation of a store', () => {
     expect(unmet.settled('us')).toBe(true)
   })
 
-  test('is asked for again where a peer has lost that it met this one', () => {
+  test('must be confirmed again after a peer restarts', () => {
     const { succession, greeted, settled } = open(['us'])
     greeted('us', held(LAST))
     expect(settled('us')).toBe(true)
@@ -94,7 +94,7 @@ describe('[UNIQ-1] the last incarnation of a store', () => {
     expect(settled('us')).toBe(true)
   })
 
-  test('is not doubted for the feeds of other regions, as soon as they are known', () => {
+  test('is confirmed once unknown feeds turn out to belong to other regions', () => {
     const { greeted, settled } = open(['us', 'ap'], held('d0'.repeat(16)))
     greeted('us', held(LAST, 'd0'.repeat(16), 'c1'.repeat(16)))
     greeted('ap', held(LAST), 'c2'.repeat(16))
@@ -104,7 +104,7 @@ describe('[UNIQ-1] the last incarnation of a store', () => {
     expect(settled('ap')).toBe(true)
   })
 
-  test('is in doubt from the moment at which a region joins', () => {
+  test('becomes unconfirmed as soon as a region is added', () => {
     const { succession, peers, greeted, settled } = open(['us'])
     greeted('us', held(LAST))
     expect(settled('us')).toBe(true)

@@ -1,3 +1,4 @@
+/** Tests a replica whose store is taken over by a second owner. */
 import { readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Journal, SojournError, StorageEngine } from '@sojourn/core/internal'
@@ -7,7 +8,7 @@ import { expect, test } from 'vitest'
 import { openRegions } from '../../../../test/support/regions/region.js'
 import { until } from '../../../../test/support/until.js'
 
-test('[STORE-1] a store that another owner has written to answers no more, and opens with what both wrote', async () => {
+test('[STORE-1] a replica rejects all calls after another owner appends to its journal, and recovers when reopened', async () => {
   let journal: Journal | undefined
   const engine: StorageEngine = {
     async open(location, region) {
@@ -54,7 +55,7 @@ test('[STORE-1] a store that another owner has written to answers no more, and o
   for (const replica of regions.all) expect((await replica.get(id))!.data).toEqual({ n: 3, us: true })
 })
 
-test('[STORE-1] a directory that another owner has taken gets no more rows from the former one, and keeps what both appended', async () => {
+test('[STORE-1] a replica writes no more rows after another owner takes its directory, and loses no acknowledged write', async () => {
   await using regions = await openRegions(['eu'], { disk: true, limits: { checkpointBytes: 1 } })
   const location = regions.location('eu')
   const { id } = await regions.eu.create({ n: 1 })

@@ -1,3 +1,4 @@
+/** Checks that stores and backups of earlier formats open, and when a store switches to format 5. */
 import { createReadStream, readFileSync } from 'node:fs'
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -20,7 +21,7 @@ const { now, sessions, gone } = JSON.parse(readFileSync(`${FIXTURE}.json`, 'utf8
 
 describe('the format of a store', () => {
   test.each([
-    ['a directory that was killed', (location: string) => cp(FIXTURE, location, { recursive: true })],
+    ['a directory left by a crash', (location: string) => cp(FIXTURE, location, { recursive: true })],
     [
       'a backup',
       async (location: string) => {
@@ -28,7 +29,7 @@ describe('the format of a store', () => {
         await fillStore(levelEngine, location, rows)
       },
     ],
-  ])('[STORE-1] what an earlier build wrote in format 3 opens with all that it held: %s', async (_, fill) => {
+  ])('[STORE-1] format 3 opens with all its sessions and tombstones from %s', async (_, fill) => {
     const location = await temporary()
     await fill(location)
     // Uses the time at which the store was written.
@@ -45,7 +46,7 @@ describe('the format of a store', () => {
   describe.each([
     ['clear', undefined],
     ['sealed', { keys: { fixture: Buffer.alloc(32, 9) }, active: 'fixture' }],
-  ] as const)('[STORE-1] what format 4 holds, %s,', (name, encryption) => {
+  ] as const)('[STORE-1] a %s store of format 4', (name, encryption) => {
     const fixture = join(import.meta.dirname, '../../../../test/fixtures/store-format-4')
     const wrote = JSON.parse(readFileSync(`${fixture}.json`, 'utf8')) as {
       now: number
@@ -67,7 +68,7 @@ describe('the format of a store', () => {
       await replica.close()
     }
 
-    test('opens as a directory that was killed', async () => {
+    test('opens from a directory left by a crash', async () => {
       const location = await temporary()
       await cp(join(fixture, name), location, { recursive: true })
       await expectAll(location)
@@ -90,14 +91,14 @@ describe('format 5', () => {
     return replica.status().format!.current
   }
 
-  test('[FORMAT-1] comes at once without peers, unless it is held back', async () => {
+  test('[FORMAT-1] is adopted at once without peers, unless maxFormat prevents it', async () => {
     const location = await temporary()
     await (await open({ location, maxFormat: 4 })).close()
     expect(await formatAt(location)).toBe(4)
     expect((await open({ location })).status().format).toEqual({ current: 5, reasons: [] })
   })
 
-  test('[FORMAT-3] stays after a crash, a close, a rekey, and in every copy', async () => {
+  test('[FORMAT-3] is kept after a crash, a close and a rekey, and in every copy', async () => {
     const keys = { first: Buffer.alloc(32, 1), second: Buffer.alloc(32, 2) }
     const encryption = { keys: { second: keys.second }, active: 'second' }
     const [location, crashed] = [await temporary(), await temporary()]
@@ -115,17 +116,20 @@ describe('format 5', () => {
     expect(await formatAt(location, { encryption })).toBe(5)
   })
 
-  test.each([4, 5])('[FORMAT-3] a store of bare records of format %i, as from a topic, has it', async (maxFormat) => {
-    const replica = await open({ maxFormat })
-    await replica.update((await replica.create({})).id, { step: 'a' })
-    const records = []
-    for await (const rows of replica.rows()) records.push(...recordsIn(rows))
-    const location = await temporary()
-    await fillStore(levelEngine, location, copyOfRecords(records), { isForeign: true })
-    expect(await formatAt(location)).toBe(maxFormat)
-  })
+  test.each([4, 5])(
+    '[FORMAT-3] is derived from the records when a store is filled from a topic (format %i)',
+    async (maxFormat) => {
+      const replica = await open({ maxFormat })
+      await replica.update((await replica.create({})).id, { step: 'a' })
+      const records = []
+      for await (const rows of replica.rows()) records.push(...recordsIn(rows))
+      const location = await temporary()
+      await fillStore(levelEngine, location, copyOfRecords(records), { isForeign: true })
+      expect(await formatAt(location)).toBe(maxFormat)
+    },
+  )
 
-  test('[FORMAT-1] [FORMAT-2] waits for every process of the region, and no command brings it', async () => {
+  test('[FORMAT-1] [FORMAT-2] is adopted only when every process of the region allows it, and never by a CLI command', async () => {
     const place = { region: 'eu', location: join(await temporary(), 'eu'), shards: 2 }
     await (await openRegion({ ...place, maxFormat: 4 })).close()
     await (await visitRegion(place)).close()

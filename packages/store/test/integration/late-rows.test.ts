@@ -1,10 +1,10 @@
-/** Replicas with an engine that always answers asynchronously, as a database over a network does. */
+/** Tests replicas on an engine that always reads asynchronously, as a remote database does. */
 import { levelEngine } from '@sojourn/store'
 import { expect, it } from 'vitest'
 import { openRegions } from '../../../../test/support/regions/region.js'
 import { lateEngine } from '../../../../test/support/stores/late-engine.js'
 
-it('[STORE-1] a region whose rows are read as promises takes what peers change of records that it has no room to cache', async () => {
+it('[STORE-1] a region with asynchronous rows applies changes from peers to records that are not cached', async () => {
   await using regions = await openRegions(['eu', 'us'], {
     disk: true,
     limits: { maxCacheEntries: 1 },
@@ -22,7 +22,7 @@ it('[STORE-1] a region whose rows are read as promises takes what peers change o
   expect(regions.faults).toEqual([])
 })
 
-it('[STORE-1] [NET-16] every call works, in the order of the calls, where rows are read as promises', async () => {
+it('[STORE-1] [NET-16] all calls work and keep their order when rows are read asynchronously', async () => {
   await using regions = await openRegions(['eu', 'us'], {
     disk: true,
     subjectKey: 'a key for subjects, of the tests',

@@ -1,3 +1,4 @@
+/** Tests the conversion of stores that version 0.1.0 wrote. */
 import {
   cpSync,
   createReadStream,
@@ -30,7 +31,7 @@ const { now, kept, followed, chosen, gone, expiresAt } = JSON.parse(readFileSync
 }
 
 /** A copy of a region's store from version 0.1.0. */
-const left = async (region: 'eu' | 'us'): Promise<string> => {
+const copyOfOldStore = async (region: 'eu' | 'us'): Promise<string> => {
   const location = await temporary()
   cpSync(join(FIXTURE, region), location, { recursive: true })
   return location
@@ -54,9 +55,9 @@ const EVERYTHING = {
 }
 
 describe('[STORE-7] a store of version 0.1.0', () => {
-  test('opens with every session, its deadlines, ends and counters, and its old files go', async () => {
+  test('opens with all sessions, deadlines, tombstones and counters, and its old files are deleted', async () => {
     reports.length = 0
-    const location = await left('eu')
+    const location = await copyOfOldStore('eu')
     const eu = await reopen({ location })
     expect((await eu.get(kept))?.data).toEqual({
       ...EVERYTHING,
@@ -85,10 +86,10 @@ describe('[STORE-7] a store of version 0.1.0', () => {
   test.each([
     ['one region after the other', true],
     ['all regions at once', false],
-  ])('regions converge that did not hear each other before: %s', async (_, isRolling) => {
+  ])('converges with a region that had diverged before the upgrade: %s', async (_, isRolling) => {
     const secret = 'only-for-these-tests'
     const eu = await reopen({
-      location: await left('eu'),
+      location: await copyOfOldStore('eu'),
       region: 'eu',
       secret,
       listen: { port: 0 },
@@ -96,7 +97,7 @@ describe('[STORE-7] a store of version 0.1.0', () => {
     })
     if (isRolling) await eu.increment(kept, '/views', 1_000)
     const peers = { eu: `ws://127.0.0.1:${eu.address!.port}` }
-    const us = await reopen({ location: await left('us'), region: 'us', secret, peers })
+    const us = await reopen({ location: await copyOfOldStore('us'), region: 'us', secret, peers })
     const views = isRolling ? 1_017 : 17
     await until(
       async () => (await us.get(kept))?.data.views === views && (await eu.get(kept))?.data.views === views,
@@ -114,20 +115,20 @@ describe('[STORE-7] a store of version 0.1.0', () => {
     expect(eu.status().links.us?.lastError).toBeUndefined()
   })
 
-  test('a crash loses nothing: before the new rows are whole, before they have their name, and before the old files are gone', async () => {
-    const whole = await left('eu')
+  test('loses nothing if the conversion crashes at any of its three stages', async () => {
+    const whole = await copyOfOldStore('eu')
     await (await reopen({ location: whole })).close()
     const rows = join(whole, 'rows')
 
-    const begun = await left('eu')
+    const begun = await copyOfOldStore('eu')
     mkdirSync(join(begun, 'rows.converting'))
     writeFileSync(join(begun, 'rows.converting', 'CURRENT'), 'half')
 
-    const unnamed = await left('eu')
+    const unnamed = await copyOfOldStore('eu')
     renameSync(join(unnamed, 'CURRENT'), join(unnamed, 'CURRENT.converted'))
     cpSync(rows, join(unnamed, 'rows.converting'), { recursive: true })
 
-    const uncleared = await left('eu')
+    const uncleared = await copyOfOldStore('eu')
     renameSync(join(uncleared, 'CURRENT'), join(uncleared, 'CURRENT.converted'))
     cpSync(rows, join(uncleared, 'rows'), { recursive: true })
 
@@ -139,14 +140,14 @@ describe('[STORE-7] a store of version 0.1.0', () => {
     }
   })
 
-  test('a damaged record is known to be one, and takes no other one with it', async () => {
+  test('reports a damaged record as corrupt, and keeps the other records', async () => {
     const location = join(await temporary(), 'store')
     const { rows } = await decodeBackup(createReadStream(join(FIXTURE, 'eu.backup')))
     const damaged = async function* () {
       for await (const chunk of rows)
         yield chunk.map(([key, value]): Row => {
-          const isIt = Buffer.from(key).toString('hex') === `72${sessionKey(kept)}`
-          return [key, isIt ? value.map((byte, index) => (index === 40 ? byte ^ 1 : byte)) : value]
+          const isTarget = Buffer.from(key).toString('hex') === `72${sessionKey(kept)}`
+          return [key, isTarget ? value.map((byte, index) => (index === 40 ? byte ^ 1 : byte)) : value]
         })
     }
     await fillStore(migrating, location, damaged())
@@ -155,8 +156,8 @@ describe('[STORE-7] a store of version 0.1.0', () => {
     expect((await eu.get(followed))?.data.counts.pages).toBe(7)
   })
 
-  test('a directory in which version 0.1.0 ran again is refused, and stays as it is', async () => {
-    const location = await left('eu')
+  test('is refused and left unchanged if version 0.1.0 ran in it again after the conversion', async () => {
+    const location = await copyOfOldStore('eu')
     await (await reopen({ location })).close()
     cpSync(join(FIXTURE, 'eu'), location, { recursive: true })
     const before = readdirSync(location).filter((name) => !name.startsWith('owner'))

@@ -1,4 +1,4 @@
-/** The region that owns a directory, and two processes that run as one region. */
+/** Checks that a directory belongs to one region, and that two processes with one region name are detected. */
 import { rm } from 'node:fs/promises'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
 import { fillStore, levelEngine } from '@sojourn/store'
@@ -13,8 +13,8 @@ const FAST = { heartbeat: 50, timeout: '1s', maxReconnectDelay: 100, digestInter
 const linked = (more: Partial<ReplicaOptions>): Promise<Replica> => open({ secret: SECRET, links: FAST, ...more })
 const urlOf = ({ address }: Replica): string => `ws://127.0.0.1:${address!.port}`
 
-describe('[REGION-1] a directory says whose it is', () => {
-  it('and opening it as another region is refused, with the way to do it on purpose', async () => {
+describe('[REGION-1] a directory that belongs to a region', () => {
+  it('cannot be opened as another region, and the error explains how to restore it there', async () => {
     const location = await temporary()
     const eu = await open({ location })
     const { id } = await eu.create({ kept: 1 })
@@ -27,21 +27,21 @@ describe('[REGION-1] a directory says whose it is', () => {
     expect((await again.get(id))?.data).toEqual({ kept: 1 })
   })
 
-  it('and rows that are taken over on purpose continue no feed of the region that they come from', async () => {
-    const places = [await temporary(), await temporary()] as const
+  it('can be restored into another region, which then starts its own feed', async () => {
+    const locations = [await temporary(), await temporary()] as const
     const ap = await linked({ region: 'ap', listen: { port: 0 }, peers: { eu: null, us: null } })
     const peers = (others: readonly string[]) =>
       Object.fromEntries([['ap', urlOf(ap)], ...others.map((name) => [name, null])]) as Record<string, string | null>
-    const eu = await linked({ region: 'eu', location: places[0], peers: peers(['us']) })
+    const eu = await linked({ region: 'eu', location: locations[0], peers: peers(['us']) })
     const { id } = await eu.create({ from: 'eu' })
     const rows = []
     for await (const chunk of eu.rows()) rows.push(chunk)
     const copied = (async function* () {
       yield* rows
     })()
-    await rm(places[1], { recursive: true })
-    await fillStore(levelEngine, places[1], copied, { region: 'us', isForeign: true })
-    const us = await linked({ region: 'us', location: places[1], peers: peers(['eu']) })
+    await rm(locations[1], { recursive: true })
+    await fillStore(levelEngine, locations[1], copied, { region: 'us', isForeign: true })
+    const us = await linked({ region: 'us', location: locations[1], peers: peers(['eu']) })
     expect((await us.get(id))?.data).toEqual({ from: 'eu' })
     await until(() => ap.status().links.us?.state === 'live' && ap.status().links.eu?.state === 'live', 'the links')
     // Writes of eu and us reach ap, and are acknowledged.
@@ -65,7 +65,7 @@ describe('[REGION-2] two processes that run as one region', () => {
     return { us, first, second, emitted }
   }
 
-  it('are noticed: the first one keeps its links, and the second one is refused and knows why', async () => {
+  it('are detected: the first keeps its links, and the second is refused with the reason', async () => {
     const { us, first, second, emitted } = await twins()
     await until(() => first.status().links.us?.state === 'live' && us.status().links.eu?.state === 'live', 'the link')
     expect(emitted).toContainEqual([
@@ -75,14 +75,14 @@ describe('[REGION-2] two processes that run as one region', () => {
     expect(second.status()).toMatchObject({ takenAt: ['us'] })
     expect(first.status().takenAt).toEqual([])
     // The peer stores and acknowledges the writes of the first, however often the second tries to connect.
-    const knocks = us.status().links.eu!.failures.LINK_REGION_TAKEN ?? 0
-    await until(() => (us.status().links.eu!.failures.LINK_REGION_TAKEN ?? 0) > knocks + 2, 'more knocks')
+    const attempts = us.status().links.eu!.failures.LINK_REGION_TAKEN ?? 0
+    await until(() => (us.status().links.eu!.failures.LINK_REGION_TAKEN ?? 0) > attempts + 2, 'more knocks')
     const { id } = await first.create({ by: 'the first' }, { write: 'all', timeout: '5s' })
     expect((await us.get(id))?.data).toEqual({ by: 'the first' })
     expect(us.status().vector[first.status().replica]).toBe(first.status().head)
   })
 
-  it('and when the first one is gone, the second one is let in', async () => {
+  it('swap roles when the first one closes: the second is accepted', async () => {
     const { us, first, second } = await twins()
     await first.close()
     await until(() => second.status().links.us?.state === 'live', 'the second one')
@@ -91,7 +91,7 @@ describe('[REGION-2] two processes that run as one region', () => {
     await until(() => second.status().takenAt.length === 0, 'it to know')
   })
 
-  it('are not seen in a process that starts again, however often', async () => {
+  it('are not reported when one process merely restarts repeatedly', async () => {
     const us = await linked({ region: 'us', listen: { port: 0 }, peers: { eu: null } })
     const emitted = listen(us, 'link')
     const location = await temporary()

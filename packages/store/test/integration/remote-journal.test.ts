@@ -1,4 +1,4 @@
-/** Replicas whose journal is behind a network, where an append takes a round trip and can be refused. */
+/** Tests replicas with a remote journal, where an append takes a round trip and can fail. */
 import { SojournError, type StorageEngine } from '@sojourn/core/internal'
 import { openReplica } from '@sojourn/replica'
 import { expect, it } from 'vitest'
@@ -16,7 +16,7 @@ const listed = async <T>(values: AsyncIterable<T>): Promise<T[]> => {
 
 const refusal = () => new SojournError('STORE_FAILED', 'the database is read-only')
 
-it('[STORE-9] a read waits for the append of its session, and never shows what the journal refuses', async () => {
+it('[STORE-9] a read waits for the pending append of its session, and never returns a write that the journal rejects', async () => {
   const storage = remoteEngine()
   await using regions = await openRegions(['eu'], {
     disk: true,
@@ -64,7 +64,7 @@ it('[STORE-9] a read waits for the append of its session, and never shows what t
   expect((await eu.get(id))!.data).toEqual({ n: 1, late: true })
 })
 
-it('[STORE-9] a replica whose store has another owner fails the calls that wait, and answers neither apps nor peers', async () => {
+it('[STORE-9] a fenced replica fails its pending calls, and answers neither apps nor peers', async () => {
   const storage = remoteEngine()
   await using regions = await openRegions(['eu', 'us'], { disk: true, each: { eu: { ports: { storage } } } })
   const { eu, us } = regions
@@ -89,7 +89,7 @@ it('[STORE-9] a replica whose store has another owner fails the calls that wait,
   expect((await regions.eu.get(id))!.data).toEqual({ n: 1 })
 })
 
-it('[STORE-9] only commits whose append got no answer may have been applied, and they return if the journal has them', async () => {
+it('[STORE-9] only a commit whose append got no response is marked mayHaveApplied, and it reappears if it was stored', async () => {
   const storage = remoteEngine()
   await using regions = await openRegions(['eu', 'us'], { disk: true, each: { eu: { ports: { storage } } } })
   const { id } = await regions.eu.create({ n: 1 })
@@ -114,7 +114,7 @@ it('[STORE-9] only commits whose append got no answer may have been applied, and
   expect((await regions.us.get(id))!.data).toEqual({ n: 102 })
 })
 
-it('[STORE-9] what is asked for at one time takes one round trip, and what reads many records takes few', async () => {
+it('[STORE-9] concurrent calls share one round trip, and scans of many records need only a few', async () => {
   const storage = remoteEngine(new Database())
   await using regions = await openRegions(['eu', 'us'], {
     subjectKey: 'a key for subjects, of the tests',
@@ -158,7 +158,7 @@ it('[STORE-9] what is asked for at one time takes one round trip, and what reads
   expect(storage.trips().read).toBeLessThan(15)
 })
 
-it('[STORE-9] a replica that cannot start leaves its store to the next one', async () => {
+it('[STORE-9] a replica that fails to start closes its store, so that the next one can open it', async () => {
   const database = new Database()
   let failure: SojournError | undefined
   let closed = 0

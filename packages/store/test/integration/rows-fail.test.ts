@@ -1,4 +1,4 @@
-/** An engine whose asynchronous reads fail: only the caller gets the error. */
+/** Checks that a failed asynchronous read rejects only the calls that needed it. */
 import { SojournError, type StorageEngine } from '@sojourn/core/internal'
 import { levelEngine } from '@sojourn/store'
 import { afterEach, expect, it } from 'vitest'
@@ -8,7 +8,7 @@ afterEach(closeOpened)
 
 const subjectKey = 'a key for subjects, of the tests'
 
-it('[ALL-1] calls during an end of all fail, and the process goes on', async () => {
+it('[ALL-1] calls during endAll fail without an unhandled rejection when rows cannot be read', async () => {
   const location = await temporary()
   const before = await open({ location, subjectKey })
   const { id } = await before.create({}, { subject: 'ada' })
@@ -35,14 +35,14 @@ it('[ALL-1] calls during an end of all fail, and the process goes on', async () 
   }
   const eu = await open({ location, subjectKey, ports: { storage: engine } })
   isBroken = true
-  const unheard: unknown[] = []
-  const listener = (error: unknown) => void unheard.push(error)
+  const unhandled: unknown[] = []
+  const listener = (error: unknown) => void unhandled.push(error)
   process.on('unhandledRejection', listener)
   try {
     const calls = await Promise.allSettled([eu.endOthers(id), eu.endAll(), eu.get(id), eu.get(id)])
     for (const call of calls) expect(call).toMatchObject({ reason: { code: 'STORE_FAILED' } })
     await new Promise((resolve) => setImmediate(resolve))
-    expect(unheard).toEqual([])
+    expect(unhandled).toEqual([])
   } finally {
     process.off('unhandledRejection', listener)
     isBroken = false

@@ -1,16 +1,17 @@
+/** Tests backpressure when too many changes are waiting for a checkpoint. */
 import { expect, test } from 'vitest'
 import { openRegions } from '../../../../test/support/regions/region.js'
 import { until } from '../../../../test/support/until.js'
 
 const MAX_BYTES = 64 * 1024
 
-test('[BOUND-2] [KEEP-1] a region that has as much to write as it may have writes it, and takes more; peers wait, and keep their links', async () => {
+test('[BOUND-2] [KEEP-1] a region at maxUncheckpointedBytes checkpoints and accepts writes again, while its peers wait and stay linked', async () => {
   const limits = { maxUncheckpointedBytes: MAX_BYTES, checkpointBytes: 1 << 30 }
   await using regions = await openRegions(['a', 'b'], { disk: true, each: { b: { limits } } })
   const { a, b } = regions
   const pad = 'x'.repeat(2_000)
 
-  // Its own writes: all at once, so that no later one starts a checkpoint.
+  // Local writes are made all at once, so that no later write can trigger the checkpoint.
   const settled = await Promise.allSettled(Array.from({ length: 200 }, () => b.create({ pad })))
   const refused = settled.filter(({ status }) => status === 'rejected')
   for (const one of refused) expect(one).toMatchObject({ reason: { code: 'OVERLOADED', limit: MAX_BYTES } })

@@ -1,3 +1,4 @@
+/** Tests how LevelDB's write buffer is sized. */
 import { cpSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { RowWrite } from '@sojourn/core/internal'
@@ -25,11 +26,14 @@ test.each([
   { current: 64, rows: 40, max: 160, next: 16 },
   { current: 64, rows: 400, max: 40, next: 40 },
   { current: 8, rows: 0, max: 1, next: 1 },
-])('[BOUND-5] a buffer of $current MB for $rows MB of rows, limited to $max, becomes $next', (sizes) => {
-  expect(nextBufferBytes(sizes.current * MB, sizes.rows * MB, sizes.max * MB)).toBe(sizes.next * MB)
-})
+])(
+  '[BOUND-5] a write buffer of $current MB with $rows MB of rows and a limit of $max MB is resized to $next MB',
+  (sizes) => {
+    expect(nextBufferBytes(sizes.current * MB, sizes.rows * MB, sizes.max * MB)).toBe(sizes.next * MB)
+  },
+)
 
-test('[BOUND-5] [STORE-4] the buffer grows with the rows while they are read, and a crash loses none of it', async () => {
+test('[BOUND-5] [STORE-4] the write buffer grows with the rows while reads continue, and a crash loses no buffered row', async () => {
   const [location, crashed] = [await emptyPlace(), await emptyPlace()]
   const storage = await levelEngine.open(location)
   const { rows } = storage
@@ -65,7 +69,7 @@ test('[BOUND-5] [STORE-4] the buffer grows with the rows while they are read, an
   }
 })
 
-test('[BOUND-5] the limit of a region reaches LevelDB, also through encryption', async () => {
+test('[BOUND-5] maxWriteBufferBytes is applied to LevelDB, also in an encrypted store', async () => {
   const location = await emptyPlace()
   const limits = { maxWriteBufferBytes: 64 * KB, checkpointBytes: 1, checkpointRows: 1 }
   await using region = await openRegion({ region: 'eu', location, limits, encryption: ringOf('a') })

@@ -1,7 +1,7 @@
+/** Property tests of the record cache. */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
-// An internal module of the store.
 import { type Bookmark, Cache } from '../../src/records/cache.js'
 
 const key = fc.nat(12).map((n) => `k${n}`)
@@ -12,7 +12,7 @@ const step = fc.oneof(
 )
 
 describe('the cache', () => {
-  test('[BOUND-2] keeps its limits at any moment, gives what was set last, and counts what it has', () => {
+  test('[BOUND-2] stays within its limits, returns the latest value, and counts its entries and bytes', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 8 }),
@@ -45,7 +45,7 @@ describe('the cache', () => {
     )
   })
 
-  test('[REC-2] gives the same with bookmarks, which keep no dropped value in memory', () => {
+  test('[REC-2] behaves the same with bookmarks, which do not retain evicted values', () => {
     type Value = { size: number }
     const steps = fc.array(fc.tuple(step, fc.boolean()), { maxLength: 60, size: 'max' })
     fc.assert(
@@ -68,7 +68,7 @@ describe('the cache', () => {
     )
   })
 
-  test('[BOUND-2] keeps what is used all the time, and forgets what is not', () => {
+  test('[BOUND-2] keeps frequently used entries and evicts unused ones', () => {
     const cache = new Cache<{ size: number }>(100, 1_000_000)
     for (let n = 0; n < 10; n++) cache.set(`hot${n}`, { size: 1 })
     for (let n = 0; n < 1_000; n++) {

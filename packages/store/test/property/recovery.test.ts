@@ -1,3 +1,4 @@
+/** Property tests of store recovery after crashes, power loss, full disks and corruption. */
 import type { Edit, Row } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -79,18 +80,21 @@ const perform = async (world: StoreWorld, each: Call): Promise<void> => {
 /** Stops the store, reopens it as often as necessary, and checks the result. */
 const restart = async (world: StoreWorld, how: End, fuse?: number): Promise<void> => {
   world.disk.full.clear()
-  let went = await world.stop(how)
+  let outcome = await world.stop(how)
   while (!(await world.open(fuse))) {
     fuse = undefined
     // The power can fail again, which loses more.
     const again = await world.stop(how === 'close' ? 'kill' : how)
-    if (went !== 'power') went = again === 'power' ? 'power' : went === 'kill' ? 'kill' : went
+    if (outcome !== 'power') outcome = again === 'power' ? 'power' : outcome === 'kill' ? 'kill' : outcome
   }
-  await world.verify(went)
+  await world.verify(outcome)
 }
 
-/** One step of a store's life. */
-const live = async (world: StoreWorld, each: typeof step extends fc.Arbitrary<infer S> ? S : never): Promise<void> => {
+/** Applies one step of a random history. */
+const applyStep = async (
+  world: StoreWorld,
+  each: typeof step extends fc.Arbitrary<infer S> ? S : never,
+): Promise<void> => {
   if (each.do === 'wait') await world.time.advance(each.ms)
   else if (each.do === 'full') world.disk.full.add(each.part)
   else if (each.do === 'free') world.disk.full.clear()
@@ -107,15 +111,15 @@ const damage = fc.oneof(
   { weight: 1, arbitrary: fc.constant('rotState' as const) },
 )
 
-describe('[STORE-4] a store that is opened again', () => {
-  test('has each record in a state that it had, none older than what must have outlived the end, and knows what it has', async () => {
+describe('[STORE-4] a reopened store', () => {
+  test('has every record in a state that it once had, and none older than its last durable one', async () => {
     await fc.assert(
       fc.asyncProperty(options, fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }), async (given, steps) => {
         const world = new StoreWorld(given)
         await world.open()
         for (const each of steps) {
           if (!world.isAlive) await restart(world, 'kill')
-          await live(world, each)
+          await applyStep(world, each)
         }
         await restart(world, 'close')
         await restart(world, 'off')
@@ -124,38 +128,41 @@ describe('[STORE-4] a store that is opened again', () => {
     )
   })
 
-  test('whose owner was replaced before it closed, has what it acknowledged, though it never synced', async () => {
+  test('keeps acknowledged writes that were never synced if it was fenced before it closed', async () => {
     const limits = { checkpointBytes: 200, checkpointRows: 1, maxRecentCommits: 3, maxCacheEntries: 1 }
     const world = new StoreWorld({ seed: 0, fsync: 'never', limits, appendMs: 0, isRemote: false })
     await world.open()
-    await live(world, { do: 'peer', key: keyOf(0), kind: 'changes' })
-    await live(world, { do: 'wait', ms: 0 })
-    await live(world, { do: 'intrude' })
+    await applyStep(world, { do: 'peer', key: keyOf(0), kind: 'changes' })
+    await applyStep(world, { do: 'wait', ms: 0 })
+    await applyStep(world, { do: 'intrude' })
     await restart(world, 'off')
   })
 
   test.each([
     ['after its purge', 10],
     ['while its purge was on the way to the journal', 0],
-  ])('[UNIQ-1] gives no number twice where a record came back without its last change, %s', async (_when, purgeMs) => {
-    const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs: 2, isRemote: false })
-    const set = (value: string): Edit[] => [{ kind: 'set', path: '/a', value }]
-    await world.open()
-    await world.create(keyOf(0), 1)
-    await world.time.advance(10)
-    await world.peerLearns(keyOf(0))
-    await world.change(keyOf(0), set('the peer never hears of it'))
-    await world.time.advance(10)
-    world.purge(keyOf(0))
-    await world.time.advance(purgeMs)
-    await world.peerChanges(keyOf(0), 'renewed', 'record')
-    await world.time.advance(10)
-    await restart(world, 'close')
-    await world.change(keyOf(0), set('another one'))
-    await restart(world, 'close')
-  })
+  ])(
+    '[UNIQ-1] reuses no change number when a peer restores a record without its last change, %s',
+    async (_when, purgeMs) => {
+      const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs: 2, isRemote: false })
+      const set = (value: string): Edit[] => [{ kind: 'set', path: '/a', value }]
+      await world.open()
+      await world.create(keyOf(0), 1)
+      await world.time.advance(10)
+      await world.peerLearns(keyOf(0))
+      await world.change(keyOf(0), set('the peer never hears of it'))
+      await world.time.advance(10)
+      world.purge(keyOf(0))
+      await world.time.advance(purgeMs)
+      await world.peerChanges(keyOf(0), 'renewed', 'record')
+      await world.time.advance(10)
+      await restart(world, 'close')
+      await world.change(keyOf(0), set('another one'))
+      await restart(world, 'close')
+    },
+  )
 
-  test('in the middle of a checkpoint the power goes: rows say nothing that the journal lost', async () => {
+  test('has no rows that are ahead of the journal after a power loss during a checkpoint', async () => {
     const few = fc.constantFrom(keyOf(0), keyOf(1))
     const busy = fc.oneof(
       fc.record({ do: fc.constant('create' as const), key: few, size: fc.constant(40) }),
@@ -182,7 +189,7 @@ describe('[STORE-4] a store that is opened again', () => {
     )
   })
 
-  test('reports what was damaged, shows no state that never was, and none that the journal knows to be old', async () => {
+  test('reports damage, and returns neither an invented state nor one that the journal has superseded', async () => {
     const calls = fc.array(fc.oneof({ weight: 2, arbitrary: call }, { weight: 1, arbitrary: wait }), {
       minLength: 5,
       maxLength: 40,
@@ -221,7 +228,7 @@ describe('[STORE-4] a store that is opened again', () => {
     )
   })
 
-  test('whose journal lost its end after a clean close, misses nothing, then or later', async () => {
+  test('loses nothing if the tail of its journal is torn after a clean close', async () => {
     await fc.assert(
       fc.asyncProperty(
         options,
@@ -247,7 +254,7 @@ describe('[STORE-4] a store that is opened again', () => {
     )
   })
 
-  test('from a copy, claims what was held when the copy was begun', async () => {
+  test('that was filled from a copy acknowledges only the commits made before the copy began', async () => {
     const given = { fsync: 'everysec', limits: {}, appendMs: 0, isRemote: false } as const
     const world = new StoreWorld({ ...given, seed: 1 })
     await world.open()
@@ -272,7 +279,7 @@ describe('[STORE-4] a store that is opened again', () => {
     expect(copy.store.counts.sessions).toBe(300)
   })
 
-  test('takes a row that is older than the index says for a corrupt one', async () => {
+  test('treats a row that is older than its index entry as corrupt', async () => {
     const given = {
       fsync: 'never',
       limits: { checkpointBytes: 200, maxCacheEntries: 1 },
@@ -306,8 +313,8 @@ describe('[STORE-4] a store that is opened again', () => {
   })
 })
 
-describe('[CRYPT-4] an encrypted store whose keys are replaced again and again', () => {
-  test('is opened again as one in the clear, with no key but the last one whose rekey was through', async () => {
+describe('[CRYPT-4] an encrypted store that is rekeyed repeatedly', () => {
+  test('recovers like an unencrypted one, and needs no key older than its last completed rekey', async () => {
     const rekeys = { begun: 0, done: 0 }
     // Another owner of the journal has no keys, so its entries cannot be read.
     const sealedStep = fc.oneof(
@@ -322,7 +329,7 @@ describe('[CRYPT-4] an encrypted store whose keys are replaced again and again',
         for (const each of steps) {
           if (!world.isAlive) await restart(world, 'kill')
           if (each.do === 'rekey') world.rekey()
-          else await live(world, each)
+          else await applyStep(world, each)
         }
         await restart(world, 'close')
         await restart(world, 'off')

@@ -1,3 +1,4 @@
+/** Property tests of the journal files: torn writes, flipped bits, segment rollover and full disks. */
 import { pbkdf2 } from 'node:crypto'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,14 +9,13 @@ import fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
 import { mountSmall } from '../../../../test/support/stores/small-disk.js'
-// Internal modules of the store's default engine.
 import { FRAME_BYTES, writeFrame } from '../../src/engines/frames.js'
 import { SegmentJournal, type SegmentJournalOptions } from '../../src/engines/segment-journal.js'
 
 const HEADER_BYTES = 8
 
 const places: string[] = []
-const newPlace = (): string => {
+const newDirectory = (): string => {
   const place = mkdtempSync(join(tmpdir(), 'sojourn-journal-'))
   places.push(place)
   return place
@@ -65,13 +65,13 @@ const segmentsOf = (directory: string): string[] =>
 
 /** The file of a journal of one segment with these entries. */
 const written = async (entries: readonly Uint8Array[]): Promise<Buffer> => {
-  const directory = newPlace()
+  const directory = newDirectory()
   await using(directory, (journal) => append(journal, entries))
   return readFileSync(segmentsOf(directory)[0]!)
 }
 
 /** A directory with a journal of one segment that has these bytes. */
-const holding = (bytes: Uint8Array, place = newPlace()): string => {
+const holding = (bytes: Uint8Array, place = newDirectory()): string => {
   writeFileSync(join(place, '0000000000000001.journal'), bytes)
   return place
 }
@@ -113,13 +113,13 @@ const flips = fc.array(fc.record({ entry: fc.nat(), bit: fc.nat(), mayBeHeader: 
 })
 
 describe('[STORE-2] a torn journal', () => {
-  test('ends at its last whole entry, wherever it is torn, and goes on from there', async () => {
+  test('ends at its last complete entry wherever it is torn, and accepts further appends', async () => {
     await fc.assert(
       fc.asyncProperty(entries, async (list) => {
         const bytes = await written(list)
         const bounds = boundsOf(list)
         expect(bytes.length).toBe(bounds.at(-1))
-        const place = newPlace()
+        const place = newDirectory()
         for (let length = 0; length <= bytes.length; length++) {
           holding(bytes.subarray(0, length), place)
           const whole = bounds.filter((bound) => bound <= Math.max(length, HEADER_BYTES)).length - 1
@@ -138,7 +138,7 @@ describe('[STORE-2] a torn journal', () => {
     )
   })
 
-  test('that the loss of power left with zeros, or with an older file’s bytes, ends there, too', async () => {
+  test('ignores zeros or stale bytes that a power loss left after its last entry', async () => {
     await fc.assert(
       fc.asyncProperty(entries, fc.uint8Array({ maxLength: 100 }), fc.nat(100), async (list, rubbish, zeros) => {
         const bytes = await written(list)
@@ -160,7 +160,7 @@ describe('[STORE-2] a torn journal', () => {
 })
 
 describe('[STORE-2] damaged entries', () => {
-  test('are known by their numbers, and no other entry is lost or altered', async () => {
+  test('are reported by number, and no other entry is lost or altered', async () => {
     await fc.assert(
       fc.asyncProperty(entries, flips, async (list, places) => {
         const bytes = await written(list)
@@ -197,11 +197,11 @@ describe('[STORE-2] damaged entries', () => {
     )
   })
 
-  test('with any one bit flipped', async () => {
+  test('are detected whichever single bit is flipped', async () => {
     const list = [Buffer.from('first'), Buffer.alloc(0), Buffer.from('third'), new Uint8Array(30)]
     const bytes = await written(list)
     const bounds = boundsOf(list)
-    const place = newPlace()
+    const place = newDirectory()
     for (let bit = HEADER_BYTES * 8; bit < bytes.length * 8; bit++) {
       bytes[bit >> 3]! ^= 1 << (bit & 7)
       holding(bytes, place)
@@ -218,8 +218,8 @@ describe('[STORE-2] damaged entries', () => {
     }
   })
 
-  test('at the end of a segment are known, where others follow', async () => {
-    const directory = newPlace()
+  test('are detected at the end of a segment if later segments exist', async () => {
+    const directory = newDirectory()
     const list = Array.from({ length: 9 }, (_, index) => Buffer.alloc(30, index))
     await using(directory, (journal) => append(journal, list), { segmentBytes: 3 * (30 + FRAME_BYTES) })
     const [first, second, third] = segmentsOf(directory)
@@ -240,7 +240,7 @@ describe('[STORE-2] damaged entries', () => {
   })
 })
 
-describe('[STORE-2] segments', () => {
+describe('[STORE-2] journal segments', () => {
   const step = fc.oneof(
     { weight: 6, arbitrary: fc.record({ do: fc.constant('append' as const), bytes: entry }) },
     { weight: 1, arbitrary: fc.record({ do: fc.constant('drop' as const), share: fc.integer({ min: 0, max: 10 }) }) },
@@ -249,13 +249,13 @@ describe('[STORE-2] segments', () => {
     { weight: 1, arbitrary: fc.constant({ do: 'fenced' } as const) },
   )
 
-  test('appended to, dropped, synced and opened anew, hold what was appended and not dropped', async () => {
+  test('keep every entry that was appended and not dropped, across syncs and reopens', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }),
         fc.integer({ min: HEADER_BYTES + 1, max: 200 }),
         async (steps, segmentBytes) => {
-          const directory = newPlace()
+          const directory = newDirectory()
           const all: Uint8Array[] = []
           let dropped = 0
           let journal = SegmentJournal.open(directory, { segmentBytes })
@@ -299,8 +299,8 @@ describe('[STORE-2] segments', () => {
     )
   })
 
-  test('a sync that is under way when the journal is closed, comes to its end', async () => {
-    const directory = newPlace()
+  test('complete a sync that is in progress when the journal closes', async () => {
+    const directory = newDirectory()
     const journal = SegmentJournal.open(directory, { segmentBytes: 50 })
     // libuv has no free thread for the sync until later.
     const busy = Array.from({ length: 8 }, () => promisify(pbkdf2)('', '', 20_000, 64, 'sha512'))
@@ -314,7 +314,7 @@ describe('[STORE-2] segments', () => {
     await using(directory, (again) => expect(again.head).toBe(3))
   })
 
-  test('that are none of ours are refused with STORE_FORMAT, and left as they are', async () => {
+  test('in a foreign or newer format are refused with STORE_FORMAT and left unchanged', async () => {
     const refused = { code: 'STORE_FORMAT' }
     const bytes = await written([Buffer.from('entry')])
     const newer = Buffer.from(bytes)
@@ -331,7 +331,7 @@ describe('[STORE-2] segments', () => {
       expect(readFileSync(segmentsOf(place)[0]!)).toEqual(foreign)
     }
     // Even if it is not the last one.
-    const directory = newPlace()
+    const directory = newDirectory()
     await using(directory, (journal) => append(journal, [Buffer.alloc(20), Buffer.alloc(20)]), { segmentBytes: 30 })
     writeFileSync(segmentsOf(directory)[0]!, 'something else')
     await using(directory, async (journal) => {
@@ -340,7 +340,7 @@ describe('[STORE-2] segments', () => {
     })
   })
 
-  test('whose header has a flipped bit are read all the same', async () => {
+  test('are still read if their header has a flipped bit', async () => {
     const list = [Buffer.from('one'), Buffer.from('two')]
     const bytes = await written(list)
     for (let bit = 0; bit < HEADER_BYTES * 8; bit++) {
@@ -370,8 +370,8 @@ describe('[STORE-2] segments', () => {
     }
   })
 
-  test('stand among files that are none', async () => {
-    const directory = newPlace()
+  test('can share their directory with unrelated files', async () => {
+    const directory = newDirectory()
     for (const name of ['x.journal', '1.journal', 'notes.txt', '0000000000000001.journal.bak'])
       writeFileSync(join(directory, name), 'x')
     await using(directory, (journal) => append(journal, [NEXT]))
@@ -381,9 +381,9 @@ describe('[STORE-2] segments', () => {
 
 const small = mountSmall(256 * 1024)
 
-describe('[STORE-2] a full disk', () => {
+describe('[STORE-2] a journal on a full disk', () => {
   test.skipIf(small === undefined)(
-    'refuses appends, leaves no part of one, and takes them again when there is space',
+    'rejects appends without leaving a partial entry, and accepts them again when there is space',
     async () => {
       const { directory, fill, free } = small!
       const place = join(directory, 'journal')

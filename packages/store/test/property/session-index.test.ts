@@ -1,9 +1,9 @@
+/** Property tests that compare the session index with a plain map. */
 import type { SessionKey } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
 import type { FeedCursor } from '../../src/index/feed-order.js'
-// An internal module of the store.
 import type { IndexChange } from '../../src/index/index-entry.js'
 import { type Origin, RANGE_BITS, SessionIndex } from '../../src/index/session-index.js'
 
@@ -62,7 +62,7 @@ class Model {
     return [...this.records.keys()].sort()
   }
 
-  /** The record with the first latest commit after a sequence number. */
+  /** Returns the record whose latest commit is the first after `sequence`. */
   after(sequence: number) {
     let next: { key: SessionKey; sequence: number; origin: Origin | undefined } | undefined
     for (const [key, known] of this.records)
@@ -302,8 +302,8 @@ class Pair {
   }
 }
 
-describe('[STORE-3] the index', () => {
-  test('says what a plain map of the records says, whatever happens to them', () => {
+describe('[STORE-3] the session index', () => {
+  test('answers every query like a plain map of the records, after any sequence of operations', () => {
     fc.assert(
       fc.property(
         fc.array(step, { minLength: 1, maxLength: 120, size: 'max' }),
@@ -322,7 +322,7 @@ describe('[STORE-3] the index', () => {
     )
   })
 
-  test('brings records that were found in any order into the order of the feed', () => {
+  test('sorts records that were loaded in any order into feed order', () => {
     const sequences = fc.uniqueArray(
       fc.oneof(
         fc.nat(100),
@@ -359,7 +359,7 @@ describe('[STORE-3] the index', () => {
     )
   })
 
-  test('lists the keys of the moment, a slice or all of them, whatever comes and goes meanwhile', () => {
+  test('lists a snapshot of its keys, for one slice or all, while records are added and removed', () => {
     fc.assert(
       fc.property(fc.array(step, { minLength: 20, maxLength: 60, size: 'max' }), fc.nat(255), (steps, random) => {
         const pair = new Pair(random)
@@ -383,7 +383,7 @@ describe('[STORE-3] the index', () => {
     )
   })
 
-  test('keeps no origin from more feeds than it can number, and all of those that it can', () => {
+  test('stores the origins of 65,535 feeds, and none for further feeds', () => {
     const index = new SessionIndex(1)
     const none = { isEnded: false, isExpired: false, isDue: false, isCutoff: false, subject: undefined }
     const known = { version: { high: 1, low: 1 }, ...none, dueAt: 1 }
@@ -399,9 +399,9 @@ describe('[STORE-3] the index', () => {
 
 test.each([
   ['without subjects', undefined, 80],
-  ['of a subject each', subjectOf(1), 92],
+  ['with one subject each', subjectOf(1), 92],
 ])(
-  '[BOUND-4] the index of sessions %s has at most so many bytes a session, however many there are',
+  '[BOUND-4] the index of sessions %s stays within its budget of bytes per session at any size',
   (_, subject, limit) => {
     const index = new SessionIndex(1)
     const known = {

@@ -1,3 +1,4 @@
+/** Runs the engine contract and failure scenarios against the simulator's database and directory. */
 import {
   type SharedEngine,
   type SharedStorageOptions,
@@ -7,7 +8,6 @@ import {
 } from '@sojourn/core/internal'
 import { describeEngine, describeSharedEngine, type EnginePlace, type SharedPlace } from '@sojourn/store/contract'
 import { describe, expect, test } from 'vitest'
-// Internal modules: the simulated database and directory.
 import { Disk } from '../../../sim/src/machine/disk.js'
 import { RunningHost } from '../../../sim/src/machine/host.js'
 import { Network } from '../../../sim/src/machine/network.js'
@@ -23,7 +23,7 @@ const ENDS: Record<'there' | 'back', readonly [from: string, to: string]> = {
   back: ['db', 'apps'],
 }
 
-/** A machine with processes, and time that passes by itself. */
+/** A simulated machine whose virtual time advances in the background. */
 class Site {
   readonly time = new WorldTime()
   readonly random: Prng
@@ -167,7 +167,7 @@ const append = async ({ journal }: Storage, text: string) => journal.append(jour
 const FENCED = { code: 'STORE_FENCED' }
 
 describe('a simulated database', () => {
-  test('[SIM-8] an entry is kept once and in order, whatever becomes of connections and answers', async () => {
+  test('[SIM-8] stores each entry once and in order, despite connection resets and lost responses', async () => {
     const site = new Site('resets').pass()
     const storage = await site.open('database')
     const expected = Array.from({ length: 300 }, (_, n) => `entry ${n}`)
@@ -187,7 +187,7 @@ describe('a simulated database', () => {
     await site.stop()
   })
 
-  test('[SIM-8] a process that pauses past its lease is refused when it wakes up', async () => {
+  test('[SIM-8] fences a process that was paused for longer than its lease', async () => {
     const site = new Site('pause').pass()
     const host = site.start()
     const former = await site.open('database', host)
@@ -204,7 +204,7 @@ describe('a simulated database', () => {
     await site.stop()
   })
 
-  test('[SIM-8] a standby that misses a tail refuses former owners, and new ones for the time of a lease', async () => {
+  test('[SIM-8] after a lossy failover, fences previous owners and admits new ones only after a lease period', async () => {
     const site = new Site('failover', 50).pass()
     const former = await site.open('database')
     for (let n = 0; n < 100; n++) await append(former, `entry ${n}`)
@@ -221,7 +221,7 @@ describe('a simulated database', () => {
     await site.stop()
   })
 
-  test('[SIM-8] a write to a database that hangs waits, and fails with an unknown result after the time of a lease', async () => {
+  test('[SIM-8] that hangs delays a write, which fails with an unknown result after a lease period', async () => {
     const site = new Site('hanging').pass()
     const storage = await site.open('database')
     site.database.hang(LEASE_MS / 2)
@@ -231,7 +231,7 @@ describe('a simulated database', () => {
     await site.stop()
   })
 
-  test('[SIM-8] an owner reads its shard again after the answers to a write were lost', async () => {
+  test('[SIM-8] lets an owner read its shard again after the response to a write was lost', async () => {
     const site = new Site('answers lost').pass()
     const storage = await site.open('database')
     await append(storage, 'first')

@@ -1,4 +1,4 @@
-/** Checkpoints on request, together with automatic ones. */
+/** Tests when checkpoints start, and how requested and automatic checkpoints interact. */
 import { DEFAULT_LIMITS, type Journal, type Rows } from '@sojourn/core/internal'
 import { RegionWorld } from '@sojourn/sim'
 import { expect, it, onTestFinished } from 'vitest'
@@ -9,7 +9,7 @@ import { Checkpoint } from '../../src/journal/checkpoint.js'
 const MINUTE = 60_000
 const MAX_BYTES = 10_000
 
-/** Rows that need a minute for each write. */
+/** Returns a checkpoint whose rows take a minute for each write. */
 const slow = () => {
   const time = new WorldTime()
   const writes = { underWay: 0, most: 0 }
@@ -52,7 +52,7 @@ const slow = () => {
   return { time, writes, journal, checkpoint, change }
 }
 
-it('[KEEP-1] none begins by itself while one that was asked for is under way', async () => {
+it('[KEEP-1] no automatic checkpoint starts while a requested one is running', async () => {
   const { time, writes, checkpoint, change } = slow()
   change(1)
   await time.advance(4.5 * MINUTE)
@@ -63,7 +63,7 @@ it('[KEEP-1] none begins by itself while one that was asked for is under way', a
   expect(checkpoint.count).toBe(0)
 })
 
-it('[BOUND-2] what came during one that was asked for is written, though nothing more may come', async () => {
+it('[BOUND-2] changes made during a requested checkpoint are written afterwards, even though new writes are blocked', async () => {
   const { time, checkpoint, change } = slow()
   const asked = checkpoint.now()
   for (let key = 0; checkpoint.room() === undefined; key++) change(key)
@@ -74,7 +74,7 @@ it('[BOUND-2] what came during one that was asked for is written, though nothing
   expect(checkpoint.count).toBe(0)
 })
 
-it('[PROC-2] one comes early if many commits have changed few records, so that a takeover has little to replay', () => {
+it('[PROC-2] a checkpoint starts early when many commits change few records, to keep the replay short', () => {
   const { journal, checkpoint, change } = slow()
   Object.assign(journal, { bytes: 1_000_000 })
   change(1)
@@ -84,7 +84,7 @@ it('[PROC-2] one comes early if many commits have changed few records, so that a
   expect(checkpoint.running).toBeDefined()
 })
 
-it('[PROC-2] commits from before a crash count toward the next one, so that crashes do not lengthen the replay', async () => {
+it('[PROC-2] commits from before a crash count toward the next checkpoint, so repeated crashes do not lengthen the replay', async () => {
   const world = new RegionWorld({ ...calmPlan(['eu'], {}), options: { eu: { limits: { checkpointBytes: 30_000 } } } })
   onTestFinished(() => world.kill())
   world.start()

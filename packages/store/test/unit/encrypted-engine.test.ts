@@ -1,3 +1,4 @@
+/** Tests encryption at rest: the byte format, tamper detection, key rings and data keys. */
 import { createCipheriv, createDecipheriv } from 'node:crypto'
 import { isSojournError, type Storage, systemRandom } from '@sojourn/core/internal'
 import { levelEngine, SealedEngine } from '@sojourn/store'
@@ -56,8 +57,8 @@ const refusal = async (opening: Promise<unknown>): Promise<string> => {
   return (error as Error).message
 }
 
-describe('[CRYPT-1] a sealed store', () => {
-  test('[CRYPT-1] seals rows and entries as the specification says', async () => {
+describe('[CRYPT-1] an encrypted store', () => {
+  test('[CRYPT-1] encrypts rows and journal entries in the specified format', async () => {
     const location = await emptyPlace()
     const ring = ringOf('2026-11')
     await within(sealedEngine(ring), location, async (storage) => {
@@ -75,7 +76,7 @@ describe('[CRYPT-1] a sealed store', () => {
     expect(opened(key, place(1), entries[0]!.subarray(4)).toString()).toBe('first')
     expect(opened(key, place(2), entries[1]!.subarray(4)).toString()).toBe('second')
 
-    // In the other direction, data that was sealed independently can be read.
+    // In the other direction, the store can read data that was encrypted independently.
     const cipher = createCipheriv('aes-256-gcm', key, Buffer.alloc(12, 7))
     cipher.setAAD(Buffer.from('rother'))
     const body = Buffer.concat([cipher.update('theirs'), cipher.final()])
@@ -90,7 +91,7 @@ describe('[CRYPT-1] a sealed store', () => {
     })
   })
 
-  test('[CRYPT-1] gives no row that was swapped, altered, truncated or made up', async () => {
+  test('[CRYPT-1] returns no row that was swapped, altered, truncated or forged', async () => {
     const location = await emptyPlace()
     const ring = ringOf('a')
     const names = ['first', 'second', 'flipped', 'short', 'tiny', 'made up', 'whole']
@@ -120,7 +121,7 @@ describe('[CRYPT-1] a sealed store', () => {
     })
   })
 
-  test('[CRYPT-1] every flipped bit of a row, and every cut, is noticed', async () => {
+  test('[CRYPT-1] detects every flipped bit and every truncation of a row', async () => {
     let inner: Storage | undefined
     const engine = new SealedEngine(
       {
@@ -149,7 +150,7 @@ describe('[CRYPT-1] a sealed store', () => {
     })
   })
 
-  test('[CRYPT-1] gives no entry that stands in another place, and all others', async () => {
+  test('[CRYPT-1] rejects journal entries that were moved or altered, and returns the others', async () => {
     const [location, other] = [await emptyPlace(), await emptyPlace()]
     const ring = ringOf('a')
     await within(sealedEngine(ring), location, (storage) => append(storage, 'one', 'two', 'three', 'four'))
@@ -173,7 +174,7 @@ describe('[CRYPT-1] a sealed store', () => {
     )
   })
 
-  test('[CRYPT-1] the same value is never sealed to the same bytes', async () => {
+  test('[CRYPT-1] never encrypts the same value to the same bytes twice', async () => {
     const location = await emptyPlace()
     const ring = ringOf('a')
     const seen = new Set<string>()
@@ -185,8 +186,8 @@ describe('[CRYPT-1] a sealed store', () => {
   })
 })
 
-describe('[CRYPT-2] who may open a store', () => {
-  test('[CRYPT-2] a sealed one is refused without a ring, without its key, and with another key under its id', async () => {
+describe('[CRYPT-2] opening a store', () => {
+  test('[CRYPT-2] fails if it is encrypted and the key ring is absent, lacks its key or has a wrong key', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     await within(sealedEngine({ ...ring, active: 'old' }), location, (storage) => put(storage, { row: 'value' }))
@@ -215,22 +216,25 @@ describe('[CRYPT-2] who may open a store', () => {
     )
   })
 
-  test('[CRYPT-2] the active key must be there, even of a store that does not need it yet', async () => {
+  test('[CRYPT-2] fails if the active key is unavailable, even for a new store', async () => {
     const location = await emptyPlace()
     const provider = { active: 'gone', key: async () => Promise.reject(new Error('unreachable')) }
     expect(await refusal(sealedEngine(provider).open(location))).toContain('"gone"')
   })
 
-  test.each(['rows', 'journal'] as const)('[CRYPT-2] one in the clear is refused with a ring: %s', async (part) => {
-    const location = await emptyPlace()
-    await raw(location, (storage) => (part === 'rows' ? put(storage, { row: 'value' }) : append(storage, 'entry')))
-    expect(await refusal(sealedEngine(ringOf('a')).open(location))).toContain('not encrypted')
-    expect(String((await raw(location, rowsOf)).get(part === 'rows' ? 'row' : 'none'))).toBe(
-      part === 'rows' ? 'value' : 'undefined',
-    )
-  })
+  test.each(['rows', 'journal'] as const)(
+    '[CRYPT-2] fails with a key ring if it has unencrypted data in its %s',
+    async (part) => {
+      const location = await emptyPlace()
+      await raw(location, (storage) => (part === 'rows' ? put(storage, { row: 'value' }) : append(storage, 'entry')))
+      expect(await refusal(sealedEngine(ringOf('a')).open(location))).toContain('not encrypted')
+      expect(String((await raw(location, rowsOf)).get(part === 'rows' ? 'row' : 'none'))).toBe(
+        part === 'rows' ? 'value' : 'undefined',
+      )
+    },
+  )
 
-  test('[CRYPT-2] one in the clear opens without a ring as ever, and a rotten copy of the data keys is made up for', async () => {
+  test('[CRYPT-2] works without a key ring if it is unencrypted, and tolerates one corrupt copy of the data keys', async () => {
     const location = await emptyPlace()
     await within(sealedEngine(undefined), location, (storage) => put(storage, { row: 'value' }))
     await within(sealedEngine(undefined), location, async ({ rows }) =>
@@ -253,7 +257,7 @@ describe('[CRYPT-2] who may open a store', () => {
     await expect(sealedEngine(ring).open(sealed)).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
   })
 
-  test('[CRYPT-2] a provider is asked once for each key of an opening', async () => {
+  test('[CRYPT-2] asks the key provider once for each key that it needs', async () => {
     const location = await emptyPlace()
     const { keys } = ringOf('first', 'second')
     const asked: string[] = []
@@ -280,7 +284,7 @@ describe('[CRYPT-3] data keys', () => {
     return [...rows].filter(([key]) => !key.startsWith('d')).map(([, value]) => value.readUInt32BE())
   }
 
-  test('[CRYPT-3] one seals no more than it may, and the next one goes on', async () => {
+  test('[CRYPT-3] are replaced when they reach their limit of encryptions', async () => {
     const location = await emptyPlace()
     const engine = sealedEngine(ringOf('a'), { maxSeals: 10, reservedSeals: 4 })
     await within(engine, location, async (storage) => {
@@ -294,16 +298,16 @@ describe('[CRYPT-3] data keys', () => {
     await within(engine, location, async (storage) => expect((await rowsOf(storage)).size).toBe(40))
   })
 
-  test('[CRYPT-3] what an opening may seal is noted before it does, so that a crash counts too much, not too little', async () => {
+  test('[CRYPT-3] reserve their uses in advance, so that a crash can only overcount', async () => {
     const location = await emptyPlace()
     const engine = sealedEngine(ringOf('a'), { maxSeals: 100, reservedSeals: 40 })
     for (let opening = 0; opening < 5; opening++)
       await within(engine, location, (storage) => put(storage, { [`row ${opening}`]: 'value' }))
-    // Each opening counts as 40 uses, although it sealed only one row.
+    // Each opening counts as 40 uses, although it encrypted only one row.
     expect(await numbersOf(location)).toEqual([1, 1, 2, 2, 3])
   })
 
-  test('[CRYPT-3] an active key that is another one seals with a data key of its own from the first row on', async () => {
+  test('[CRYPT-3] are replaced before the first write after the active key changes', async () => {
     const location = await emptyPlace()
     const ring = ringOf('a', 'b')
     for (const active of ['a', 'b', 'b'])
@@ -315,8 +319,8 @@ describe('[CRYPT-3] data keys', () => {
   })
 })
 
-describe('[CRYPT-4] a row that is sealed anew', () => {
-  test('[CRYPT-4] is the latest one, whatever is being written at that time', async () => {
+describe('[CRYPT-4] re-encrypting a row', () => {
+  test('[CRYPT-4] never overwrites a concurrent write or delete', async () => {
     const engine = sealedEngine(ringOf('a'))
     await within(engine, await emptyPlace(), async (storage) => {
       const { keys, rows } = engine.seal!

@@ -1,3 +1,4 @@
+/** Tests the schedule on which deleted data is erased from disk. */
 import type { CompleteStorage } from '@sojourn/store'
 import { expect, it } from 'vitest'
 import { WorldTime } from '../../../sim/src/machine/time.js'
@@ -5,7 +6,7 @@ import { Erasure } from '../../src/records/erasure.js'
 
 const HOUR = 3_600_000
 
-it('[ERASE-1] a clock that is set back while data is erased does not put off the next time', async () => {
+it('[ERASE-1] setting the clock back during an erasure does not postpone the next one', async () => {
   const time = new WorldTime()
   let ahead = 240 * HOUR
   let erased = 0

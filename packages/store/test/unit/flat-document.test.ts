@@ -1,4 +1,4 @@
-/** Converts unusual documents of version 0.1.0, which result from concurrent edits. */
+/** Tests the conversion of unusual version 0.1.0 documents that result from concurrent edits. */
 import { hash } from 'node:crypto'
 import {
   decodeRecord,
@@ -31,7 +31,7 @@ const flat = (registers: Record<string, readonly LiveOp[]>): Fold => {
   return { seen, heads: [], registers: new Map(Object.entries(registers)) }
 }
 
-/** The document after storing and reading it. */
+/** Converts a document, and passes its record through the codec. */
 const recordOf = (fold: Fold): LiveRecord => {
   const lease = { stamp: { time: 1, count: 0, actor: ADA }, idleTimeoutMs: 1, deadline: 2, horizon: 2 }
   const limit = { createdAt: 1, deadline: 2, horizon: 2 }
@@ -47,12 +47,12 @@ describe('a flat document', () => {
       { cart: { tea: 2 } },
     ],
     [
-      'a field whose object somebody deleted meanwhile, and the object around that',
+      'a field whose enclosing objects were deleted concurrently',
       { '/a/b/c': [op(7, ADA, 'kept')], '/a/d': [op(8, BOB, 1)] },
       { a: { b: { c: 'kept' }, d: 1 } },
     ],
     [
-      'an object that was made after the one in it, by one change',
+      'a parent object that one change created after its child',
       { '/a': [op(6, ADA, OBJECT)], '/a/b': [op(5, ADA, OBJECT)], '/a/b/c': [op(4, ADA, true)] },
       { a: { b: { c: true } } },
     ],
@@ -66,15 +66,15 @@ describe('a flat document', () => {
       { a: { b: 1 }, c: 's' },
     ],
     [
-      'objects that were made at one time',
+      'objects that were created concurrently',
       { '/a': [op(2, ADA, OBJECT), op(2, BOB, OBJECT)], '/a/b': [op(3, ADA, 1)], '/a/c': [op(3, BOB, 2)] },
       { a: { b: 1, c: 2 } },
     ],
-  ])('shows what it showed: %s', (_, registers, data) => {
+  ])('has the same data after conversion: %s', (_, registers, data) => {
     expect(materialize(recordOf(flat(registers)).document).data).toEqual(data)
   })
 
-  test('first increments of one field add up, in regions that convert on their own', () => {
+  test('sums concurrent first increments of a field when regions convert independently', () => {
     const cart = { '/cart': [op(1, ADA, OBJECT)] }
     const counted = (actor: string, by: number): Fold => {
       const fold = flat({ ...cart, '/cart/tea': [op(1, counterOf('/cart/tea'), 0, new Map([[actor, by]]))] })
@@ -87,7 +87,7 @@ describe('a flat document', () => {
   })
 
   test.each([
-    ['a field named by no pointer', { cart: [op(1, ADA, 1)] }],
+    ['a field name that is not a JSON pointer', { cart: [op(1, ADA, 1)] }],
     ['a stored array that is malformed', { '/a': [op(1, ADA, Uint8Array.of(1, 0x7b))] }],
     ['a field nested too deep', { [`/${Array(129).fill('a').join('/')}`]: [op(1, ADA, 1)] }],
   ])('is refused with %s', (_, registers) => {

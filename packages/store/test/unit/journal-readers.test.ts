@@ -1,9 +1,8 @@
-/** Named readers of the journal: the entries that a checkpoint keeps for them, and how they learn of lost ones. */
+/** Tests named journal readers: which entries are retained for them, and how lost entries are reported. */
 import { type SessionKey, systemClock } from '@sojourn/core/internal'
 import { completeStorage, IN_MEMORY, type JournalPart, type JournalReader, levelEngine } from '@sojourn/store'
 import { describe, expect, it } from 'vitest'
 import { keyOf, StoreWorld, type StoreWorldOptions } from '../../../../test/support/stores/store-world.js'
-// Internal to the package.
 import { encodeEntry } from '../../src/journal/entry.js'
 import { JournalReaders } from '../../src/journal/readers.js'
 import { READERS_KEY } from '../../src/records/row.js'
@@ -42,7 +41,7 @@ const keysOf = (parts: readonly JournalPart[]): SessionKey[] =>
 const follow = async (world: StoreWorld, name = 'events'): Promise<JournalReader> =>
   (await world.settled(world.store.readers.follow(name)))!
 
-describe('[STORE-8] whoever follows the journal under a name', () => {
+describe('[STORE-8] a named journal reader', () => {
   it.each(['close', 'kill', 'power'] as const)(
     'gets every commit once, in order, across checkpoints and a %s',
     async (how) => {
@@ -66,7 +65,7 @@ describe('[STORE-8] whoever follows the journal under a name', () => {
     },
   )
 
-  it('reads what comes under the numbers of entries that were lost', async () => {
+  it('reads new entries that reuse the numbers of entries lost in a crash', async () => {
     const world = await newWorld()
     const reader = await follow(world)
     await create(world, 0, 5)
@@ -82,7 +81,7 @@ describe('[STORE-8] whoever follows the journal under a name', () => {
     expect(keysOf(await read(world, await follow(world)))).toEqual(created)
   })
 
-  it('keeps a bounded part of the journal, and learns what it has missed', async () => {
+  it('retains a bounded part of the journal, and is notified of the entries that it missed', async () => {
     const world = await newWorld({ limits: { maxHeldJournalBytes: 4_000, checkpointBytes: 1_000 } })
     const [slow, quick] = [await follow(world, 'slow'), await follow(world, 'quick')]
     for (let from = 0; from < 100; from += 10) {
@@ -104,7 +103,7 @@ describe('[STORE-8] whoever follows the journal under a name', () => {
     expect(keysOf(await read(world, slow))).toEqual(created)
   })
 
-  it('holds up neither a rekey nor the erasure of deleted data', async () => {
+  it('blocks neither a rekey nor the erasure of deleted data', async () => {
     const world = await newWorld({ isSealed: true })
     const reader = await follow(world)
     await create(world, 0, 5)
@@ -120,7 +119,7 @@ describe('[STORE-8] whoever follows the journal under a name', () => {
     expect(world.failures).toEqual([])
   })
 
-  it('keeps nothing any more once its name is removed, and names are few and short', async () => {
+  it('is limited in number and name length, and frees its slot when removed', async () => {
     const world = await newWorld()
     for (let count = 0; count < 16; count++) await follow(world, `reader ${count}`)
     await expect(follow(world)).rejects.toMatchObject({ code: 'OVERLOADED' })
@@ -129,7 +128,7 @@ describe('[STORE-8] whoever follows the journal under a name', () => {
     await expect(follow(world, 'x'.repeat(65))).rejects.toMatchObject({ code: 'INVALID_OPTION' })
   })
 
-  it('reads all that there is where the positions are corrupt, and learns that more may be missing', async () => {
+  it('with a corrupt position reads all remaining entries, and is notified of a possible gap', async () => {
     const storage = completeStorage(await levelEngine.open(IN_MEMORY))
     await storage.rows.write([{ type: 'put', key: READERS_KEY, value: Buffer.from('no checksum') }], true)
     const entry = encodeEntry({ incarnation: undefined, commits: [], progress: undefined })

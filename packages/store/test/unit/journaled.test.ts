@@ -1,9 +1,9 @@
-/** The state of a record that is sent to others while its commits are pending. */
+/** Checks that peers and readers see only the state of a record that the journal has accepted. */
 import { DEFAULT_LIMITS, decodeRecord, recordVersion } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { keyOf, StoreWorld } from '../../../../test/support/stores/store-world.js'
 
-it('[DOC-2] what others are sent is what the journal has, whatever is on its way there, and may be refused', async () => {
+it('[DOC-2] peers are sent the journaled state of a record, never a pending commit that may still fail', async () => {
   const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs: 50, isRemote: false })
   await world.open()
   const key = keyOf(1)
@@ -34,7 +34,7 @@ it('[DOC-2] what others are sent is what the journal has, whatever is on its way
   expect(await sent()).toBe(first)
 })
 
-it('[GUAR-1] an answer that waits for its row does not show a commit that was made meanwhile', async () => {
+it('[GUAR-1] a read that waits for its row does not return a commit that is still pending', async () => {
   const key = keyOf(1)
   let overtaken = 0
   // The seed decides whether the row of the write or that of the read arrives first.

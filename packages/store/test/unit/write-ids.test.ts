@@ -1,6 +1,6 @@
+/** Tests the write ids that let the next owner of a shard recognize a retried write. */
 import { systemClock, type WriteId } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-// Internal to their package.
 import { decodeEntry, encodeEntry } from '../../src/journal/entry.js'
 import { WriteIds } from '../../src/journal/write-ids.js'
 
@@ -10,7 +10,7 @@ const idOf = (number: number, settled = 1): WriteId => ({ caller, number, settle
 let now = 0
 const clock = { ...systemClock, monotonic: () => now }
 
-/** The ids of the next owner, whose checkpoint is at this entry. */
+/** Returns the ids as the next owner loads them, if they were saved at entry `notedAt`. */
 const next = (ids: WriteIds, notedAt: number, checkpoint = notedAt): WriteIds => {
   const noted = ids.noted(notedAt)
   const loaded = new WriteIds(clock)
@@ -18,7 +18,7 @@ const next = (ids: WriteIds, notedAt: number, checkpoint = notedAt): WriteIds =>
   return loaded
 }
 
-describe('[PROC-6] ids of writes', () => {
+describe('[PROC-6] write ids', () => {
   it('survive a checkpoint only if the journal has them', () => {
     const ids = new WriteIds(clock)
     for (const number of [1, 2, 3]) ids.add(idOf(number), number === 1)
@@ -27,14 +27,14 @@ describe('[PROC-6] ids of writes', () => {
     expect([1, 2, 3].map((number) => next(ids, 7).has(idOf(number)))).toEqual([true, false, false])
   })
 
-  it('are dropped when their caller has the answers, and a late attempt is refused', () => {
+  it('are dropped once their caller has the responses, and a late retry is refused', () => {
     const ids = new WriteIds(clock)
     for (let number = 1; number <= 1_000; number++) ids.add(idOf(number, number), true)
     expect(ids.noted(1)).toMatchObject({ value: { length: 19 } })
     expect(() => ids.has(idOf(999))).toThrow('CONNECTION_LOST')
   })
 
-  it('are doubted for a minute after a checkpoint without them, also by the next owner', () => {
+  it('make unknown retries fail for a minute after a checkpoint that omitted them, also at the next owner', () => {
     const ids = new WriteIds(clock)
     ids.add(idOf(1), true)
     const doubting = next(next(ids, 7, 9), 12)
@@ -44,7 +44,7 @@ describe('[PROC-6] ids of writes', () => {
     expect(doubting.has(idOf(2))).toBe(false)
   })
 
-  it('have the bytes of a purge in the journal, which earlier versions read', () => {
+  it('are encoded in the journal like a purge, so that earlier versions can read the entry', () => {
     const writeIds = [{ caller, number: 0x0102, settled: 0x0100 }]
     const entry = encodeEntry({ incarnation: undefined, commits: [], writeIds, progress: undefined })
     expect(Buffer.from(entry).toString('hex')).toBe(`040400${caller}0000000001020002`)
