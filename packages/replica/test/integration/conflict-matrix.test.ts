@@ -24,10 +24,10 @@ import {
 import { openRegions, type Regions, steppedClock } from '../../../../test/support/simulation/virtual-regions.js'
 import { until } from '../../../../test/support/until.js'
 
-/*
- * Every pair of operations on one session, made concurrently in two regions: the links are cut, eu does the first, us
- * the second, the links heal, and all three regions must agree on the result in the table below. The tables of
- * docs/conflicts.md are made from it.
+/**
+ * The session is changed concurrently: the links are cut, eu does the first operation and us the second, and the links
+ * heal. All three regions must then agree on the result in the table below, from which the tables of docs/conflicts.md
+ * are generated.
  */
 
 const FULL_LIFETIME = 12 * 60 * MINUTE
@@ -36,7 +36,7 @@ const run = async (x: Op, y: Op): Promise<void> => {
   const outcome = outcomeOf(x, y)
   const ops: readonly Op[] = [x, y]
   const clock = steppedClock()
-  // Open links would take the jump of the clock for skew.
+  // Open links would treat the jump of the clock as skew.
   await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
   const { eu, us } = regions
   const start = clock.now()
@@ -139,7 +139,7 @@ const shows = (op: Op): boolean => !['end', 'end the subject', 'idle expiry'].in
 const expectShown = async (replica: Replica, id: string, shown: boolean): Promise<void> =>
   expect((await replica.get(id)) !== undefined, `${replica.region} shows the session`).toBe(shown)
 
-/** Every region shows the same session, or none, and nothing brings it back. */
+/** Checks that every region has the same session, or none, and that nothing revives it. */
 const expectEverywhere = async (
   { all, settled }: Regions<'eu' | 'us' | 'ap'>,
   id: string,
@@ -248,8 +248,8 @@ describe('a session that some regions have seen expire', () => {
     clock.advance(20 * MINUTE)
     expect(await us.get(id)).toBeUndefined()
 
-    // ap first hears from the region where it expired, then from the one where it lives; only then do those two hear
-    // from each other.
+    // ap links first to the region where the session expired, then to the one where it is live. Only then do those two
+    // link to each other.
     regions.heal('us', 'ap')
     await regions.settled('us', 'ap')
     regions.heal('eu', 'ap')

@@ -95,7 +95,7 @@ describe('a session that has not replicated yet', () => {
     clock.advance(9 * HOUR)
     const prolonged = await us.elevate(id, { subject: 'ada' })
     clock.advance(1.5 * HOUR)
-    // However far the end had come, it continues from the disk.
+    // The cutoff is on disk, so its processing resumes after a restart.
     const eu = await regions.reopen('eu')
     regions.healAll()
     await regions.settled()

@@ -12,7 +12,7 @@ import { endAll } from '../../src/calls/end-all.js'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-/** Several batches of ends at a time. */
+/** Enough sessions for several batches of ends. */
 const MANY = 2_000
 const SHORT_MS = 100
 

@@ -16,7 +16,7 @@ const load = (replica: Replica, workers: number) => {
     while (!stopped) {
       await replica.increment(id, '/n')
       n++
-      // A store in memory answers without a turn of the event loop; without this, nothing else would run.
+      // An in-memory store responds within the same tick, so yield to let other work run.
       await new Promise((resolve) => setImmediate(resolve))
     }
     return { id, n }
@@ -204,12 +204,12 @@ describe('rings and meshes of regions', () => {
     const held = (peer: typeof b) => regions.a.status().vector[peer.feed]
     const segment = { type: 'segment', epoch: 0, from: 0, through: 9, mode: 'live', holds: [], items: [] } as const
     b.send({ ...segment, needs: [{ at: 1, feed: c.feed, through: 5 }] })
-    // Nothing of c is here, so b's records cannot be claimed as held: they are only on disk.
+    // a has nothing from c, so it stores b's records but cannot acknowledge them yet.
     expect(await b.next('received')).toMatchObject({ through: 9, epoch: 0 })
     expect(held(b)).toBeUndefined()
     c.send({ ...segment, needs: [{ at: 3, feed: b.feed, through: 7 }] })
     await until(() => held(b) === 9 && held(c) === 9, 'both to be held')
-    // If the other feed has less than needed, neither is held beyond that point.
+    // If the other feed is behind the required position, neither feed is acknowledged beyond that point.
     b.send({ ...segment, from: 9, through: 20, needs: [{ at: 15, feed: c.feed, through: 19 }] })
     c.send({ ...segment, from: 9, through: 18, needs: [{ at: 17, feed: b.feed, through: 20 }] })
     expect(await c.next('received')).toMatchObject({ through: 18 })

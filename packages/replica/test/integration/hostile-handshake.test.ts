@@ -289,7 +289,7 @@ describe('a region that dials refuses a hostile listener', () => {
       remote.send({ type: 'prove', ...listener, proof: prove(SECRET, side, { dialer: greet, listener }) })
     }
   }
-  /** An honest listener that received another greeting than was sent. */
+  /** Simulates an honest listener that received a different greeting than was sent. */
   const provingTo = (heard: Partial<Transcript['dialer']>, more: Partial<Transcript['listener']> = {}) => {
     return (remote: Remote, greet: Message & { type: 'greet' }) =>
       proving('b', 'listener', more)(remote, { ...greet, ...heard })

@@ -57,8 +57,8 @@ describe('a region is not harmed by an authenticated peer that sends', () => {
     '[HOST-7] every truncation of a %s frame',
     async (_type, message) => {
       const whole = encodeMessage(message)
-      // A connection can test only one cut; the codec's property tests cover all. Here: the first, the last and one
-      // between.
+      // Each truncation needs its own connection, so only the first, the last and one between are tested here. The
+      // codec's property tests cover all of them.
       for (const length of new Set([0, 1, whole.length >> 1, whole.length - 1])) {
         await refused('FRAME_INVALID', () => peer.sendBytes(whole.subarray(0, length)))
         await linkPeer()

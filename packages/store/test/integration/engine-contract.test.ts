@@ -80,7 +80,7 @@ const simulated = async (label: string, appendMs: number, isShared = false): Pro
 
 const encryption = { keys: { only: '5e'.repeat(32) }, active: 'only' }
 
-/** The same engine with encryption. Data keys wear out soon, so that each test changes them. */
+/** Wraps an engine with encryption. Data keys reach their limit quickly, so that each test replaces them. */
 const sealed = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
   const { engine, ...more } = await place
   const limits = { maxSeals: 1_000, reservedSeals: 8 }

@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest'
 import { contents, openRegions } from '../../../../test/support/regions/region.js'
 import { until } from '../../../../test/support/until.js'
 
-/** The real engine until the disk is full: an append to the journal fails at once, a batch of rows after a while. */
+/** Wraps the real engine to simulate a full disk: appends fail at once, and row batches after a delay. */
 const failingEngine = () => {
   const disk = { isFull: false, refused: 0 }
   const refuse = () => {

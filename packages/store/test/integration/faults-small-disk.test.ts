@@ -42,7 +42,7 @@ describe.skipIf(small === undefined)('on a full file system', () => {
       }
     }
     await fill(24)
-    // There is still room for its log, but not for a compaction.
+    // There is still space for LevelDB's log, but not for a compaction.
     small!.fill((12 * MIB) / PAGE)
     const failure = await fill(64).catch((error: unknown) => error)
     expect(failure).toBeInstanceOf(SojournError)
@@ -75,7 +75,7 @@ describe.skipIf(small === undefined)('on a full file system', () => {
     small!.fill((6 * MIB) / PAGE)
     for (let index = 0; index < 3_000; index++)
       await write(replica).catch(({ code }: SojournError) => refusals.add(code))
-    // There is no room for the journal, nor for a compaction of the rows.
+    // There is no space for the journal or for a compaction of the rows.
     expect([...refusals].sort()).toEqual(expect.arrayContaining(['STORE_FAILED', 'fault STORE_FAILED']))
     expect((await replica.get(acknowledged.at(-1)!))?.data).toEqual({ text, n: acknowledged.length - 1 })
 
