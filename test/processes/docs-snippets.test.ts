@@ -158,6 +158,22 @@ describe.each(marked('run: app'))('the app %s', (_name, snippet) => {
   })
 })
 
+describe('the app on the demo page', () => {
+  it('[DEMO-7] keeps the items of overlapping requests, and ends the cart at a logout', async () => {
+    const code = readFileSync(join(ROOT, 'packages/console/web/demo/express-shop.mjs'), 'utf8')
+    await using running = await runSnippet({ code })
+    const url = `http://localhost:${await running.port(3000)}`
+    const browser = new Browser()
+    const add = (item: string, from = browser) => from.json('POST', `${url}/cart/${item}`)
+    await add('tea')
+    await Promise.all([add('honey'), add('milk')])
+    expect((await add('bread')).sort()).toEqual(['bread', 'honey', 'milk', 'tea'])
+    const old = browser.copy()
+    await browser.request('POST', `${url}/logout`)
+    expect(await add('jam', old)).toEqual(['jam'])
+  })
+})
+
 describe.each(marked('run: second region of the app'))('the regions of %s', (_name, lines) => {
   it('[README-1] count on in each other, and one serves without the other', async () => {
     const [, app] = marked('run: app').find(([, { page }]) => page === lines.page)!

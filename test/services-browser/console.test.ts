@@ -208,7 +208,9 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     for (let index = 0; index < 22; index++) await login(`user${index}@example.net`, index % 3 ? 'Shop app' : FIREFOX)
     const page = await signedIn()
     await visit(page, 'Sessions')
-    await page.getByRole('row', { name: /^user21@example.net Firefox on Linux pwd \+ otp in eu/ }).waitFor()
+    await page
+      .getByRole('row', { name: /^user21@example.net Firefox on Linux password \+ one-time password, region eu/ })
+      .waitFor()
     await expectAccessible(page, 'console-recent')
     await press(page, 'Older')
     await page

@@ -124,14 +124,13 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(y + height).toBeLessThan(400)
   })
 
-  it('[DEMO-7] shows the code that the shops run, has none of our own words, and links to the manual', async () => {
+  it('[DEMO-7] shows the shop as an Express app, has none of our own words, and links to the manual', async () => {
     const page = await open(': 1 of 3 writes')
     await runUntil(page, ': 1 of 3 writes')
     await press(page, '#2')
     await page.locator('.why').waitFor()
     const code = await page.getByRole('region', { name: 'App code' }).locator('pre').innerText()
-    expect(code).toMatch(/create.*update.*end/s)
-    expect(readFileSync(join(ROOT, 'packages/sim/src/shop/shop-app.ts'), 'utf8')).toContain(code)
+    expect(code).toBe(readFileSync(join(ROOT, 'packages/console/web/demo/express-shop.mjs'), 'utf8').trim())
     expect(await page.locator('body').innerText()).not.toMatch(/blob|seed/i)
     await page.getByRole('link', { name: 'Manual', exact: true }).click()
     await page.locator('a[href="manual-console.html"]').first().click()

@@ -1,7 +1,7 @@
 /** The page: heading, tour, the two stores, the app's code, and the command that replays the world. */
 import { MAX_CLICKS, REPAIRS, type ShopWorld } from '@sojourn/sim/shop'
 import { useMemo } from 'preact/hooks'
-import appSource from '../../../sim/src/shop/shop-app.ts?raw'
+import appSource from './express-shop.mjs?raw'
 import { type Player, RANDOM_CLICKS, SLOW_MOTION } from './player.js'
 import { BlobStore, Comparison, SojournStore } from './stores.js'
 import { TOUR } from './tour.js'
@@ -77,10 +77,10 @@ const AppCode = () => (
   <section class="app-code" aria-label="App code">
     <h2>The app’s code</h2>
     <p class="muted">
-      Each shop runs these calls on its own region, and never resolves a conflict itself.{' '}
-      <a href="manual.html">The manual</a> shows the same with Express and other frameworks.
+      In Express, a shop takes one middleware, and never resolves a conflict itself. The shops in this tab call the
+      store directly. <a href="manual.html">The manual</a> adds a second region.
     </p>
-    <pre>{appSource.slice(appSource.search(/^export /m)).trim()}</pre>
+    <pre>{appSource.trim()}</pre>
   </section>
 )
 

@@ -1,4 +1,4 @@
-/** All calls that a shop makes. The demo page shows this file from its export on, so keep it short. */
+/** The calls that a shop of the demo makes on its region, for one session. */
 import type { SessionApi } from '@sojourn/core'
 import type { Line } from './ledger.js'
 

@@ -20,8 +20,24 @@ const TITLES = {
   corrupt: 'Corrupt record',
 }
 
-export const loginText = ({ auth, region }: Pick<Inspection, 'auth' | 'region'>): string =>
-  [auth?.amr?.join(' + '), auth?.acr && `(${auth.acr})`, region && `in ${region}`].filter(Boolean).join(' ')
+/** The usual authentication methods of RFC 8176. Others are shown as the app gave them. */
+const METHODS = new Map([
+  ['pwd', 'password'],
+  ['otp', 'one-time password'],
+  ['mfa', 'multi-factor'],
+  ['sms', 'SMS code'],
+  ['pin', 'PIN'],
+  ['hwk', 'hardware key'],
+  ['swk', 'software key'],
+  ['fpt', 'fingerprint'],
+  ['sc', 'smart card'],
+])
+
+/** Says how and where the user logged in, such as "password + PIN, level aal2, region us". */
+export const loginText = ({ auth, region }: Pick<Inspection, 'auth' | 'region'>): string => {
+  const methods = auth?.amr?.map((method) => METHODS.get(method) ?? method).join(' + ')
+  return [methods, auth?.acr && `level ${auth.acr}`, region && `region ${region}`].filter(Boolean).join(', ')
+}
 
 const SessionData = ({ data }: Pick<Inspection, 'data'>) => {
   const fields = Object.entries(data ?? {})

@@ -1,0 +1,18 @@
+import express from 'express'
+import { openRegion } from 'sojourn'
+import { session } from 'sojourn/express'
+
+const sessions = await openRegion({ region: 'eu', location: './data/eu' })
+
+const app = express()
+app.use(session({ sessions, merge: ['/cart'] }))
+app.post('/cart/:item', (req, res) => {
+  req.session.cart ??= []
+  req.session.cart.push(req.params.item)
+  res.json(req.session.cart)
+})
+app.post('/logout', async (req, res) => {
+  await req.session.destroy()
+  res.end()
+})
+app.listen(3000)
