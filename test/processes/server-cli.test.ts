@@ -140,7 +140,7 @@ describe('[CLI-1] the command line', () => {
     // The address did not answer, so its region is unknown.
     for (const name of ['us', 'ap'])
       expect(row(name)).toBe(
-        `${name}: its admin address is not known here (--admin, admin.peers, --location), unless it has the address ${gone}, which did not answer`,
+        `${name}: its admin address is not known here (--admin, admin.peers), unless it has the address ${gone}, which did not answer`,
       )
     for (const command of ['status', 'top', 'verify']) {
       const args = command === 'top' ? ['--times', '1', '--interval', '1ms'] : []

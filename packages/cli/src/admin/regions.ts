@@ -41,7 +41,8 @@ export const askRegions = async (clients: readonly AdminClient[]): Promise<Regio
   const others = first.status!.members.filter(({ region }) => !answered.has(region))
   const named = await Promise.all(
     others.map(async ({ region, admin }): Promise<RegionReport> => {
-      if (admin === undefined) return { region, client: undefined, status: undefined, why: unknownAddress(silent) }
+      if (admin === undefined)
+        return { region, client: undefined, status: undefined, why: whyUnasked(first.client!, silent) }
       const client = first.client!.at(admin)
       const before = silent.find((each) => each.client?.url.href === client.url.href)
       return { ...(before ?? (await ask(client))), region }
@@ -52,11 +53,14 @@ export const askRegions = async (clients: readonly AdminClient[]): Promise<Regio
   return [...answered.values(), ...named, ...nameless].sort((a, b) => (a.region < b.region ? -1 : 1))
 }
 
-/** A given region that does not answer may be any of the unknown ones. */
-const unknownAddress = (silent: readonly RegionReport[]): string => {
+/** True for the client of `--location`, whose user may have no server. */
+export const isLocation = ({ url }: AdminClient): boolean => url.protocol === 'file:'
+
+/** Explains why a region was not asked. It may be one of the given regions that did not answer. */
+const whyUnasked = (client: AdminClient, silent: readonly RegionReport[]): string => {
   const addresses = silent.map(({ region }) => region).join(', ')
   const maybe = silent.length > 0 ? `, unless it has the address ${addresses}, which did not answer` : ''
-  return `its admin address is not known here (--admin, admin.peers, --location)${maybe}`
+  return `${isLocation(client) ? 'its --location was not given' : 'its admin address is not known here (--admin, admin.peers)'}${maybe}`
 }
 
 const noneOf = (silent: readonly RegionReport[]): SojournError =>

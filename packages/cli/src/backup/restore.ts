@@ -96,18 +96,25 @@ export const restore = async (
   return EXIT.ok
 }
 
-/** The next steps for an app's operator after a restore. */
+/** Tells an app's operator what to do after a restore about the sessions that were logged out since the backup. */
 export const nextStep = (location: string, servesAtOnce: boolean): string => {
   const at = isDatabase(location) ? '<address>' : location
   if (servesAtOnce)
-    return `The app can start. Sessions that ended since are live again; \`sojourn end --all --location ${at}\` logs everybody out`
+    return [
+      'You can start the app. Sessions that were logged out after the backup are live again.',
+      `To log everybody out, run \`sojourn end --all --location ${at}\`.`,
+    ].join('\n')
   const [serve, accept] = isDatabase(location)
-    ? ['`sojourn serve` with this location', 'restore into an empty location with']
-    : [`\`sojourn serve --data ${at}\``, `remove ${restoredNoteOf(location)}, or restore with`]
-  return (
-    `The app refuses it, for sessions that ended since would be live again. With peers, run ${serve} and those peers until it is ready. ` +
-    `Without peers, accept that: ${accept} --dangerously-serve-at-once`
-  )
+    ? [
+        'SOJOURN_LOCATION=<address> sojourn serve',
+        'restore again into an empty location, with --dangerously-serve-at-once',
+      ]
+    : [`sojourn serve --data ${at}`, `remove ${restoredNoteOf(location)}`]
+  return [
+    'The app cannot open this region yet, because sessions that were logged out after the backup would be live again.',
+    `- With peers, fetch their logouts: run \`${serve}\` with the app's region, secret and peers. Stop it when it logs "ready", and start the app.`,
+    `- Without peers, those logouts are lost. To accept that, ${accept}.`,
+  ].join('\n')
 }
 
 /** Fills the directory or the database, and returns its name. */

@@ -2,7 +2,7 @@
 import { type Clock, isSojournError } from '@sojourn/core/internal'
 import { moveText } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
-import { askRegions, type RegionReport } from '../admin/regions.js'
+import { askRegions, isLocation, type RegionReport } from '../admin/regions.js'
 import { EXIT } from '../exit-codes.js'
 import type { Paint, Style } from '../terminal/colour.js'
 import type { Output } from '../terminal/output.js'
@@ -72,10 +72,10 @@ const exitOf = (asked: readonly RegionReport[]): number =>
 /** Names the regions that were not asked, so that the tables do not look complete. JSON output contains them. */
 export const nameUnasked = (asked: readonly RegionReport[], out: Pick<Output, 'aside'>): void => {
   const names = asked.flatMap(({ region, client }) => (client === undefined ? [region] : []))
-  if (names.length > 0)
-    out.aside(
-      `sojourn: not asked: ${names.join(', ')}. Set admin.peers of the server, or give --admin or --location for each region`,
-    )
+  const remedy = asked.some(({ client }) => client && isLocation(client))
+    ? 'To include a region, repeat --location with its directory or database'
+    : 'Set admin.peers of the server, or give --admin for each region'
+  if (names.length > 0) out.aside(`sojourn: not asked: ${names.join(', ')}. ${remedy}`)
 }
 
 export interface Repeated {

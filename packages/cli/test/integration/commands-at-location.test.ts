@@ -101,6 +101,10 @@ describe('[CLI-11] commands with --location beside a running app', () => {
       stdout: expect.stringContaining('"eu", "us" hold the same records'),
     })
     expect(await eu.run('verify')).toMatchObject({ code: 5, stderr: expect.stringContaining('not asked: us') })
+    // The user has no server, so the advice names no setting of one.
+    const { stdout, stderr } = await eu.run('status')
+    expect(stderr).toContain('not asked: us. To include a region, repeat --location')
+    expect(stdout + stderr).not.toContain('admin')
   })
 
   it('a server on the same directory counts and backs up the shards of the app', async () => {

@@ -24,8 +24,9 @@ export const refuseRestored = (location: string): void => {
   if (!existsSync(note)) return
   throw new SojournError(
     'INVALID_OPTION',
-    `location is ${JSON.stringify(resolve(location))}, which was restored from a backup: sessions that ended since would show again. With peers, run \`sojourn serve --data ${dirname(note)}\` ` +
-      `with them until it is ready, for it waits until they have reported what ended. Without peers, accept ended sessions: remove ${note}, or restore with --dangerously-serve-at-once`,
+    `location is ${JSON.stringify(resolve(location))}, which was restored from a backup, so sessions that were logged out since would be live again. ` +
+      `With peers, fetch their logouts: run \`sojourn serve --data ${dirname(note)}\` with the app's region, secret and peers, and stop it when it logs "ready". ` +
+      `Without peers, those logouts are lost. To accept that, remove ${note}, or restore with --dangerously-serve-at-once`,
     { option: 'location' },
   )
 }
