@@ -157,7 +157,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
         'packages/net/src/local-socket.ts',
         'packages/net/src/text-file.ts',
         'packages/region/src/directory.ts',
-        'packages/region/src/mark-files.ts',
+        'packages/region/src/stamp-files.ts',
         'packages/server/src/files.ts',
         'packages/store/src/directory/layout.ts',
         'packages/store/src/directory/small-files.ts',

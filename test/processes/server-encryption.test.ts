@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { appendFile, chmod, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connect } from '@sojourn/client'
-import { placesIn } from '@sojourn/server/parts'
+import { dataPathsIn } from '@sojourn/server/parts'
 import { describe, expect, test } from 'vitest'
 import { sojourn } from '../support/processes/sojourn-process.js'
 import { type Flags, type Server, startServer, TOKENS } from '../support/regions/servers.js'
@@ -95,7 +95,7 @@ describe('[CRYPT-7] a server with a key file', () => {
     const filled = await start()
     await fill(filled, 50)
     await filled.stop()
-    const before = [...(await raw(placesIn(data).store, rowsOf)).values()]
+    const before = [...(await raw(dataPathsIn(data).store, rowsOf)).values()]
     const server = await start()
     expect(await filesWith(data, ...before)).not.toEqual([])
     await appendFile(keysFile, await keygen('--id', 'second'))

@@ -28,11 +28,11 @@ const open = async (): Promise<Connection> => {
   const proxy = await openProxy({ host: '127.0.0.1', port: (listener.address() as AddressInfo).port })
   const client = connect(Number(new URL(proxy.url).port), '127.0.0.1')
   const server = await until(() => accepted, 'a connection')
-  const heard = { client: '', server: '' }
+  const received = { client: '', server: '' }
   const closed = { client: false, server: false }
   for (const [side, socket] of Object.entries({ client, server }) as ['client' | 'server', Socket][]) {
     socket.on('data', (chunk) => {
-      heard[side] += chunk.toString()
+      received[side] += chunk.toString()
     })
     socket.on('error', () => {})
     socket.on('close', () => {
@@ -44,7 +44,7 @@ const open = async (): Promise<Connection> => {
     server.destroy()
     return Promise.all([proxy.close(), new Promise((resolve) => listener.close(resolve))])
   })
-  return { proxy, client, server, heard, closed }
+  return { proxy, client, server, received, closed }
 }
 
 const DIGITS = Array.from({ length: 200 }, (_, index) => `${index} `)
@@ -54,39 +54,39 @@ describe('a direction of a proxied connection', () => {
     { kind: 'delay', ms: 20 },
     { kind: 'slow', bytesPerMs: 20 },
   ])('[NEM-3] keeps delayed bytes in order ($kind)', async (fault) => {
-    const { proxy, client, server, heard } = await open()
+    const { proxy, client, server, received } = await open()
     const undo = proxy.spoil('there', fault)
     for (const digit of DIGITS.slice(0, 100)) client.write(digit)
-    await until(() => heard.server.length > 10, 'the first bytes')
+    await until(() => received.server.length > 10, 'the first bytes')
     undo()
     for (const digit of DIGITS.slice(100)) client.write(digit)
-    await until(() => heard.server.length === DIGITS.join('').length, 'all bytes')
-    expect(heard.server).toBe(DIGITS.join(''))
+    await until(() => received.server.length === DIGITS.join('').length, 'all bytes')
+    expect(received.server).toBe(DIGITS.join(''))
     server.write('back')
-    await until(() => heard.client === 'back', 'the other direction')
+    await until(() => received.client === 'back', 'the other direction')
   })
 
   it('[NEM-3] resumes without loss after a stall', async () => {
-    const { proxy, client, server, heard } = await open()
+    const { proxy, client, server, received } = await open()
     const undo = proxy.spoil('there', { kind: 'stall' })
     client.write('held')
     server.write('free')
-    await until(() => heard.client === 'free', 'the other direction')
-    expect(heard.server).toBe('')
+    await until(() => received.client === 'free', 'the other direction')
+    expect(received.server).toBe('')
     undo()
-    await until(() => heard.server === 'held', 'what was held')
+    await until(() => received.server === 'held', 'what was held')
   })
 
   it('[NEM-3] is closed instead of resumed after it has dropped bytes', async () => {
-    const { proxy, client, server, heard, closed } = await open()
+    const { proxy, client, server, received, closed } = await open()
     const undo = proxy.spoil('there', { kind: 'swallow' })
     client.write('gone')
     server.write('free')
-    await until(() => heard.client === 'free', 'the other direction')
+    await until(() => received.client === 'free', 'the other direction')
     expect(closed).toEqual({ client: false, server: false })
     undo()
     await until(() => closed.client && closed.server, 'both ends to be closed')
-    expect(heard.server).toBe('')
+    expect(received.server).toBe('')
   })
 
   it('[NEM-3] does not forward a close while it drops bytes', async () => {
@@ -102,13 +102,13 @@ describe('a direction of a proxied connection', () => {
   })
 
   it('[NEM-3] can be half open: one end is closed and the other does not notice', async () => {
-    const { proxy, client, server, heard, closed } = await open()
+    const { proxy, client, server, received, closed } = await open()
     proxy.halfOpen('target')
     await until(() => closed.server, 'the target to be closed')
     client.write('is anybody there?')
     await until(() => client.writableLength === 0, 'it to be sent')
     expect(closed.client).toBe(false)
-    expect(heard.server).toBe('')
+    expect(received.server).toBe('')
     server.destroy()
     client.destroy()
     await until(() => proxy.connections === 0, 'nothing to be left')

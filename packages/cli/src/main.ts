@@ -1,7 +1,7 @@
 /** Parses the command line, runs the command, and sets the exit code. */
 import { isSojournError, VERSION } from '@sojourn/core/internal'
 import { CommanderError } from 'commander'
-import { type Entry, flagName, isGroup } from './commands/command.js'
+import { type CommandEntry, flagName, isGroup } from './commands/command.js'
 import { EXIT, exitOf } from './exit-codes.js'
 import { withPresentFlags } from './flags/former-names.js'
 import { programOf } from './program.js'
@@ -29,7 +29,7 @@ const DASHED_ID = /^-(?:[\w-]{21}\.[\w-]{22}|[\w-]{42})$/
  * Loads only the group of commands that contains the word, because server code takes longer to load than most
  * commands run.
  */
-const entriesFor = async (word: string | undefined): Promise<readonly Entry[]> => {
+const entriesFor = async (word: string | undefined): Promise<readonly CommandEntry[]> => {
   if (word === '--version' || word === '-V') return []
   const { QUICK_COMMANDS } = await import('./commands/quick-commands.js')
   if (QUICK_COMMANDS.some(({ name }) => name === word)) return QUICK_COMMANDS
@@ -37,7 +37,7 @@ const entriesFor = async (word: string | undefined): Promise<readonly Entry[]> =
 }
 
 /** Turns `sojourn help end` into `sojourn end --help`, which also handles unknown commands. */
-const withHelpLast = (argv: readonly string[], entries: readonly Entry[]): readonly string[] => {
+const withHelpLast = (argv: readonly string[], entries: readonly CommandEntry[]): readonly string[] => {
   const [node, script, word, name, ...rest] = argv
   if (word !== 'help' || name === undefined) return argv
   const isKnown = entries.some((entry) => entry.name === name)
@@ -45,7 +45,7 @@ const withHelpLast = (argv: readonly string[], entries: readonly Entry[]): reado
 }
 
 /** Moves an id that looks like an option behind `--`. */
-const withIdLast = (argv: readonly string[], entries: readonly Entry[]): readonly string[] => {
+const withIdLast = (argv: readonly string[], entries: readonly CommandEntry[]): readonly string[] => {
   const command = entries.find(({ name }) => name === argv[2])
   if (command === undefined || isGroup(command) || command.arguments[0]?.name !== 'id') return argv
   const flags = Object.keys(command.flags).map(flagName)

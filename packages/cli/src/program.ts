@@ -1,13 +1,21 @@
 /** Builds the parser and the help from the table of commands. */
 import { Option, Command as Parser } from 'commander'
-import { argumentName, type Call, type Command, type Entry, type Flag, flagName, isGroup } from './commands/command.js'
+import {
+  argumentName,
+  type CliCommand,
+  type CommandEntry,
+  type Flag,
+  flagName,
+  type Invocation,
+  isGroup,
+} from './commands/command.js'
 import { refused } from './flags/flags.js'
 
 /** The environment of a command. */
-export type Surroundings = Pick<Call, 'env' | 'input' | 'out'>
+export type Surroundings = Pick<Invocation, 'env' | 'input' | 'out'>
 
 export interface ProgramOptions {
-  readonly entries: readonly Entry[]
+  readonly entries: readonly CommandEntry[]
   readonly about: string
   readonly version: string
   /** The last lines of the general help. */
@@ -28,11 +36,11 @@ const optionOf = (name: string, { about, value, short, default: fallback, group,
 
 /** Turns parsed arguments into the call of a command. @throws INVALID_OPTION */
 const callOf = (
-  { flags, arguments: declared }: Command,
-  args: Call['args'],
+  { flags, arguments: declared }: CliCommand,
+  args: Invocation['args'],
   given: Readonly<Record<string, never>>,
   surroundings: Surroundings,
-): Call => {
+): Invocation => {
   for (const [index, { name, choices }] of declared.entries()) {
     const given = args[index]
     if (given !== undefined && choices !== undefined && !choices.includes(given))
@@ -49,7 +57,7 @@ const callOf = (
 
 const HELP = ['-h, --help', 'Show the help'] as const
 
-const addCommand = (parent: Parser, path: string, command: Command, options: ProgramOptions): void => {
+const addCommand = (parent: Parser, path: string, command: CliCommand, options: ProgramOptions): void => {
   const parser = parent
     .command(command.name)
     .description(`${command.about}.`)
@@ -84,7 +92,7 @@ const refuseIn = (parser: Parser, path: string): void => {
   })
 }
 
-const add = (parent: Parser, entries: readonly Entry[], path: string, options: ProgramOptions): void => {
+const add = (parent: Parser, entries: readonly CommandEntry[], path: string, options: ProgramOptions): void => {
   for (const entry of entries) {
     const below = `${path} ${entry.name}`
     if (isGroup(entry)) {

@@ -9,15 +9,15 @@ import type { Route } from './route.js'
 import { type LinedCall, SessionLines } from './session-lines.js'
 
 /** The read and the write of an update by a function. Later calls about the session come after both. */
-export type Step = 'first' | 'last'
+export type UpdateStep = 'first' | 'last'
 
 interface Call extends LinedCall<Call> {
   number: number
   /** Orders the calls as they were made: the first number, or that of the first step. */
-  readonly place: number
+  readonly position: number
   next: Call | undefined
   readonly finish: Finish<unknown>
-  readonly step: Step | undefined
+  readonly step: UpdateStep | undefined
   /** Monotonic. Extended for a call that lasts, while its server is connected. */
   deadline: number
   readonly resolve: (value: unknown) => void
@@ -96,13 +96,13 @@ export class Calls {
   }
 
   /** Sends the request once there is a server and no earlier call about the session is in the way. */
-  begin<T>(request: ClientRequest, deadline: number, finish: Finish<T>, step?: Step): Promise<T> {
+  begin<T>(request: ClientRequest, deadline: number, finish: Finish<T>, step?: UpdateStep): Promise<T> {
     return new Promise((resolve, reject) => {
       const number = ++this.#number
       ;(request as { number: number }).number = number
       const call: Call = {
         number,
-        place: (step === 'last' ? this.#answeredPlace : undefined) ?? number,
+        position: (step === 'last' ? this.#answeredPlace : undefined) ?? number,
         next: undefined,
         request,
         session: undefined,
@@ -175,7 +175,7 @@ export class Calls {
     // The call has failed meanwhile, or was repeated elsewhere.
     if (call?.channel !== channel) return
     this.#remove(call)
-    this.#answeredPlace = call.place
+    this.#answeredPlace = call.position
     try {
       if (answer.type === 'failed') call.reject(errorOf(answer, call.wasElsewhere && !isRead(call.request)))
       else call.resolve(call.finish(answer, channel))
@@ -189,7 +189,7 @@ export class Calls {
   /** Connections have opened or ended, or sessions have moved. Sends the calls that wait for that, in their order. */
   resume(): void {
     const { channelFor } = this.#options
-    const calls = this.#calls.all().sort((a, b) => a.place - b.place)
+    const calls = this.#calls.all().sort((a, b) => a.position - b.position)
     // The router of a region repeats all calls in their order. One that was repeated here would overtake the others.
     if (calls.some((call) => this.#hasLostItsProcess(call))) {
       this.#failAll(this.#options.unavailable(' that knows its earlier calls'), 'and its process has ended')

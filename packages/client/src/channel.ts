@@ -10,16 +10,16 @@ import {
   type FromClient,
   type FromServer,
   GRANTS,
-  MARKS,
-  markIndexOf,
   type Pushed,
   readFromServer,
   type ShardOwners,
+  stampIndexOf,
+  VERSION_STAMPS,
   type Welcome,
   withinBounds,
   writeFromClient,
 } from '@sojourn/wire'
-import type { Settings } from './options.js'
+import type { ClientSettings } from './options.js'
 
 /** The channel calls `closed` exactly once, and nothing after it. */
 export interface ChannelHandler {
@@ -48,7 +48,7 @@ export class Channel {
   readonly client: string
   /** Open calls on this channel. */
   waiting = 0
-  readonly #settings: Settings
+  readonly #settings: ClientSettings
   readonly #clock: Clock
   readonly #handler: ChannelHandler
   readonly #connection: Connection
@@ -71,8 +71,8 @@ export class Channel {
   /** An upper bound of the server's clock minus this one (monotonic). */
   #ahead = Number.POSITIVE_INFINITY
 
-  constructor(url: string, client: string, settings: Settings, handler: ChannelHandler) {
-    const { clock, dial, limits, silenceMs, speech, token, tls } = settings
+  constructor(url: string, client: string, settings: ClientSettings, handler: ChannelHandler) {
+    const { clock, dial, limits, silenceMs, protocolOffer, token, tls } = settings
     this.url = url
     this.client = client
     this.#settings = settings
@@ -90,7 +90,7 @@ export class Channel {
     this.#connection = dial(
       url,
       {
-        opened: () => this.send({ type: 'join', magic: CLIENT_MAGIC, ...speech, client, token }),
+        opened: () => this.send({ type: 'join', magic: CLIENT_MAGIC, ...protocolOffer, client, token }),
         received: (frame) => this.#received(frame),
         drained: () => {},
         closed: (why, code) => this.#ended(code === undefined ? why : `${code}: ${why}`),
@@ -119,8 +119,8 @@ export class Channel {
   }
 
   /** The current mark of a session. Undefined if it cannot be read. */
-  markOf(key: SessionKey): number | undefined {
-    return this.#marks?.read(markIndexOf(key))
+  versionStampOf(key: SessionKey): number | undefined {
+    return this.#marks?.read(stampIndexOf(key))
   }
 
   /** When the latest answered ping was sent, monotonic. All changes before it are known here. */
@@ -156,7 +156,7 @@ export class Channel {
       this.#settled = settled
       writeFromClient(out, { type: 'settled', below: settled })
     }
-    this.#connection.send(out.borrow())
+    this.#connection.send(out.toPooledBytes())
   }
 
   #received(frame: Uint8Array): void {
@@ -192,10 +192,10 @@ export class Channel {
 
   #welcomed(welcome: Welcome): void {
     if (this.#welcome) throw new SojournError('FRAME_UNEXPECTED', 'the server has sent a welcome already')
-    checkAgreement(this.#settings.speech, welcome)
+    checkAgreement(this.#settings.protocolOffer, welcome)
     this.#welcome = welcome
     this.#isGranted = this.can(GRANTS)
-    if (this.can(MARKS)) this.#marks = this.#settings.openMarks?.()
+    if (this.can(VERSION_STAMPS)) this.#marks = this.#settings.openMarks?.()
     this.#ping()
     this.#handler.welcomed(this)
   }

@@ -4,7 +4,7 @@ import { spokenInRegion } from '@sojourn/wire'
 import { Client } from './client.js'
 import { connect as connectOverFetch } from './edge.js'
 import type { ClientOptions, FetchOptions } from './options.generated.js'
-import { resolveOptions, type Settings } from './options.js'
+import { type ClientSettings, resolveOptions } from './options.js'
 import { SocketTransport } from './socket-transport.js'
 
 /**
@@ -37,7 +37,7 @@ const isForFetch = (options: ClientOptions | FetchOptions | undefined): options 
  */
 export const openClient = (options: ClientOptions): Client => clientOf(resolveOptions(options))
 
-const clientOf = (settings: Settings): Client => new Client(settings.timeoutMs, new SocketTransport(settings))
+const clientOf = (settings: ClientSettings): Client => new Client(settings.timeoutMs, new SocketTransport(settings))
 
 /**
  * @internal Creates a client that connects to another process of its region. Its near cache never shows a state older
@@ -45,9 +45,13 @@ const clientOf = (settings: Settings): Client => new Client(settings.timeoutMs, 
  * @param openMarks opens the file in which that process marks changed sessions
  * @example const sessions = openProcessClient({ url, whenUnavailable: 'wait', nearCache: true })
  */
-export const openProcessClient = (options: ClientOptions, openMarks?: Settings['openMarks']): Client => {
+export const openProcessClient = (options: ClientOptions, openMarks?: ClientSettings['openMarks']): Client => {
   const settings = resolveOptions(options)
-  return clientOf({ ...settings, openMarks, speech: spokenInRegion(settings.speech, openMarks !== undefined) })
+  return clientOf({
+    ...settings,
+    openMarks,
+    protocolOffer: spokenInRegion(settings.protocolOffer, openMarks !== undefined),
+  })
 }
 
 export * from './edge.js'

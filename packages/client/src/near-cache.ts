@@ -22,7 +22,7 @@ const slotOf = (key: SessionKey): number => Number.parseInt(key.slice(0, 3), 16)
 
 /** True if the owner has marked a change since it gave the copy, or a next owner has ended its marks. */
 const isMarkedAnew = ({ key, snapshot, from }: CachedSession): boolean =>
-  snapshot.mark !== undefined && from.markOf(key) !== snapshot.mark
+  snapshot.versionStamp !== undefined && from.versionStampOf(key) !== snapshot.versionStamp
 
 export interface CacheStatus {
   readonly entries: number

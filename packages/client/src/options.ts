@@ -26,7 +26,7 @@ import {
   typedOption,
   wholeRule,
 } from '@sojourn/core/internal'
-import { CLIENT_DIALECT, type Speech, speechOf } from '@sojourn/wire'
+import { CLIENT_DIALECT, type ProtocolOffer, protocolOfferOf } from '@sojourn/wire'
 import { FETCH_OPTIONS } from './fetch/options.js'
 import { CLOCK, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from './shared-options.js'
 import { type Dial, dialWebSocket, type TlsOptions } from './websocket.js'
@@ -158,7 +158,7 @@ export const CLIENT_OPTIONS = {
 }
 
 /** Validated and complete, with durations in milliseconds. */
-export type Settings = Readonly<ReturnType<typeof resolveOptions>> & {
+export type ClientSettings = Readonly<ReturnType<typeof resolveOptions>> & {
   /** Between the processes of one machine: opens the marks of the server. */
   readonly openMarks?: (() => MarkFile | undefined) | undefined
 }
@@ -179,9 +179,12 @@ export const resolveOptions = (given: GivenOf<typeof CLIENT_OPTIONS.ClientOption
       'nearCache.maxStale',
       'must be longer than connection.heartbeat, because a shorter one leaves the near cache unused',
     )
-  const { capabilities, ...versions } = speechOf(CLIENT_DIALECT, connection.maxVersion)
+  const { capabilities, ...versions } = protocolOfferOf(CLIENT_DIALECT, connection.maxVersion)
   const unused = direct ? ['direct'] : ['direct', 'shards']
-  const speech: Speech = { ...versions, capabilities: capabilities.filter((name) => !unused.includes(name)) }
+  const protocolOffer: ProtocolOffer = {
+    ...versions,
+    capabilities: capabilities.filter((name) => !unused.includes(name)),
+  }
   return {
     urls: urls ?? [url!],
     ...others,
@@ -197,7 +200,7 @@ export const resolveOptions = (given: GivenOf<typeof CLIENT_OPTIONS.ClientOption
     silenceMs: connection.timeout,
     maxReconnectDelayMs: connection.maxReconnectDelay,
     failbackMs: connection.failback,
-    speech,
+    protocolOffer,
     clock: ports.clock ?? systemClock,
     random: ports.random ?? systemRandom,
     dial: ports.dial ?? dialWebSocket,

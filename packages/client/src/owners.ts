@@ -2,7 +2,7 @@
 import { callOf, type ShardOwners, shardOf } from '@sojourn/wire'
 import type { Channel } from './channel.js'
 import { mayDial, tlsFor } from './direct-address.js'
-import type { Settings } from './options.js'
+import type { ClientSettings } from './options.js'
 import { Route, type RouteHandler } from './route.js'
 import { ALL, type RoutedCall, sessionIn } from './session-lines.js'
 
@@ -22,8 +22,8 @@ export interface DirectConnection {
   readonly isOpen: boolean
 }
 
-export class Owners {
-  readonly #settings: Settings
+export class OwnerConnections {
+  readonly #settings: ClientSettings
   readonly #handler: OwnersHandler
   /** The address of the server that runs each shard. Undefined if calls go to the client's own server. */
   #urls: readonly (string | undefined)[] = []
@@ -33,7 +33,7 @@ export class Owners {
   /** Routes that are no longer used. Some still wait for answers. */
   #left: Route[] = []
 
-  constructor(settings: Settings, handler: OwnersHandler) {
+  constructor(settings: ClientSettings, handler: OwnersHandler) {
     this.#settings = settings
     this.#handler = handler
   }
@@ -54,14 +54,17 @@ export class Owners {
   #routeTo(url: string): Route | undefined {
     const known = this.#routes.get(url)
     if (known || this.#routes.size >= this.#settings.limits.maxDirect) return known
-    const { speech, tls } = this.#settings
+    const { protocolOffer, tls } = this.#settings
     const { moved, ...handler } = this.#handler
     const toldBy = this.#toldBy!
     const route = new Route(
       {
         ...this.#settings,
         urls: [url],
-        speech: { ...speech, capabilities: [...speech.capabilities.filter((name) => name !== 'shards'), 'direct'] },
+        protocolOffer: {
+          ...protocolOffer,
+          capabilities: [...protocolOffer.capabilities.filter((name) => name !== 'shards'), 'direct'],
+        },
         tls: tlsFor(url, toldBy.url, tls),
         maxReconnectDelayMs: MAX_PAUSE_MS,
         linkChanged: moved,

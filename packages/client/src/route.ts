@@ -4,7 +4,7 @@ import { parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jittered } from '@sojourn/net'
 import type { Answer, Pushed, ShardOwners } from '@sojourn/wire'
 import { Channel, type ChannelHandler } from './channel.js'
-import type { LinkChange, Settings } from './options.js'
+import type { ClientSettings, LinkChange } from './options.js'
 
 export interface RouteHandler {
   /** Calls go over this channel from now on. */
@@ -42,7 +42,7 @@ export interface Away {
 export class Route {
   /** The id under which servers remember answers to this client. */
   readonly client: string
-  readonly #settings: Settings
+  readonly #settings: ClientSettings
   readonly #handler: RouteHandler
   #current: Channel | undefined
   /** Former channels that still wait for answers. */
@@ -57,7 +57,7 @@ export class Route {
   /** True if all addresses were tried since the last channel. */
   #isAway = false
 
-  constructor(settings: Settings, handler: RouteHandler) {
+  constructor(settings: ClientSettings, handler: RouteHandler) {
     this.#settings = settings
     this.#handler = handler
     this.#task = new Task(settings.clock)

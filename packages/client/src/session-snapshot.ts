@@ -70,7 +70,7 @@ export class SessionSnapshot {
   }
 
   /** Set if the copy is valid while the session has this mark. */
-  get mark(): number | undefined {
+  get versionStamp(): number | undefined {
     return this.#who?.mark
   }
 

@@ -4,19 +4,19 @@ import { sameValue } from '@sojourn/core/internal'
 import {
   type ClientRequest,
   callOf,
-  choicesIn,
-  choicesOf,
   editRequestOf,
   editsBetween,
   requestOf,
   UNNUMBERED,
+  wireOptionsIn,
+  wireOptionsOf,
 } from '@sojourn/wire'
 import { pageIn, resultIn, subjectPageIn, unexpected } from './answers.js'
 import type { SuccessAnswer } from './calls.js'
-import type { Settings } from './options.js'
+import type { ClientSettings } from './options.js'
 import { scan } from './scan.js'
 import { authOf, SessionSnapshot } from './session-snapshot.js'
-import type { CallTransport, Change, ReadSession, Timed } from './transport.js'
+import type { CallTransport, DataChange, ReadSession, Timed } from './transport.js'
 import { type ClientStatus, Uplink } from './uplink.js'
 
 const LOCAL = { read: 'local' } as const
@@ -30,7 +30,7 @@ export class SocketTransport implements CallTransport {
   readonly #uplink: Uplink
   readonly now: () => number | undefined
 
-  constructor(settings: Settings) {
+  constructor(settings: ClientSettings) {
     this.#uplink = new Uplink(settings)
     this.now = this.#uplink.now
   }
@@ -68,13 +68,13 @@ export class SocketTransport implements CallTransport {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
     if (call.gives === 'session' || call.gives === 'session?') return this.#write(request as Written, timed)
-    const until = timed.deadline ?? this.deadline(choicesIn(request).timeoutMs)
+    const until = timed.deadline ?? this.deadline(wireOptionsIn(request).timeoutMs)
     return this.#uplink.call(request, until, (answer) => resultIn(call, answer, this.now), timed.step)
   }
 
   edit(
     id: string,
-    { base, next, continues }: Change,
+    { base, next, continues }: DataChange,
     options: ReplaceOptions | undefined,
     timed: Timed = UNTIMED,
   ): Promise<unknown> | undefined {
@@ -89,11 +89,11 @@ export class SocketTransport implements CallTransport {
       if (snapshot === undefined && callOf(request).gives === 'session') throw unexpected(answer)
       return snapshot?.session(request.id, this.now)
     }
-    return this.#uplink.write(request, deadline ?? this.deadline(choicesIn(request).timeoutMs), finish, step, base)
+    return this.#uplink.write(request, deadline ?? this.deadline(wireOptionsIn(request).timeoutMs), finish, step, base)
   }
 
   #get(id: string, options: ReadOptions | undefined): Promise<Session<object> | undefined> {
-    const choices = choicesOf(options)
+    const choices = wireOptionsOf(options)
     const deadline = this.deadline(choices.timeoutMs)
     return this.#uplink.read(id, choices, deadline, (snapshot) => snapshot?.session(id, this.now))
   }

@@ -1,6 +1,6 @@
 /** The way of a client to its servers: a WebSocket that stays open, or requests over `fetch`. */
 import type { CallDeclaration, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
-import type { Step } from './calls.js'
+import type { UpdateStep } from './calls.js'
 import type { ClientStatus } from './uplink.js'
 
 /** The part of a session from which an update starts. */
@@ -10,11 +10,11 @@ export type ReadSession = Pick<Session, 'data' | 'written'>
 export interface Timed {
   /** Monotonic. See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
-  readonly step?: Step | undefined
+  readonly step?: UpdateStep | undefined
 }
 
 /** The data that a caller has read, and its new data. */
-export interface Change {
+export interface DataChange {
   readonly base: object
   readonly next: object
   /** True if an object was changed in place, and its fields merge one by one. */
@@ -39,7 +39,12 @@ export interface CallTransport {
   /** Makes a call, and resolves to its result. @param options have passed `checkCall` */
   ask(call: CallDeclaration, args: readonly unknown[], options: object | undefined, timed?: Timed): Promise<unknown>
   /** Makes a `replace` that changes only a few scalars. Undefined for any other one, which is not made. */
-  edit?(id: string, change: Change, options: ReplaceOptions | undefined, timed?: Timed): Promise<unknown> | undefined
+  edit?(
+    id: string,
+    change: DataChange,
+    options: ReplaceOptions | undefined,
+    timed?: Timed,
+  ): Promise<unknown> | undefined
   /** Reads a session for an update. @param finish is called before any later answer is handled */
   read<R>(id: string, timed: Timed, finish: (read: ReadSession | undefined) => R): Promise<R>
   /** Returns a session that is cached here. */

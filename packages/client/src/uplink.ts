@@ -6,17 +6,17 @@ import {
   type ClientRequest,
   GRANT_MS,
   type Pushed,
-  type ReadChoices,
   ROUTING,
   UNNUMBERED,
+  type WireReadOptions,
 } from '@sojourn/wire'
 import { foundIn } from './answers.js'
 import { isRead } from './call-errors.js'
-import { Calls, type Finish, type Step, type SuccessAnswer } from './calls.js'
+import { Calls, type Finish, type SuccessAnswer, type UpdateStep } from './calls.js'
 import type { Channel } from './channel.js'
 import { type CacheStatus, NearCache } from './near-cache.js'
-import type { Settings } from './options.js'
-import { type DirectConnection, NO_OWNERS, Owners } from './owners.js'
+import type { ClientSettings } from './options.js'
+import { type DirectConnection, NO_OWNERS, OwnerConnections } from './owners.js'
 import { Route } from './route.js'
 import { ALL, sessionOf } from './session-lines.js'
 import type { SessionSnapshot } from './session-snapshot.js'
@@ -50,11 +50,11 @@ export interface ClientStatus {
 export class Uplink {
   /** See `Client.isRouting`. */
   isRouting = false
-  readonly #settings: Settings
+  readonly #settings: ClientSettings
   readonly #calls: Calls
   readonly #cache: NearCache | undefined
   readonly #route: Route
-  readonly #owners: Owners
+  readonly #owners: OwnerConnections
   #connections = 0
   /** The region of the latest server. */
   #region: string | undefined
@@ -65,7 +65,7 @@ export class Uplink {
   #onRefused: ((error: SojournError) => void) | undefined
   #isClosed = false
 
-  constructor(settings: Settings) {
+  constructor(settings: ClientSettings) {
     this.#settings = settings
     const { clock, timeoutMs } = settings
     this.#calls = new Calls({
@@ -90,7 +90,7 @@ export class Uplink {
         else this.#cache?.clear()
       },
     }
-    this.#owners = new Owners(settings, { ...handler, moved: () => this.#calls.resume() })
+    this.#owners = new OwnerConnections(settings, { ...handler, moved: () => this.#calls.resume() })
     this.#route = new Route(settings, {
       ...handler,
       opened: (channel) => {
@@ -145,7 +145,7 @@ export class Uplink {
   }
 
   /** Returns the copy in the near cache, if the caller accepts it. */
-  kept(id: string, choices: Pick<ReadChoices, 'read' | 'after'>): SessionSnapshot | undefined {
+  kept(id: string, choices: Pick<WireReadOptions, 'read' | 'after'>): SessionSnapshot | undefined {
     const { read, after } = choices
     const cache = isLocal(choices) ? this.#cache : undefined
     if (cache === undefined || this.#calls.isBlocked(id)) return undefined
@@ -160,7 +160,7 @@ export class Uplink {
    */
   read<R>(
     id: string,
-    choices: ReadChoices,
+    choices: WireReadOptions,
     deadline: number,
     finish: (snapshot: SessionSnapshot | undefined) => R,
     step?: 'first',
@@ -212,7 +212,7 @@ export class Uplink {
   }
 
   /** Rejects with the errors of the server, and CLIENT_CLOSED, OVERLOADED, UNAVAILABLE, CONNECTION_LOST or TIMEOUT. */
-  call<R>(request: ClientRequest, deadline: number, finish: Finish<R>, step?: Step): Promise<R> {
+  call<R>(request: ClientRequest, deadline: number, finish: Finish<R>, step?: UpdateStep): Promise<R> {
     const cache = this.#cache
     if (cache && request.type === 'turn') return this.#calls.begin(request, deadline, afterTurn(cache, request, finish))
     const session = cache && !isRead(request) ? sessionOf(request) : undefined
@@ -234,7 +234,7 @@ export class Uplink {
     request: ClientRequest & { readonly id: string },
     deadline: number,
     finish: (snapshot: SessionSnapshot | undefined, answer: SuccessAnswer) => R,
-    step: Step | undefined,
+    step: UpdateStep | undefined,
     base?: SessionSnapshot,
   ): Promise<R> {
     const [cache, current] = [this.#cache, this.#route.current]
@@ -311,7 +311,8 @@ const afterTurn =
     return finish(answer, from)
   }
 
-const isLocal = ({ read }: Pick<ReadChoices, 'read'>): boolean => read === undefined || read === 'local' || read === 1
+const isLocal = ({ read }: Pick<WireReadOptions, 'read'>): boolean =>
+  read === undefined || read === 'local' || read === 1
 
 const isWatched = (answer: SuccessAnswer): boolean => 'watched' in answer && answer.watched
 

@@ -2,7 +2,7 @@
 
 export { type AtOnce, andThen, attempt, type MaybePromise, promised } from './api/at-once.js'
 export { Call, type CallOptions } from './api/call.js'
-export { CALL_OPTIONS, DEFAULT_END_REASON, TURN_STEPS } from './api/call-options.js'
+export { CALL_OPTIONS, DEFAULT_END_REASON, LOCK_STEPS } from './api/call-options.js'
 export {
   CALL_NAMES,
   CALLER,
@@ -38,13 +38,13 @@ export {
   withNewSecret,
 } from './api/session-id.js'
 export {
-  CLAIMED,
   DESTROYED,
   GRANTED,
-  TURN_CLAIM_MS,
-  TURN_LEASE_MS,
-  TURN_MAX_MS,
-  type TurnCalls,
+  LOCK_GRACE_MS,
+  LOCK_MAX_MS,
+  LOCK_TICKET_TTL_MS,
+  type LockCalls,
+  REASSERTED,
 } from './api/session-lock.js'
 export { CALLER_BYTES, WRITE_ID, type WriteId, writeIdOf } from './api/write-id.js'
 export {
@@ -77,6 +77,7 @@ export { createDocument } from './document/encoded/creation.js'
 export { spliceChange, spliceEdits } from './document/encoded/splice.js'
 export {
   applyChange,
+  type ChangeReadiness,
   type Context,
   changeFault,
   EMPTY_FOLD,
@@ -84,7 +85,6 @@ export {
   type Head,
   joinFolds,
   MAX_MAP_DEPTH,
-  type Readiness,
   readiness,
   type Seen,
 } from './document/fold.js'
@@ -126,9 +126,9 @@ export {
   joinCredentials,
   newCredentials,
   newSecrets,
-  type Opening,
   opening,
   opensUntil,
+  type SecretMatch,
   supersede,
 } from './logins/credentials.js'
 export {
@@ -150,12 +150,12 @@ export {
   type Details,
   decodeDetails,
   encodeDetails,
+  encryptedSubjectIn,
   type Identity,
   type LoginLabels,
   type NewIdentity,
   type SubjectHash,
   sameIdentity,
-  sealedSubjectIn,
   withLabels,
 } from './logins/identity.js'
 export {
@@ -169,12 +169,12 @@ export {
 } from './logins/login-limits.js'
 export {
   fromProvider,
-  holderOf,
-  holderRecord,
   IF_KNOWN,
   isIfKnown,
   type ProviderSession,
   providerSessionOf,
+  providerSubjectOf,
+  providerSubjectRecord,
 } from './logins/provider-session.js'
 export { headerOf } from './logins/request-headers.js'
 export { durationMs, parseDuration, shortPeriod, shortTimeout, warnOfShort } from './options/duration.js'
@@ -255,11 +255,11 @@ export { joinRecords } from './record/join.js'
 export {
   END_REASONS,
   type End,
+  type IdleDeadline,
   isFarAhead,
   joinEnds,
   joinLeases,
   joinLimits,
-  type Lease,
   type Limit,
   longestLifeMs,
   openLease,
@@ -286,6 +286,14 @@ export {
 } from './record/record.js'
 export { newHeads, RestingRecord, resting, sharesDocument } from './record/resting-record.js'
 export { compareStamps, nextStamp, type Stamp, stampText } from './record/stamp.js'
-export { type Ancestor, type FeedId, type Held, heldThrough, raise, resumeFrom, type Vector } from './record/vector.js'
+export {
+  type Ancestor,
+  type FeedId,
+  heldThrough,
+  raise,
+  resumeFrom,
+  type Vector,
+  type VectorEntry,
+} from './record/vector.js'
 export { versionHash } from './record/version-hash.js'
-export { backoffMs, type Deferred, deferred, nextTurn, OpenWork, type Pause, pause, sleep, Task } from './task.js'
+export { backoffMs, type Deferred, deferred, nextTick, OpenWork, type Pause, pause, sleep, Task } from './task.js'

@@ -48,7 +48,7 @@ export const backoffMs = (failures: number, minMs: number, maxMs: number): numbe
   Math.min(maxMs, minMs * 2 ** (failures - 1))
 
 /** Lets other tasks run, even if nothing else in a loop waits. */
-export const nextTurn = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
+export const nextTick = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
 
 /** Counts running steps, so that their owner can wait for the last one. */
 export class OpenWork {

@@ -2,19 +2,19 @@
 import { types } from 'node:util'
 import { attempt, type Clock, type MaybePromise, SojournError, type Timer } from '@sojourn/core/internal'
 
-export type Callback<T> = (error: unknown, value?: T) => void
+export type StoreCallback<T> = (error: unknown, value?: T) => void
 
 /** Set when a call makes progress, cleared at each check. */
 interface Progress {
   isMade: boolean
 }
 
-export interface AnswerOptions {
+export interface CallbackOptions {
   /**
    * Calls the callback in the next turn even if the answer is already there. Requests that arrived in one turn are then
    * read together and answered together, which costs less than one after the other.
    */
-  readonly isNextTurn?: boolean
+  readonly isNextTick?: boolean
   /** False for work that has its own time limits. */
   readonly isTimed?: boolean
   /** Called if the callback has to wait for the answer. */
@@ -39,9 +39,9 @@ export class Answers {
    * @param work receives a function that restarts the timeout; call it on progress
    */
   answer<T>(
-    callback: Callback<T> | undefined,
+    callback: StoreCallback<T> | undefined,
     work: (progressed: () => void) => MaybePromise<T>,
-    { isNextTurn = false, isTimed = true, waits, failed }: AnswerOptions = {},
+    { isNextTick: isNextTurn = false, isTimed = true, waits, failed }: CallbackOptions = {},
   ): Promise<T> {
     const progress: Progress = { isMade: false }
     const progressed = () => {
@@ -73,7 +73,7 @@ export class Answers {
    * Passes an error that the callback throws to the same callback, as connect-redis does, because frameworks continue
    * the request in it. A second error is uncaught.
    */
-  #call<T>(callback: Callback<T>, error: unknown, value?: T): void {
+  #call<T>(callback: StoreCallback<T>, error: unknown, value?: T): void {
     try {
       if (error === null) callback(null, value)
       else callback(error)

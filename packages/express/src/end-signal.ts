@@ -1,6 +1,6 @@
 /** `endSignal`, for the sessions of Sojourn's middleware and those of `SojournStore`. */
 import { refuseOption } from '@sojourn/core/internal'
-import { BaseSession, signalOf, type Visit, type Watchable } from '@sojourn/middleware'
+import { BaseSession, type RequestSession, signalOf, type Watchable } from '@sojourn/middleware'
 import { readIn } from './reads.js'
 import { SojournStore } from './store.js'
 import { requestOf } from './subject.js'
@@ -16,7 +16,7 @@ export const endSignal = (session: object, socket?: object): AbortSignal =>
   signalOf(watchableOf(Object(session)), socket)
 
 const watchableOf = (session: object): Watchable | undefined => {
-  const visit = BaseSession.ownerOf(session) as Visit | undefined
+  const visit = BaseSession.ownerOf(session) as RequestSession | undefined
   if (visit)
     return { sessions: visit.sessions, clock: visit.settings.clock, handle: visit.handle, request: visit.request }
   const read = readIn(session)

@@ -19,16 +19,16 @@ import {
 import {
   getSession,
   type Lockable,
+  RequestLock,
   refreshed,
-  type Sessions,
+  type SessionCalls,
   saveInOrder,
   sessionEnded,
-  Turn,
   withStatus,
 } from '@sojourn/middleware'
 import { isSocket } from './handshake.js'
 import { type LockOptions, readLockOptions } from './options.js'
-import type { Read, Reads } from './reads.js'
+import type { RequestRead, RequestReads } from './reads.js'
 import { requestOf } from './subject.js'
 
 type Next = (error?: unknown) => void
@@ -44,7 +44,7 @@ interface Arrival {
  * A session that has ended while its request waited keeps its id, even if it has no `data` but its cookie. Otherwise,
  * express-session would begin a guest's session, whose cookie could replace that of a login.
  */
-export interface ReadInTurn {
+export interface LockedRead {
   readonly found?: Session
   readonly data?: Data
 }
@@ -68,17 +68,17 @@ type Held = Record<string, unknown> & { save(callback: (error: unknown) => void)
 const locksByStore = new WeakMap<object, Locks>()
 
 export class Locks {
-  readonly #open: () => MaybePromise<Sessions>
+  readonly #open: () => MaybePromise<SessionCalls>
   readonly #clock: Clock
-  readonly #turns = new WeakMap<object, Turn>()
+  readonly #turns = new WeakMap<object, RequestLock>()
   /** The turns of `withLock`, while it runs. */
-  readonly #lent = new WeakMap<object, Turn | undefined>()
-  readonly #reads: Reads
+  readonly #lent = new WeakMap<object, RequestLock | undefined>()
+  readonly #reads: RequestReads
   #arrival: Arrival | undefined
   /** For `withLock`. */
   #lockTimeout = readLockOptions({}).timeout
 
-  constructor(store: object, reads: Reads, open: () => MaybePromise<Sessions>, clock: Clock) {
+  constructor(store: object, reads: RequestReads, open: () => MaybePromise<SessionCalls>, clock: Clock) {
     locksByStore.set(store, this)
     this.#reads = reads
     this.#open = open
@@ -133,7 +133,7 @@ export class Locks {
   }
 
   /** Reads a session in the turn of its request. Undefined unless a wrapped middleware is reading. */
-  read(find: () => MaybePromise<Session | undefined>): Promise<ReadInTurn> | undefined {
+  read(find: () => MaybePromise<Session | undefined>): Promise<LockedRead> | undefined {
     const arrival = this.#arrival
     if (arrival === undefined) return undefined
     this.#arrival = undefined
@@ -144,7 +144,7 @@ export class Locks {
     const first = await find()
     if (first === undefined) return {}
     const settings = { clock: this.#clock, random: systemRandom, lockTimeout }
-    const turn = new Turn(await this.#open(), first.handle, settings, request, () => response.headersSent)
+    const turn = new RequestLock(await this.#open(), first.handle, settings, request, () => response.headersSent)
     this.#turns.set(request, turn)
     const found = await turn.take(find)
     if (found) return { found }
@@ -170,10 +170,10 @@ export class Locks {
     const settings = { clock: this.#clock, random: systemRandom, lockTimeout: this.#lockTimeout }
     return {
       request,
-      turn: this.#turns.get(request),
-      newTurn: async () => {
+      heldLock: this.#turns.get(request),
+      newLock: async () => {
         const found = readOf(current())?.found
-        return found && new Turn(await this.#open(), found.handle, settings, {})
+        return found && new RequestLock(await this.#open(), found.handle, settings, {})
       },
       saveIn: (turn) => void this.#lent.set(request, turn),
       // By the middleware's method, because it decides on later saves by the last one.
@@ -207,7 +207,7 @@ export class Locks {
   }
 
   /** Makes a save in the turn of the session's request, if it has one. */
-  save(session: object, read: Read, save: () => MaybePromise<void>): MaybePromise<void> {
+  save(session: object, read: RequestRead, save: () => MaybePromise<void>): MaybePromise<void> {
     const request = requestOf(session)!
     const turn = this.#lent.get(request) ?? this.#turns.get(request)
     if (!turn || turn.handle !== read.found?.handle) return save()

@@ -19,7 +19,7 @@ interface Requested {
  *
  * @param session anything but a session of express-session behind Express is ignored
  */
-export const holdForTurn = (session: object, clock: Clock): void => {
+export const corkForTick = (session: object, clock: Clock): void => {
   const { httpVersionMajor, res } = (session as Requested).req ?? {}
   // HTTP/2 has no socket for each response.
   if (httpVersionMajor !== 1 || res?.headersSent !== false || !res.socket) return

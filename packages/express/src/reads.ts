@@ -4,9 +4,9 @@ import { type Data, LazySession, type Session } from '@sojourn/core/internal'
 import { NO_DATA, type SaveOrder, type Snapshot, type Tracked, type Watchable } from '@sojourn/middleware'
 
 /** One request's knowledge of one session. */
-export class Read implements SaveOrder, Tracked {
+export class RequestRead implements SaveOrder, Tracked {
   /** The store that created it: a session may be saved in several. */
-  readonly owner: Reads
+  readonly owner: RequestReads
   readonly sid: string
   base: Snapshot
   /** The session as the store last reported it; undefined before it is created. */
@@ -15,9 +15,9 @@ export class Read implements SaveOrder, Tracked {
   /** The data of the last save, which may still wait. */
   latest: Data | undefined
   /** The session from before a login or logout, which this one replaces. */
-  replaced: Read | undefined
+  replaced: RequestRead | undefined
 
-  constructor(owner: Reads, sid: string, base = NO_DATA, found?: Session) {
+  constructor(owner: RequestReads, sid: string, base = NO_DATA, found?: Session) {
     this.owner = owner
     this.sid = sid
     this.base = base
@@ -51,25 +51,25 @@ class ReturnedObject {
  * its three entries per request burden the garbage collector.
  */
 class Holder extends ReturnedObject {
-  #read: Read
+  #read: RequestRead
 
-  private constructor(object: object, read: Read) {
+  private constructor(object: object, read: RequestRead) {
     super(object)
     this.#read = read
   }
 
-  static readOf(object: object): Read | undefined {
+  static readOf(object: object): RequestRead | undefined {
     return #read in object ? object.#read : undefined
   }
 
-  static give(object: object, read: Read): void {
+  static give(object: object, read: RequestRead): void {
     if (#read in object) object.#read = read
     else new Holder(object, read)
   }
 }
 
 /** The read on which the next save of a session object builds, in whichever store. */
-export const readIn = (session: object): Read | undefined => Holder.readOf(session)
+export const readIn = (session: object): RequestRead | undefined => Holder.readOf(session)
 
 /**
  * The prototype of the objects that the store returns. @fastify/session and koa-session copy a session with its
@@ -89,7 +89,7 @@ const GIVEN: object = Object.create(Object.prototype, {
   },
 })
 
-const copyNoted = (given: object, read: Read) =>
+const copyNoted = (given: object, read: RequestRead) =>
   function toJSON(this: { toJSON?: () => object }): object {
     if (this === given) return this
     Reflect.deleteProperty(this, 'toJSON')
@@ -114,33 +114,33 @@ export const newGiven = (): Record<string, unknown> => Object.create(GIVEN)
  * context of koa-session's request. It must match the id, because a regenerated session may carry objects of the
  * previous one.
  */
-export class Reads {
+export class RequestReads {
   readonly source: Pick<Watchable, 'sessions' | 'clock'>
   /** For objects that hold another store's read, or are not extensible. */
-  readonly #byHolder = new WeakMap<object, Read>()
-  readonly #byContext = new WeakMap<object, Map<string, Read>>()
+  readonly #byHolder = new WeakMap<object, RequestRead>()
+  readonly #byContext = new WeakMap<object, Map<string, RequestRead>>()
 
-  constructor(source: Reads['source']) {
+  constructor(source: RequestReads['source']) {
     this.source = source
   }
 
   /** @param data filled from {@link newGiven}, and not yet returned to anybody */
-  given(data: object, read: Read, context: object | undefined): void {
+  given(data: object, read: RequestRead, context: object | undefined): void {
     this.#hold(data, read, context)
     const { cookie } = data as { cookie?: unknown }
     if (typeof cookie === 'object' && cookie !== null) this.note(cookie, read)
   }
 
   /** Finds the request's read, or starts a new one if it had not read the session. */
-  of(sid: string, data: object, context: object | undefined): Read {
+  of(sid: string, data: object, context: object | undefined): RequestRead {
     const known = this.find(sid, data, context)
     if (known) return known
-    const begun = new Read(this, sid)
+    const begun = new RequestRead(this, sid)
     this.#hold(data, begun, context)
     return begun
   }
 
-  find(sid: string, data: object, context: object | undefined): Read | undefined {
+  find(sid: string, data: object, context: object | undefined): RequestRead | undefined {
     const held = this.#readOf(data)
     if (held?.sid === sid) return held
     const named = context && this.#byContext.get(context)?.get(sid)
@@ -156,25 +156,25 @@ export class Reads {
    */
   taken(from: object, made: object): void {
     const read = this.#readOf(from)
-    if (read) this.note(made, new Read(this, read.sid, partOf(read.base, made), read.found))
+    if (read) this.note(made, new RequestRead(this, read.sid, partOf(read.base, made), read.found))
   }
 
   /** Links an object to a read, on which its next save will build. */
-  note(object: object, read: Read): void {
+  note(object: object, read: RequestRead): void {
     const held = Holder.readOf(object)
     if (held ? held.owner === this : Object.isExtensible(object)) Holder.give(object, read)
     else this.#byHolder.set(object, read)
   }
 
-  #readOf(object: object): Read | undefined {
+  #readOf(object: object): RequestRead | undefined {
     const held = Holder.readOf(object)
     return held?.owner === this ? held : this.#byHolder.get(object)
   }
 
-  #hold(data: object, read: Read, context: object | undefined): void {
+  #hold(data: object, read: RequestRead, context: object | undefined): void {
     this.note(data, read)
     if (context === undefined) return
-    const reads = this.#byContext.get(context) ?? new Map<string, Read>()
+    const reads = this.#byContext.get(context) ?? new Map<string, RequestRead>()
     this.#byContext.set(context, reads.set(read.sid, read))
   }
 }

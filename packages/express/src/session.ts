@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { attempt, refuseOption } from '@sojourn/core/internal'
-import { holdResponse, type MiddlewareOptions, SessionMiddleware, type Visit } from '@sojourn/middleware'
+import { holdResponse, type MiddlewareOptions, type RequestSession, SessionMiddleware } from '@sojourn/middleware'
 import { useDictionaryMode } from './dictionary-mode.js'
 import { isHandshake, isSocket } from './handshake.js'
 import { ExpressSession, giveSessionId } from './members.js'
@@ -39,7 +39,7 @@ export const session = (options: MiddlewareOptions) => {
   return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
     const held: SessionRequest = request
     useDictionaryMode(request)
-    if (!middleware.claim(request)) {
+    if (!middleware.tagOnce(request)) {
       next()
       return
     }
@@ -48,7 +48,7 @@ export const session = (options: MiddlewareOptions) => {
         'adoptFrom',
         'express-session has already given this request a session. Remove it, and take its sessions over with this option',
       )
-    const visited = (visit: Visit) => {
+    const visited = (visit: RequestSession) => {
       held.sessionStore = sessionStore
       giveSessionId(request, visit)
       const save = (isLate: boolean) => visit.close((held.session ?? null) as object | null, isLate)

@@ -14,7 +14,7 @@ import {
   loginIn,
   NO_DATA,
   reportDrop,
-  type Sessions,
+  type SessionCalls,
   type Snapshot,
   type SubjectOf,
   saveInOrder,
@@ -23,23 +23,23 @@ import {
   writeTracked,
 } from '@sojourn/middleware'
 import session, { type Session, type SessionData } from 'express-session'
-import { type AnswerOptions, Answers, type Callback } from './answers.js'
+import { Answers, type CallbackOptions, type StoreCallback } from './answers.js'
 import { capKoaCookie, isCookieOver, storedCookie } from './cookie.js'
 import { useDictionaryMode } from './dictionary-mode.js'
 import { contextOf, type KoaCall } from './koa-call.js'
 import { CookieLifetimes } from './lifetimes.js'
 import { Locks } from './locks.js'
 import { beforeCookie, type Moved, newCookie, type SessionRequest, withNewId } from './new-id.js'
-import { holdForTurn } from './one-piece.js'
+import { corkForTick } from './one-piece.js'
 import { checkOptions, type LockOptions, type SojournStoreOptions } from './options.js'
 import { watchNumber } from './progress.js'
-import { isRenewed, newGiven, Read, Reads } from './reads.js'
+import { isRenewed, newGiven, RequestRead, RequestReads } from './reads.js'
 import { reporterOf, type SaveFailure } from './save-failure.js'
 import { isEmpty, revive, snapshotOf } from './snapshot.js'
 import { checkSubject, deviceOf, needsNewId } from './subject.js'
 import { Warnings, watchCookie } from './warnings.js'
 
-type Second<T> = Callback<T> | KoaCall | number | string | undefined
+type Second<T> = StoreCallback<T> | KoaCall | number | string | undefined
 
 /** Taken from express-session's types, so that this package does not need Express's. */
 type Request = Parameters<session.Store['createSession']>[0]
@@ -57,15 +57,15 @@ type Generate = (request: Request) => void
  * @example app.use(session({ store: new SojournStore({ sessions: await openReplica({ region: 'eu', location: './data/eu' }) }), … }))
  */
 export class SojournStore extends session.Store {
-  readonly #open: () => MaybePromise<Sessions>
+  readonly #open: () => MaybePromise<SessionCalls>
   /** Undefined until a function or a promise has given them. Calls wait for that. */
-  #sessions!: Sessions
+  #sessions!: SessionCalls
   readonly #answers: Answers
   readonly #atomic: DataOptions
   readonly #dataOptions: DataOptions & { readonly counters: readonly string[] }
   readonly #timeoutMs: () => number
   readonly #clock: Clock
-  readonly #reads: Reads
+  readonly #reads: RequestReads
   readonly #locks: Locks
   readonly #lifetimes: CookieLifetimes
   readonly #subjectOf: SubjectOf | undefined
@@ -85,7 +85,7 @@ export class SojournStore extends session.Store {
     const { open, opened, counters, atomic, merge, subject, onSaveError, timeoutMs, clock, ...others } =
       checkOptions(options)
     this.#open = open
-    this.#reads = new Reads({ sessions: open, clock })
+    this.#reads = new RequestReads({ sessions: open, clock })
     if (opened) this.#sessions = opened
     this.#atomic = atomic.length > 0 ? { atomic } : {}
     this.#dataOptions = { ...this.#atomic, counters, ...(merge.length > 0 && { merge }) }
@@ -117,7 +117,7 @@ export class SojournStore extends session.Store {
     })
   }
 
-  override get(sid: string, callback: Callback<SessionData | null>): Promise<SessionData | null>
+  override get(sid: string, callback: StoreCallback<SessionData | null>): Promise<SessionData | null>
   /** `never`, because frameworks use different session types in their callbacks. */
   override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null>
   override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null> {
@@ -126,11 +126,11 @@ export class SojournStore extends session.Store {
     const inTurn = this.#locks.read(() => this.#answer(undefined, () => this.#find(sid)))
     if (inTurn)
       return this.#answers.answer(
-        second as Callback<SessionData | null>,
+        second as StoreCallback<SessionData | null>,
         () => inTurn.then(({ found, data }) => give(found, data)),
         { isTimed: false },
       )
-    return this.#answer(second, () => andThen(this.#find(sid), give), { isNextTurn: true })
+    return this.#answer(second, () => andThen(this.#find(sid), give), { isNextTick: true })
   }
 
   #find(sid: string): MaybePromise<Found | undefined> {
@@ -161,7 +161,7 @@ export class SojournStore extends session.Store {
     if (context) this.#renewAhead(found)
     const sources = new Map<object, object>()
     const revived = revive(data, found.expiresAt, newGiven(), (copy, original) => sources.set(original, copy))
-    this.#reads.given(revived, new Read(this.#reads, sid, { data, sources }, found), context)
+    this.#reads.given(revived, new RequestRead(this.#reads, sid, { data, sources }, found), context)
     return revived
   }
 
@@ -212,7 +212,7 @@ export class SojournStore extends session.Store {
    * Returns the request's new session, if the data is that of a login without `regenerate`, or of a logout without
    * `destroy`. A session keeps its subject, so it would still count as a login.
    */
-  #moved(read: Read, session: object, next: Data): Moved | undefined {
+  #moved(read: RequestRead, session: object, next: Data): Moved | undefined {
     const previous = (read.saving && read.latest) ?? read.data
     if (!previous || !needsNewId(next, previous, this.#adopter)) return undefined
     const moved = withNewId(session)
@@ -223,7 +223,7 @@ export class SojournStore extends session.Store {
   override set(sid: string, data: SessionData, callback?: Second<void>, call?: KoaCall): Promise<void> {
     const set = () => andThen(this.#set(sid, data, callback, contextOf(callback, call)), () => this.#locks.saved(data))
     return this.#answer(callback, set, {
-      waits: () => holdForTurn(data, this.#clock),
+      waits: () => corkForTick(data, this.#clock),
       failed: reporterOf(sid, this.#onSaveError),
     })
   }
@@ -263,7 +263,7 @@ export class SojournStore extends session.Store {
   }
 
   /** Writes the request's changes, or creates the session if the request had not read it. */
-  #save(read: Read, next: Snapshot, idleMs: number | undefined, device: string | undefined): MaybePromise<void> {
+  #save(read: RequestRead, next: Snapshot, idleMs: number | undefined, device: string | undefined): MaybePromise<void> {
     if (idleMs !== undefined && idleMs <= 0) return this.#end(read.sid)
     const lifetime = idleMs === undefined ? {} : { idleTimeout: idleMs }
     if (read.data) {
@@ -278,7 +278,7 @@ export class SojournStore extends session.Store {
    * Replaces the data if a live session already has the id.
    * @throws SESSION_EXISTS if a session with this id has ended: a save must not restore a session that was logged out
    */
-  async #create(read: Read, next: Snapshot, lifetime: Lifetime, login: CreateOptions): Promise<void> {
+  async #create(read: RequestRead, next: Snapshot, lifetime: Lifetime, login: CreateOptions): Promise<void> {
     const [sessions, id] = [this.#sessions, read.sid]
     try {
       return await createTracked(sessions, read, next, { id, ...lifetime, ...login, ...this.#atomic })
@@ -296,7 +296,7 @@ export class SojournStore extends session.Store {
   }
 
   /** Writes the difference from what the request has read. A session that has gone meanwhile must not come back. */
-  #change(read: Read, next: Snapshot, lifetime: Lifetime): MaybePromise<void> {
+  #change(read: RequestRead, next: Snapshot, lifetime: Lifetime): MaybePromise<void> {
     const options = Object.assign({}, lifetime, this.#dataOptions)
     return andThen(changeTracked(this.#sessions, read, read.sid, next, options, '/cookie'), (isWritten) => {
       if (isWritten) return this.#agree(read.found, next.data.cookie)
@@ -317,11 +317,11 @@ export class SojournStore extends session.Store {
           this.#renew(sid, data, read, idleMs === undefined ? {} : { idleTimeout: idleMs }),
         )
       },
-      { waits: () => holdForTurn(data, this.#clock), failed: reporterOf(sid, this.#onSaveError) },
+      { waits: () => corkForTick(data, this.#clock), failed: reporterOf(sid, this.#onSaveError) },
     )
   }
 
-  #renew(sid: string, data: SessionData, read: Read | undefined, lifetime: Lifetime): MaybePromise<void> {
+  #renew(sid: string, data: SessionData, read: RequestRead | undefined, lifetime: Lifetime): MaybePromise<void> {
     const known = read?.data
     return andThen(known ? { data: known } : getSession(this.#sessions, sid), (found) => {
       const base = found?.data
@@ -331,7 +331,7 @@ export class SojournStore extends session.Store {
         if (isRenewed(read?.found, lifetime.idleTimeout)) return
         return andThen(touchSession(this.#sessions, sid, lifetime), (found) => this.#agree(found, cookie))
       }
-      const tracked = read && known ? read : new Read(this.#reads, sid, { ...NO_DATA, data: base })
+      const tracked = read && known ? read : new RequestRead(this.#reads, sid, { ...NO_DATA, data: base })
       return this.#change(tracked, { ...tracked.base, data: { ...base, cookie } as Data }, lifetime)
     })
   }
@@ -386,7 +386,7 @@ export class SojournStore extends session.Store {
   #answer<T>(
     callback: Second<T>,
     work: (progressed: () => void) => MaybePromise<T>,
-    options?: AnswerOptions,
+    options?: CallbackOptions,
   ): Promise<T> {
     const whenOpen = (progressed: () => void) =>
       andThen(this.#open(), (sessions) => {

@@ -1,6 +1,6 @@
 /** Finds the device of a session, and refuses a second user in it. */
 import { type Data, SojournError } from '@sojourn/core/internal'
-import { deviceNamed, isReauthenticated, type Logins, type SubjectOf, subjectIn } from '@sojourn/middleware'
+import { deviceNamed, isReauthenticated, type LoginOptions, type SubjectOf, subjectIn } from '@sojourn/middleware'
 
 /** True if the data names a user who was not logged in before. */
 const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): boolean => {
@@ -9,7 +9,7 @@ const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): bool
 }
 
 /** True if the data is that of a login or a logout. */
-export const needsNewId = (next: Data, base: Data, logins: Logins): boolean =>
+export const needsNewId = (next: Data, base: Data, logins: LoginOptions): boolean =>
   subjectIn(next, logins.subject) !== subjectIn(base, logins.subject) || isReauthenticated(next, base, logins)
 
 /**

@@ -20,7 +20,7 @@ export interface AnswerOptions {
   /** True if the client may keep a copy. */
   readonly watched: boolean
   /** The mark of that copy, if the client checks it. */
-  readonly mark?: number | undefined
+  readonly versionStamp?: number | undefined
 }
 
 /** Makes the answer with the result of a call. */
@@ -86,7 +86,12 @@ const whoOf = (session: Session<object>, shows: Shows, mark?: number): Who => {
 }
 
 /** Builds all four messages in one shape, for speed. Each message packs only its own fields. */
-const shown = (number: number, session: Session<object>, isNew: boolean, { shows, watched, mark }: AnswerOptions) => {
+const shown = (
+  number: number,
+  session: Session<object>,
+  isNew: boolean,
+  { shows, watched, versionStamp: mark }: AnswerOptions,
+) => {
   const { id, createdAt, expiresAt } = session
   const { data, objects } = shownOf(session.data)
   const who = shows ? whoOf(session, shows, mark) : undefined

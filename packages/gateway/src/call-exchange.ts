@@ -14,7 +14,7 @@ import {
 } from '@sojourn/wire'
 import { shownError } from './answers.js'
 import type { Connected, ConnectionHost } from './connection-host.js'
-import { Holdings } from './holdings.js'
+import { ConnectionQuota } from './connection-quota.js'
 import type { Asker, ClientMemory } from './reply-cache.js'
 import type { Bearer } from './tokens.js'
 
@@ -35,7 +35,7 @@ export class CallExchange implements Connected, Asker {
   readonly #bearer: Bearer
   readonly #token: string
   readonly #sessions: SessionApi
-  readonly #holdings: Holdings
+  readonly #holdings: ConnectionQuota
   /** Set for a request that has a name, and writes. */
   #replies: KnownReplies | undefined
   #inFlight = 0
@@ -52,7 +52,7 @@ export class CallExchange implements Connected, Asker {
     this.#bearer = bearer
     this.#token = token
     this.#sessions = host.sessionsFor(bearer)
-    this.#holdings = new Holdings(host, (error) => this.refuse(error))
+    this.#holdings = new ConnectionQuota(host, (error) => this.refuse(error))
     this.#holdings.join(bearer.name)
     response.on('drain', () => this.#resume())
     response.once('close', () => this.#end())

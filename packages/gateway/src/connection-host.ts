@@ -1,14 +1,14 @@
 /** The interfaces between the listener and the connections of clients. */
 import type { Clock, SessionApi, SessionKey, SojournError } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
-import type { ShardOwners, Speech } from '@sojourn/wire'
+import type { ProtocolOffer, ShardOwners } from '@sojourn/wire'
 import type { Budgets } from './budgets.js'
-import type { DefaultLevels } from './holdings.js'
+import type { DefaultLevels } from './connection-quota.js'
 import type { ClientLimits } from './limits.js'
-import type { Marks } from './marks.js'
 import type { ReplyCache } from './reply-cache.js'
 import type { Bearer, TokenBook } from './tokens.js'
 import type { ClientTotals } from './totals.js'
+import type { VersionStamps } from './version-stamps.js'
 import type { Watches } from './watches.js'
 
 export interface Connected {
@@ -45,7 +45,7 @@ export interface ConnectionHost {
   /** Returns false while another process may change the sessions of this one, which then grants no copies. */
   readonly mayGrant: () => boolean
   /** Set between the processes of a region. */
-  readonly marks: Marks | undefined
+  readonly versionStamps: VersionStamps | undefined
   /** See `HeldStates.latest`. Undefined also if this process does not run the session. */
   readonly latest: (key: SessionKey) => HeldState | undefined
   readonly totals: ClientTotals
@@ -53,7 +53,7 @@ export interface ConnectionHost {
   readonly server: string
   readonly region: string
   /** The offer to a client that offers this. */
-  readonly speech: (theirs: Speech) => Speech
+  readonly protocolOffer: (theirs: ProtocolOffer) => ProtocolOffer
   readonly levels: DefaultLevels
   readonly owners: () => ShardOwners
   readonly isDraining: () => boolean

@@ -9,48 +9,48 @@ import {
   type ClientCapability,
   type ClientRequest,
   callOf,
-  choicesIn,
   dataBytes,
   type FromClient,
   type FromServer,
   type Join,
   MAX_GREETING_BYTES,
-  meet,
   needs,
+  negotiate,
   type Pushed,
+  protocolOfferOf,
   readFromClient,
-  speechOf,
   spokenInRegion,
+  wireOptionsIn,
   writeFromServer,
 } from '@sojourn/wire'
 import { failure, refusal } from './answers.js'
+import { CacheTracker, type Subscriber } from './cache-tracker.js'
 import type { Connected, ConnectionHost } from './connection-host.js'
+import { type Admitted, ConnectionQuota } from './connection-quota.js'
 import { welcomeTo } from './greeting.js'
-import { type Admitted, Holdings } from './holdings.js'
 import { Incoming } from './incoming.js'
-import { type Borrower, Lender } from './lender.js'
 import type { Asker, ClientMemory } from './reply-cache.js'
 import { type ScanRequest, Scans } from './scans.js'
 import type { Bearer } from './tokens.js'
 
 const NO_TOKEN = 'the client sent no token. Set the option token to one that the server knows'
 
-const CAPABILITIES = spokenInRegion(speechOf(CLIENT_DIALECT), false).capabilities as readonly ClientCapability[]
+const CAPABILITIES = spokenInRegion(protocolOfferOf(CLIENT_DIALECT), false).capabilities as readonly ClientCapability[]
 
 /** Encodes answers that the reply cache keeps. */
 const scratch = new ByteWriter(4_096)
 
-export class ClientConnection implements SocketHandler, Connected, Borrower, Asker {
+export class ClientConnection implements SocketHandler, Connected, Subscriber, Asker {
   heardAt: number
   readonly #host: ConnectionHost
   readonly #socket: SocketConnection
   readonly #patience: Timer
   /** Collects the answers of one turn in one frame. */
   readonly #batch: FrameBatch
-  readonly #holdings: Holdings
+  readonly #holdings: ConnectionQuota
   readonly #incoming: Incoming
   /** Set when the client has authenticated. */
-  #lender: Lender | undefined
+  #lender: CacheTracker | undefined
   #scans: Scans | undefined
   #bearer: Bearer | undefined
   /** The version and capabilities of the connection. */
@@ -66,7 +66,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
     this.#host = host
     this.#socket = socket
     this.heardAt = host.clock.monotonic()
-    this.#holdings = new Holdings(host, (error) => this.#giveWay(error))
+    this.#holdings = new ConnectionQuota(host, (error) => this.#giveWay(error))
     this.#incoming = new Incoming({
       clock: host.clock,
       socket,
@@ -126,7 +126,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
       case 'join':
         throw new SojournError('FRAME_UNEXPECTED', 'the client has joined already')
       case 'ping':
-        this.#lender?.holder?.pinged()
+        this.#lender?.readLease?.pinged()
         this.#say({ type: 'pong', number: message.number, clock: this.#host.now() })
         break
       case 'settled':
@@ -136,7 +136,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
         this.#scans?.leave(message.scan)
         break
       case 'dropped':
-        this.#lender?.holder?.confirmed(message.changes)
+        this.#lender?.readLease?.confirmed(message.changes)
         break
       default:
         this.#ask(message, this.#memory, this.#bearer)
@@ -145,9 +145,9 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
 
   /** @throws FRAME_INVALID, LINK_VERSION, TOKEN_REFUSED, OVERLOADED */
   #join({ magic, client, token, ...theirs }: Join): void {
-    const { speech, tokens, replyCache, totals, sessionsFor } = this.#host
+    const { protocolOffer, tokens, replyCache, totals, sessionsFor } = this.#host
     if (magic !== CLIENT_MAGIC) throw new SojournError('FRAME_INVALID', 'this is not a Sojourn client')
-    const agreement = meet(speech(theirs), theirs)
+    const agreement = negotiate(protocolOffer(theirs), theirs)
     const bearer = tokens.check(token)
     if (bearer === undefined)
       throw new SojournError('TOKEN_REFUSED', token === '' ? NO_TOKEN : 'the server does not know the token')
@@ -160,7 +160,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
     this.#token = token
     this.#name = `${client} ${bearer.name}`
     const sessions = sessionsFor(bearer)
-    this.#lender = new Lender(this.#host, sessions, this)
+    this.#lender = new CacheTracker(this.#host, sessions, this)
     this.#scans = new Scans(sessions, this.#holdings, this.can('loginTimes'))
     this.#holdings.join(bearer.name)
     const { memory, isKnown } = replyCache.enter(this.#name, bearer.name)
@@ -197,7 +197,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
     }
     let admitted: Admitted
     try {
-      admitted = this.#holdings.admit(bearer, call, choicesIn(request), dataBytes(request))
+      admitted = this.#holdings.admit(bearer, call, wireOptionsIn(request), dataBytes(request))
     } catch (error) {
       this.#say(failure(number, error))
       return
@@ -227,7 +227,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
   }
 
   takeWatch(): boolean {
-    return this.#lender?.holder?.mayHold !== false && this.#holdings.watch()
+    return this.#lender?.readLease?.mayHold !== false && this.#holdings.watch()
   }
 
   giveWatch(): void {
@@ -265,7 +265,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
       this.#changed.push(key)
       this.#batch.written()
     }
-    return this.#lender?.holder?.take()
+    return this.#lender?.readLease?.take()
   }
 
   push(message: Pushed): void {
@@ -287,7 +287,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
     if (this.#changed.length === 0) return
     writeFromServer(this.#batch.out, { type: 'changed', keys: this.#changed })
     this.#changed = []
-    this.#lender?.holder?.sent()
+    this.#lender?.readLease?.sent()
   }
 
   #flush(): void {
@@ -295,7 +295,7 @@ export class ClientConnection implements SocketHandler, Connected, Borrower, Ask
     this.#sendChanges()
     const { out } = this.#batch
     if (out.length === 0) return
-    const frame = out.borrow()
+    const frame = out.toPooledBytes()
     this.#host.totals.bytesOut += frame.length
     this.#socket.send(frame)
     this.#holdings.unread(this.#socket.bufferedBytes)

@@ -10,16 +10,16 @@ export {
   listenForClients,
   type Served,
 } from './listener.js'
-export { Marks } from './marks.js'
 export {
   allows,
   type Bearer,
   isTokenList,
   MIN_TOKEN_CHARS,
   parseTokens,
-  type Scope,
   type TokenBook,
+  type TokenScope,
   Tokens,
 } from './tokens.js'
 export { noTotals } from './totals.js'
+export { VersionStamps } from './version-stamps.js'
 export { Watches } from './watches.js'

@@ -7,10 +7,10 @@ import {
   CLIENT_DIALECT,
   CLIENT_PROTOCOL,
   type ClientsStatus,
-  MARKS,
+  protocolOfferOf,
   type ShardOwners,
-  speechOf,
   spokenInRegion,
+  VERSION_STAMPS,
 } from '@sojourn/wire'
 import { Budgets } from './budgets.js'
 import { CallRequests } from './call-requests.js'
@@ -18,10 +18,10 @@ import { ClientConnection } from './connection.js'
 import type { ConnectionHost } from './connection-host.js'
 import { Connections } from './connections.js'
 import { type ClientLimits, DEFAULT_CLIENT_LIMITS } from './limits.js'
-import type { Marks } from './marks.js'
 import { ReplyCache } from './reply-cache.js'
 import type { Bearer, TokenBook } from './tokens.js'
 import { noTotals } from './totals.js'
+import type { VersionStamps } from './version-stamps.js'
 import { Watches } from './watches.js'
 
 /** How long the WebSocket handshake may take. */
@@ -46,7 +46,7 @@ export type Served = SessionApi &
 /** The copies that other processes of a region have. */
 export interface Granting {
   readonly watches: Watches
-  readonly marks: Marks
+  readonly versionStamps: VersionStamps
   /** Returns false while another process may change the sessions of this one. */
   readonly mayGrant: () => boolean
 }
@@ -121,7 +121,7 @@ export const listenForClients = async ({
   const replyCache = new ReplyCache({ limits, budgets, gone: abandon })
   const ofRequests = { ...limits, maxAwayClients: limits.maxAwayRequests }
   const requestReplies = new ReplyCache({ limits: ofRequests, budgets, gone: abandon })
-  const speech = speechOf(CLIENT_DIALECT, maxVersion)
+  const protocolOffer = protocolOfferOf(CLIENT_DIALECT, maxVersion)
   const totals = noTotals()
   const host: ConnectionHost = {
     sessionsFor,
@@ -133,14 +133,16 @@ export const listenForClients = async ({
     replyCache,
     requestReplies,
     watches: grants?.watches ?? new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
-    mayGrant: () => grants === undefined || (grants.mayGrant() && grants.marks.mayGrant()),
-    marks: grants?.marks,
+    mayGrant: () => grants === undefined || (grants.mayGrant() && grants.versionStamps.mayGrant()),
+    versionStamps: grants?.versionStamps,
     latest: (key) => replica.states?.latest(key),
     totals,
     server: Buffer.from(random.bytes(16)).toString('hex'),
     region: replica.region,
-    speech: ({ capabilities }) =>
-      grants ? spokenInRegion(speech, capabilities.includes(MARKS) && grants.marks.prepare()) : speech,
+    protocolOffer: ({ capabilities }) =>
+      grants
+        ? spokenInRegion(protocolOffer, capabilities.includes(VERSION_STAMPS) && grants.versionStamps.prepare())
+        : protocolOffer,
     levels: replica.levels,
     owners: () => connections.owners,
     abandon,
@@ -173,7 +175,7 @@ export const listenForClients = async ({
 
 /** Watches the commits of the replica, and closes silent connections, until the listener is closed. */
 const opened = (
-  { clock, limits, budgets, replyCache, requestReplies, watches, marks, totals }: ConnectionHost,
+  { clock, limits, budgets, replyCache, requestReplies, watches, versionStamps: marks, totals }: ConnectionHost,
   replica: Served,
   sockets: Awaited<ReturnType<ListenForSockets>>,
   connections: Connections,

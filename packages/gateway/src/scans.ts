@@ -3,7 +3,7 @@ import type { SessionApi } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { type ClientRequest, encodeData, type PageAnswer, type SubjectPageAnswer } from '@sojourn/wire'
 import { shownAuth } from './answers.js'
-import type { Holdings } from './holdings.js'
+import type { ConnectionQuota } from './connection-quota.js'
 
 const MAX_PAGE_SESSIONS = 256
 const TARGET_PAGE_BYTES = 64 * 1024
@@ -41,12 +41,12 @@ async function* ofSubject(sessions: SessionApi, subject: string, isTimed: boolea
 /** The scans of one connection. Each continues when its client requests the next page. */
 export class Scans {
   readonly #sessions: SessionApi
-  readonly #holdings: Pick<Holdings, 'scan' | 'scanned'>
+  readonly #holdings: Pick<ConnectionQuota, 'scan' | 'scanned'>
   readonly #isTimed: boolean
   readonly #scans = new Map<number, Scan>()
 
   /** @param isTimed the client has the capability `loginTimes` */
-  constructor(sessions: SessionApi, holdings: Pick<Holdings, 'scan' | 'scanned'>, isTimed: boolean) {
+  constructor(sessions: SessionApi, holdings: Pick<ConnectionQuota, 'scan' | 'scanned'>, isTimed: boolean) {
     this.#sessions = sessions
     this.#isTimed = isTimed
     this.#holdings = holdings

@@ -3,14 +3,14 @@ import { hash, timingSafeEqual } from 'node:crypto'
 import { SojournError } from '@sojourn/core/internal'
 
 /** The permissions of a token. Each includes the previous one. */
-export type Scope = 'read' | 'write' | 'admin'
+export type TokenScope = 'read' | 'write' | 'admin'
 
-const SCOPES: readonly Scope[] = ['read', 'write', 'admin']
+const SCOPES: readonly TokenScope[] = ['read', 'write', 'admin']
 
 /** The owner of a token. */
 export interface Bearer {
   readonly name: string
-  readonly scope: Scope
+  readonly scope: TokenScope
 }
 
 export interface TokenBook {
@@ -23,7 +23,8 @@ export interface TokenBook {
  * @example
  * allows('admin', 'write') // true: each scope contains those before it
  */
-export const allows = (scope: Scope, needed: Scope): boolean => SCOPES.indexOf(scope) >= SCOPES.indexOf(needed)
+export const allows = (scope: TokenScope, needed: TokenScope): boolean =>
+  SCOPES.indexOf(scope) >= SCOPES.indexOf(needed)
 
 interface TokenEntry extends Bearer {
   readonly digest: Buffer
@@ -56,7 +57,7 @@ export const parseTokens = (text: string, option = 'tokens'): TokenEntry[] => {
     .map((entry, index): TokenEntry => {
       const [, name = '', written = '', token = ''] =
         /^([^:]*):([^:]*):(.*)$/.exec(entry) ?? fail(index, 'is not name:scope:token')
-      const scope = written.toLowerCase() as Scope
+      const scope = written.toLowerCase() as TokenScope
       if (!NAME.test(name)) fail(index, 'has a name that is not 1 to 64 letters, digits, dots, dashes or underscores')
       if (!SCOPES.includes(scope)) fail(index, `has a scope that is not ${SCOPES.join(', ')}`)
       const hashed = DIGEST.exec(token)

@@ -11,7 +11,7 @@ import {
   SojournError,
   warnOnce,
 } from '@sojourn/core/internal'
-import { type Logins, loginIn } from './subject.js'
+import { type LoginOptions, loginIn } from './subject.js'
 import { endTracked } from './tracking.js'
 
 /** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */
@@ -37,7 +37,7 @@ export interface FormerSessions {
 }
 
 /** Where the sessions go. */
-export interface Adopter extends Logins {
+export interface Adopter extends LoginOptions {
   readonly sessions: SessionApi
   readonly clock: Clock
   /** Gives the data of a legacy session the form that the adapter stores. */

@@ -1,9 +1,9 @@
 /** The session object that an application reads and changes. */
 import type { Duration, SessionKey } from '@sojourn/core'
 import { type AnyData, type Data, SojournError, warnOnce } from '@sojourn/core/internal'
-import { addFlash, flashKinds, isMessages, type Messages, methodWithFields, takeFlash } from './flash.js'
+import { addFlash, type FlashMessages, flashKinds, isMessages, methodWithFields, takeFlash } from './flash.js'
 import type { Lockable } from './lockable.js'
-import type { Settings } from './options.js'
+import type { MiddlewareSettings } from './options.js'
 
 /** As Node.js calls it; without one, the method returns a promise. */
 export type Callback = (error?: unknown) => void
@@ -46,7 +46,7 @@ export type AppSession<T extends object = { [key: string]: AnyData }> = T & Sess
 
 /** The part of a request that its session object calls. */
 export interface SessionOwner {
-  readonly settings: Settings
+  readonly settings: MiddlewareSettings
   readonly request: object
   readonly session: AppSession
   /** The id of the stored session, if there is one. */
@@ -144,7 +144,7 @@ const setField = (session: object, key: string, value: unknown): void => {
 const flashFields = new WeakMap<object, Fields>()
 
 /** @param stored the field `flash`, if it holds messages as connect-flash leaves them */
-const flashOf = (session: object, stored: Messages | undefined): unknown => {
+const flashOf = (session: object, stored: FlashMessages | undefined): unknown => {
   if (hasFlashField(session)) return stored
   const fields = stored ?? {}
   const flash = (kind?: string, ...given: unknown[]) => {
@@ -222,7 +222,7 @@ export const appSession = (Session: SessionClass, owner: SessionOwner, data: Fie
 }
 
 /** Only the app's use tells if it still has the library that stored these messages. */
-const keepMessages = (session: object, messages: Messages): void => {
+const keepMessages = (session: object, messages: FlashMessages): void => {
   Object.defineProperty(session, 'flash', {
     configurable: true,
     enumerable: true,

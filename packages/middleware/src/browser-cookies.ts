@@ -7,10 +7,10 @@
  */
 import type { Session } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
-import type { Settings } from './options.js'
-import { mayWithhold, type VisitedRequest } from './other-sites.js'
+import type { MiddlewareSettings } from './options.js'
+import { type IncomingRequest, mayWithhold } from './other-sites.js'
+import type { RequestSessionState } from './request-session-state.js'
 import { reportDrop } from './tracking.js'
-import type { VisitState } from './visit-state.js'
 
 /** The longest life of a cookie in browsers: 400 days. */
 const MAX_COOKIE_MS = 34_560_000_000
@@ -30,21 +30,21 @@ export const isOverdue = (cookies: readonly string[]): boolean => renewals.get(c
 export type Told = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
 
 /** The state in which a request has left its session. */
-export interface Use {
+export interface SessionUse {
   /** True if its session replaces whichever the browser has. */
   readonly isLogin: boolean
   readonly hasWritten: boolean
 }
 
 export interface SentCookies {
-  readonly request: VisitedRequest
+  readonly request: IncomingRequest
   readonly values: readonly CookieValue[]
 }
 
 export class BrowserCookies {
-  readonly #settings: Settings
+  readonly #settings: MiddlewareSettings
   /** The request, as long as it is unknown which cookies its browser has. */
-  #cookieless: VisitedRequest | undefined
+  #cookieless: IncomingRequest | undefined
   #hasUsual: boolean
   #hasSpare: boolean
   /** True if a guest's session belongs into the spare cookie. */
@@ -57,7 +57,7 @@ export class BrowserCookies {
   #written: string | undefined
 
   /** @param found the session of the request, also if it came by the cookie of a previous store */
-  constructor(settings: Settings, { request, values }: SentCookies, found: Session | undefined) {
+  constructor(settings: MiddlewareSettings, { request, values }: SentCookies, found: Session | undefined) {
     const opener = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
     this.#cookieless = found || values.length > 0 ? undefined : request
@@ -75,7 +75,7 @@ export class BrowserCookies {
   }
 
   /** The cookie of a session that is not saved yet. It knows of no renewal, so the next response corrects its life. */
-  tellAhead(id: string, lifeMs: number | undefined, use: Use): readonly string[] {
+  tellAhead(id: string, lifeMs: number | undefined, use: SessionUse): readonly string[] {
     const livesForMs = lifeMs || MAX_COOKIE_MS
     this.forget()
     return this.tell({ id, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt: 0 }, use)
@@ -102,7 +102,7 @@ export class BrowserCookies {
     this.#isUnsure = false
   }
 
-  due(state: VisitState, use: Use): readonly string[] {
+  due(state: RequestSessionState, use: SessionUse): readonly string[] {
     if (state.name === 'live') return this.tell(state.stored, use)
     if (state.name !== 'ended') return NO_COOKIES
     const cookies = [...this.#clearSpare(), ...(this.#hasUsual ? this.#settings.cookie.clearAll() : [])]
@@ -110,7 +110,7 @@ export class BrowserCookies {
     return cookies
   }
 
-  tell(session: Told, { isLogin, hasWritten }: Use): readonly string[] {
+  tell(session: Told, { isLogin, hasWritten }: SessionUse): readonly string[] {
     const { cookie, follow } = this.#settings
     const after = follow ? session.written : undefined
     const isNews = session.id !== this.#told?.id || (hasWritten && after !== this.#written)

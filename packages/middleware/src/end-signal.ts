@@ -1,11 +1,11 @@
 /** Gives the socket of a request a signal for the end of its session, and releases it with the socket (ADR 66). */
 import { type Clock, type MaybePromise, refuseOption, type SessionKey, SojournError } from '@sojourn/core/internal'
 import { EndWatch } from './end-watch.js'
-import type { Sessions } from './sessions.js'
+import type { SessionCalls } from './sessions.js'
 
 /** One request's session, in the middleware or in the store. */
 export interface Watchable {
-  readonly sessions: () => MaybePromise<Sessions>
+  readonly sessions: () => MaybePromise<SessionCalls>
   readonly clock: Clock
   /** Undefined if the session is not stored. */
   readonly handle: SessionKey | undefined

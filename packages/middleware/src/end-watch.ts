@@ -9,7 +9,7 @@ import {
   sleep,
   warnOnce,
 } from '@sojourn/core/internal'
-import type { Sessions } from './sessions.js'
+import type { SessionCalls } from './sessions.js'
 
 /** Leaves more than half of the promised second to the way from another region. */
 const PAUSE_MS = 400
@@ -18,7 +18,7 @@ const PAUSE_A_SESSION_MS = 1
 /** Leaves room for the app's own calls. */
 const CHECKS_AT_ONCE = 128
 
-type Open = () => MaybePromise<Sessions>
+type Open = () => MaybePromise<SessionCalls>
 
 export class EndWatch {
   readonly #open: Open
@@ -83,13 +83,13 @@ export class EndWatch {
   }
 
   /** A session whose check fails stays unchecked, and does not stop the others. */
-  async #checkAll(sessions: Sessions): Promise<void> {
+  async #checkAll(sessions: SessionCalls): Promise<void> {
     const handles = [...this.#unchecked]
     for (let at = 0; at < handles.length; at += CHECKS_AT_ONCE)
       await Promise.allSettled(handles.slice(at, at + CHECKS_AT_ONCE).map((handle) => this.#check(sessions, handle)))
   }
 
-  async #check(sessions: Sessions, handle: SessionKey): Promise<void> {
+  async #check(sessions: SessionCalls, handle: SessionKey): Promise<void> {
     if (await sessions.isLive(handle)) return void this.#unchecked.delete(handle)
     const controllers = this.#controllers.get(handle)?.map((each) => each.deref()) ?? []
     this.#forget(handle)
@@ -99,7 +99,7 @@ export class EndWatch {
 }
 
 /** Undefined if the store has no such call. */
-const recentEnds = async (sessions: Sessions, since: readonly string[]): Promise<RecentEnds | undefined> =>
+const recentEnds = async (sessions: SessionCalls, since: readonly string[]): Promise<RecentEnds | undefined> =>
   sessions.recentEnds?.({ since }).catch((error: unknown) => {
     if (!isSojournError(error, 'LINK_VERSION')) throw error
     warnOnce(

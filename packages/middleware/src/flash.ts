@@ -10,9 +10,9 @@ const RANDOM_BYTES = 6
 type Fields = Record<string, unknown>
 
 /** Messages by kind, as connect-flash keeps them. */
-export type Messages = Record<string, unknown[]>
+export type FlashMessages = Record<string, unknown[]>
 
-export const isMessages = (value: unknown): value is Messages =>
+export const isMessages = (value: unknown): value is FlashMessages =>
   isPlainObject(value) && Object.values(value).every(Array.isArray)
 
 const objectIn = (fields: Fields | undefined, key: string): Fields | undefined =>

@@ -28,17 +28,19 @@ export {
   MIDDLEWARE_OPTIONS,
   type MiddlewareOptions,
 } from './options.js'
-export type { VisitedRequest } from './other-sites.js'
+export type { IncomingRequest } from './other-sites.js'
 export { checkPeer } from './peers.js'
 export { plainFields, toPlain } from './plain.js'
+export { isAborted, RequestLock } from './request-lock.js'
+export type { RequestSession } from './request-session.js'
 export { refusal, respond, savingAtEnd } from './response.js'
-export { getSession, replaceSession, type Sessions, touchSession } from './sessions.js'
+export { getSession, replaceSession, type SessionCalls, touchSession } from './sessions.js'
 export {
   type AuthOf,
   checkLogins,
   deviceNamed,
   isReauthenticated,
-  type Logins,
+  type LoginOptions,
   loginIn,
   type SubjectOf,
   subjectIn,
@@ -58,6 +60,4 @@ export {
   type Tracked,
   writeTracked,
 } from './tracking.js'
-export { isAborted, Turn } from './turn.js'
 export { isUpgrade } from './upgrade.js'
-export type { Visit } from './visit.js'

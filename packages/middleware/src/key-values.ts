@@ -1,15 +1,15 @@
 /** Values by key, for frameworks that choose the keys, and that set a deleted key again. */
 import { type Data, isPlainObject, isSojournError, SojournError } from '@sojourn/core/internal'
-import { type Held, type Holder, KeyHolders, timeOf } from './key-holders.js'
 import { openOnce } from './opening.js'
 import { type KeyValueOptions, readKeyValueOptions } from './options.js'
+import { timeOf, type ValueSession, type ValueSessionData, ValueSessions } from './value-sessions.js'
 
 const MAX_LISTED = 10_000
 
 /** Numbers by name, such as the expiry of each of a user's logins. */
 export type Entries = ReadonlyMap<string, number>
 
-const heldIn = (text: string): Held => {
+const heldIn = (text: string): ValueSessionData => {
   try {
     const fields: unknown = JSON.parse(text)
     if (isPlainObject(fields)) return { fields: fields as Data }
@@ -17,7 +17,8 @@ const heldIn = (text: string): Held => {
   return { text }
 }
 
-const textOf = ({ data }: Holder): string | null => (data.fields ? JSON.stringify(data.fields) : (data.text ?? null))
+const textOf = ({ data }: ValueSession): string | null =>
+  data.fields ? JSON.stringify(data.fields) : (data.text ?? null)
 
 /**
  * Writers that both find no value each create a session for it. The newest holds the value, and each write ends the
@@ -41,8 +42,8 @@ export class KeyValues {
     return `${this.#settings.base}:${key}`
   }
 
-  async #holdersOf(key: string): Promise<KeyHolders> {
-    return new KeyHolders(await this.#open(), this.#subjectOf(key))
+  async #holdersOf(key: string): Promise<ValueSessions> {
+    return new ValueSessions(await this.#open(), this.#subjectOf(key))
   }
 
   async get(key: string): Promise<string | null> {
@@ -63,7 +64,7 @@ export class KeyValues {
     const { values, isDeleted } = await holders.read()
     if (isDeleted) return
     const name = this.#settings.listed && { key: this.#subjectOf(key) }
-    const next: Held = { ...heldIn(value), ...name, ...(ttl !== undefined && { isTimed: true }) }
+    const next: ValueSessionData = { ...heldIn(value), ...name, ...(ttl !== undefined && { isTimed: true }) }
     const found = values.at(-1)
     if (found && (await holders.replace(found, next, ttl))) return holders.end(values.slice(0, -1))
     await holders.create(next, ttl)
@@ -152,7 +153,7 @@ export class KeyValues {
       throw new SojournError('INVALID_OPTION', 'listed: names of keys are not stored; set it to list them')
     const keys = new Set<string>()
     for await (const { data } of (await this.#open()).sessions()) {
-      const { key } = data as Held
+      const { key } = data as ValueSessionData
       if (key?.startsWith(this.#subjectOf(base))) keys.add(key.slice(this.#subjectOf('').length))
       if (keys.size > MAX_LISTED)
         throw new SojournError('OVERLOADED', `there are more than ${MAX_LISTED} keys; list those of a longer base`)

@@ -1,18 +1,18 @@
 /** Runs a part of a request in its own turn, on the current data (ADR 50). */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { isSojournError, type MaybePromise, SojournError } from '@sojourn/core/internal'
-import type { Turn } from './turn.js'
+import type { RequestLock } from './request-lock.js'
 
 /** One request's session, in the middleware or in the store. */
 export interface Lockable {
   /** The same object for all calls of a request. */
   readonly request: object
   /** The turn that the request has taken by `lock`. It may be over. */
-  readonly turn: Turn | undefined
+  readonly heldLock: RequestLock | undefined
   /** Returns a turn that no abort and no response ends. Undefined if the session is not stored yet. */
-  newTurn(): MaybePromise<Turn | undefined>
+  newLock(): MaybePromise<RequestLock | undefined>
   /** Makes the request's saves in this turn, or as before if it is undefined. */
-  saveIn(turn: Turn | undefined): void
+  saveIn(turn: RequestLock | undefined): void
   save(): Promise<void>
   /** True if another request has ended the id, so that the last save may have been dropped. */
   hasEnded(): MaybePromise<boolean>
@@ -54,7 +54,7 @@ export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>):
   }
   const enclosing = sectionOf(request, outer)
   const locked = () => inTurn(session, run)
-  const start = enclosing ? run : () => session.turn?.during(locked) ?? locked()
+  const start = enclosing ? run : () => session.heldLock?.during(locked) ?? locked()
   const call = Promise.resolve(lastCalls.get(enclosing ?? request)).then(start, start)
   lastCalls.set(enclosing ?? request, call)
   return call
@@ -63,9 +63,9 @@ export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>):
 const inTurn = async <T>(session: Lockable, work: () => Promise<T>): Promise<T> => {
   // Earlier changes merge with those of other requests. A login among them may change the handle.
   await session.save()
-  const turn = await session.newTurn()
+  const turn = await session.newLock()
   if (turn === undefined) return saving(session, work)
-  if (session.turn?.handle !== turn.handle || !(await session.turn.isHeld())) {
+  if (session.heldLock?.handle !== turn.handle || !(await session.heldLock.isHeld())) {
     await turn.take(() => {})
     session.saveIn(turn)
   }

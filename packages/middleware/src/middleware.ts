@@ -15,14 +15,14 @@ import {
 import type { CookieValue } from '@sojourn/identity'
 import { BaseSession, type SessionClass, withFields } from './app-session.js'
 import { openOnce } from './opening.js'
-import { checkOptions, type MiddlewareOptions, type Settings } from './options.js'
-import { checkWrite, type VisitedRequest } from './other-sites.js'
+import { checkOptions, type MiddlewareOptions, type MiddlewareSettings } from './options.js'
+import { checkWrite, type IncomingRequest } from './other-sites.js'
 import { plainFields } from './plain.js'
-import { getSession, type Sessions } from './sessions.js'
-import { Turn } from './turn.js'
+import { RequestLock } from './request-lock.js'
+import { type Give, RequestSession, type SendCookies } from './request-session.js'
+import { type RequestSessionState, VISITOR } from './request-session-state.js'
+import { getSession, type SessionCalls } from './sessions.js'
 import { isUpgrade } from './upgrade.js'
-import { type Give, type SendCookies, Visit } from './visit.js'
-import { GUEST, type VisitState } from './visit-state.js'
 
 /** On a request, the name of the cookie by which it has got its session. */
 const COOKIE_NAME = Symbol.for('sojourn.cookie')
@@ -32,9 +32,9 @@ const isOutage = (error: unknown): boolean =>
   isSojournError(error) && ['UNAVAILABLE', 'TIMEOUT', 'CONNECTION_LOST'].includes(error.code)
 
 export class SessionMiddleware {
-  readonly #settings: Settings
+  readonly #settings: MiddlewareSettings
   /** Opens the sessions at the first call. */
-  readonly sessions: () => MaybePromise<Sessions>
+  readonly sessions: () => MaybePromise<SessionCalls>
   readonly #Session: SessionClass
 
   /**
@@ -55,7 +55,7 @@ export class SessionMiddleware {
    * Marks a request. Returns false if it has been marked before, because the middleware is mounted twice on its way.
    * @throws INVALID_OPTION if the two have different cookies
    */
-  claim(request: object): boolean {
+  tagOnce(request: object): boolean {
     const marked = request as { [COOKIE_NAME]?: string }
     const [first, name] = [marked[COOKIE_NAME], this.cookieName]
     if (first === undefined) marked[COOKIE_NAME] = name
@@ -74,13 +74,23 @@ export class SessionMiddleware {
    * @param isExempt true for a request that takes no turn, because it stays open or runs within another one
    * @throws CSRF_REFUSED if a page of another site writes with the cookie; LOCK_TIMEOUT. Errors have the HTTP status as `status`
    */
-  open(request: VisitedRequest, give?: Give, send?: SendCookies, isExempt = false): MaybePromise<Visit> {
+  open(request: IncomingRequest, give?: Give, send?: SendCookies, isExempt = false): MaybePromise<RequestSession> {
     const settings = this.#settings
     const values = settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
-    const visit = (state: VisitState, turn?: Turn) =>
-      new Visit({ sessions: this.sessions, settings, Session: this.#Session, request, values, state, give, send, turn })
-    if (values.length === 0 && formerId === undefined) return visit(GUEST)
+    const visit = (state: RequestSessionState, turn?: RequestLock) =>
+      new RequestSession({
+        sessions: this.sessions,
+        settings,
+        Session: this.#Session,
+        request,
+        values,
+        state,
+        give,
+        send,
+        lock: turn,
+      })
+    if (values.length === 0 && formerId === undefined) return visit(VISITOR)
     const find = () =>
       andThen(this.#find(values), (session) => (session || formerId === undefined ? session : this.#adopt(formerId)))
     const failed = (error: unknown, isAway: boolean) => {
@@ -88,7 +98,7 @@ export class SessionMiddleware {
       throw withStatus(error)
     }
     const visitWith = (stored: Session | undefined) => {
-      if (stored === undefined) return visit(GUEST)
+      if (stored === undefined) return visit(VISITOR)
       const { lock } = settings
       const isLocked = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))
       if (!isLocked) return visit({ name: 'live', stored })
@@ -106,9 +116,9 @@ export class SessionMiddleware {
   }
 
   /** Only a request that has opened the session may queue for it. It reads the session again in its turn. */
-  async #inTurn(request: object, first: Session): Promise<{ state: VisitState; turn: Turn }> {
+  async #inTurn(request: object, first: Session): Promise<{ state: RequestSessionState; turn: RequestLock }> {
     const sessions = await this.sessions()
-    const turn = new Turn(sessions, first.handle, this.#settings, request)
+    const turn = new RequestLock(sessions, first.handle, this.#settings, request)
     const stored = await turn.take(() => getSession(sessions, first.id))
     if (stored) return { state: { name: 'live', stored }, turn }
     return { state: { name: 'displaced', id: first.id, ...((await turn.mayUseFirstRead()) && { last: first }) }, turn }

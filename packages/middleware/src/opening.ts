@@ -12,12 +12,12 @@ import {
   typedOption,
   warnOnce,
 } from '@sojourn/core/internal'
-import type { Sessions } from './sessions.js'
+import type { SessionCalls } from './sessions.js'
 
 /** A region or a client, a promise of it, or a function that opens it. */
 export type SessionsOption = SessionApi | PromiseLike<SessionApi> | (() => MaybePromise<SessionApi>)
 
-type Opener = () => MaybePromise<Sessions>
+type Opener = () => MaybePromise<SessionCalls>
 
 const OPENED = {
   ...portRule('create', 'get', 'replace', 'touch', 'end'),
@@ -51,13 +51,13 @@ const openerOf = (option: SessionsOption): Opener => {
 }
 
 interface Opened {
-  sessions: Sessions & { readonly member?: Member; readonly roster?: Roster; close?(): Promise<void> }
+  sessions: SessionCalls & { readonly member?: Member; readonly roster?: Roster; close?(): Promise<void> }
 }
 
 /** @param isOurs false if the app holds the sessions, too, so that no hot reload may close them */
 const calledOnce = (open: () => MaybePromise<SessionApi>, isOurs = true): Opener => {
   let opened: Opened | undefined
-  let opening: Promise<Sessions> | undefined
+  let opening: Promise<SessionCalls> | undefined
   const keep = async (sessions: SessionApi) => {
     if (!OPENED.takes(sessions, 'sessions', 'session'))
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')

@@ -193,7 +193,7 @@ export const checkOptions = (given: GivenOf<typeof MIDDLEWARE_OPTIONS>) => {
   }
 }
 
-export type Settings = ReturnType<typeof checkOptions>
+export type MiddlewareSettings = ReturnType<typeof checkOptions>
 
 const isLanguage = (tag: string): boolean => {
   try {

@@ -1,10 +1,10 @@
 /** Recognizes requests that pages of other sites have sent. */
 import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
 import { checkOrigin } from '@sojourn/identity'
-import type { Settings } from './options.js'
+import type { MiddlewareSettings } from './options.js'
 
 /** The part of a request that matters here, of Node.js or of the Fetch standard. */
-export interface VisitedRequest {
+export interface IncomingRequest {
   readonly method?: string | undefined
   readonly headers: RequestHeaders
 }
@@ -13,7 +13,7 @@ export interface VisitedRequest {
  * @param own the app's origin as browsers see it, which a proxy may have removed from `Host`
  * @throws CSRF_REFUSED if a page of another site writes
  */
-export const checkWrite = (request: VisitedRequest, own: string | undefined, origins?: readonly string[]): void => {
+export const checkWrite = (request: IncomingRequest, own: string | undefined, origins?: readonly string[]): void => {
   // Most writes. `checkOrigin` would parse all `origins` first.
   if (headerOf(request.headers, 'sec-fetch-site') === 'same-origin') return
   if (own === undefined || headerOf(request.headers, 'origin') !== own)
@@ -24,7 +24,7 @@ export const checkWrite = (request: VisitedRequest, own: string | undefined, ori
  * True if `SameSite` keeps the browser from sending its cookie with this request. Without `subject`, a login looks like
  * any other write, so every request must be able to replace the cookie.
  */
-export const mayWithhold = (request: VisitedRequest, { cookie, subject }: Settings): boolean => {
+export const mayWithhold = (request: IncomingRequest, { cookie, subject }: MiddlewareSettings): boolean => {
   if (subject === undefined || cookie.sameSite === 'none') return false
   const { method, headers } = request
   const isRead = method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'

@@ -7,7 +7,7 @@ import { snapshotOf } from './tracking.js'
 
 type Fields = Record<string, unknown>
 
-export interface Successor {
+export interface NextSession {
   /** The session that takes the writes. Undefined after a logout, which no write may undo. */
   session(): Fields | undefined
   /** True if these fields of the previous session are known not to bring its login back. */
@@ -17,12 +17,12 @@ export interface Successor {
 
 export class ReplacedSession {
   readonly #held: Fields
-  readonly #successor: Successor
+  readonly #successor: NextSession
   readonly #fields: Map<string, unknown>
   /** Copies of the objects that the app has read since, to find changes inside them. */
   readonly #copies = new Map<string, Data>()
 
-  constructor(held: Fields, successor: Successor) {
+  constructor(held: Fields, successor: NextSession) {
     this.#held = held
     this.#successor = successor
     this.#fields = new Map(Object.entries(held))

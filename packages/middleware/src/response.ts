@@ -2,8 +2,8 @@
 import { httpStatusOf, isSojournError, type MaybePromise } from '@sojourn/core/internal'
 import { type AppSession, BaseSession } from './app-session.js'
 import type { SessionMiddleware } from './middleware.js'
+import type { RequestSession } from './request-session.js'
 import { makePrivate, skipsCookies } from './shared-caches.js'
-import type { Visit } from './visit.js'
 
 /** Returns a copy, because the app may give the same object to all users. */
 const withCookies = (response: Response, cookies: readonly string[]): Response => {
@@ -29,7 +29,7 @@ export const savingAtEnd = (body: ReadableStream, save: () => unknown): Readable
   body.pipeThrough(new TransformStream({ flush: async () => void (await save()) }))
 
 /** How a framework holds the session of a request. */
-export interface Holding {
+export interface FrameworkBinding {
   /** The object that stands for the request in all its middleware. */
   readonly context?: object
   /** Returns the session that the app has left in its place: null ends it, and another object replaces its data. */
@@ -43,7 +43,7 @@ export interface Holding {
 }
 
 /** The visits of requests that are being answered, for middleware that is mounted twice. */
-const visits = new WeakMap<object, readonly Visit[]>()
+const visits = new WeakMap<object, readonly RequestSession[]>()
 
 /**
  * Adds the session's cookie to the response of a handler. The session is saved when the handler returns, and again at
@@ -53,12 +53,12 @@ export const respond = async (
   middleware: SessionMiddleware,
   request: Request,
   handle: (session: AppSession) => MaybePromise<Response | undefined>,
-  { context = request, held, refused = (response) => response, isExempt, mayStream = false }: Holding = {},
+  { context = request, held, refused = (response) => response, isExempt, mayStream = false }: FrameworkBinding = {},
 ): Promise<Response> => {
   const outer = visits.get(context) ?? []
   const same = outer.find(({ settings }) => settings.cookie.name === middleware.cookieName)
   if (same) return (await handle(same.session)) as Response
-  let visit: Visit | undefined
+  let visit: RequestSession | undefined
   try {
     visit = await middleware.open(request, undefined, undefined, isExempt)
     visits.set(context, [...outer, visit])

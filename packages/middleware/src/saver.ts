@@ -8,8 +8,9 @@ import {
   newSessionId,
   type Session,
 } from '@sojourn/core/internal'
-import type { Settings } from './options.js'
-import { repeatLost, type Sessions, touchSession } from './sessions.js'
+import type { MiddlewareSettings } from './options.js'
+import { ENDED, type RequestSessionState, writeFor } from './request-session-state.js'
+import { repeatLost, type SessionCalls, touchSession } from './sessions.js'
 import { isReauthenticated, loginIn, subjectIn } from './subject.js'
 import {
   changeTracked,
@@ -22,7 +23,6 @@ import {
   withoutIdentities,
   writeTracked,
 } from './tracking.js'
-import { ENDED, type VisitState, writeFor } from './visit-state.js'
 
 /** Data within these bounds fits any usual limits of a store. */
 const SMALL_BYTES = 8_192
@@ -35,20 +35,20 @@ const JUST_RENEWED_MS = 1_000
 const LOCAL = { read: 'local' } as const
 
 /** The end of the session that a request had in some state. */
-export interface End {
-  readonly state: VisitState
+export interface RequestEnd {
+  readonly state: RequestSessionState
   readonly reason: 'logout' | 'rotated'
 }
 
 /** The parts of a request that all its savers share. */
 export interface SaverContext {
-  readonly settings: Settings
+  readonly settings: MiddlewareSettings
   /** Opens the sessions at the first use. */
-  readonly sessions: () => MaybePromise<Sessions>
+  readonly sessions: () => MaybePromise<SessionCalls>
   /** The browser's `User-Agent`, for a login. */
   device(): string | undefined
   /** Ends a session. If that fails, the request tries again before its response. */
-  end(end: End): Promise<void>
+  end(end: RequestEnd): Promise<void>
 }
 
 /** An id that the app has read before its session is stored. */
@@ -61,7 +61,7 @@ interface PromisedId {
 
 export class Saver implements Tracked {
   readonly #context: SaverContext
-  state: VisitState
+  state: RequestSessionState
   base: Snapshot = NO_DATA
   /** The idle timeout that the app has asked for, in milliseconds, or that of the store. */
   idleTimeout: number | 'default' | undefined
@@ -69,7 +69,7 @@ export class Saver implements Tracked {
   #promised: PromisedId | undefined
   #renewedAt = Number.NEGATIVE_INFINITY
 
-  constructor(context: SaverContext, state: VisitState) {
+  constructor(context: SaverContext, state: RequestSessionState) {
     this.#context = context
     this.state = state
   }
@@ -123,7 +123,7 @@ export class Saver implements Tracked {
       (idleTimeout === undefined && clock.now() - this.#renewedAt < JUST_RENEWED_MS)
     if (isRenewed && !isChecked) return
     // A region's copy is current, and saves the way to the owner of the shard. A client's near cache may be behind.
-    const ask = (sessions: Sessions) =>
+    const ask = (sessions: SessionCalls) =>
       isRenewed && sessions.getNow
         ? sessions.getNow<Data>(stored.id, LOCAL)
         : touchSession(sessions, stored.id, this.#lifetime(sessions))
@@ -160,7 +160,7 @@ export class Saver implements Tracked {
     return this.#context.end({ state, reason: 'logout' }).then(() => this.write(next, id, isLate))
   }
 
-  #lifetime(sessions: Sessions): { readonly idleTimeout?: number } {
+  #lifetime(sessions: SessionCalls): { readonly idleTimeout?: number } {
     const { idleTimeout } = this
     if (idleTimeout === undefined) return {}
     return { idleTimeout: idleTimeout === 'default' ? sessions.lifetimes().idleTimeoutMs : idleTimeout }
@@ -213,7 +213,7 @@ export class Saver implements Tracked {
       // The guest's session ended meanwhile, which does not undo the login.
       return this.#create(next, undefined)
     }
-    const { stored } = this.state as VisitState & { name: 'live' }
+    const { stored } = this.state as RequestSessionState & { name: 'live' }
     if (stored.handle !== handle) this.base = withoutIdentities(this.base)
     try {
       await this.#change(stored.id, next)

@@ -8,6 +8,7 @@ import {
   type IsAssigned,
   isPlainObject,
   isSojournError,
+  type LockCalls,
   type MaybePromise,
   ORIGINS,
   pointerSet,
@@ -17,17 +18,16 @@ import {
   type SessionApi,
   sameValue,
   type TouchOptions,
-  type TurnCalls,
   traceLineage,
 } from '@sojourn/core/internal'
 
-export type Sessions = SessionApi & Partial<AtOnce & TurnCalls & RecentEndsCall>
+export type SessionCalls = SessionApi & Partial<AtOnce & LockCalls & RecentEndsCall>
 
-export const getSession = (sessions: Sessions, id: string): MaybePromise<Session | undefined> =>
+export const getSession = (sessions: SessionCalls, id: string): MaybePromise<Session | undefined> =>
   sessions.getNow ? sessions.getNow<Data>(id) : sessions.get<Data>(id)
 
 export const touchSession = (
-  sessions: Sessions,
+  sessions: SessionCalls,
   id: string,
   options: TouchOptions,
 ): MaybePromise<Session | undefined> =>
@@ -67,7 +67,12 @@ const changedArrays = (was: unknown, is: unknown, path: string): string[] => {
  * Writes the differences between `base` and `next`. If the answer is lost with a server, fields and whole arrays are
  * written again. An increment fails instead, because the data does not show if it was made.
  */
-export const replaceSession = (sessions: Sessions, id: string, next: Data, how: Replacing): MaybePromise<Session> => {
+export const replaceSession = (
+  sessions: SessionCalls,
+  id: string,
+  next: Data,
+  how: Replacing,
+): MaybePromise<Session> => {
   const replace = ({ options, isAssigned }: Replacing): MaybePromise<Session> => {
     if (sessions.replaceNow) return sessions.replaceNow(id, next, options, isAssigned)
     const { assigned, origins } = traceLineage(options.base, next, '', isAssigned, { assigned: [], origins: [] })

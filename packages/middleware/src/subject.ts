@@ -32,13 +32,13 @@ interface Claims {
 }
 
 /** The options that read a login from the data. */
-export interface Logins {
+export interface LoginOptions {
   readonly subject?: SubjectOf | undefined
   readonly auth?: AuthOf | undefined
 }
 
 /** @throws INVALID_OPTION */
-export const checkLogins = ({ subject, auth }: Logins): void => {
+export const checkLogins = ({ subject, auth }: LoginOptions): void => {
   if (auth && !subject) refuseOption('auth', 'describes the login of a user. Give `subject`, too')
 }
 
@@ -56,7 +56,7 @@ const claimsIn = (data: Data, authOf: AuthOf) => {
 /** The options of `create` and `elevate` for the user of the data. Undefined for a guest. */
 export const loginIn = (
   data: Data,
-  logins: Logins,
+  logins: LoginOptions,
 ): (Pick<CreateOptions, 'auth'> & { subject: string }) | undefined => {
   const subject = subjectIn(data, logins.subject)
   return subject === undefined ? undefined : { subject, ...(logins.auth && { auth: claimsIn(data, logins.auth) }) }
@@ -66,7 +66,7 @@ export const loginIn = (
  * True if the same user has logged in again, or with a further method. A claim that is only missing does not count:
  * the ID token of a refresh may lack it.
  */
-export const isReauthenticated = (next: Data, base: Data, { subject, auth }: Logins): boolean => {
+export const isReauthenticated = (next: Data, base: Data, { subject, auth }: LoginOptions): boolean => {
   const user = auth && subjectIn(next, subject)
   if (!auth || user === undefined || user !== subjectIn(base, subject)) return false
   const [is, was] = [claimsIn(next, auth), claimsIn(base, auth)]

@@ -27,7 +27,7 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { plainFields } from './plain.js'
-import { repeatLost, replaceSession, type Sessions, writingArraysWhole } from './sessions.js'
+import { repeatLost, replaceSession, type SessionCalls, writingArraysWhole } from './sessions.js'
 
 /** The data of a session at one time. */
 export interface Snapshot {
@@ -142,7 +142,7 @@ export const writeTracked = (
 
 /** @throws SESSION_EXISTS if another session has the id, or has had it */
 export const createTracked = async (
-  sessions: Sessions,
+  sessions: SessionCalls,
   tracked: Tracked,
   next: Snapshot,
   options: CreateOptions,
@@ -164,7 +164,7 @@ export const createTracked = async (
  * @returns false if the session has ended or expired, or has another id, so that nothing was written
  */
 export const changeTracked = (
-  sessions: Sessions,
+  sessions: SessionCalls,
   tracked: Tracked,
   id: string,
   next: Snapshot,
@@ -242,7 +242,7 @@ const withCounters = (snapshot: Snapshot, counted: Data, counters: readonly stri
   return { data: counters.reduce((data, path) => copy(data, counted, keysOf(path)), snapshot.data), sources }
 }
 
-export const endTracked = async (sessions: Sessions, id: string, reason: EndReason): Promise<void> => {
+export const endTracked = async (sessions: SessionCalls, id: string, reason: EndReason): Promise<void> => {
   await repeatLost(() => sessions.end(id, { reason }))
 }
 

@@ -1,7 +1,7 @@
 /** Recognizes the handshake of a WebSocket. Its connection stays open, and no response ends it. */
 import { headerOf } from '@sojourn/core/internal'
-import type { VisitedRequest } from './other-sites.js'
+import type { IncomingRequest } from './other-sites.js'
 
 /** Node.js sets `upgrade` to false if it serves the request as any other, whatever its headers ask for. */
-export const isUpgrade = (request: VisitedRequest & { readonly upgrade?: boolean }): boolean =>
+export const isUpgrade = (request: IncomingRequest & { readonly upgrade?: boolean }): boolean =>
   request.method === 'GET' && (request.upgrade ?? /^websocket$/i.test(headerOf(request.headers, 'upgrade') ?? ''))

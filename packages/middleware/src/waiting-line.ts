@@ -9,7 +9,7 @@ const lines = new WeakMap<object, Map<SessionKey, WaitingLine>>()
 
 export interface Waiter {
   /** The owner's last answer. */
-  place?: number
+  position?: number
   wake?: () => void
 }
 
@@ -34,7 +34,7 @@ export class WaitingLine {
   get first(): Waiter | undefined {
     let first: Waiter | undefined
     for (const each of this.#waiters)
-      if (each.place !== undefined && each.place < (first?.place ?? Infinity)) first = each
+      if (each.position !== undefined && each.position < (first?.position ?? Infinity)) first = each
     return first
   }
 

@@ -24,8 +24,8 @@ export { cannotListen, listenOn } from './listening.js'
 export { dialLocally, isListening, type LocalListener, listenLocally } from './local-socket.js'
 export { isLocalAddress, sourceAddress } from './source-address.js'
 export { encodingOf, readText } from './text-file.js'
-export { type CreateServer, type Credentials, TlsFiles, type TlsOptions, type TlsSettings } from './tls.js'
-export { type DialOptions, dialWebSocket, type SocketConnection, type SocketHandler } from './websocket.js'
+export { type CreateServer, type PemContents, TlsFiles, type TlsOptions, type TlsSettings } from './tls.js'
+export { dialWebSocket, type SocketConnection, type SocketHandler, type WebSocketDialOptions } from './websocket.js'
 export { tlsFault } from './websocket-faults.js'
 export {
   listenForWebSockets,

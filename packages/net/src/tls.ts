@@ -30,7 +30,7 @@ export interface TlsOptions {
 }
 
 /** The contents of the files. */
-export interface Credentials extends TlsOptions {
+export interface PemContents extends TlsOptions {
   readonly cert?: string
   readonly key?: string
   readonly ca?: string
@@ -51,7 +51,7 @@ export class TlsFiles {
   readonly #isDialing: boolean
   #handshakeFailed: (why: string) => void = () => {}
   readonly #servers = new Set<TlsServer>()
-  #credentials: Credentials
+  #credentials: PemContents
   #print: string
 
   /**
@@ -69,7 +69,7 @@ export class TlsFiles {
     this.#print = printOf(this.#credentials)
   }
 
-  get credentials(): Credentials {
+  get credentials(): PemContents {
     return this.#credentials
   }
 
@@ -96,7 +96,7 @@ export class TlsFiles {
   }
 
   /** Public authorities issue certificates for servers only, so the next renewal would end all links. */
-  #usageFault({ cert }: Credentials): string | undefined {
+  #usageFault({ cert }: PemContents): string | undefined {
     if (!this.#isDialing || !this.#settings.requireClientCertificate || cert === undefined) return undefined
     if (isForClients(new X509Certificate(cert))) return undefined
     return `${this.#option}.certFile: this certificate has only the extended key usage serverAuth. Links with requireClientCertificate need clientAuth, too. Use a private authority, because public ones no longer issue such certificates`
@@ -165,7 +165,7 @@ export class TlsFiles {
     return true
   }
 
-  #read(): Credentials {
+  #read(): PemContents {
     const option = this.#option
     const file = (name: 'certFile' | 'keyFile' | 'caFile') => {
       const path = this.#settings[name]
@@ -209,4 +209,4 @@ export class TlsFiles {
 const handshakeFault = ({ code, message }: Error & { readonly code?: string }): string =>
   code === 'ECONNRESET' ? 'the other side ended the handshake' : (code ?? message)
 
-const printOf = (credentials: Credentials): string => hash('sha256', JSON.stringify(credentials), 'hex')
+const printOf = (credentials: PemContents): string => hash('sha256', JSON.stringify(credentials), 'hex')

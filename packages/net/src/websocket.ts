@@ -148,7 +148,7 @@ export class AttachedSocket implements SocketConnection {
   }
 }
 
-export interface DialOptions {
+export interface WebSocketDialOptions {
   /** The subprotocol that the listener must accept. */
   readonly protocol: string
   /** A longer frame from the other side closes the connection with `FRAME_TOO_LARGE`. */
@@ -175,7 +175,11 @@ export interface DialOptions {
  * })
  * @throws SyntaxError if the address is not `ws:` or `wss:`
  */
-export const dialWebSocket = (url: string, handler: ConnectionHandler, options: DialOptions): SocketConnection => {
+export const dialWebSocket = (
+  url: string,
+  handler: ConnectionHandler,
+  options: WebSocketDialOptions,
+): SocketConnection => {
   const {
     protocol,
     maxFrameBytes,

@@ -1,14 +1,14 @@
 /** One client: runs its commands, writes their replies in order, and stops reading while too much is pending. */
 import type { Socket } from 'node:net'
 import { attempt, isSojournError, SojournError } from '@sojourn/core/internal'
-import { allows, type Scope, type TokenBook } from '@sojourn/region/clients'
+import { allows, type TokenBook, type TokenScope } from '@sojourn/region/clients'
 import { answered, type Caller, type Dialogue, type Request } from './dialogue.js'
 import { Input } from './input.js'
 import { Keys } from './keyspace/keys.js'
 import type { Keyspace } from './keyspace/keyspace.js'
 import { type Bytes, textOf } from './keyspace/values.js'
 import type { ProtocolLimits } from './options.js'
-import type { Rounds, Served } from './rounds.js'
+import type { RoundParticipant, Rounds } from './rounds.js'
 
 const MAX_UNAUTHENTICATED_BYTES = 4_096
 /** The memory of a waiting request, without its arguments. */
@@ -19,7 +19,7 @@ const MAX_COMMANDS_PER_TURN = 1_024
 const MAX_DEFERRED_BYTES = 4_096
 
 /** The listener, as its connections see it. */
-export interface Host {
+export interface ProtocolHost {
   readonly keyspace: Keyspace
   readonly tokens: TokenBook
   readonly limits: ProtocolLimits
@@ -35,11 +35,11 @@ export interface Host {
   failed(error: unknown): void
 }
 
-export class Connection implements Caller, Served {
+export class ProtocolConnection implements Caller, RoundParticipant {
   readonly id: number
   readonly keys: Keys
   readonly limits: ProtocolLimits
-  readonly #host: Host
+  readonly #host: ProtocolHost
   readonly #socket: Socket
   readonly #dialogue: Dialogue
   readonly #input = new Input()
@@ -50,7 +50,7 @@ export class Connection implements Caller, Served {
   #barrier: Request | undefined
   #output = ''
   #heldBytes = 0
-  #login: { readonly token: string; readonly scope: Scope } | undefined
+  #login: { readonly token: string; readonly scope: TokenScope } | undefined
   /** `draining`: the commands that have arrived are still run. `closing`: only pending replies are written. */
   #state: 'open' | 'draining' | 'closing' = 'open'
   /** Since when the client has owed a token, the rest of a command, or its side of the close. Monotonic. */
@@ -59,7 +59,7 @@ export class Connection implements Caller, Served {
   /** True if the last run of commands stopped because none was complete. */
   #isStarved = false
 
-  constructor(id: number, socket: Socket, host: Host) {
+  constructor(id: number, socket: Socket, host: ProtocolHost) {
     this.id = id
     this.keys = new Keys(host.keyspace, () => this.need('admin'))
     this.limits = host.limits
@@ -104,7 +104,7 @@ export class Connection implements Caller, Served {
     this.#owingSince = undefined
   }
 
-  need(scope: Scope): void {
+  need(scope: TokenScope): void {
     if (this.#login === undefined) throw new SojournError('TOKEN_REFUSED', 'no token was given', { reason: 'missing' })
     if (!allows(this.#login.scope, scope))
       throw new SojournError(

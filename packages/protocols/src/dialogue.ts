@@ -1,6 +1,6 @@
 /** The contract between a connection and the protocol that it speaks. */
 import { type MaybePromise, SojournError } from '@sojourn/core/internal'
-import type { Scope } from '@sojourn/region/clients'
+import type { TokenScope } from '@sojourn/region/clients'
 import type { Input } from './input.js'
 import type { Key } from './keyspace/entry.js'
 import type { Keys } from './keyspace/keys.js'
@@ -33,7 +33,7 @@ export interface Caller {
   /** @throws TOKEN_REFUSED, OVERLOADED */
   authenticate(token: Bytes): void
   /** @throws TOKEN_REFUSED, SCOPE_REFUSED */
-  need(scope: Scope): void
+  need(scope: TokenScope): void
   /** Reports an error to the server, and returns its reply. */
   failed(error: unknown): Bytes
   /** Closes the connection after the pending replies. */
@@ -86,7 +86,7 @@ export const replyMeter = ({ limits: { maxReplyBytes: limit } }: Caller) => {
 }
 
 /** Maps one item after the other, because a command may name a key twice. */
-export const inTurn = async <T, R>(
+export const mapSerially = async <T, R>(
   items: readonly T[],
   each: (item: T, index: number) => MaybePromise<R>,
 ): Promise<R[]> => {

@@ -2,19 +2,19 @@
 import type { Server, Socket } from 'node:net'
 import { defaultsOf, isSojournError, SojournError, type Timer } from '@sojourn/core/internal'
 import { ConnectionBudget, listenOn, TlsFiles } from '@sojourn/net'
-import { Connection, type Host } from './connection.js'
+import { ProtocolConnection, type ProtocolHost } from './connection.js'
 import { PROTOCOL_LIMITS, type ProtocolLimits } from './options.js'
 import { Rounds } from './rounds.js'
 
 const SWEEP_MS = 1_000
 
-export interface ListenerOptions extends Pick<Host, 'keyspace' | 'tokens' | 'dialogue'> {
+export interface ListenerOptions extends Pick<ProtocolHost, 'keyspace' | 'tokens' | 'dialogue'> {
   /** The name in the settings. */
   readonly name: string
   readonly limits?: ProtocolLimits
   readonly tls?: TlsFiles
   /** Called after each command. */
-  readonly ran?: Host['ran']
+  readonly ran?: ProtocolHost['ran']
   /** Called for each refused command or connection, and for bugs. */
   readonly failed?: (error: unknown) => void
 }
@@ -27,12 +27,12 @@ export interface ListenerOptions extends Pick<Host, 'keyspace' | 'tokens' | 'dia
  */
 export class ProtocolListener {
   readonly #name: string
-  readonly #host: Host
+  readonly #host: ProtocolHost
   readonly #server: Server
   readonly #budget: ConnectionBudget
   /** Including those in a TLS handshake. */
   readonly #sockets = new Set<Socket>()
-  readonly #connections = new Set<Connection>()
+  readonly #connections = new Set<ProtocolConnection>()
   readonly #commands = new Map<string, number>()
   readonly #errors = new Map<string, number>()
   #address: { readonly host: string; readonly port: number } | undefined
@@ -125,7 +125,7 @@ export class ProtocolListener {
   }
 
   #accept(socket: Socket): void {
-    const connection = new Connection(++this.#accepted, socket, this.#host)
+    const connection = new ProtocolConnection(++this.#accepted, socket, this.#host)
     this.#connections.add(connection)
     this.#budget.refuseWith(socket, () => connection.abort(this.#tooManyHandshakes()))
     // A reset is the usual end of a client's process. `close` follows.

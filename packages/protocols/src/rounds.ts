@@ -1,7 +1,7 @@
 /** Serves all connections that have work in one step of the event loop. */
 import type { Clock } from '@sojourn/core/internal'
 
-export interface Served {
+export interface RoundParticipant {
   /** Runs the commands that have arrived. */
   work(): void
   /** Writes their replies. */
@@ -14,13 +14,13 @@ export interface Served {
  */
 export class Rounds {
   readonly #clock: Pick<Clock, 'soon'>
-  #next: Served[] = []
+  #next: RoundParticipant[] = []
 
   constructor(clock: Pick<Clock, 'soon'>) {
     this.#clock = clock
   }
 
-  add(connection: Served): void {
+  add(connection: RoundParticipant): void {
     if (this.#next.push(connection) === 1) this.#clock.soon(this.#run)
   }
 

@@ -3,7 +3,7 @@ import { type Limits, type SharedStorage, warnOnce } from '@sojourn/core/interna
 import { jsonIn } from '@sojourn/net'
 import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
-import { changedIn, marksOf } from './shards/setting-marks.js'
+import { changedIn, fingerprintsOf } from './shards/fingerprints.js'
 
 type Notes = SharedStorage['notes']
 
@@ -35,7 +35,7 @@ export const writeAppNotes = async (notes: Notes, settings: RegionSettings): Pro
   const { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth } = settings.limits
   const noted = await readAppNotes(notes)
   const previous = noted.app?.subjectKey
-  const { subjectKey = previous } = marksOf(shared, false)
+  const { subjectKey = previous } = fingerprintsOf(shared, false)
   if (previous !== undefined && subjectKey !== previous) warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', KEY_CHANGED)
   const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
   const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData, limits }

@@ -33,8 +33,8 @@ import {
   syncDirectory,
   writeWhole,
 } from '@sojourn/store'
-import { MARK_FILE, markFilesIn } from './mark-files.js'
 import { RESTORED } from './restored-region.js'
+import { STAMP_FILE, stampFilesIn } from './stamp-files.js'
 
 /** Contains the socket, the address and the marks of each process, and the name of the owner of each shard. */
 const PROCESSES = 'processes'
@@ -153,7 +153,7 @@ class SharedDirectory implements SharedStorage {
     this.#options = options
     this.#member = options.member
     this.notes = notesIn(location, this.#member.id)
-    this.marks = markFilesIn(processesIn(location))
+    this.marks = stampFilesIn(processesIn(location))
     this.#identity = identityOf(location)
     refuseForeign(this.#placeOf(0), options.region)
     if (shards > 1) markDivided(location, options.region, this.#member.id)
@@ -221,7 +221,7 @@ class SharedDirectory implements SharedStorage {
     for (const id of idsOf(SOCKET))
       if (!live.has(id) && this.#ageOfSocket(id) > NEW_SOCKET_MS) rmSync(this.#socketFile(id), { force: true })
     for (const id of idsOf(ADDRESS)) if (isGone(id)) rmSync(this.#addressFile(id), { force: true })
-    for (const id of idsOf(MARK_FILE)) if (isGone(id) && !owners.includes(id)) this.marks.remove(id)
+    for (const id of idsOf(STAMP_FILE)) if (isGone(id) && !owners.includes(id)) this.marks.remove(id)
   }
 
   /** True until a new process has published its settings. It may be a guest, for which no shard should move. */

@@ -14,8 +14,8 @@ import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
 import { readArrival } from './moving/move-notes.js'
-import { refuseMistyped } from './place.js'
 import { forgetRestored, isRestored, noteRestored } from './restored-region.js'
+import { refuseMistyped } from './storage-location.js'
 
 export interface FillRegionOptions extends FillOptions {
   readonly region: string

@@ -5,7 +5,7 @@ import { GRANT_MS } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
 import type { PortRequest } from './links/link-port.js'
 import { type LinkHooks, RegionLinks } from './links/region-links.js'
-import type { Whereabouts } from './moving/locate.js'
+import type { FoundLocation } from './moving/locate.js'
 import { type Departure, decide, movedAway, noteDeparture, randomId } from './moving/move-notes.js'
 import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
@@ -16,11 +16,11 @@ import { Processes } from './routing/processes.js'
 import { Router } from './routing/router.js'
 import { ServedShards } from './routing/served-shards.js'
 import { SubjectLimit } from './routing/subject-limit.js'
-import type { NewPlace, Successors } from './routing/successors.js'
+import type { NewLocation, Successors } from './routing/successors.js'
 import { idOfShard } from './shard-number.js'
-import { Guests } from './shards/guests.js'
+import { fingerprintsOf, withFingerprints } from './shards/fingerprints.js'
+import { NonOwners } from './shards/non-owners.js'
 import type { OwnShard } from './shards/own-shard.js'
-import { marksOf, withMarks } from './shards/setting-marks.js'
 import { limitsOfShard } from './shards/shard-limits.js'
 import type { Reserved } from './shards/shard-state.js'
 import { Shards } from './shards/shards.js'
@@ -43,26 +43,26 @@ export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | '
 /** The parts of a membership that exist before its storage is connected. */
 interface Joining {
   readonly settings: RegionSettings
-  readonly where: Whereabouts
+  readonly where: FoundLocation
   readonly host: RegionHost
   readonly hooks: MemberHooks
   readonly links: RegionLinks
   readonly processes: Processes
   readonly served: ServedShards
   readonly grants: Grants
-  readonly guests: Guests
+  readonly nonOwners: NonOwners
   readonly member: Shards['member']
 }
 
 /** A process that has crashed stays in the roster of a database for up to this many leases. */
 const LISTED_LEASES = 2
 
-export class Membership implements NewPlace {
-  readonly where: Whereabouts
+export class Membership implements NewLocation {
+  readonly where: FoundLocation
   readonly shards: Shards
   readonly processes: Processes
   readonly links: RegionLinks
-  readonly guests: Guests
+  readonly nonOwners: NonOwners
   readonly router: Router
   readonly #joining: Joining
   /** Undefined for a region of one shard. */
@@ -74,7 +74,7 @@ export class Membership implements NewPlace {
   private constructor(joining: Joining, storage: SharedStorage) {
     const { settings, processes, hooks } = joining
     this.#joining = joining
-    ;({ where: this.where, processes: this.processes, links: this.links, guests: this.guests } = joining)
+    ;({ where: this.where, processes: this.processes, links: this.links, nonOwners: this.nonOwners } = joining)
     const shards = this.#makeShards(storage)
     const router = new Router({ ...settings, shards, processes })
     this.shards = shards
@@ -100,7 +100,7 @@ export class Membership implements NewPlace {
   }
 
   /** Listens for the other members, and connects to the storage. The process takes its first shards at {@link ready}. */
-  static async join(settings: RegionSettings, where: Whereabouts, host: RegionHost, hooks: MemberHooks) {
+  static async join(settings: RegionSettings, where: FoundLocation, host: RegionHost, hooks: MemberHooks) {
     let joined: Membership | undefined
     const { clock, random, maxFormat } = settings
     const { place, arrival, target } = where
@@ -126,30 +126,47 @@ export class Membership implements NewPlace {
     const grants = new Grants(id, clock, settings.maxGrants, (key) => served.runs(key))
     // The next owner of a shard does not know the copies, so they end before the lease.
     const mayGrant = () => joined?.shards.isHeld(GRANT_MS) === true && joined.shards.all.every(({ isOpen }) => isOpen)
-    const listening = await processes.listen(served, { watches: grants.watches, marks: grants.marks, mayGrant })
+    const listening = await processes.listen(served, {
+      watches: grants.watches,
+      versionStamps: grants.versionStamps,
+      mayGrant,
+    })
     const member = { id, address: advertisedUrl(listening, place.advertise) + (path && `/${path}`) }
-    const marks = marksOf(settings.shared, isCommand)
-    const guests = new Guests({ marks, needsSecret: place.secret !== '', isPatient: !!host.visit, clock, failed })
+    const marks = fingerprintsOf(settings.shared, isCommand)
+    const nonOwners = new NonOwners({
+      fingerprints: marks,
+      needsSecret: place.secret !== '',
+      isPatient: !!host.visit,
+      clock,
+      failed,
+    })
     // A region of one process has one shard, whatever its options say.
     const maySplit = !isCommand && place.sockets !== undefined
     const wish = { shards: (maySplit && settings.shards) || 0, isLeaving: !isCommand && target !== undefined }
     const storage = await place.engine
-      .connect(String(place.location), { ...here, member: withMarks(member, marks, maxFormat, wish), lost: failed })
+      .connect(String(place.location), {
+        ...here,
+        member: withFingerprints(member, marks, maxFormat, wish),
+        lost: failed,
+      })
       .catch((error: unknown) => processes.close().then(() => Promise.reject(error)))
-    grants.marks.use(storage.marks)
-    joined = new Membership({ settings, where, host, hooks, links, processes, served, grants, guests, member }, storage)
+    grants.versionStamps.use(storage.marks)
+    joined = new Membership(
+      { settings, where, host, hooks, links, processes, served, grants, nonOwners, member },
+      storage,
+    )
     return joined
   }
 
   #makeShards(storage: SharedStorage): Shards {
-    const { settings, host, hooks, processes, served, grants, guests, member } = this.#joining
+    const { settings, host, hooks, processes, served, grants, nonOwners, member } = this.#joining
     return new Shards({
       storage,
       member,
       clock: settings.clock,
       grants,
       isMoving: hooks.isMoving,
-      rolesIn: (roster) => guests.rolesIn(roster),
+      rolesIn: (roster) => nonOwners.rolesIn(roster),
       openReplica: (...opening) => this.#openReplica(...opening),
       opened: (own) => {
         own.replica.on('committed', (keys) => served.changed('committed', keys))
@@ -167,7 +184,7 @@ export class Membership implements NewPlace {
   }
 
   #openReplica(shard: number, opening: Storage, isOwner: () => boolean, index: Reserved['index']) {
-    const { settings, where, host, hooks, links, grants, guests } = this.#joining
+    const { settings, where, host, hooks, links, grants, nonOwners } = this.#joining
     const { around = (engine) => engine } = host
     const { count, fairShare, storage } = this.shards
     const checkStayed = async (attempt: string) => {
@@ -193,7 +210,7 @@ export class Membership implements NewPlace {
         },
       },
       {
-        ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: guests },
+        ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: nonOwners },
         isCutOff: others.length > 0 && others.every(({ replica }) => replica.states.catchUp.isCutOff),
         copiesEnded: () => grants.ended(),
         newId: (entropy) => idOfShard(shard, count, entropy),
@@ -205,14 +222,14 @@ export class Membership implements NewPlace {
 
   /** Resolves when all shards run. @throws INVALID_OPTION if the settings conflict with those of live processes */
   async ready(untilMs: number): Promise<void> {
-    const { shards, guests } = this
+    const { shards, nonOwners } = this
     const { clock } = this.#joining.settings
     const waitMs = LISTED_LEASES * (shards.storage.leaseMs ?? 0)
     const refuseAt = clock.monotonic() + waitMs
     await shards.ready(untilMs)
-    if (!guests.refusal) return
-    while (guests.refusal) {
-      if (clock.monotonic() >= refuseAt) throw guests.refusal
+    if (!nonOwners.refusal) return
+    while (nonOwners.refusal) {
+      if (clock.monotonic() >= refuseAt) throw nonOwners.refusal
       await shards.changed()
     }
     await shards.ready(untilMs + waitMs)

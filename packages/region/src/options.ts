@@ -21,17 +21,17 @@ import type { RegionHost } from './host.js'
 import { type LinkSettings, linkSettings } from './links/settings.js'
 import { REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
-import { aboutMovedFrom, absolute, type Place, placeOf } from './place.js'
 import { networkSockets, type SharedSockets } from './process-sockets.js'
-import type { SharedSettings } from './shards/setting-marks.js'
+import type { SharedSettings } from './shards/fingerprints.js'
 import { sharing } from './shared-listener.js'
+import { aboutMovedFrom, absolute, type StorageLocation, storageLocationOf } from './storage-location.js'
 
 export interface RegionSettings {
   readonly region: string
   /** That of the option `location`. */
-  readonly place: Place
+  readonly place: StorageLocation
   /** Resolved only when it is needed, because it may be gone. */
-  readonly movedFrom: (() => Promise<Place>) | undefined
+  readonly movedFrom: (() => Promise<StorageLocation>) | undefined
   /** How long the old place keeps its sessions after a switch to a database. */
   readonly keepMs: number
   /** Undefined if the region keeps its number, or gets the default of its storage. */
@@ -136,13 +136,13 @@ const placesOf = async (
   const { location, movedFrom, ports } = settings
   const options = { ...settings, sockets, engine }
   const directory = movedFrom === undefined ? undefined : absolute(movedFrom)
-  const place = await placeOf(location, { ...options, shared: ports.shared, currentLocation })
+  const place = await storageLocationOf(location, { ...options, shared: ports.shared, currentLocation })
   if (movedFrom === undefined) return { place, movedFrom }
   if (movedFrom === IN_MEMORY || place.sockets === undefined)
     refuseOption('movedFrom', 'only regions in a directory or a database can move, and only to one of these')
-  let origin: Promise<Place> | undefined
+  let origin: Promise<StorageLocation> | undefined
   const resolve = () => {
-    origin ??= placeOf(movedFrom, { ...options, shared: ports.movedFrom }, directory).catch(aboutMovedFrom)
+    origin ??= storageLocationOf(movedFrom, { ...options, shared: ports.movedFrom }, directory).catch(aboutMovedFrom)
     return origin
   }
   return { place, movedFrom: resolve }

@@ -5,10 +5,10 @@ import type { RegionHost } from './host.js'
 import { LinkPort } from './links/link-port.js'
 import { type MemberHooks, Membership } from './membership.js'
 import type { MoveRequest } from './moving/coordinator.js'
-import { locate, type Whereabouts } from './moving/locate.js'
+import { type FoundLocation, locate } from './moving/locate.js'
 import { Move } from './moving/move.js'
 import { type Departure, readArrival, readDeparture } from './moving/move-notes.js'
-import { OldPlace } from './moving/old-place.js'
+import { OldLocation } from './moving/old-location.js'
 import type { RegionSettings } from './options.js'
 import { checkRestored } from './restored-region.js'
 import { Successors } from './routing/successors.js'
@@ -42,7 +42,7 @@ export class Placement {
   readonly #host: RegionHost
   readonly #hooks: PlacementHooks
   #move: Move | undefined
-  #oldPlace: OldPlace | undefined
+  #oldPlace: OldLocation | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
   readonly #retiring = new OpenWork()
   /** Erases the old place. A start that waits for a move sleeps in it. */
@@ -61,7 +61,7 @@ export class Placement {
   /** Call {@link close} also if it fails. @throws the errors of `openRegion` */
   async open(): Promise<void> {
     const settings = this.#settings
-    let where: Whereabouts = settings.movedFrom ? await locate(settings) : { place: settings.place }
+    let where: FoundLocation = settings.movedFrom ? await locate(settings) : { place: settings.place }
     for (let joins = 1; !(await this.#enter(where)); joins++) {
       await this.#move?.close()
       await this.current.close()
@@ -80,14 +80,14 @@ export class Placement {
   }
 
   /** Returns false if the region is elsewhere. */
-  async #enter(where: Whereabouts): Promise<boolean> {
+  async #enter(where: FoundLocation): Promise<boolean> {
     const { shards: wanted, clock } = this.#settings
     // The switch may have been just before this start.
     if (where.arrival) this.#switchedAt = clock.monotonic()
     const membership = await this.#join(where)
     const { storage, count } = membership.shards
     this.current = membership
-    this.#oldPlace = new OldPlace(this.#settings, membership, this.#host, where)
+    this.#oldPlace = new OldLocation(this.#settings, membership, this.#host, where)
     const [departure, arrival] = await Promise.all([readDeparture(storage), readArrival(storage)])
     if (departure || (arrival && !where.arrival)) return false
     await checkRestored(storage, String(where.place.location), this.#host.awaitsRestored)
@@ -108,7 +108,7 @@ export class Placement {
     }
   }
 
-  async #join(where: Whereabouts): Promise<Membership> {
+  async #join(where: FoundLocation): Promise<Membership> {
     const { clock } = this.#settings
     const host = this.#host
     let joined: Membership | undefined
@@ -192,7 +192,7 @@ export class Placement {
     this.#hooks.switched(old)
     this.current = next
     this.#switchedAt = this.#settings.clock.monotonic()
-    this.#oldPlace = new OldPlace(this.#settings, next, this.#host, { arrived, mustErase: true, total: last?.total })
+    this.#oldPlace = new OldLocation(this.#settings, next, this.#host, { arrived, mustErase: true, total: last?.total })
     next.shards.start(reserved)
     if (this.#task.isClosed) return
     this.#move = this.#moveFrom(next)

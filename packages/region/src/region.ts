@@ -24,13 +24,13 @@ import { Desired } from './desired.js'
 import type { RegionHost } from './host.js'
 import type { Membership } from './membership.js'
 import type { RegionSettings } from './options.js'
-import type { Place } from './place.js'
 import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
 import type { Probes } from './probes.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
 import type { AskOwner } from './routing/router.js'
 import type { Shards } from './shards/shards.js'
 import { type RegionStatus, statusesIn, statusOf } from './status.js'
+import type { StorageLocation } from './storage-location.js'
 
 export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal */
@@ -256,7 +256,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   }
 
   /** @internal The place in which the region is now. */
-  get place(): Place {
+  get place(): StorageLocation {
     return this.#placement.current.where.place
   }
 

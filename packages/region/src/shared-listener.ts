@@ -18,12 +18,12 @@ interface Door {
 interface Shared {
   readonly listening: Promise<Listener>
   /** By path. */
-  readonly doors: Map<string, Door>
+  readonly handlers: Map<string, Door>
 }
 
 const PATH = /^\/?([^/?]*)/
 
-const accepted = (doors: Shared['doors'], connection: SocketConnection): SocketHandler => {
+const accepted = (doors: Shared['handlers'], connection: SocketConnection): SocketHandler => {
   const door = doors.get(PATH.exec(connection.url ?? '')![1]!) ?? onlyDoor(doors, connection)
   if (door === undefined || door.isStopped) {
     connection.close('SHARD_MOVED: the region has moved')
@@ -43,7 +43,7 @@ const accepted = (doors: Shared['doors'], connection: SocketConnection): SocketH
 }
 
 /** For sockets that do not tell the path. */
-const onlyDoor = (doors: Shared['doors'], { url }: SocketConnection): Door | undefined =>
+const onlyDoor = (doors: Shared['handlers'], { url }: SocketConnection): Door | undefined =>
   url === undefined && doors.size === 1 ? [...doors.values()][0] : undefined
 
 export const sharing = (sockets: ProcessSockets): SharedSockets => {
@@ -52,11 +52,11 @@ export const sharing = (sockets: ProcessSockets): SharedSockets => {
     (path: string): ListenForSockets =>
     async (options, accept) => {
       const name = `${options.host} ${options.port}`
-      const doors = listeners.get(name)?.doors ?? new Map<string, Door>()
+      const doors = listeners.get(name)?.handlers ?? new Map<string, Door>()
       const door: Door = { accept, connections: new Set(), isStopped: false }
       doors.set(path, door)
       const listening = listeners.get(name)?.listening ?? sockets.listen(options, (each) => accepted(doors, each))
-      listeners.set(name, { listening, doors })
+      listeners.set(name, { listening, handlers: doors })
       const listener = await listening.catch((error: unknown) => {
         listeners.delete(name)
         throw error
@@ -64,7 +64,7 @@ export const sharing = (sockets: ProcessSockets): SharedSockets => {
       const stop = () => {
         door.isStopped = true
         if (![...doors.values()].every(({ isStopped }) => isStopped)) return
-        if (listeners.get(name)?.doors === doors) listeners.delete(name)
+        if (listeners.get(name)?.handlers === doors) listeners.delete(name)
         listener.stop()
       }
       return {

@@ -19,8 +19,8 @@ import {
   warnOfShort,
 } from '@sojourn/core/internal'
 import { TlsFiles } from '@sojourn/net'
-import { SealedEngine } from '@sojourn/store'
-import { hostOfRegion, LINK_DIALECT, type LinkShard, ONLY_SHARD, speechOf } from '@sojourn/wire'
+import { EncryptedEngine } from '@sojourn/store'
+import { hostOfRegion, LINK_DIALECT, type LinkShard, ONLY_SHARD, protocolOfferOf } from '@sojourn/wire'
 import { TrustedClock } from './agreement/trusted-clock.js'
 import type { MoveHost } from './moving/split-gate.js'
 import { optionFaults, withinLifetime } from './option-faults.js'
@@ -38,7 +38,7 @@ export type { EventOptions, Ports, ReplicaOptions } from './options.generated.js
 type Given = GivenOf<typeof REPLICA_OPTIONS>
 
 /** Validated and complete, with durations in milliseconds. */
-export type Settings = Readonly<ReturnType<typeof resolveOptions>>
+export type ReplicaSettings = Readonly<ReturnType<typeof resolveOptions>>
 
 const read = settingsReader(REPLICA_OPTIONS, 'openReplica')
 
@@ -49,7 +49,7 @@ const HOSTLESS = 'tls.bindRegion gives no valid host name for it. Use lower-case
  * @throws INVALID_OPTION if the region cannot be added with this name and address
  */
 export const checkPeer = (
-  settings: Pick<Settings, 'region' | 'secret' | 'certificates'>,
+  settings: Pick<ReplicaSettings, 'region' | 'secret' | 'certificates'>,
   region: string,
   url: string | null,
 ): void => {
@@ -64,7 +64,7 @@ export const checkPeer = (
  * @example checkRemoval({ members: 3, read: 'local', write: 2 })
  * @throws INVALID_OPTION if the default levels need more regions than would remain
  */
-export const checkRemoval = ({ members, read, write }: Pick<Settings, 'members' | 'read' | 'write'>): void => {
+export const checkRemoval = ({ members, read, write }: Pick<ReplicaSettings, 'members' | 'read' | 'write'>): void => {
   regionsNeeded(read, members - 1, 'consistency.read')
   regionsNeeded(write, members - 1, 'consistency.write')
 }
@@ -83,7 +83,10 @@ export const checkRekey = (isEncrypted: boolean, encryption: unknown): void => {
 }
 
 /** The lifetime that a call requests, milliseconds. @throws INVALID_OPTION if it exceeds the store's maximum */
-export const lifetimeOf = ({ maxLifetimeMs }: Pick<Settings, 'maxLifetimeMs'>, asked: Duration | undefined): number => {
+export const lifetimeOf = (
+  { maxLifetimeMs }: Pick<ReplicaSettings, 'maxLifetimeMs'>,
+  asked: Duration | undefined,
+): number => {
   const lifetimeMs = optionalDuration(asked, 'maxLifetime') ?? maxLifetimeMs
   if (lifetimeMs <= maxLifetimeMs) return lifetimeMs
   return refuseOption(
@@ -97,7 +100,7 @@ export const lifetimeOf = ({ maxLifetimeMs }: Pick<Settings, 'maxLifetimeMs'>, a
  * `limits.maxTimeoutMs`
  */
 export const callTimeout = (
-  { timeoutMs, limits }: Pick<Settings, 'timeoutMs' | 'limits'>,
+  { timeoutMs, limits }: Pick<ReplicaSettings, 'timeoutMs' | 'limits'>,
   asked: Duration | undefined,
 ): number => {
   if (asked === undefined) return timeoutMs
@@ -139,7 +142,7 @@ const linkSettings = (links: ReturnType<typeof read>['links']) => ({
   linkTimeoutMs: links.timeout,
   maxReconnectDelayMs: links.maxReconnectDelay,
   digestIntervalMs: links.digestInterval,
-  speech: speechOf(LINK_DIALECT, links.maxVersion),
+  protocolOffer: protocolOfferOf(LINK_DIALECT, links.maxVersion),
 })
 
 /** The place of a replica in a region of shards. */
@@ -227,7 +230,11 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
         peerCount: () => peers.size,
       }),
       random,
-      storage: new SealedEngine(engineOf(storage), { encryption: others.encryption, random, keepsKey: !!host?.visit }),
+      storage: new EncryptedEngine(engineOf(storage), {
+        encryption: others.encryption,
+        random,
+        keepsKey: !!host?.visit,
+      }),
       transport: ports.transport ?? webSocketTransport(clock, certificates?.transport),
     },
   }

@@ -1,6 +1,6 @@
 /** Reports sessions whose deadline has passed, and purges their records after a grace. */
 import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
-import { dueAt, expiresAt, nextTurn, Task } from '@sojourn/core/internal'
+import { dueAt, expiresAt, nextTick, Task } from '@sojourn/core/internal'
 import type { Entry, Reading, RecordStore } from '@sojourn/store'
 import type { TrustedClock } from './agreement/trusted-clock.js'
 import type { Events } from './events.js'
@@ -102,7 +102,7 @@ export class Reaper {
       const reading = store.read(key, 'scan')
       this.#look(key, reading instanceof Promise ? await reading : reading, now)
       if (count % RECORDS_A_TURN > 0) continue
-      await nextTurn(clock)
+      await nextTick(clock)
       if (this.#recordings.size > 0) await this.#recorded()
       now = clock.now()
     }

@@ -1,8 +1,8 @@
 /** Reads all records while other tasks run. */
 import type { Clock, SessionKey, StoredSession } from '@sojourn/core/internal'
-import { expiresAt, nextTurn } from '@sojourn/core/internal'
+import { expiresAt, nextTick } from '@sojourn/core/internal'
 import type { Reading, RecordStore } from '@sojourn/store'
-import type { Settings } from './options.js'
+import type { ReplicaSettings } from './options.js'
 import type { Logins } from './subjects/logins.js'
 import type { Subjects } from './subjects/subjects.js'
 
@@ -27,7 +27,7 @@ export const scanRecords = async function* (
   for (const keys of store.index.keys(slice))
     for (const [at, key] of keys.entries()) {
       // Also before the first record, because most slices are shorter than one batch.
-      if (count++ % RECORDS_A_TURN === 0) await nextTurn(clock)
+      if (count++ % RECORDS_A_TURN === 0) await nextTick(clock)
       if (isOver()) return
       store.readAhead(keys, at)
       yield [key, await store.readCommitted(key, 'scan')]
@@ -36,7 +36,7 @@ export const scanRecords = async function* (
 
 interface Listed {
   readonly store: RecordStore
-  readonly settings: Pick<Settings, 'ports'>
+  readonly settings: Pick<ReplicaSettings, 'ports'>
   readonly subjects: Pick<Subjects, 'shows'>
 }
 
@@ -76,7 +76,7 @@ const recentSubjects = async (
   store.index.closeFeed(cursor)
   const subjects = new Set<string>()
   for (const [at, key] of keys.entries()) {
-    if (at % RECORDS_A_TURN === 0) await nextTurn(clock)
+    if (at % RECORDS_A_TURN === 0) await nextTick(clock)
     if (isOver()) break
     store.readAhead(keys, at)
     const reading = await store.readCommitted(key, 'scan')

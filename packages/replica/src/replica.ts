@@ -50,7 +50,7 @@ import { EndLog } from './calls/end-log.js'
 import { Ends } from './calls/ends.js'
 import { HeldStates } from './calls/held-states.js'
 import { Reads } from './calls/reads.js'
-import { Turns } from './calls/turns.js'
+import { SessionLocks } from './calls/session-locks.js'
 import { FormerNames } from './deprecated.js'
 import type { ReplicaEvents } from './events.js'
 import { inspectSession } from './inspection.js'
@@ -69,7 +69,7 @@ import { SubjectCalls } from './subjects/subject-calls.js'
  */
 export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDisposable {
   /** @internal */
-  readonly turns: Turns
+  readonly turns: SessionLocks
   /** @internal */
   readonly states: HeldStates
   readonly #runtime: Runtime
@@ -92,7 +92,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     this.#reads = new Reads(runtime, this.#commits)
     this.#logins = new LoginCalls(runtime, this.#commits, this.#changes)
     this.#subjects = new SubjectCalls(runtime, this.#commits, this.#ends)
-    this.turns = Turns.of(runtime)
+    this.turns = SessionLocks.of(runtime)
     this.states = new HeldStates(runtime, this.#commits.catchUp)
   }
 

@@ -10,7 +10,7 @@ import { WriteQuorum } from './agreement/write-quorum.js'
 import { Conflicts } from './conflicts.js'
 import { drain } from './drain.js'
 import { Events } from './events.js'
-import type { Settings } from './options.js'
+import type { ReplicaSettings } from './options.js'
 import { Outbox } from './outbox/outbox.js'
 import { CertificateWatch } from './peering/certificate-watch.js'
 import { Intake } from './peering/intake.js'
@@ -26,7 +26,7 @@ import { Subjects } from './subjects/subjects.js'
 import { newTotals } from './totals.js'
 
 export class Runtime {
-  readonly settings: Settings
+  readonly settings: ReplicaSettings
   readonly store: RecordStore
   readonly actors: Actors
   readonly #succession: Succession
@@ -58,12 +58,12 @@ export class Runtime {
   /** Set when another process has taken over the store. This one may no longer answer calls or peers. */
   fenced: SojournError | undefined
 
-  private constructor(settings: Settings, store: RecordStore) {
+  private constructor(settings: ReplicaSettings, store: RecordStore) {
     const { clock } = settings.ports
     const failed = (error: unknown) => this.failed(error)
     this.settings = settings
     this.store = store
-    const { seal } = settings.ports.storage
+    const { encryption: seal } = settings.ports.storage
     this.rekey = seal && new Rekey(seal, store, clock)
     this.#succession = new Succession(store, clock, settings.peers)
     this.actors = new Actors(store, this.#succession)
@@ -143,9 +143,9 @@ export class Runtime {
       restored: store.recovered.progress.vector,
       maxFeeds: limits.maxVectorFeeds,
       committed: () => store.committed,
-      claimed: (feed) => {
+      onFeedAdvanced: (feed) => {
         store.progressed()
-        for (const link of this.links) link.claimed(feed)
+        for (const link of this.links) link.onFeedAdvanced(feed)
       },
       acked: (by, through) => {
         if (peers.has(by)) this.writes.acked(by, through)
@@ -168,7 +168,7 @@ export class Runtime {
         if (link?.peer === peer) link.send(ask)
       },
       repair,
-      doubts: this.store.doubts,
+      unverified: this.store.unverified,
     })
   }
 
@@ -181,7 +181,7 @@ export class Runtime {
         this.totals.corrupt++
         this.events.emit('fault', { code: 'STORE_CORRUPT', message: `the stored record ${key} cannot be read` })
       },
-      doubts: this.store.doubts,
+      unverified: this.store.unverified,
       peers,
       confirm: (key) => this.reads.consult(key, 'linked', timeoutMs),
     })
@@ -233,7 +233,7 @@ export class Runtime {
   }
 
   /** Opens the store, then the links. @throws the errors of `openReplica` */
-  static async open(settings: Settings, isShard = false): Promise<Runtime> {
+  static async open(settings: ReplicaSettings, isShard = false): Promise<Runtime> {
     // The store calls back as soon as it is open, before the runtime exists.
     let runtime: Runtime | undefined
     const { ports, location, fsync, erasureIntervalMs, limits, events } = settings
@@ -354,7 +354,7 @@ export class Runtime {
   async compareDigests(): Promise<void> {
     await this.digests.readAll()
     for (const link of this.links)
-      if (link.isLive && link.hasRoom && link.can('digest')) link.send(this.digests.all(true))
+      if (link.isLive && link.hasCapacity && link.can('digest')) link.send(this.digests.all(true))
   }
 
   /** Reported on a later turn, when there can be listeners. Peers are asked as soon as they are linked. */

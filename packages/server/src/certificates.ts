@@ -1,7 +1,7 @@
 /** The certificate files of a server's listeners, and the host names that peers' certificates must have. */
 import { type HostOf, TlsFiles } from '@sojourn/net'
 import { hostOfRegion } from '@sojourn/wire'
-import type { Settings } from './config/schema.js'
+import type { ServerSettings } from './config/schema.js'
 import type { LogThrottle } from './log-throttle.js'
 
 /** Listeners that can have certificates. */
@@ -12,7 +12,7 @@ export type ListenerName = (typeof LISTENERS)[number]
  * The host name that each region's certificate must have; undefined if any valid certificate may speak for every
  * region.
  */
-export const hostsOf = ({ links }: Settings): HostOf | undefined => {
+export const hostsOf = ({ links }: ServerSettings): HostOf | undefined => {
   const { bindRegion } = links.tls
   return bindRegion === undefined ? undefined : (region) => hostOfRegion(bindRegion, region)
 }
@@ -21,13 +21,13 @@ export const hostsOf = ({ links }: Settings): HostOf | undefined => {
  * The certificate files of one listener, from the settings.
  * @throws INVALID_OPTION
  */
-export const certificatesOf = (settings: Settings, listener: ListenerName): TlsFiles => {
+export const certificatesOf = (settings: ServerSettings, listener: ListenerName): TlsFiles => {
   const ownHost = listener === 'links' ? hostsOf(settings)?.(settings.region) : undefined
   return new TlsFiles(`${listener}.tls`, settings[listener].tls, ownHost, listener === 'links')
 }
 
 /** @throws INVALID_OPTION */
-export const allCertificatesOf = (settings: Settings) =>
+export const allCertificatesOf = (settings: ServerSettings) =>
   Object.fromEntries(LISTENERS.map((name) => [name, certificatesOf(settings, name)])) as Record<ListenerName, TlsFiles>
 
 /**

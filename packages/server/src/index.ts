@@ -12,16 +12,16 @@ export {
   type ListenForSockets,
   listenForClients,
   parseTokens,
-  type Scope,
   type TokenBook,
+  type TokenScope,
   Tokens,
 } from '@sojourn/region/clients'
 export type { ClientsStatus } from '@sojourn/wire'
+export { AttachedRegion } from './attached/attached-region.js'
+export { serveConsole } from './attached/console.js'
 export { type Config, type ConfigInput, loadConfig } from './config/load.js'
 export { settingsTable } from './config/reference.js'
 export { SERVER_OPTIONS } from './config/schema.js'
-export { serveConsole } from './guest/console.js'
-export { Guest } from './guest/guest.js'
 export { openLog } from './log.js'
 export { LogThrottle } from './log-throttle.js'
 export { Readiness, type ReadinessOptions } from './readiness.js'

@@ -3,10 +3,10 @@ import type { Clock, Transport } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { webSocketTransport } from '@sojourn/replica'
 import { hostsOf } from './certificates.js'
-import type { Settings } from './config/schema.js'
-import type { Regions } from './members/regions.js'
+import type { ServerSettings } from './config/schema.js'
+import type { RegionList } from './members/regions.js'
 
-export const linkTransport = (settings: Settings, tls: TlsFiles, regions: Regions, clock: Clock): Transport =>
+export const linkTransport = (settings: ServerSettings, tls: TlsFiles, regions: RegionList, clock: Clock): Transport =>
   webSocketTransport(clock, {
     name: 'links',
     option: 'links.port',

@@ -1,7 +1,7 @@
 /** Estimates the memory that a server may need if all limits are reached at once. */
 import type { Limits } from '@sojourn/core/internal'
 import { type ClientLimits, WEIGHTS } from '@sojourn/region/clients'
-import type { Settings } from './config/schema.js'
+import type { ServerSettings } from './config/schema.js'
 
 const KB = 1024
 const MB = 1024 * KB
@@ -65,7 +65,7 @@ export interface MemoryNeedOptions {
   readonly limits: Limits
   /** Undefined without a client listener. */
   readonly clients: ClientLimits | undefined
-  readonly protocols?: Pick<Settings, 'redis' | 'memcached' | 'keyspace'>
+  readonly protocols?: Pick<ServerSettings, 'redis' | 'memcached' | 'keyspace'>
   /** The number of other regions. */
   readonly peers: number
 }

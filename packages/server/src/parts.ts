@@ -13,16 +13,16 @@ export {
   type Config,
   type ConfigInput,
   loadArchiveUrl,
+  loadAttachSettings,
   loadConfig,
-  loadGuestSettings,
   loadPart,
 } from './config/load.js'
 export { settingsTable } from './config/reference.js'
 export { shownDestination } from './config/sinks.js'
 export { strangeVariables } from './config/sources.js'
+export { dataPathsIn } from './data-paths.js'
 export { checkKeyFiles } from './identity/keys.js'
 export { openLog } from './log.js'
-export { placesIn } from './places.js'
 export { warnOf } from './warnings.js'
 
 /** The version of this build. */

@@ -9,24 +9,24 @@ import type { AdminStatus } from '@sojourn/wire'
 import { ActivityPart } from './activity/part.js'
 import { listenForAdmin } from './admin/listener.js'
 import { allCertificatesOf, hostsOf, type ListenerName, logCertificates } from './certificates.js'
-import { ClientDoor, drainMsOf, tokensFor } from './client-door.js'
+import { ClientGate, drainMsOf, tokensFor } from './client-gate.js'
 import type { Config } from './config/load.js'
+import { type DataPaths, dataPathsIn } from './data-paths.js'
 import type { HttpListener } from './http-listener.js'
 import { IdentityPart } from './identity/part.js'
 import { linkTransport } from './link-transport.js'
 import type { Logger } from './log.js'
 import { LogThrottle } from './log-throttle.js'
-import { Regions } from './members/regions.js'
+import { RegionList } from './members/regions.js'
 import { Metrics } from './metrics.js'
 import { type Part, startParts } from './part.js'
-import { type Places, placesIn } from './places.js'
 import { ProtocolListeners } from './protocols/listeners.js'
 import { Readiness } from './readiness.js'
 import { Reloader } from './reloader.js'
 import { logMoves, logReplica, type ReplicaLog } from './replica-log.js'
 import { type OpenedRegion, openServedRegion } from './shards/open-region.js'
 import { OwnerAddresses } from './shards/owner-addresses.js'
-import { Owners } from './shards/owners.js'
+import { OwnerReadiness } from './shards/owners.js'
 import { rekeyShards } from './shards/server-calls.js'
 import { WholeStatus } from './shards/whole-status.js'
 import { StateLog } from './state-log.js'
@@ -107,14 +107,14 @@ class Server {
   readonly #startedAt: number
   readonly #tls: { readonly [name in ListenerName]: TlsFiles }
   readonly #tokens: Tokens
-  readonly #places: Places
+  readonly #places: DataPaths
   #isRestored = false
   readonly #throttle: LogThrottle
-  readonly #regions: Regions
+  readonly #regions: RegionList
   readonly #metrics: Metrics
   readonly #activity: ActivityPart
   readonly #protocols: ProtocolListeners
-  readonly #door: ClientDoor
+  readonly #door: ClientGate
   readonly #identity: IdentityPart
   readonly #reloader: Reloader
   readonly #states: StateLog
@@ -130,14 +130,14 @@ class Server {
     this.#startedAt = clock.monotonic()
     this.#tls = allCertificatesOf(settings)
     this.#tokens = new Tokens(config.readTokens())
-    this.#places = placesIn(config.location === undefined ? settings.data : IN_MEMORY)
+    this.#places = dataPathsIn(config.location === undefined ? settings.data : IN_MEMORY)
     const { members } = this.#places
     if (members !== undefined) makePrivateDirectory(settings.data)
     warnOf(config, log)
     reportMemory(config, log)
     this.#throttle = new LogThrottle(log, clock)
     logCertificates(this.#tls, this.#throttle)
-    this.#regions = new Regions({
+    this.#regions = new RegionList({
       config,
       file: members,
       clock,
@@ -153,7 +153,7 @@ class Server {
     this.#states = this.#makeStateLog()
     const shared = { clock, tokens: this.#tokens, metrics: this.#metrics, throttle: this.#throttle }
     this.#protocols = new ProtocolListeners({ ...shared, settings, tls: this.#tls })
-    this.#door = new ClientDoor({
+    this.#door = new ClientGate({
       clock,
       mayOpen: () => this.#opened.readiness.mayOpen,
       open: () => this.#openClients(),
@@ -295,7 +295,7 @@ class Server {
         rekey: () => rekeyShards(region, readKeys, this.#log),
       }),
     })
-    const owners = new Owners(opened.region, opened.whole, clock)
+    const owners = new OwnerReadiness(opened.region, opened.whole, clock)
     const all = (await isRestored(opened.region.storage)) ? await WholeStatus.of(opened.whole, clock) : undefined
     if (all) warnOfRestored(this.#config, this.#log)
     this.#isRestored = all !== undefined
@@ -359,7 +359,7 @@ class Server {
     return new ActivityPart({
       clock: this.#clock,
       takeCommands: () => this.#protocols.takeCommands(),
-      places: this.#places,
+      paths: this.#places,
       throttle: this.#throttle,
       opened: () => this.#opened,
     })

@@ -1,7 +1,7 @@
 /** The entry point of `@sojourn/sim`. */
 export { AIMED_BUGS, aimedAt } from './bugs/aims.js'
 export { ALL_MUTATIONS, tryMutation } from './bugs/mutants.js'
-export { type Edit, type FoundWorld, MUTATIONS } from './bugs/mutations.js'
+export { type FoundWorld, MUTATIONS, type SourceEdit } from './bugs/mutations.js'
 export { CHECKERS } from './checkers/index.js'
 export { clientPlanOf } from './clients/swarm.js'
 export { runDirectories } from './directories/world.js'
@@ -13,18 +13,18 @@ export { processPlanOf } from './processes/swarm.js'
 export { RegionWorld } from './regions/world.js'
 export { runPlan } from './run.js'
 export { runScenario, ScenarioError } from './scenario.js'
-export type { Door } from './world/calls.js'
+export type { CallTarget } from './world/calls.js'
 export { drawWeights, type OperationWeights, USUAL } from './world/habits.js'
 export type {
   FinalState,
   History,
   IncarnationSeen,
   Loss,
+  Observation,
   Operation,
-  Sample,
-  Seen,
   SessionData,
   SessionName,
+  StateSample,
   Trouble,
   Violation,
 } from './world/history.js'

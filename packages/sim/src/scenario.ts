@@ -2,7 +2,7 @@
 import { type Duration, parseDuration, type Session } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
 import { waysBetween } from './machine/network.js'
-import type { Region } from './regions/region.js'
+import type { SimulatedRegion } from './regions/region.js'
 import { RegionWorld } from './regions/world.js'
 import type { FaultKind, Plan, RegionOptions } from './world/plan.js'
 
@@ -156,7 +156,7 @@ class Scenario {
     }
   }
 
-  #region(name: string): Region {
+  #region(name: string): SimulatedRegion {
     const region = this.#world.regions.get(name)
     if (!region) throw new ScenarioError(`no region is called ${name}; there are ${this.#names.join(', ')}`)
     return region
@@ -179,7 +179,7 @@ class Scenario {
     return id
   }
 
-  async #call({ name, replica }: Region, what: string, session: string, text: string): Promise<string> {
+  async #call({ name, replica }: SimulatedRegion, what: string, session: string, text: string): Promise<string> {
     if (!replica) return 'nobody answers: the region is down'
     const level = /\s*@(\w+)$/.exec(text)
     const rest = level ? text.slice(0, level.index).trim() : text

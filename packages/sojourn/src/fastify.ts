@@ -7,8 +7,8 @@ import {
   BaseSession,
   holdResponse,
   type MiddlewareOptions,
+  type RequestSession,
   SessionMiddleware,
-  type Visit,
 } from '@sojourn/middleware'
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest, Session } from 'fastify'
 
@@ -67,7 +67,7 @@ const showAsSent = (reply: FastifyReply): (() => void) => {
 }
 
 /** Returns the hook that saves the session before Fastify sends a reply. */
-const hold = (visit: Visit, request: FastifyRequest, reply: FastifyReply): ((done: Done) => void) => {
+const hold = (visit: RequestSession, request: FastifyRequest, reply: FastifyReply): ((done: Done) => void) => {
   let isInHook = false
   const close = (isLate: boolean) => {
     const cookies = visit.close(request.session ?? null, isLate)
@@ -104,7 +104,7 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
   // Beside @fastify/session, this fails with Fastify's own error.
   if (!app.hasRequestDecorator('session') || app.hasRequestDecorator('sessionStore')) app.decorateRequest('session')
   app.addHook('onRequest', async (request, reply) => {
-    if (!middleware.claim(request.raw)) return
+    if (!middleware.tagOnce(request.raw)) return
     const visit = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
     saves.set(request, hold(visit, request, reply))
   })

@@ -25,7 +25,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
 ): Middleware<DefaultState, { session: AppSession<T> }> => {
   const middleware = new SessionMiddleware(options)
   return async (ctx, next) => {
-    if (!middleware.claim(ctx.req)) return next()
+    if (!middleware.tagOnce(ctx.req)) return next()
     const visit = await middleware.open(ctx.req, (session) => {
       ctx.session = session as AppSession<T>
     })

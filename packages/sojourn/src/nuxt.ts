@@ -7,9 +7,9 @@ import {
   answerFailure,
   holdResponse,
   type MiddlewareOptions,
+  type RequestSession,
   SessionMiddleware,
   savingAtEnd,
-  type Visit,
 } from '@sojourn/middleware'
 
 export type { AppSession, MiddlewareOptions }
@@ -51,7 +51,7 @@ const afterSave = (body: unknown, saved: Promise<void>): ReadableStream => {
  */
 const saveBeside = (
   response: CalledResponse,
-  close: () => ReturnType<Visit['closeAhead']>,
+  close: () => ReturnType<RequestSession['closeAhead']>,
   closeLate: () => unknown,
 ): void => {
   let [body, isClosed] = [response._data, false]
@@ -92,7 +92,7 @@ export const session = (options: MiddlewareOptions) => {
   let hasSockets = false
   return async (event: RequestEvent): Promise<void> => {
     const { node, context } = event
-    if (!middleware.claim(node.req)) return
+    if (!middleware.tagOnce(node.req)) return
     if (saving.size > 0 && node.req.headers.cookie) await Promise.all(saving)
     const isCalled = '__unenv__' in node.res
     hasSockets ||= !isCalled

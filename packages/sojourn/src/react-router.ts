@@ -4,9 +4,9 @@ import {
   type AppSession,
   checkPeer,
   type MiddlewareOptions,
+  type RequestSession,
   respond,
   SessionMiddleware,
-  type Visit,
 } from '@sojourn/middleware'
 import type { Session, SessionData, SessionStorage } from 'react-router'
 // Version 6 lacks `createSession`, and a named import would fail before the version is checked.
@@ -77,10 +77,10 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       'lock: a storage does not see the end of a request. Use the middleware `session`',
       { option: 'lock' },
     )
-  const visits = new WeakMap<object, Visit>()
-  const visitOf = (session: object): Visit => {
+  const visits = new WeakMap<object, RequestSession>()
+  const visitOf = (session: object): RequestSession => {
     // Without a cookie, nothing is read.
-    if (!visits.has(session)) visits.set(session, middleware.open({ headers: {} }) as Visit)
+    if (!visits.has(session)) visits.set(session, middleware.open({ headers: {} }) as RequestSession)
     return visits.get(session)!
   }
   return {

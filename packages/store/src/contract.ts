@@ -1,6 +1,6 @@
 /** The tests that every storage engine must pass, for any test runner: `@sojourn/store/contract`. */
 import assert from 'node:assert/strict'
-import { nextTurn, systemClock } from '@sojourn/core/internal'
+import { nextTick, systemClock } from '@sojourn/core/internal'
 import {
   Bench,
   bytesOf,
@@ -147,7 +147,7 @@ const ROWS: Cases = {
         else if (isNew) assert.equal(shown(value), shown('new'))
         else isNew = shown(value) === shown('new')
       }
-      await nextTurn(systemClock)
+      await nextTick(systemClock)
     }
     await writing
     for (const key of keys) assert.equal(await bench.get(key), shown('new'))

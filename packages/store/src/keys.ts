@@ -1,5 +1,5 @@
 /** Encryption keys without the storage engines: `@sojourn/store/keys`, for settings, commands and backups. */
-export { KEY_BYTES, NONCE_BYTES, openBytes, SEAL_BYTES, sealBytes } from './encryption/aes-gcm.js'
+export { ENCRYPTION_OVERHEAD_BYTES, encryptBytes, KEY_BYTES, NONCE_BYTES, openBytes } from './encryption/aes-gcm.js'
 export {
   type Encryption,
   encryptionFault,

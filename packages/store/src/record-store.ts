@@ -18,7 +18,7 @@ import type { Origin, SessionIndex } from './index/session-index.js'
 import { type Commit, type Committed, Items, nextState, purgeOf, type TransactOptions } from './journal/commit.js'
 import type { JournalReaders } from './journal/readers.js'
 import { JournalTail } from './journal/tail.js'
-import { closeParts, openParts, type Parts, type RecordStoreOptions } from './opening/parts.js'
+import { closeParts, openParts, type RecordStoreOptions, type StoreParts } from './opening/parts.js'
 import type { Recovered } from './opening/recovery.js'
 import type { StoreState } from './opening/state.js'
 import type { Entry } from './records/entry.js'
@@ -41,14 +41,14 @@ export class RecordStore {
   /** The result of the recovery. */
   readonly recovered: Recovered
   readonly tail: JournalTail
-  readonly notes: Parts<Pending>['notes']
-  readonly writeIds: Pick<Parts<Pending>['writeIds'], 'has'>
-  readonly doubts: Parts<Pending>['doubts']
-  readonly format: Parts<Pending>['format']
+  readonly notes: StoreParts<Pending>['notes']
+  readonly writeIds: Pick<StoreParts<Pending>['writeIds'], 'has'>
+  readonly unverified: StoreParts<Pending>['unverified']
+  readonly format: StoreParts<Pending>['format']
   /** The named readers of the journal. */
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>
   readonly #options: RecordStoreOptions
-  readonly #parts: Parts<Pending>
+  readonly #parts: StoreParts<Pending>
   readonly #index: SessionIndex
   readonly #reader: RecordReader<Pending>
   readonly #items: Items
@@ -59,14 +59,14 @@ export class RecordStore {
   #expiredThrough: number
   #closed = false
 
-  private constructor(options: RecordStoreOptions, parts: Parts<Pending>) {
+  private constructor(options: RecordStoreOptions, parts: StoreParts<Pending>) {
     const { storage, index, checkpoint, recovered, incarnation } = parts
     this.#options = options
     this.#parts = parts
     this.#index = index
     this.recovered = recovered
     ;({ notes: this.notes, writeIds: this.writeIds, readers: this.readers } = parts)
-    ;({ doubts: this.doubts, format: this.format } = parts)
+    ;({ unverified: this.unverified, format: this.format } = parts)
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
     this.#head = this.#committed = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
@@ -99,7 +99,7 @@ export class RecordStore {
   }
 
   /** @internal For `StoreCopy`. */
-  get parts(): Parts<Pending> {
+  get parts(): StoreParts<Pending> {
     return this.#parts
   }
 
@@ -230,7 +230,7 @@ export class RecordStore {
     return this.#commit(key, reading, decision, options)
   }
 
-  /** Items of peers are limited by their acknowledgement, which waits for {@link room}. */
+  /** Items of peers are limited by their acknowledgement, which waits for {@link whenWritable}. */
   #admit({ isAdmitted, source }: TransactOptions): void {
     if (this.#closed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
     if (isAdmitted) return
@@ -240,8 +240,8 @@ export class RecordStore {
   }
 
   /** Resolves when checkpoints have made room for more changes; undefined if there is room now. */
-  room(): Promise<void> | undefined {
-    return this.#parts.checkpoint.room()
+  whenWritable(): Promise<void> | undefined {
+    return this.#parts.checkpoint.whenWritable()
   }
 
   #commit(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Committed {
@@ -334,7 +334,7 @@ export class RecordStore {
   markCorrupt(key: SessionKey): void {
     const { clock, maxLifetimeMs, corrupt } = this.#options
     this.#index.markCorrupt(key, clock.now() + longestLifeMs(maxLifetimeMs))
-    this.doubts.add(key)
+    this.unverified.add(key)
     corrupt(key)
   }
 

@@ -32,7 +32,7 @@ export { callRate, callRates } from './admin/call-rates.js'
 export { CONSOLE_CALLS, type ConsoleCall, type ConsoleUser } from './admin/console.js'
 export { explainEnd, fillReceipt } from './admin/ends.js'
 export {
-  type EventPlace,
+  type EventOffset,
   type EventPosition,
   parsePosition,
   positionsIn,
@@ -55,21 +55,21 @@ export type {
   LinkFailure,
   LinkReason,
   LinkStatus,
-  Member,
+  MemberStatus,
   MoveStatus,
   ReplicaStatus,
   SinkStatus,
 } from './admin/status.js'
 export { connectionsOf } from './admin/status.js'
 export {
-  type Choices,
   callIn,
   callOf,
-  choicesIn,
-  choicesOf,
   editRequestOf,
   requestOf,
   UNNUMBERED,
+  type WireOptions,
+  wireOptionsIn,
+  wireOptionsOf,
 } from './client/calls.js'
 export { decodeData, encodeData, type PackedData, packData } from './client/data.js'
 export { type Comparison, editsBetween, fieldBytes, withValues } from './client/field-edits.js'
@@ -89,7 +89,6 @@ export {
   itemToJson,
   resultToJson,
 } from './client/json-requests.js'
-export { FIRST_MARK, GRANTED_FLAG, MARK_FILE_LENGTH, markIndexOf } from './client/mark-layout.js'
 export {
   type Answer,
   CLIENT_DIALECT,
@@ -105,7 +104,6 @@ export {
   GRANT_MS,
   GRANTS,
   type Join,
-  MARKS,
   MAX_GREETING_BYTES,
   type MadeAnswer,
   type PageAnswer,
@@ -117,6 +115,7 @@ export {
   type ShardOwners,
   type SubjectPageAnswer,
   spokenInRegion,
+  VERSION_STAMPS,
   type Welcome,
   writeFromClient,
   writeFromServer,
@@ -124,21 +123,22 @@ export {
 export { dataBytes, needs, withinBounds, without } from './client/needs.js'
 export type { Revision } from './client/shapes.js'
 export {
-  type CreateChoices,
-  type ElevateChoices,
-  type EndChoices,
   MAX_ATOMIC,
   MAX_COUNTERS,
   MAX_MESSAGE_BYTES,
-  type PatchChoices,
-  type ReadChoices,
-  type ReplaceChoices,
-  type RotateChoices,
-  type SubjectEndChoices,
-  type UpdateChoices,
   type Who,
-  type WriteChoices,
+  type WireCreateOptions,
+  type WireElevateOptions,
+  type WireEndOptions,
+  type WirePatchOptions,
+  type WireReadOptions,
+  type WireReplaceOptions,
+  type WireRotateOptions,
+  type WireSubjectEndOptions,
+  type WireUpdateOptions,
+  type WireWriteOptions,
 } from './client/shapes.js'
+export { FIRST_STAMP, GRANTED_FLAG, STAMP_FILE_LENGTH, stampIndexOf } from './client/stamp-layout.js'
 export { checkJson, type JsonOf, type JsonShape } from './json.js'
 export {
   type LinkShard,
@@ -149,7 +149,6 @@ export {
   shardUrl,
   splitProofIn,
 } from './link-shard.js'
-export { type Agreement, checkAgreement, meet, type Speech, speechOf } from './meeting.js'
 export {
   type Acks,
   type Ask,
@@ -157,9 +156,9 @@ export {
   type Digest,
   decodeMessage,
   encodeMessage,
+  type FeedProgress,
   type Heartbeat,
   type Hello,
-  type Holding,
   LINK_DIALECT,
   LINK_MAGIC,
   LINK_PROTOCOL,
@@ -175,6 +174,7 @@ export {
   type Versions,
   type Want,
 } from './message.js'
+export { type Agreement, checkAgreement, negotiate, type ProtocolOffer, protocolOfferOf } from './negotiation.js'
 export { prove, sameProof, type Transcript } from './proof.js'
 export { hostOfRegion, isRegionHost, REGION_HOSTS } from './region-host.js'
 export { isRegionName, MAX_REGION_BYTES, REGION_NAMES } from './region-name.js'

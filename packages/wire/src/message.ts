@@ -1,7 +1,7 @@
 /** The messages between replicas. Their types follow from their shapes. */
 import { ByteWriter, KEY_BYTES } from '@sojourn/core/internal'
 import { messageIn, writeMessage } from './frame.js'
-import { agreement, type Dialect, speech } from './meeting.js'
+import { agreement, type Dialect, protocolOffer } from './negotiation.js'
 import { MAX_REGION_BYTES } from './region-name.js'
 import { bytes, flag, hex, list, type MessageOf, type Of, optional, struct, text, uint, union, word } from './shape.js'
 
@@ -51,14 +51,14 @@ export type Need = Of<typeof need>
 
 /** `region`, in its current incarnation `holder`, holds `feed` through this sequence. */
 const holding = struct({ region, holder: feed, feed, through: uint })
-export type Holding = Of<typeof holding>
+export type FeedProgress = Of<typeof holding>
 
 /** A point in a feed, and the time through which expiries were recorded there. */
 const eventMark = struct({ sequence: uint, expiredThrough: uint })
 
 const messages = union({
   /** The dialer's first message. Its form is the same in all versions. */
-  greet: [1, { magic: uint, ...speech, region, nonce }],
+  greet: [1, { magic: uint, ...protocolOffer, region, nonce }],
 
   /** The listener chooses the version, proves that it knows the secret, and requests the same proof. */
   prove: [2, { ...agreement, region, nonce, proof }],
@@ -248,7 +248,7 @@ const writer = new ByteWriter(64 * 1024)
 /** Encodes a message as a frame. */
 export const encodeMessage = (said: Message): Uint8Array => {
   writeMessage(writer, messages, said)
-  return writer.borrow()
+  return writer.toPooledBytes()
 }
 
 /**

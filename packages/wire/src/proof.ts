@@ -1,11 +1,11 @@
 /** The proofs by which both sides of a handshake show that they know the secret. */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { ByteWriter } from '@sojourn/core/internal'
-import type { Agreement, Speech } from './meeting.js'
+import type { Agreement, ProtocolOffer } from './negotiation.js'
 
 /** The messages of a handshake. */
 export interface Transcript {
-  readonly dialer: Speech & { readonly region: string; readonly nonce: string }
+  readonly dialer: ProtocolOffer & { readonly region: string; readonly nonce: string }
   readonly listener: Agreement & { readonly region: string; readonly nonce: string }
 }
 

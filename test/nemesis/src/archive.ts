@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { FinalState, Seen, Violation } from '@sojourn/sim'
+import type { FinalState, Observation, Violation } from '@sojourn/sim'
 
 /** The sessions of earlier rounds, which must stay unchanged until they expire. Ended ones must not return. */
 
@@ -8,7 +8,7 @@ const SLACK_MS = 2_000
 
 export class Archive {
   /** The state of each session at the end of its round, by name, or by key for sessions without a known name. */
-  readonly #living = new Map<string, Seen>()
+  readonly #living = new Map<string, Observation>()
   /** The names of sessions that had ended or expired by then. */
   readonly #gone = new Set<string>()
   /** The names of all sessions, by key. */
@@ -27,7 +27,7 @@ export class Archive {
    * @param names the names of the round, by key
    * @param state the state that all regions hold, including unknown keys
    */
-  add(round: number, names: ReadonlyMap<string, string>, state: ReadonlyMap<string, Seen>): void {
+  add(round: number, names: ReadonlyMap<string, string>, state: ReadonlyMap<string, Observation>): void {
     for (const [key, name] of names) {
       const full = `${name} of round ${round}`
       this.#names.set(key, full)
@@ -44,7 +44,7 @@ export class Archive {
   }
 
   /** Checks that a region still has its earlier sessions, given all that it lists, by the names of this archive. */
-  *check(region: string, wall: number, listed: ReadonlyMap<string, Seen>): Iterable<Violation> {
+  *check(region: string, wall: number, listed: ReadonlyMap<string, Observation>): Iterable<Violation> {
     for (const name of listed.keys())
       if (this.#gone.has(name)) yield { rule: 'END-1', what: `${name} was over, and shows in ${region} again` }
     for (const [name, was] of this.#living) {
@@ -74,8 +74,8 @@ export class Archive {
 
 /** The sessions on which all regions agree, by key. Differences are ignored here. */
 export const common = (
-  states: readonly (FinalState & { readonly byKey: ReadonlyMap<string, Seen> })[],
-): Map<string, Seen> =>
+  states: readonly (FinalState & { readonly byKey: ReadonlyMap<string, Observation> })[],
+): Map<string, Observation> =>
   new Map(
     [...(states[0]?.byKey ?? [])].filter(([key, seen]) =>
       states.every(({ byKey }) => isDeepStrictEqual(byKey.get(key), seen)),

@@ -1,17 +1,17 @@
-import { ALL_MUTATIONS, type Edit, MUTATIONS } from '@sojourn/sim'
+import { ALL_MUTATIONS, MUTATIONS, type SourceEdit } from '@sojourn/sim'
 
 /** Bugs that can be put into the servers on purpose, to prove that the nemesis can find them. */
 
 export interface Bug {
   readonly name: string
   readonly what: string
-  readonly edits: readonly Edit[]
+  readonly edits: readonly SourceEdit[]
 }
 
-const LENDER = 'gateway/dist/lender.js'
+const LENDER = 'gateway/dist/cache-tracker.js'
 
 /** Occasionally gives another result for requests of these types. */
-const instead = (types: readonly string[], every: number, answer: string): Edit => ({
+const instead = (types: readonly string[], every: number, answer: string): SourceEdit => ({
   file: LENDER,
   find: 'const result = await call.on(this.#sessions);\n        const latest',
   replace: `const isSkipped = ${JSON.stringify(types)}.includes(request.type) && ++counted % ${every} === 0;
@@ -21,14 +21,14 @@ const instead = (types: readonly string[], every: number, answer: string): Edit 
 })
 
 /** Declares the variable in which {@link instead} counts. */
-const COUNTED: Edit = {
+const COUNTED: SourceEdit = {
   file: LENDER,
-  find: 'export class Lender',
-  replace: 'let counted = 0;\nexport class Lender',
+  find: 'export class CacheTracker',
+  replace: 'let counted = 0;\nexport class CacheTracker',
 }
 
 /** Ignores an option of requests. */
-const unsaid = (option: string): Edit => ({
+const unsaid = (option: string): SourceEdit => ({
   file: 'wire/dist/client/calls.js',
   find: "if (choice !== 'within'",
   replace: `if (choice !== 'within' && choice !== '${option}'`,

@@ -1,5 +1,5 @@
 import { type Client, connect, type Level } from '@sojourn/client'
-import { type Door, type OperationStep, type Prng, type SessionName, Users } from '@sojourn/sim'
+import { type CallTarget, type OperationStep, type Prng, type SessionName, Users } from '@sojourn/sim'
 import { pause } from './pause.js'
 import type { Region } from './region.js'
 import { REGIONS, type RegionName, USERS, type UserPlan } from './schedule.js'
@@ -31,7 +31,7 @@ interface User {
   readonly name: string
   readonly client: Client
   /** Undefined while it is not known which server would answer. */
-  readonly door: () => Door | undefined
+  readonly door: () => CallTarget | undefined
 }
 
 export class Crowd {
@@ -149,13 +149,13 @@ export class Crowd {
    */
   readonly #isAnyClockWrong = (): boolean => REGIONS.some((name) => this.#region(name).clock.isWrong)
 
-  #settledDoor(name: RegionName, api: Client): Door {
+  #settledDoor(name: RegionName, api: Client): CallTarget {
     const { server, clock } = this.#region(name)
     const { incarnation } = server
     return doorTo(name, incarnation, api, clock, this.#isAnyClockWrong, () => server.incarnation === incarnation)
   }
 
-  #roamingDoor(api: Client): Door | undefined {
+  #roamingDoor(api: Client): CallTarget | undefined {
     const { region: name, totals } = api.status()
     if (name === undefined) return undefined
     const { server, clock } = this.#region(name)
@@ -184,7 +184,7 @@ const doorTo = (
   clock: Region['clock'],
   isClockWrong: () => boolean,
   vouches: () => boolean,
-): Door => ({
+): CallTarget => ({
   region,
   incarnation,
   members: REGIONS.length,

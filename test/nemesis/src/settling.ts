@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { sessionKey } from '@sojourn/client'
-import type { FinalState, Prng, Seen, SessionData } from '@sojourn/sim'
+import type { FinalState, Observation, Prng, SessionData } from '@sojourn/sim'
 import type { Archive } from './archive.js'
 import type { Crowd } from './crowd.js'
 import { pause } from './pause.js'
@@ -27,9 +27,9 @@ const MAX_SAID = 600
 /** The final state of a region. */
 export interface SettledState extends FinalState {
   /** All sessions that it lists. */
-  readonly byKey: ReadonlyMap<string, Seen>
+  readonly byKey: ReadonlyMap<string, Observation>
   /** Those of earlier rounds, by their names in the archive. */
-  readonly archived: ReadonlyMap<string, Seen>
+  readonly archived: ReadonlyMap<string, Observation>
 }
 
 export interface Settled {
@@ -101,7 +101,7 @@ const lookAtAll = async ({ crowd, random }: Settling): Promise<void> => {
 const stateOf = async (region: Region, { crowd, archive, watch }: Settling): Promise<SettledState> => {
   const client = await crowd.client(region.name)
   const names = namesOf(crowd)
-  const byKey = new Map<string, Seen>()
+  const byKey = new Map<string, Observation>()
   let status: ReplicaStatus
   for (let tries = 0; ; tries++) {
     byKey.clear()
@@ -134,7 +134,10 @@ const stateOf = async (region: Region, { crowd, archive, watch }: Settling): Pro
   }
 }
 
-const named = (entries: readonly [string, Seen][], nameOf: (key: string) => string | undefined): Map<string, Seen> =>
+const named = (
+  entries: readonly [string, Observation][],
+  nameOf: (key: string) => string | undefined,
+): Map<string, Observation> =>
   new Map(
     entries.flatMap(([key, seen]) => {
       const name = nameOf(key)

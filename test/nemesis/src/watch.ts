@@ -1,4 +1,4 @@
-import type { IncarnationSeen, Loss, Sample } from '@sojourn/sim'
+import type { IncarnationSeen, Loss, StateSample } from '@sojourn/sim'
 import { newSignal, pause } from './pause.js'
 import type { Region } from './region.js'
 import { TOKENS } from './server.js'
@@ -43,7 +43,7 @@ export class Watch {
   #moments: Moment[] = []
   #safeAt = Number.NEGATIVE_INFINITY
   readonly incarnations: IncarnationSeen[] = []
-  samples: Sample[] = []
+  samples: StateSample[] = []
   readonly #ending = newSignal()
   #running: Promise<void> | undefined
 
@@ -169,7 +169,7 @@ const ask = async ({ server }: Region): Promise<ReplicaStatus | undefined> => {
   }
 }
 
-const sampleOf = ({ name, server }: Region, at: number, status: ReplicaStatus): Sample => ({
+const sampleOf = ({ name, server }: Region, at: number, status: ReplicaStatus): StateSample => ({
   at,
   region: name,
   incarnation: server.incarnation,

@@ -1,6 +1,6 @@
 /** Plays a history: browsers, a shared cache and a store around an app, with every order of events from a seed. */
 import { setImmediate as turn } from 'node:timers/promises'
-import { type Clock, type SessionApi, SojournError, systemClock, type TurnCalls } from '@sojourn/core/internal'
+import { type Clock, type LockCalls, type SessionApi, SojournError, systemClock } from '@sojourn/core/internal'
 import { openReplica, type Replica } from '@sojourn/replica'
 import { CookieJar, parse } from 'tough-cookie'
 import { seeded } from '../seeded.js'
@@ -235,7 +235,7 @@ class Play {
   }
 
   /** Only the first call for a turn meets delays and faults. The others depend on time, which stands still. */
-  readonly turn: TurnCalls['turn'] = async (handle, options) => {
+  readonly turn: LockCalls['turn'] = async (handle, options) => {
     const ask = () => this.#store.turn(handle, options)
     return options.step === 'take' && options.place === undefined ? (this.call(ask, true) as Promise<number>) : ask()
   }

@@ -5,7 +5,7 @@ import type {
   Exception,
   Fold,
   Identity,
-  Lease,
+  IdleDeadline,
   Limit,
   LiveRecord,
   SessionRecord,
@@ -46,7 +46,7 @@ const stamps: fc.Arbitrary<Stamp> = fc.record({
 /** A value derived from the stamp, because equal stamps must come with equal contents. */
 const drawnFrom = ({ time, count, actor }: Stamp): number => (time * 31 + count * 7 + actor.charCodeAt(0)) % 97
 
-export const leases: fc.Arbitrary<Lease> = fc.tuple(stamps, fc.nat(300)).map(([stamp, beyond]) => {
+export const leases: fc.Arbitrary<IdleDeadline> = fc.tuple(stamps, fc.nat(300)).map(([stamp, beyond]) => {
   const deadline = stamp.time + 1_000 + drawnFrom(stamp) * 10
   return { stamp, idleTimeoutMs: 1_000 + drawnFrom(stamp), deadline, horizon: deadline + beyond }
 })
@@ -97,16 +97,16 @@ export const identities: fc.Arbitrary<Identity | undefined> = fc
   .map(([stamp, secrets]) => {
     if (stamp === undefined) return secrets && { authentication: undefined, credentials: secrets }
     const n = drawnFrom(stamp)
-    const sealedSubject = n % 5 === 0 ? undefined : Uint8Array.of(n, 1)
+    const encryptedSubject = n % 5 === 0 ? undefined : Uint8Array.of(n, 1)
     const details = encodeDetails({
-      sealedSubject,
+      encryptedSubject,
       device: n % 3 === 0 ? undefined : `device ${n}`,
       time: n,
       acr: undefined,
       amr: n % 2 === 0 ? [] : ['pwd'],
       region: 'eu',
     })
-    const subject = sealedSubject && subjectOf(n)
+    const subject = encryptedSubject && subjectOf(n)
     return { authentication: { stamp, subject, details }, credentials: secrets }
   })
 

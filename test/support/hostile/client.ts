@@ -7,8 +7,8 @@ import {
   type FromClient,
   type FromServer,
   type Join,
+  protocolOfferOf,
   readFromServer,
-  speechOf,
   writeFromClient,
 } from '@sojourn/wire'
 import { expect } from 'vitest'
@@ -65,7 +65,7 @@ export class Caller {
   }
 }
 
-const SPEECH = speechOf(CLIENT_DIALECT)
+const SPEECH = protocolOfferOf(CLIENT_DIALECT)
 
 export const join = (more: Partial<Join> = {}): Join => ({
   type: 'join',

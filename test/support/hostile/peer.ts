@@ -8,9 +8,9 @@ import {
   LINK_MAGIC,
   LINK_PROTOCOL,
   type Message,
+  type ProtocolOffer,
+  protocolOfferOf,
   prove,
-  type Speech,
-  speechOf,
 } from '@sojourn/wire'
 import { WebSocket } from 'ws'
 import { SECRET } from '../regions/region.js'
@@ -70,7 +70,7 @@ export const connect = async (replica: Replica): Promise<Remote> => {
 export const greeting = (region: string, nonce = hex(32)): Message & { type: 'greet' } => ({
   type: 'greet',
   magic: LINK_MAGIC,
-  ...speechOf(LINK_DIALECT),
+  ...protocolOfferOf(LINK_DIALECT),
   region,
   nonce,
 })
@@ -99,10 +99,10 @@ export const authenticate = async (
   replica: Replica,
   region: string,
   secret = SECRET,
-  speech: Partial<Speech> = {},
+  protocolOffer: Partial<ProtocolOffer> = {},
 ): Promise<Remote> => {
   const remote = await connect(replica)
-  const greet = { ...greeting(region), ...speech }
+  const greet = { ...greeting(region), ...protocolOffer }
   remote.send(greet)
   const transcript = { dialer: greet, listener: await remote.next('prove') }
   remote.send({ type: 'accept', proof: prove(secret, 'dialer', transcript) })
@@ -114,9 +114,9 @@ export const linkAs = async (
   replica: Replica,
   region: string,
   more: Partial<Hello> = {},
-  speech: Partial<Speech> = {},
+  protocolOffer: Partial<ProtocolOffer> = {},
 ): Promise<Peer> => {
-  const remote = await authenticate(replica, region, SECRET, speech)
+  const remote = await authenticate(replica, region, SECRET, protocolOffer)
   const feed = more.feed ?? hex(16)
   remote.send({ ...helloOf(feed), ...more })
   const hello = await remote.next('hello')

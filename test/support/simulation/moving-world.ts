@@ -1,13 +1,13 @@
 /** Regions that move, in virtual time. A location that begins with `db` is a database, and any other a directory. */
 import { type SharedEngine, type SharedStorage, SojournError } from '@sojourn/core/internal'
-import { hostRegion, type Region, type RegionOptions, releaseOldPlace } from '@sojourn/region'
+import { hostRegion, type Region, type RegionOptions, releaseOldLocation } from '@sojourn/region'
 import { simulatedSockets } from '../../../packages/sim/src/clients/sockets.js'
 import { Disk } from '../../../packages/sim/src/machine/disk.js'
 import { RunningHost } from '../../../packages/sim/src/machine/host.js'
 import { Network } from '../../../packages/sim/src/machine/network.js'
 import { Prng } from '../../../packages/sim/src/machine/prng.js'
 import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
-import { Database } from '../../../packages/sim/src/processes/database.js'
+import { SimulatedDatabase } from '../../../packages/sim/src/processes/database.js'
 import { databaseEngine } from '../../../packages/sim/src/processes/database-engine.js'
 import { Directory, directoryEngine } from '../../../packages/sim/src/processes/directory-engine.js'
 import { LINK_PORT } from '../../../packages/sim/src/regions/region.js'
@@ -35,7 +35,7 @@ export class MovingWorld {
   readonly time = new WorldTime()
   readonly random: Prng
   readonly network: Network
-  readonly places = new Map<string, Directory | Database>()
+  readonly places = new Map<string, Directory | SimulatedDatabase>()
   /** The processes that are open. */
   readonly running = new Set<Running>()
   /** Called before each step. `lost`: it is made, and its answer is an error. */
@@ -70,7 +70,7 @@ export class MovingWorld {
   /** Waits until the open processes have arrived with so many shards, releases the old place, and waits until it is erased. */
   moved(shards: number): Promise<void> {
     const isDone = ({ region }: Running) => {
-      if (region.move?.keptUntil) releaseOldPlace(region.storage).catch(() => {})
+      if (region.move?.keptUntil) releaseOldLocation(region.storage).catch(() => {})
       return (region.move?.state ?? 'done') === 'done' && region.status().shards.length === shards
     }
     return this.until(() => [...this.running].every(isDone))
@@ -151,17 +151,25 @@ export class MovingWorld {
   /** The number of rows of sessions in a place. */
   recordsIn(location: string): number {
     const place = this.places.get(location)!
-    if (place instanceof Database) return place.kinds().filter((kind) => kind === RECORD_ROW).length
+    if (place instanceof SimulatedDatabase) return place.kinds().filter((kind) => kind === RECORD_ROW).length
     return place.disks.reduce((sum, disk) => sum + (disk.count()[RECORD_ROW] ?? 0), 0)
   }
 
-  #create(location: string, shards = 1): Directory | Database {
+  #create(location: string, shards = 1): Directory | SimulatedDatabase {
     const { time, network } = this
     const random = this.random.fork(location)
     const name = location.split('#')[0]!
     this.#wire(name)
     const place = location.startsWith('db')
-      ? new Database({ name, time, network, random, clock: new MachineClock(time, 0), statementMs: 0.05, lagMs: 0 })
+      ? new SimulatedDatabase({
+          name,
+          time,
+          network,
+          random,
+          clock: new MachineClock(time, 0),
+          statementMs: 0.05,
+          lagMs: 0,
+        })
       : new Directory(Array.from({ length: shards }, () => new Disk(time, random, SPEED)))
     this.places.set(location, place)
     return place
@@ -173,7 +181,7 @@ export class MovingWorld {
         const place = this.places.get(location) ?? this.#create(location, options.shards)
         const common = { host, hasNotes: true, opened: () => () => {} }
         const engine =
-          place instanceof Database
+          place instanceof SimulatedDatabase
             ? databaseEngine({ ...common, database: place, timeoutMs: 1_500 })
             : directoryEngine({ ...common, directory: place, hasMarks: true })
         return this.#watched(await engine.connect(location, options), host, location)

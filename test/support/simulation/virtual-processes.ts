@@ -7,7 +7,7 @@ import { Network } from '../../../packages/sim/src/machine/network.js'
 import { Prng } from '../../../packages/sim/src/machine/prng.js'
 import { Process } from '../../../packages/sim/src/machine/process.js'
 import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
-import { MarkDisk } from '../../../packages/sim/src/processes/mark-disk.js'
+import { StampDisk } from '../../../packages/sim/src/processes/stamp-disk.js'
 
 const WIRE = { latencyMs: 0.1, jitterMs: 0.2, bytesPerMs: 100_000, loss: 0, duplication: 0 }
 const PORT = 7_300
@@ -32,7 +32,7 @@ export class VirtualProcesses {
   readonly #options: Partial<RegionOptions>
   /** Processes that fail to open shards. */
   readonly failing = new Set<string>()
-  readonly marks = new MarkDisk()
+  readonly marks = new StampDisk()
   /** Processes of a version without marks, by their names. */
   readonly earlier = new Set<string>()
   readonly #names: string[] = []

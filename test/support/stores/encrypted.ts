@@ -4,7 +4,7 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Storage, systemRandom } from '@sojourn/core/internal'
-import { type Encryption, levelEngine, SealedEngine } from '@sojourn/store'
+import { EncryptedEngine, type Encryption, levelEngine } from '@sojourn/store'
 import { onTestFinished } from 'vitest'
 
 export const ringOf = (...ids: readonly string[]) => ({
@@ -23,8 +23,8 @@ interface Limits {
   readonly reservedSeals?: number
 }
 
-export const sealedEngine = (encryption: Encryption | undefined, limits: Limits = {}): SealedEngine =>
-  new SealedEngine(levelEngine, { encryption, random: systemRandom, ...limits })
+export const sealedEngine = (encryption: Encryption | undefined, limits: Limits = {}): EncryptedEngine =>
+  new EncryptedEngine(levelEngine, { encryption, random: systemRandom, ...limits })
 
 /** Opens a location, uses it, and closes it again. */
 export const within = async <T>(

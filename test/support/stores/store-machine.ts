@@ -1,7 +1,7 @@
 /** A simulated machine with one store. Its process dies and restarts, and its disk loses unsynced data. */
 import type { Journal, Row, StorageEngine } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
-import { fillStore, type RecordStore, Rekey, SealedEngine } from '@sojourn/store'
+import { EncryptedEngine, fillStore, type RecordStore, Rekey } from '@sojourn/store'
 import { expect } from 'vitest'
 // Internal parts of the simulated machines.
 import { Disk } from '../../../packages/sim/src/machine/disk.js'
@@ -115,15 +115,15 @@ export class StoreMachine {
     const store = await this.settled(open(sealed ?? watched, process))
     if (store === undefined || !process.isAlive()) return false
     this.#store = store
-    this.#rekey = sealed && new Rekey(sealed.seal!, store, process.ports.clock)
+    this.#rekey = sealed && new Rekey(sealed.encryption!, store, process.ports.clock)
     process.defuse()
     return true
   }
 
   /** Low limits, so that data keys are recorded and replaced at any time. */
-  #sealed(engine: StorageEngine, { ports }: Process): SealedEngine {
+  #sealed(engine: StorageEngine, { ports }: Process): EncryptedEngine {
     const encryption = { keys: this.#ring, active: `key-${this.#ringKeys}` }
-    return new SealedEngine(engine, { encryption, random: ports.random, reservedSeals: 16, maxSeals: 64 })
+    return new EncryptedEngine(engine, { encryption, random: ports.random, reservedUses: 16, maxUses: 64 })
   }
 
   /**

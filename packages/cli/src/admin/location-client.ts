@@ -2,41 +2,41 @@
 import { pathToFileURL } from 'node:url'
 import { systemClock } from '@sojourn/core/internal'
 import { bodyOf, readText } from '@sojourn/net'
-import type { Guest } from '@sojourn/server'
-import { AdminClient, loadGuestSettings, placesIn } from '@sojourn/server/parts'
+import type { AttachedRegion } from '@sojourn/server'
+import { AdminClient, dataPathsIn, loadAttachSettings } from '@sojourn/server/parts'
 import { holdsSessions } from '@sojourn/store'
 import type { AdminCall, AdminRequest } from '@sojourn/wire'
-import type { Call } from '../commands/command.js'
+import type { Invocation } from '../commands/command.js'
 import { refused } from '../flags/flags.js'
 import { isDatabase, type LOCATION_FLAGS, nameFlag } from '../flags/location-flags.js'
 import { configInput } from '../flags/settings-flags.js'
 import { type AdminFlags, credentialsOf, NAMES } from './admin-client.js'
 import { actAsOwner } from './directory-owner.js'
 
-export interface LocationCall extends Pick<Call, 'env' | 'out'> {
-  readonly flags: Call<typeof LOCATION_FLAGS>['flags'] & AdminFlags & { readonly showData?: string | undefined }
+export interface LocationCall extends Pick<Invocation, 'env' | 'out'> {
+  readonly flags: Invocation<typeof LOCATION_FLAGS>['flags'] & AdminFlags & { readonly showData?: string | undefined }
 }
 
 const FOREVER_MS = 2 ** 31 - 1
 
 /** The store in the data directory of a server; any other location as it is. */
 const storeAt = (location: string): string => {
-  const { store } = placesIn(location)
+  const { store } = dataPathsIn(location)
   return !isDatabase(location) && holdsSessions(store) ? store : location
 }
 
 /** The options of a region that come from flags and variables. @throws INVALID_OPTION */
 export const secretsOf = ({ flags, env }: { readonly flags: AdminFlags; readonly env: NodeJS.ProcessEnv }) => {
   const { certFile, keyFile, caFile } = flags
-  const settings = loadGuestSettings(configInput({ ...flags }, env))
+  const settings = loadAttachSettings(configInput({ ...flags }, env))
   return { ...settings, tls: certFile === undefined ? undefined : { certFile, keyFile, caFile } }
 }
 
 export class LocationClient extends AdminClient {
   readonly #location: string
-  readonly #options: Parameters<typeof Guest.join>[0]
-  #joining: Promise<Guest> | undefined
-  #guest: Guest | undefined
+  readonly #options: Parameters<typeof AttachedRegion.join>[0]
+  #joining: Promise<AttachedRegion> | undefined
+  #guest: AttachedRegion | undefined
   readonly #undo: (() => void)[] = []
 
   /** @param all the clients of the command, including this one */
@@ -71,19 +71,19 @@ export class LocationClient extends AdminClient {
     return isDatabase(this.#location) ? 'the database' : this.#location
   }
 
-  join(): Promise<Guest> {
+  join(): Promise<AttachedRegion> {
     this.#joining ??= this.#join().catch(nameFlag)
     return this.#joining
   }
 
-  async #join(): Promise<Guest> {
-    const { Guest } = await import('@sojourn/server')
+  async #join(): Promise<AttachedRegion> {
+    const { AttachedRegion } = await import('@sojourn/server')
     // The timers and sockets of a region do not keep a process alive.
     const alive = systemClock.after(FOREVER_MS, () => {})
     alive.hold()
     this.#undo.push(alive.cancel)
     if (!isDatabase(this.#location)) this.#undo.push(await actAsOwner(String(this.#options.visit.location)))
-    this.#guest = await Guest.join(this.#options)
+    this.#guest = await AttachedRegion.join(this.#options)
     return this.#guest
   }
 

@@ -2,14 +2,14 @@
 import { createReadStream, existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Row, refuseOption, SojournError, type StorageEngine, systemRandom } from '@sojourn/core/internal'
-import { checkBackup, decodeBackup, fillRegion, placesIn, syncDirectory, writeWhole } from '@sojourn/server/parts'
+import { checkBackup, dataPathsIn, decodeBackup, fillRegion, syncDirectory, writeWhole } from '@sojourn/server/parts'
 import {
+  EncryptedEngine,
   IN_MEMORY,
   type KeyRing,
   lockDirectory,
   makePrivateDirectory,
   restoredNoteOf,
-  SealedEngine,
   tried,
 } from '@sojourn/store'
 import { actAsCreator } from '../admin/directory-owner.js'
@@ -123,7 +123,7 @@ export const fillTarget = async (
   copy: { readonly isForeign: boolean; readonly shards: number; readonly takenAt: number },
   rows: AsyncIterable<readonly Row[]>,
 ): Promise<string> => {
-  const around = (engine: StorageEngine) => new SealedEngine(engine, { encryption: keys, random: systemRandom })
+  const around = (engine: StorageEngine) => new EncryptedEngine(engine, { encryption: keys, random: systemRandom })
   const fill = async (into: string | readonly string[]) =>
     void (await fillRegion(into, rows, {
       ...copy,
@@ -148,7 +148,7 @@ export const checkTarget = ({ data, location }: RestoreTarget): void => {
 }
 
 const checkData = (data: string): void => {
-  const { restored, store } = placesIn(data)
+  const { restored, store } = dataPathsIn(data)
   if (restored === undefined)
     throw new SojournError('INVALID_OPTION', 'data is :memory:, which keeps nothing. Give a directory', {
       option: 'data',
@@ -176,7 +176,7 @@ const intoDirectory = async (
   takenAt: number | undefined,
   fill: (draft: string) => Promise<void>,
 ): Promise<void> => {
-  const { restored, store } = placesIn(data)
+  const { restored, store } = dataPathsIn(data)
   makeData(data)
   // Concurrent restores would use the same draft.
   const lock = lockDirectory(data)

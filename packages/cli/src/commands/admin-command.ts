@@ -5,7 +5,7 @@ import type { LocationCall, LocationClient } from '../admin/location-client.js'
 import { exitOfSignal } from '../exit-codes.js'
 import { ADMIN_FLAGS } from '../flags/admin-flags.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
-import { type Call, type Command, command, type Flags } from './command.js'
+import { type CliCommand, command, type Flags, type Invocation } from './command.js'
 
 const FLAGS = { ...ADMIN_FLAGS, ...LOCATION_FLAGS }
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
@@ -39,9 +39,9 @@ type Clients = readonly [AdminClient, ...AdminClient[]]
 export const adminCommand = <const F extends Flags>(
   declared: Omit<Parameters<typeof command>[0], 'flags' | 'run'> & {
     readonly flags: F
-    run(call: Call<F & typeof FLAGS>, clients: Clients): Promise<number>
+    run(call: Invocation<F & typeof FLAGS>, clients: Clients): Promise<number>
   },
-): Command =>
+): CliCommand =>
   command({
     ...declared,
     flags: { ...FLAGS, ...declared.flags } as typeof FLAGS,

@@ -9,7 +9,7 @@ import { count, handle, JSON_FLAG, refused, secretText, text } from '../flags/fl
 import { CONFIG_FLAG, configInput } from '../flags/settings-flags.js'
 import { printable } from '../terminal/output.js'
 import { table } from '../terminal/table.js'
-import { type Call, command, type Flag, type Group } from './command.js'
+import { command, type Flag, type Group, type Invocation } from './command.js'
 import { readSubject } from './session-commands.js'
 
 const FLAGS = {
@@ -31,7 +31,7 @@ const moment = (about: string): Flag<Date | undefined> => ({
 })
 
 const withArchive = async <T>(
-  { flags, env }: Call<typeof FLAGS>,
+  { flags, env }: Invocation<typeof FLAGS>,
   use: (archive: Archive) => Promise<T>,
 ): Promise<T> => {
   const to = flags.archive ?? loadArchiveUrl(configInput({ config: flags.config }, env))

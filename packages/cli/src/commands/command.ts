@@ -36,7 +36,7 @@ export interface Argument extends Offer {
 }
 
 /** The arguments of a running command. */
-export interface Call<F extends Flags = Flags> {
+export interface Invocation<F extends Flags = Flags> {
   /** One for each declared argument, undefined if missing. */
   readonly args: readonly (string | undefined)[]
   readonly flags: { readonly [name in keyof F]: F[name] extends Flag<infer T> ? T : never }
@@ -52,7 +52,7 @@ interface Words {
   readonly about: string
 }
 
-export interface Command extends Words {
+export interface CliCommand extends Words {
   readonly arguments: readonly Argument[]
   readonly flags: Flags
   /** A command line that can be pasted, and its effect. */
@@ -60,26 +60,26 @@ export interface Command extends Words {
   /** The last lines of the help. */
   readonly more?: string
   /** @returns a code of `exit-codes.ts`, or undefined if the command ends the process itself */
-  run(call: Call): Promise<number | undefined>
+  run(call: Invocation): Promise<number | undefined>
 }
 
 /** Commands with a common first word, such as `sojourn region add`. */
 export interface Group extends Words {
-  readonly commands: readonly Command[]
+  readonly commands: readonly CliCommand[]
 }
 
-export type Entry = Command | Group
+export type CommandEntry = CliCommand | Group
 
-export const isGroup = (entry: Entry): entry is Group => 'commands' in entry
+export const isGroup = (entry: CommandEntry): entry is Group => 'commands' in entry
 
 /** Declares a command, with the types of its flags. */
 export const command = <const F extends Flags>(
-  declared: Omit<Command, 'flags' | 'arguments' | 'run'> & {
+  declared: Omit<CliCommand, 'flags' | 'arguments' | 'run'> & {
     readonly arguments?: readonly Argument[]
     readonly flags: F
-    run(call: Call<F>): Promise<number | undefined>
+    run(call: Invocation<F>): Promise<number | undefined>
   },
-): Command => ({ arguments: [], ...declared, run: (call) => declared.run(call as Call<F>) })
+): CliCommand => ({ arguments: [], ...declared, run: (call) => declared.run(call as Invocation<F>) })
 
 /** The argument in a usage line: `<id>`, or `[id]` if it is optional. */
 export const argumentName = ({ name, isOptional }: Argument): string => (isOptional ? `[${name}]` : `<${name}>`)
@@ -89,8 +89,8 @@ export const flagName = (name: string): string => `--${name.replace(/[A-Z]/g, (l
 
 /** Every command with its words, such as `['region', 'add']`. */
 export const commandPaths = (
-  entries: readonly Entry[],
-): { readonly path: readonly string[]; readonly command: Command }[] =>
+  entries: readonly CommandEntry[],
+): { readonly path: readonly string[]; readonly command: CliCommand }[] =>
   entries.flatMap((entry) =>
     isGroup(entry)
       ? entry.commands.map((each) => ({ path: [entry.name, each.name], command: each }))

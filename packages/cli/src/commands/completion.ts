@@ -4,9 +4,9 @@
  */
 import {
   type Argument,
-  type Command,
+  type CliCommand,
+  type CommandEntry,
   commandPaths,
-  type Entry,
   type Flag,
   flagName,
   isGroup,
@@ -23,14 +23,14 @@ const HELP: readonly [names: readonly string[], flag: Pick<Flag, 'about'>] = [
 
 type Named = readonly [names: readonly string[], flag: Pick<Flag, 'about' | 'value' | 'choices' | 'files' | 'repeats'>]
 
-const flagsOf = ({ flags }: Command): readonly Named[] => [
+const flagsOf = ({ flags }: CliCommand): readonly Named[] => [
   ...Object.entries(flags).map(
     ([name, flag]): Named => [[...(flag.short === undefined ? [] : [`-${flag.short}`]), flagName(name)], flag],
   ),
   HELP,
 ]
 
-const groupsOf = (entries: readonly Entry[]) => entries.filter(isGroup)
+const groupsOf = (entries: readonly CommandEntry[]) => entries.filter(isGroup)
 
 /** The first clause of a help text. */
 const brief = (about: string): string => about.split(/[.;:](?: |$)/)[0]!
@@ -48,7 +48,7 @@ const bashOffer = ({ choices, files }: Offer): string => {
 }
 
 /** Arguments of which only some can be offered: those come wherever no flag does. */
-const offeredOf = ({ arguments: args }: Command): Argument | undefined =>
+const offeredOf = ({ arguments: args }: CliCommand): Argument | undefined =>
   args.find(({ choices, files }) => choices !== undefined || files !== undefined)
 
 /** Flags by what is offered after them, so that the script has a line for each offer, not for each flag. */
@@ -65,7 +65,7 @@ const bashValues = (flags: readonly Named[]): string[] => {
   return [...byOffer].map(([offer, names]) => `${INDENT}    ${names.join('|')}) ${offer} ;;`)
 }
 
-const bashCase = (path: readonly string[], command: Command): string => {
+const bashCase = (path: readonly string[], command: CliCommand): string => {
   const flags = flagsOf(command)
   const offered = offeredOf(command)
   const rest = `if [[ $current == -* ]]; then words=$flags; else ${offered === undefined ? 'return' : bashOffer(offered)}; fi`
@@ -76,7 +76,7 @@ ${[...bashValues(flags), `${INDENT}    *) ${rest} ;;`].join('\n')}
 ${INDENT}  esac ;;`
 }
 
-const bash = (entries: readonly Entry[]): string => {
+const bash = (entries: readonly CommandEntry[]): string => {
   const groups = groupsOf(entries)
   const lists = groups.map(
     ({ name, commands }) => `${INDENT}${quote(name)}) words=${quote(commands.map((each) => each.name).join(' '))} ;;`,
@@ -136,7 +136,7 @@ const zshFlag = ([names, flag]: Named): string => {
 
 const zshFunction = (path: readonly string[]): string => ['_sojourn', ...path].join('_')
 
-const zshCommand = (path: readonly string[], command: Command): string => {
+const zshCommand = (path: readonly string[], command: CliCommand): string => {
   const args = command.arguments.map((each) => quote(`:${zshText(each.name)}:${zshOffer(each)}`))
   return `${zshFunction(path)}() {
   _arguments -s -S \\
@@ -145,7 +145,7 @@ const zshCommand = (path: readonly string[], command: Command): string => {
 }
 
 /** Completes the next word out of a list, and goes on with the function of what was chosen. */
-const zshList = (path: readonly string[], entries: readonly Entry[]): string => {
+const zshList = (path: readonly string[], entries: readonly CommandEntry[]): string => {
   const described = entries.map(({ name, about }) => quote(`${zshText(name)}:${zshText(about)}`))
   const cases = entries.map(({ name }) => `        ${name}) ${zshFunction([...path, name])} ;;`)
   const isRoot = path.length === 0
@@ -166,7 +166,7 @@ ${cases.join('\n')}
 }`
 }
 
-const zsh = (entries: readonly Entry[]): string => `#compdef sojourn
+const zsh = (entries: readonly CommandEntry[]): string => `#compdef sojourn
 # zsh completion for sojourn. Load it with: source <(sojourn completion zsh)
 ${[
   ...commandPaths(entries).map(({ path, command }) => zshCommand(path, command)),
@@ -192,13 +192,13 @@ const fishFlag = (where: string, [names, flag]: Named): string => {
   return `complete -c sojourn -n ${where} ${spelt.join(' ')}${takes} -d ${fishQuote(brief(flag.about))}`
 }
 
-const fishList = (path: readonly string[], entries: readonly Entry[]): string[] =>
+const fishList = (path: readonly string[], entries: readonly CommandEntry[]): string[] =>
   entries.map(
     ({ name, about }) =>
       `complete -c sojourn -n ${fishQuote(`__sojourn_at ${path.join(' ')}`.trim())} -a ${name} -d ${fishQuote(about)}`,
   )
 
-const fishCommand = (path: readonly string[], command: Command): string[] => {
+const fishCommand = (path: readonly string[], command: CliCommand): string[] => {
   const where = fishQuote(`__sojourn_below ${path.join(' ')}`)
   const offered = offeredOf(command)
   const args =
@@ -209,7 +209,7 @@ const fishCommand = (path: readonly string[], command: Command): string[] => {
 }
 
 const fish = (
-  entries: readonly Entry[],
+  entries: readonly CommandEntry[],
 ): string => `# fish completion for sojourn. Load it with: sojourn completion fish | source
 function __sojourn_below --description 'Whether the words before the cursor begin with these'
     set -l words (commandline -opc)
@@ -234,6 +234,7 @@ ${[
 ].join('\n')}
 `
 
-const SCRIPTS: { readonly [shell in Shell]: (entries: readonly Entry[]) => string } = { bash, zsh, fish }
+const SCRIPTS: { readonly [shell in Shell]: (entries: readonly CommandEntry[]) => string } = { bash, zsh, fish }
 
-export const completionScript = (shell: Shell, entries: readonly Entry[]): string => SCRIPTS[shell](entries).trimEnd()
+export const completionScript = (shell: Shell, entries: readonly CommandEntry[]): string =>
+  SCRIPTS[shell](entries).trimEnd()

@@ -6,10 +6,10 @@ import { openJsonLines } from '../import/json-lines.js'
 import { openMongo } from '../import/mongodb.js'
 import { openPostgres } from '../import/postgres.js'
 import { openRedis } from '../import/redis.js'
-import type { Source } from '../import/source.js'
+import type { ImportSource } from '../import/source.js'
 import { limitsAt, openTarget, TARGET_FLAGS } from '../import/target.js'
 import { givenOrRead } from '../terminal/standard-input.js'
-import { type Call, command } from './command.js'
+import { command, type Invocation } from './command.js'
 
 const SUBJECT = text(
   { about: 'A JSON pointer to the id of the user in the data, such as /passport/user, for logging out everywhere' },
@@ -48,7 +48,7 @@ const ADDRESS = {
 }
 
 /** Drivers take other texts as the name of a host. @throws INVALID_OPTION, without the address: it may have a password */
-const addressOf = async ({ args, input }: Pick<Call, 'args' | 'input'>, protocol: RegExp): Promise<string> => {
+const addressOf = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, protocol: RegExp): Promise<string> => {
   const words = { what: 'address', option: 'address', maxChars: MAX_ADDRESS_CHARS }
   const address = await givenOrRead(args[0]!, input, words)
   if (protocol.test(address)) return address
@@ -57,7 +57,7 @@ const addressOf = async ({ args, input }: Pick<Call, 'args' | 'input'>, protocol
   })
 }
 
-const run = async ({ flags, env, out }: Call<typeof FLAGS>, opened: Promise<Source>): Promise<number> => {
+const run = async ({ flags, env, out }: Invocation<typeof FLAGS>, opened: Promise<ImportSource>): Promise<number> => {
   const source = await opened
   try {
     const target = flags.dryRun ? undefined : await openTarget({ flags, env })

@@ -1,12 +1,12 @@
 /** Commands for the old place of a move. */
 import { refuseOption } from '@sojourn/core/internal'
-import { loadPart, placesIn } from '@sojourn/server/parts'
+import { dataPathsIn, loadPart } from '@sojourn/server/parts'
 import { actAsOwner } from '../admin/directory-owner.js'
 import { EXIT } from '../exit-codes.js'
 import { text, toggle } from '../flags/flags.js'
 import { isDatabase } from '../flags/location-flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
-import { type Call, command, type Group } from './command.js'
+import { command, type Group, type Invocation } from './command.js'
 
 const PLACE_FLAGS = {
   ...CONFIG_FLAG,
@@ -20,13 +20,13 @@ const PLACE_FLAGS = {
 
 const ORIGIN_FLAGS = { movedFrom: SETTING_FLAGS.movedFrom!, movedFromFile: SETTING_FLAGS.movedFromFile! } as const
 
-const settle = async ({ flags, env }: Call<typeof PLACE_FLAGS>, choice: 'release' | 'undo'): Promise<void> => {
+const settle = async ({ flags, env }: Invocation<typeof PLACE_FLAGS>, choice: 'release' | 'undo'): Promise<void> => {
   const { settleMove } = await import('@sojourn/region')
   // The location knows the name of its region.
   const settings = loadPart(configInput(flags, env), 'any')
-  const location = flags.location ?? (flags.data ? undefined : settings.location) ?? placesIn(settings.data).store
+  const location = flags.location ?? (flags.data ? undefined : settings.location) ?? dataPathsIn(settings.data).store
   const { data, location: origin } = (choice === 'undo' && settings.readMovedFrom()) || {}
-  const movedFrom = origin ?? (data && placesIn(data).store)
+  const movedFrom = origin ?? (data && dataPathsIn(data).store)
   const directory = [movedFrom, location].find((each) => each !== undefined && !isDatabase(`${each}`))
   const restoreUser = directory === undefined ? undefined : await actAsOwner(`${directory}`)
   await settleMove(location, choice, movedFrom).finally(restoreUser)

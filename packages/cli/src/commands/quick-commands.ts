@@ -1,6 +1,6 @@
 /** Commands that ask running regions. They load no server code, which halves their start time. */
-import type { Entry } from './command.js'
+import type { CommandEntry } from './command.js'
 import { region, status, top, verifying } from './region-commands.js'
 import { end, get, sessions, touch } from './session-commands.js'
 
-export const QUICK_COMMANDS: readonly Entry[] = [status, top, get, touch, sessions, end, verifying, region]
+export const QUICK_COMMANDS: readonly CommandEntry[] = [status, top, get, touch, sessions, end, verifying, region]

@@ -20,7 +20,7 @@ import { callSession } from '../sessions/session.js'
 import { listSessions } from '../sessions/subject-sessions.js'
 import { givenOrRead } from '../terminal/standard-input.js'
 import { adminCommand } from './admin-command.js'
-import { type Call, type Command, flagName } from './command.js'
+import { type CliCommand, flagName, type Invocation } from './command.js'
 
 const ID_MORE = `
 The id is a bearer secret, and every user of this machine can read the arguments of a process: give - and the id on standard input.
@@ -41,10 +41,10 @@ const SUBJECT = {
 
 const exampleOf = (name: string, does: string) => ({ line: `printf %s "$ID" | sojourn ${name} -`, does })
 
-const readId = (given: string, input: Call['input']): Promise<string> =>
+const readId = (given: string, input: Invocation['input']): Promise<string> =>
   givenOrRead(given, input, { what: 'session id', option: 'id', maxChars: MAX_ID_CHARS })
 
-export const readSubject = (given: string, input: Call['input']): Promise<string> =>
+export const readSubject = (given: string, input: Invocation['input']): Promise<string> =>
   givenOrRead(given, input, { what: 'subject', option: 'subject', maxChars: MAX_SUBJECT_CHARS })
 
 export const get = adminCommand({
@@ -117,7 +117,7 @@ const END_FLAGS = {
 const refused = (option: string, why: string): SojournError => new SojournError('INVALID_OPTION', why, { option })
 
 /** The kind of target; a call names exactly one. @throws INVALID_OPTION */
-const targetOf = ({ args, flags }: Call<typeof END_FLAGS>): 'id' | 'subject' | 'handle' | 'all' => {
+const targetOf = ({ args, flags }: Invocation<typeof END_FLAGS>): 'id' | 'subject' | 'handle' | 'all' => {
   const given = (['subject', 'handle', 'all'] as const).filter(
     (name) => flags[name] !== undefined && flags[name] !== false,
   )
@@ -131,7 +131,7 @@ const targetOf = ({ args, flags }: Call<typeof END_FLAGS>): 'id' | 'subject' | '
   return target
 }
 
-export const end: Command = adminCommand({
+export const end: CliCommand = adminCommand({
   name: 'end',
   about: 'Log out a session, a subject, or everybody',
   arguments: [{ ...ID, isOptional: true }],

@@ -3,7 +3,7 @@
 import { EXIT } from '../exit-codes.js'
 import { archive } from './archive-commands.js'
 import { backup, restoring } from './backup-commands.js'
-import { command, type Entry } from './command.js'
+import { type CommandEntry, command } from './command.js'
 import { completionScript, SHELLS, type Shell } from './completion.js'
 import { activity, history, inspect, webConsole } from './console-commands.js'
 import { events } from './event-commands.js'
@@ -33,7 +33,7 @@ const completion = command({
 })
 
 /** In the order of the help. */
-export const COMMANDS: readonly Entry[] = [
+export const COMMANDS: readonly CommandEntry[] = [
   serve,
   dev,
   status,

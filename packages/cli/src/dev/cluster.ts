@@ -6,8 +6,8 @@ import { readControls } from './controls.js'
 import { type ClusterDirectory, openClusterDirectory } from './files.js'
 import { guideJson, guideText } from './guide.js'
 import { freePorts, planFrom, portsFrom, type RegionPlan } from './plan.js'
-import { type Ended, endText, type Line, RegionProcess } from './region-process.js'
-import { Regions } from './regions.js'
+import { endText, type OutputLine, type ProcessExit, ServerProcess } from './region-process.js'
+import { LocalCluster } from './regions.js'
 import { Workload } from './workload.js'
 
 export interface DevOptions {
@@ -40,7 +40,7 @@ const choosePlan = async (
 }
 
 /** The exit code after a region has ended on its own: its code, if that tells users what to do. */
-const codeOf = ({ code }: Ended): number =>
+const codeOf = ({ code }: ProcessExit): number =>
   code === EXIT.usage || code === EXIT.store || code === EXIT.listen ? code : EXIT.child
 
 /** Runs until a signal, a closed output, or the end of all regions. @throws INVALID_OPTION, STORE_FAILED, STORE_LOCKED */
@@ -69,20 +69,20 @@ const runPlan = async (
   directory: ClusterDirectory,
   options: DevOptions,
   out: Output,
-): Promise<{ readonly end: Ended; readonly wasReady: boolean } | undefined> => {
+): Promise<{ readonly end: ProcessExit; readonly wasReady: boolean } | undefined> => {
   const { isIdle, isJson, isVerbose, clock, env } = options
   directory.write(plan)
   const width = Math.max(...plan.map(({ name }) => name.length))
   let isUp = false
-  const wrote = ({ region, text, brief, weight }: Line): void => {
+  const wrote = ({ region, text, brief, weight }: OutputLine): void => {
     // Regions miss each other while they start and stop, which needs no warning.
     if (!isVerbose && (weight === 'news' || (weight === 'warning' && !isUp))) return
     const style = STYLES[plan.findIndex(({ name }) => name === region) % STYLES.length]!
     out.aside(`${out.paintAside(style, region.padEnd(width))}  ${isVerbose ? text : brief}`)
   }
-  const regions = new Regions({
+  const regions = new LocalCluster({
     names: plan.map(({ name }) => name),
-    spawn: (name) => new RegionProcess(name, directory.settingsOf(name), env, wrote),
+    spawn: (name) => new ServerProcess(name, directory.settingsOf(name), env, wrote),
     clock,
     lost: (end) => {
       if (isUp) out.aside(out.paintAside('red', `${end.region} ${endText(end)}. "start ${end.region}" brings it back.`))
@@ -116,7 +116,7 @@ const runPlan = async (
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 /** Resolves at the first signal. A second one stops the regions at once. */
-const askedToStop = (regions: Regions, out: Output) => {
+const askedToStop = (regions: LocalCluster, out: Output) => {
   let resolve: (value: 'asked') => void = () => {}
   const promise = new Promise<'asked'>((done) => {
     resolve = done

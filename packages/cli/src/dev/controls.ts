@@ -3,10 +3,10 @@
 import { spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { printable } from '../terminal/output.js'
-import type { Regions } from './regions.js'
+import type { LocalCluster } from './regions.js'
 
 /** Resolves with the outcome, which follows the region's name. */
-type Control = (regions: Regions, name: string) => Promise<string>
+type Control = (regions: LocalCluster, name: string) => Promise<string>
 
 const whileUp =
   (control: Control): Control =>
@@ -46,7 +46,7 @@ const CONTROLS = new Map<string, Control>([
 export const controlsText = (names: readonly string[]): string =>
   `${[...CONTROLS.keys()].join(', ')} with a region, such as "cut ${names.at(-1)}"`
 
-const obey = async (line: string, regions: Regions): Promise<string> => {
+const obey = async (line: string, regions: LocalCluster): Promise<string> => {
   const { names } = regions
   const [verb = '', name = '', more] = line.toLowerCase().match(/[^\s"']+/g) ?? []
   const control = CONTROLS.get(verb)
@@ -67,7 +67,7 @@ const isInBackground = (): boolean => {
  * Obeys the lines of standard input, one after the other. The end of the input changes nothing.
  * @returns a function that stops reading
  */
-export const readControls = (regions: Regions, answer: (text: string) => void): (() => void) => {
+export const readControls = (regions: LocalCluster, answer: (text: string) => void): (() => void) => {
   if (isInBackground()) return () => {}
   const lines = createInterface({ input: process.stdin })
   const read = async () => {

@@ -16,7 +16,7 @@ const SHUTDOWN_TIMEOUT = '5s'
 const SHOWN_DATA = ['/cart', '/locale', '/user', '/passport', '/views']
 
 /** Tokens of clients and commands. */
-export interface Tokens {
+export interface DevTokens {
   /** Scope `write`. */
   readonly app: string
   /** Scope `admin`. */
@@ -27,7 +27,7 @@ export interface ClusterDirectory {
   readonly path: string
   /** The directory is removed at the end, with all sessions. */
   readonly isTemporary: boolean
-  readonly tokens: Tokens
+  readonly tokens: DevTokens
   /** The plan of the previous run in this directory. */
   readonly lastPlan: readonly RegionPlan[] | undefined
   /** Writes the settings of each region. @throws STORE_FAILED */

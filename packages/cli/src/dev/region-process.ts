@@ -7,7 +7,7 @@ import { ENDS_WITH_PARENT, type ParentMessage } from '../flags/settings-flags.js
 const BIN = fileURLToPath(new URL('../../bin/sojourn.js', import.meta.url))
 
 /** The end of a child process. */
-export interface Ended {
+export interface ProcessExit {
   readonly region: string
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
@@ -15,11 +15,11 @@ export interface Ended {
   readonly why: string | undefined
 }
 
-export const endText = ({ code, signal, why }: Ended): string =>
+export const endText = ({ code, signal, why }: ProcessExit): string =>
   `ended ${signal === null ? `with exit code ${code}` : `by ${signal}`}${why === undefined ? '' : `: ${why}`}`
 
 /** A line of a region's output. */
-export interface Line {
+export interface OutputLine {
   readonly region: string
   /** The original text. */
   readonly text: string
@@ -35,7 +35,7 @@ interface LogLine {
   readonly peer?: string
 }
 
-const WEIGHT: { readonly [level: string]: Line['weight'] } = { warn: 'warning', error: 'fault', fatal: 'fault' }
+const WEIGHT: { readonly [level: string]: OutputLine['weight'] } = { warn: 'warning', error: 'fault', fatal: 'fault' }
 
 /** Without control characters, because peers choose parts of the text and it is printed to a terminal. */
 const briefOf = ({ msg, peer, why }: LogLine): string =>
@@ -57,16 +57,16 @@ const surroundings = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => ({
   [ENDS_WITH_PARENT]: 'true',
 })
 
-export class RegionProcess {
+export class ServerProcess {
   readonly region: string
   /** Resolves when the region accepts clients, and never if it ends before that. */
   readonly ready: Promise<void>
-  readonly ended: Promise<Ended>
+  readonly ended: Promise<ProcessExit>
   readonly #child: ChildProcess
   #why: string | undefined
   #becameReady = () => {}
 
-  constructor(region: string, settings: string, env: NodeJS.ProcessEnv, wrote: (line: Line) => void) {
+  constructor(region: string, settings: string, env: NodeJS.ProcessEnv, wrote: (line: OutputLine) => void) {
     this.region = region
     this.ready = new Promise((resolve) => {
       this.#becameReady = resolve
@@ -110,7 +110,7 @@ export class RegionProcess {
     await Promise.race([done, this.ended])
   }
 
-  #logged(text: string, wrote: (line: Line) => void): void {
+  #logged(text: string, wrote: (line: OutputLine) => void): void {
     const line = parseLog(text)
     if (line?.level === 'fatal') this.#why = briefOf(line)
     const brief = line === undefined ? text : briefOf(line)

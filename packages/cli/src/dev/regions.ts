@@ -1,6 +1,6 @@
 /** The regions of a local cluster, each of which can be stopped, started and cut off. */
 import { type Clock, deferred } from '@sojourn/core/internal'
-import { type Ended, endText, type RegionProcess } from './region-process.js'
+import { endText, type ProcessExit, type ServerProcess } from './region-process.js'
 
 /** Longer than the regions' shutdownTimeout. */
 const STOP_MS = 8_000
@@ -9,25 +9,25 @@ const STOP_MS = 8_000
 type State = 'starting' | 'running' | 'cut off' | 'stopped' | 'ended'
 
 interface Region {
-  readonly process: RegionProcess
+  readonly process: ServerProcess
   state: State
 }
 
-export interface RegionsOptions {
+export interface LocalClusterOptions {
   readonly names: readonly string[]
-  readonly spawn: (name: string) => RegionProcess
+  readonly spawn: (name: string) => ServerProcess
   readonly clock: Clock
   /** Called when a running region ends on its own, and others remain. */
-  readonly lost: (end: Ended) => void
+  readonly lost: (end: ProcessExit) => void
 }
 
-export class Regions {
-  readonly #options: RegionsOptions
+export class LocalCluster {
+  readonly #options: LocalClusterOptions
   readonly #regions = new Map<string, Region>()
-  readonly #lastEnd = deferred<Ended>()
+  readonly #lastEnd = deferred<ProcessExit>()
   #isStopping = false
 
-  constructor(options: RegionsOptions) {
+  constructor(options: LocalClusterOptions) {
     this.#options = options
   }
 
@@ -44,7 +44,7 @@ export class Regions {
   }
 
   /** Resolves when all regions have ended on their own. */
-  get lastEnd(): Promise<Ended> {
+  get lastEnd(): Promise<ProcessExit> {
     return this.#lastEnd.promise
   }
 
@@ -57,7 +57,7 @@ export class Regions {
   }
 
   /** Resolves when all regions accept clients, or when one has ended. */
-  startAll(): Promise<'ready' | Ended> {
+  startAll(): Promise<'ready' | ProcessExit> {
     const all = this.names.map((name) => this.#spawn(name))
     return Promise.race([
       Promise.all(all.map(({ ready }) => ready)).then(() => 'ready' as const),
@@ -72,7 +72,7 @@ export class Regions {
     return Promise.race([ready.then(() => undefined), ended.then(endText)])
   }
 
-  #spawn(name: string): RegionProcess {
+  #spawn(name: string): ServerProcess {
     const region: Region = { process: this.#options.spawn(name), state: 'starting' }
     this.#regions.set(name, region)
     void region.process.ready.then(() => {

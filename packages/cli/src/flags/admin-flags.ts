@@ -1,7 +1,7 @@
 /** The flags of every command that asks running regions. */
 import { systemClock, systemPause } from '@sojourn/core/internal'
 import { adminClients, DEFAULT_ADMIN_URL } from '../admin/admin-client.js'
-import type { Call } from '../commands/command.js'
+import type { Invocation } from '../commands/command.js'
 import { file, JSON_FLAG, texts } from './flags.js'
 
 export const ADMIN_FLAGS = {
@@ -19,5 +19,6 @@ export const ADMIN_FLAGS = {
 } as const
 
 /** Clients for the named regions, in the given order. @throws INVALID_OPTION */
-export const clientsOf = ({ flags, env }: Pick<Call<typeof ADMIN_FLAGS>, 'flags' | 'env'>) => adminClients(flags, env)
+export const clientsOf = ({ flags, env }: Pick<Invocation<typeof ADMIN_FLAGS>, 'flags' | 'env'>) =>
+  adminClients(flags, env)
 export const REAL_TIME = { clock: systemClock, pause: systemPause }

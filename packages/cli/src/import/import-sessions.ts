@@ -13,7 +13,7 @@ import {
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
 import { type MovedSession, movedSession } from './moved-session.js'
-import type { Foreign, Source } from './source.js'
+import type { Foreign, ImportSource } from './source.js'
 
 export interface ImportOptions {
   /** A JSON pointer to the id of the user. */
@@ -46,7 +46,7 @@ type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'fa
  * @param sessions undefined to only check them
  */
 export const importSessions = async (
-  { total, sessions: foreign }: Source,
+  { total, sessions: foreign }: ImportSource,
   sessions: SessionApi | undefined,
   { subject, idleTimeout, isLifetimeGuessed, limits, isJson, isQuiet, clock }: ImportOptions,
   out: Output,
@@ -63,7 +63,7 @@ export const importSessions = async (
       return await create(sessions, moved, lifeMs && Math.ceil(lifeMs))
     } catch (error) {
       if (!isSojournError(error) || !UNFIT.includes(error.code)) throw error
-      const { place = typeof each.id === 'string' ? `session ${sessionKey(each.id)}` : 'a session' } = each
+      const { position: place = typeof each.id === 'string' ? `session ${sessionKey(each.id)}` : 'a session' } = each
       if (problems.length < MAX_SHOWN_PROBLEMS) problems.push(`${place}: ${messageOf(error)}`)
       return 'failed'
     }

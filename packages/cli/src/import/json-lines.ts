@@ -7,7 +7,7 @@ import { isPlainObject, SojournError } from '@sojourn/core/internal'
 import { encodingOf, jsonIn } from '@sojourn/net'
 import { STANDARD_INPUT } from '../flags/flags.js'
 import { failed } from '../terminal/counted.js'
-import type { Foreign, Source } from './source.js'
+import type { Foreign, ImportSource } from './source.js'
 
 /** Fields by the names that stores and exports give them. */
 const NAMES = {
@@ -20,7 +20,7 @@ const MAX_LINE_CHARS = 16 * 1024 * 1024
 /** The first byte of a gzip file, which no text begins with. */
 const GZIP = 0x1f
 
-export const openJsonLines = async (file: string, input: AsyncIterable<Uint8Array>): Promise<Source> => {
+export const openJsonLines = async (file: string, input: AsyncIterable<Uint8Array>): Promise<ImportSource> => {
   if (file === STANDARD_INPUT) return { sessions: read(input, 'standard input'), close: async () => {} }
   // Opened now, because the command may act as another user later.
   const opened = await open(file).catch(failed(`${file} cannot be read`))
@@ -75,7 +75,7 @@ const foreignIn = (line: string, place: string): Foreign => {
   const fields = isPlainObject(value) ? value : {}
   const find = (names: readonly string[]) => fields[names.find((name) => fields[name] !== undefined) ?? '']
   const fault = fields === value ? undefined : faultOf(line)
-  return { id: find(NAMES.id), data: find(NAMES.data), expiresAt: find(NAMES.expiresAt), place, fault }
+  return { id: find(NAMES.id), data: find(NAMES.data), expiresAt: find(NAMES.expiresAt), position: place, fault }
 }
 
 /** Without the parser's message, which quotes the line. */

@@ -1,11 +1,11 @@
 /** Sessions of connect-mongo and connect-mongodb-session. */
-import { driver, type Foreign, hostOf, type Source, unavailable } from './source.js'
+import { driver, type Foreign, hostOf, type ImportSource, unavailable } from './source.js'
 
 const DOCUMENTS_AT_ONCE = 500
 const CONNECT_TIMEOUT_MS = 10_000
 
 /** @param address with the name of the database: `mongodb://127.0.0.1/shop` */
-export const openMongo = async (address: string, name: string): Promise<Source> => {
+export const openMongo = async (address: string, name: string): Promise<ImportSource> => {
   const { MongoClient } = await driver('mongodb', import('mongodb'))
   const failed = unavailable(`MongoDB at ${hostOf(address)}`)
   const client = new MongoClient(address, { serverSelectionTimeoutMS: CONNECT_TIMEOUT_MS })

@@ -1,12 +1,12 @@
 /** Sessions of connect-pg-simple. */
 import type { Client } from 'pg'
-import { driver, type Foreign, hostOf, type Source, unavailable } from './source.js'
+import { driver, type Foreign, hostOf, type ImportSource, unavailable } from './source.js'
 
 const ROWS_AT_ONCE = 500
 const CONNECT_TIMEOUT_MS = 10_000
 
 /** @param table with its schema, if that is not on the search path: `app.session` */
-export const openPostgres = async (address: string, table: string): Promise<Source> => {
+export const openPostgres = async (address: string, table: string): Promise<ImportSource> => {
   const { default: pg } = await driver('pg', import('pg'))
   const name = table.split('.').map(pg.escapeIdentifier).join('.')
   const failed = unavailable(`PostgreSQL at ${hostOf(address)}`)

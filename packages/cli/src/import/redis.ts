@@ -2,7 +2,7 @@
 import type { Clock } from '@sojourn/core/internal'
 import { checkIdentityOr } from '@sojourn/net'
 import type { Redis } from 'ioredis'
-import { driver, type Foreign, hostOf, type Source, unavailable } from './source.js'
+import { driver, type Foreign, hostOf, type ImportSource, unavailable } from './source.js'
 
 /** Their values are in memory together. */
 const KEYS_AT_ONCE = 200
@@ -17,7 +17,7 @@ interface Server {
   readonly failed: (error: unknown) => never
 }
 
-export const openRedis = async (address: string, prefix: string, clock: Clock): Promise<Source> => {
+export const openRedis = async (address: string, prefix: string, clock: Clock): Promise<ImportSource> => {
   const { Redis } = await driver('ioredis', import('ioredis'))
   const opened: Redis[] = []
   const close = async () => {

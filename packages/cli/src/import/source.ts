@@ -9,12 +9,12 @@ export interface Foreign {
   /** A date, milliseconds or seconds since the epoch, or a text. Undefined or null if it is not known. */
   readonly expiresAt: unknown
   /** Where it stands, for errors. Default: its handle. */
-  readonly place?: string
+  readonly position?: string
   /** The reason why it could not be read. */
   readonly fault?: string | undefined
 }
 
-export interface Source {
+export interface ImportSource {
   /** About as many sessions as there are; undefined if only reading tells. */
   readonly total?: number
   /** Reads a few hundred at a time. @throws UNAVAILABLE, STORE_FAILED */

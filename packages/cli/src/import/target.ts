@@ -4,7 +4,7 @@ import { loadPart } from '@sojourn/server/parts'
 import { credentialsOf } from '../admin/admin-client.js'
 import { actAsCreator } from '../admin/directory-owner.js'
 import { secretsOf } from '../admin/location-client.js'
-import type { Call } from '../commands/command.js'
+import type { Invocation } from '../commands/command.js'
 import { ADMIN_FLAGS } from '../flags/admin-flags.js'
 import { directory, duration, text } from '../flags/flags.js'
 import { isDatabase, nameFlag, SECRET_FLAGS } from '../flags/location-flags.js'
@@ -27,7 +27,7 @@ export const TARGET_FLAGS = {
   encryptionActive: SETTING_FLAGS.encryptionActive!,
 }
 
-export interface Target {
+export interface ImportTarget {
   readonly sessions: SessionApi
   /** True if the command runs shards with the default of `session.maxLifetime`, which may not be the app's. */
   readonly isLifetimeGuessed?: boolean
@@ -42,7 +42,10 @@ export const limitsAt = async (location: string | undefined): Promise<Partial<Li
 const TIMEOUT = '30s'
 
 /** @throws INVALID_OPTION, and the errors of `connect` and `openRegion` */
-export const openTarget = async ({ flags, env }: Pick<Call<typeof TARGET_FLAGS>, 'flags' | 'env'>): Promise<Target> => {
+export const openTarget = async ({
+  flags,
+  env,
+}: Pick<Invocation<typeof TARGET_FLAGS>, 'flags' | 'env'>): Promise<ImportTarget> => {
   const { url, location } = flags
   if ((url === undefined) === (location === undefined))
     throw new SojournError('INVALID_OPTION', 'give --url for a server, or --location for the directory of an app', {

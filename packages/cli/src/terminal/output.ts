@@ -1,7 +1,7 @@
 /** Writes output, and handles readers that close it. */
 import { SojournError, systemClock } from '@sojourn/core/internal'
 import { isLive, type Paint, paintFor } from './colour.js'
-import { NO_PROGRESS, openProgress, type Progress } from './progress.js'
+import { NO_PROGRESS, openProgress, type ProgressReporter } from './progress.js'
 
 /** Text for people, or JSON with `--json`. */
 export interface Output {
@@ -20,7 +20,7 @@ export interface Output {
   /** Marks the output as a log: the command continues if it cannot be written. */
   isLog(): void
   /** Reports the progress of a long command. */
-  progress(isQuiet: boolean): Progress
+  progress(isQuiet: boolean): ProgressReporter
 }
 
 const DEFAULT_COLUMNS = 80

@@ -1,7 +1,7 @@
 /** Reports progress on standard error: a live line on a terminal, occasional lines elsewhere. */
 import type { Clock } from '@sojourn/core/internal'
 
-export interface Progress {
+export interface ProgressReporter {
   /** Call it with every change; it limits the output. */
   report(text: () => string): void
   /** Clears the live line. */
@@ -19,10 +19,10 @@ const LIVE_EVERY_MS = 100
 const PLAIN_EVERY_MS = 5_000
 const CLEAR_LINE = '\r\u001b[K'
 
-export const NO_PROGRESS: Progress = { report() {}, end() {} }
+export const NO_PROGRESS: ProgressReporter = { report() {}, end() {} }
 
 /** Short commands write no plain lines, which keeps scripts quiet. */
-export const openProgress = (sink: ProgressSink, clock: Pick<Clock, 'monotonic'>): Progress => {
+export const openProgress = (sink: ProgressSink, clock: Pick<Clock, 'monotonic'>): ProgressReporter => {
   const everyMs = sink.isLive ? LIVE_EVERY_MS : PLAIN_EVERY_MS
   // A live line is cleared at the end, so it may appear at once.
   let shownAt = sink.isLive ? Number.NEGATIVE_INFINITY : clock.monotonic()

@@ -3,7 +3,7 @@ import { createReadStream, existsSync, readdirSync, writeFileSync } from 'node:f
 import { join } from 'node:path'
 import { SojournError, systemClock } from '@sojourn/core'
 import { hostRegion, openRegion, type Region, type RegionOptions } from '@sojourn/region'
-import { Guest } from '@sojourn/server'
+import { AttachedRegion } from '@sojourn/server'
 import { checkBackup } from '@sojourn/server/parts'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { freePort } from '../../../../test/support/free-port.js'
@@ -48,7 +48,9 @@ describe('[CLI-11] commands with --location beside a running app', () => {
   it("[MOVE-8] the console names the process that delays a move, and then the region's new location", async () => {
     const { folder, location, enter } = await place()
     const old = await enter()
-    const guest = opened.add(await Guest.join({ visit: { location }, showData: [], others: () => [], failed() {} }))
+    const guest = opened.add(
+      await AttachedRegion.join({ visit: { location }, showData: [], others: () => [], failed() {} }),
+    )
     const status = async () => guest.handlers.status({}, undefined as never)
     const next = await enter({ location: join(folder, 'new'), movedFrom: location })
     expect((await status()).move?.reasons).toEqual([expect.stringContaining(`(${process.pid}) has not been restarted`)])

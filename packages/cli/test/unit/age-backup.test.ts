@@ -9,8 +9,8 @@ import { systemRandom } from '@sojourn/core/internal'
 import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from 'age-encryption'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ringOf } from '../../../../test/support/stores/encrypted.js'
+import { BackupCipher } from '../../../server/src/backup/cipher.js'
 import { checkBackup, encodeBackup } from '../../../server/src/backup/format.js'
-import { BackupSeal } from '../../../server/src/backup/sealing.js'
 import { AgeIdentities, AgeRecipients, openAge } from '../../src/backup/age.js'
 import { encryptedCopy } from '../../src/backup/backup-copy.js'
 
@@ -204,7 +204,7 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
 
   it('fails if an older server sends a backup that is already encrypted', async () => {
     const { recipients } = await keyPair()
-    const seal = await BackupSeal.begin(ringOf('a'), systemRandom, ABOUT)
+    const seal = await BackupCipher.begin(ringOf('a'), systemRandom, ABOUT)
     const sent = encodeBackup(ABOUT, rows(), seal)
     await expect(all(encryptedCopy(recipients).written(sent))).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })

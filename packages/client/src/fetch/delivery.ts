@@ -29,7 +29,7 @@ const BACKOFF = { minMs: 50, maxMs: 1_000, leastShare: 0.5 }
 /** Refusals that a further attempt would not change. */
 const FINAL = ['TOKEN_REFUSED', 'LINK_VERSION', 'SCOPE_REFUSED']
 
-export interface DeliveryOptions {
+export interface BatchSenderOptions {
   readonly settings: FetchSettings
   /** The nearest first. */
   readonly addresses: readonly ServerAddress[]
@@ -48,8 +48,8 @@ interface Attempt {
   readonly sentAt: number
 }
 
-export class Delivery {
-  readonly #options: DeliveryOptions
+export class BatchSender {
+  readonly #options: BatchSenderOptions
   readonly #calls: readonly string[]
   /** By their place in the request. */
   readonly #open: Map<number, OpenCall>
@@ -61,7 +61,7 @@ export class Delivery {
   #refusals: readonly SojournError[] = []
   #isAsking = false
 
-  constructor(options: DeliveryOptions, calls: readonly OpenCall[]) {
+  constructor(options: BatchSenderOptions, calls: readonly OpenCall[]) {
     this.#options = options
     this.#calls = calls.map(({ json }) => json)
     this.#open = new Map(calls.entries())

@@ -6,7 +6,7 @@ import type { CallDeclaration, Lifetimes, Session } from '@sojourn/core/internal
 import { callToJson, type JsonServer } from '@sojourn/wire/edge'
 import type { CallTransport, ReadSession, Timed } from '../transport.js'
 import type { ClientStatus } from '../uplink.js'
-import { Delivery, type DeliveryOptions, type OpenCall } from './delivery.js'
+import { BatchSender, type BatchSenderOptions, type OpenCall } from './delivery.js'
 import { listFrom } from './list.js'
 import type { FetchSettings } from './options.js'
 import { resultOf } from './results.js'
@@ -24,10 +24,10 @@ export class FetchTransport implements CallTransport {
   /** Updates by a function are no transactions. */
   readonly isGranted = false
   readonly #settings: FetchSettings
-  readonly #options: DeliveryOptions
+  readonly #options: BatchSenderOptions
   /** The calls of this turn. */
   #turn: OpenCall[] = []
-  readonly #deliveries = new Set<Delivery>()
+  readonly #deliveries = new Set<BatchSender>()
   /** As the latest server said of itself. */
   #server: JsonServer | undefined
   /** The server's clock minus this one (monotonic). */
@@ -132,7 +132,7 @@ export class FetchTransport implements CallTransport {
       let bytes = 0
       do bytes += calls[to++]!.bytes
       while (to < calls.length && bytes + calls[to]!.bytes <= this.#maxBytes)
-      const delivery = new Delivery(this.#options, calls.slice(from, to))
+      const delivery = new BatchSender(this.#options, calls.slice(from, to))
       this.#deliveries.add(delivery)
       await delivery.run()
       this.#deliveries.delete(delivery)

@@ -2,7 +2,7 @@
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import type { CallDeclaration } from '@sojourn/core/internal'
-import type { DeliveryOptions } from './delivery.js'
+import type { BatchSenderOptions } from './delivery.js'
 import { errorOf, itemOf } from './results.js'
 
 /**
@@ -10,7 +10,7 @@ import { errorOf, itemOf } from './results.js'
  * @throws UNAVAILABLE; CONNECTION_LOST if the answer ends early, because only that server has the list
  */
 export async function* listFrom(
-  { settings, addresses, heard }: DeliveryOptions,
+  { settings, addresses, heard }: BatchSenderOptions,
   { name }: CallDeclaration,
   json: string,
 ): AsyncGenerator<unknown, undefined> {

@@ -1,11 +1,11 @@
 /** The simulated shop behind the demo page, and the ledger that counts its lost writes. */
 import {
   type Click,
+  type ClickScript,
   LINKS,
   MAX_CART_LINES,
   QUIET_MS,
   REPAIRS,
-  type Script,
   type ShopAction,
   ShopWorld,
 } from '@sojourn/sim/shop'
@@ -13,7 +13,7 @@ import { describe, expect, it } from 'vitest'
 import { Ledger } from '../../../sim/src/shop/ledger.js'
 import { TOUR } from '../../web/demo/tour.js'
 
-const played = async (script: Script, seed = 1): Promise<ShopWorld> => {
+const played = async (script: ClickScript, seed = 1): Promise<ShopWorld> => {
   const world = await ShopWorld.open(seed)
   await world.play(script)
   return world

@@ -1,7 +1,6 @@
 /** The two stores: Sojourn with its shops and links, and the smaller picture of the blob. */
 import {
   type Click,
-  type Copy,
   LATENCY_MS,
   type Ledger,
   LINKS,
@@ -9,6 +8,7 @@ import {
   MAX_CART_LINES,
   PRODUCTS,
   REGIONS,
+  type ReadResult,
   type RegionName,
   regionsOf,
   type ShopWorld,
@@ -53,7 +53,7 @@ const Score = ({
   </header>
 )
 
-const CartView = ({ cart, isRunning }: { readonly cart: Copy; readonly isRunning: boolean }) => {
+const CartView = ({ cart, isRunning }: { readonly cart: ReadResult; readonly isRunning: boolean }) => {
   const lines = cart ?? []
   if (!isRunning) return <p class="cart bad">Stopped</p>
   if (lines.length === 0) return <p class="cart muted">{cart ? 'Empty cart' : 'Logged out'}</p>

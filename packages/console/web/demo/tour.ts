@@ -1,10 +1,10 @@
 /** The four steps that play by themselves. Tests check the totals in their results. */
-import type { Script } from '@sojourn/sim/shop'
+import type { ClickScript } from '@sojourn/sim/shop'
 
 export interface TourStep {
   readonly title: string
   readonly caption: string
-  readonly script: Script
+  readonly script: ClickScript
   /** Shown when the script has ended. */
   readonly result: string
 }

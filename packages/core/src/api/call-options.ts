@@ -119,7 +119,7 @@ const LIFETIMES = {
   ),
 }
 
-export const TURN_STEPS = ['take', 'keep', 'leave'] as const
+export const LOCK_STEPS = ['take', 'keep', 'leave'] as const
 /** Shorter than the lease of a ticket. */
 const MAX_TURN_WAIT_MS = 1_000
 
@@ -205,7 +205,7 @@ export const CALL_OPTIONS = {
   TouchOptions: { ...WRITE, ...RENEWED },
   EndOptions: END,
   TurnOptions: {
-    step: required(choiceRule(TURN_STEPS), 'Asks for the turn, renews it, or gives it up'),
+    step: required(choiceRule(LOCK_STEPS), 'Asks for the turn, renews it, or gives it up'),
     ticket: required(
       textRule('32 lower-case hex digits', (ticket) => /^[0-9a-f]{32}$/.test(ticket)),
       'The random name of the request',

@@ -7,7 +7,7 @@ import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.
 import type { RecentEndsCall } from './recent-ends.js'
 import type { SessionApi } from './session.js'
 import { hasHandleForm, type SessionKey, sessionKey } from './session-id.js'
-import type { TurnCalls } from './session-lock.js'
+import type { LockCalls } from './session-lock.js'
 
 /** The options of all calls. Unchecked until a replica or a client makes the call. */
 export type CallOptions = CreateOptions & EndSubjectOptions & ReadOptions & ReplaceOptions
@@ -136,4 +136,4 @@ class Calls {
 }
 
 /** Passes every call of the session API to one function. Subclasses add `lifetimes`. */
-export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi & TurnCalls & RecentEndsCall
+export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi & LockCalls & RecentEndsCall

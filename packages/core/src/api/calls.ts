@@ -6,9 +6,9 @@ import { checkOptions, type OptionTable, optionTable } from '../options/options.
 import { CALL_OPTIONS } from './call-options.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { SessionApi } from './session.js'
-import type { TurnCalls } from './session-lock.js'
+import type { LockCalls } from './session-lock.js'
 
-export type CallName = Exclude<keyof (SessionApi & TurnCalls & RecentEndsCall), 'answersWithinMs' | 'now' | 'lifetimes'>
+export type CallName = Exclude<keyof (SessionApi & LockCalls & RecentEndsCall), 'answersWithinMs' | 'now' | 'lifetimes'>
 
 /** The parameters before the options. A `patch` is a merge patch; within one process it can be a function. */
 export type Parameter = 'id' | 'handle' | 'subject' | 'data' | 'patch' | 'next' | 'path' | 'by'

@@ -6,33 +6,33 @@ import {
   elementsRead,
   idsByValue,
   mayBeAmong,
+  type OrderedElement,
   othersIn,
-  type Slot,
   valueOfElement,
   withoutTwins,
 } from './arrays/list-order.js'
 import { fillPositions } from './arrays/position.js'
 import { type ActorId, type Change, isInteger, type Op, type OpId, type Scalar } from './automerge/op.js'
-import type { Conflicts } from './conflict.js'
+import type { ConflictSet } from './conflict.js'
 import { shownCount } from './count.js'
 import { asOneValue, type Edit, type Increment, type ListEdit, type SetEdit } from './edit.js'
-import { FoldDraft } from './fold-draft.js'
-import { elementIdOf, tokenOf } from './identity.js'
-import { checkCount, kindOfData } from './increment.js'
-import { idOf, isList, type LiveMap, MARK, nameOf, type Register, type Registers, scalarHash } from './live.js'
 import {
-  holderOf,
+  containingMapOf,
+  type EditScope,
+  type FieldSlot,
+  fieldSlotOf,
   type Objects,
-  type Place,
   patternOf,
-  placeOf,
   type ReadRegisters,
   ROOT,
-  type Scope,
   scopeOf,
   showsArray,
   wasRead,
-} from './place.js'
+} from './field-slot.js'
+import { FoldDraft } from './fold-draft.js'
+import { elementIdOf, tokenOf } from './identity.js'
+import { checkCount, kindOfData } from './increment.js'
+import { idOf, isList, type LiveMap, nameOf, type Register, type Registers, scalarHash, TAG_KEY } from './live.js'
 import { childOf, type Pointer } from './pointer.js'
 import { MAX_AS_ONE, type Shown, shownAt, sumAt } from './shown.js'
 import {
@@ -43,7 +43,7 @@ import {
   fromScalar,
   isArrayScalar,
   isContentMap,
-  listMark,
+  listTag,
   sameValue,
   type Value,
   wholeData,
@@ -54,10 +54,10 @@ export interface AuthorOptions extends Pick<Change, 'actor' | 'startOp' | 'time'
   /** True if new arrays are written as lists. */
   readonly prefersLists: boolean
   readonly maxKeyBytes: number | undefined
-  readonly conflicts: Conflicts | undefined
+  readonly conflicts: ConflictSet | undefined
 }
 
-type Field = Omit<Place, 'rest'>
+type Field = Omit<FieldSlot, 'rest'>
 
 /** The pointer of a value, and the rule for the arrays in it. */
 type Target = Pick<SetEdit, 'path' | 'joins'>
@@ -87,10 +87,10 @@ export class Author {
     return this.#draft.finish()
   }
 
-  write(edit: Edit, scope: Scope = ROOT): void {
-    const place = placeOf(edit, this.#read, scope)
+  write(edit: Edit, scope: EditScope = ROOT): void {
+    const place = fieldSlotOf(edit, this.#read, scope)
     if (place === undefined) {
-      const isDone = edit.kind === 'delete' && !placeOf({ ...edit, within: undefined }, this.#read, scope)?.shown
+      const isDone = edit.kind === 'delete' && !fieldSlotOf({ ...edit, within: undefined }, this.#read, scope)?.shown
       if (!isDone) this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
     } else if (place.rest.length > 0) this.#editAtomic(place, edit)
     else if (edit.kind === 'set') this.#assign(place, edit)
@@ -102,14 +102,14 @@ export class Author {
   /** Replaces all data. @param isOneValue false to write each top-level field, which every format can hold */
   writeAll(data: Data, isOneValue: boolean): void {
     const fields = isOneValue
-      ? new Map([[MARK, wholeData(asScalar(data))]])
+      ? new Map([[TAG_KEY, wholeData(asScalar(data))]])
       : new Map(Object.entries(data).map(([key, value]) => [key, asScalar(value)]))
     for (const key of [...this.#read(undefined).keys()]) if (!fields.has(key)) this.#deleteIn(undefined, key)
     for (const [key, value] of fields)
       this.#emit({ action: 'set', obj: undefined, key, value, pred: this.#at(undefined, key).map(idOf) })
   }
 
-  #editAtomic(place: Place, edit: Edit): void {
+  #editAtomic(place: FieldSlot, edit: Edit): void {
     const [map] = place.objects
     const name = `${map ? nameOf(map) : ''} ${place.key}`
     const data = this.#atomics.get(name)?.data ?? (fromScalar(place.shown!.top.value as Scalar) as Data)
@@ -135,7 +135,7 @@ export class Author {
   /** Sets a value in the map that holds the field, or in the first one, and deletes it in the others. */
   #set(field: Field, content: Content, target?: Target): void {
     const { objects, key } = field
-    const holder = holderOf(field, this.#read)
+    const holder = containingMapOf(field, this.#read)
     const preds = this.#at(holder, key).map(idOf)
     for (const map of objects) if (map !== holder) this.#deleteIn(map, key)
     this.#put(holder && idOf(holder), key, content, preds, target)
@@ -158,7 +158,7 @@ export class Author {
     }
     const list = this.#emit({ action: 'make', obj, key, pred })
     // Lists with different marks are never shown as one.
-    this.#put(list, MARK, listMark(isJoined ? '' : tokenOf(list)), NO_PREDS)
+    this.#put(list, TAG_KEY, listTag(isJoined ? '' : tokenOf(list)), NO_PREDS)
     const slots = values.map((value) => ({ element: undefined, value: contentOfElement(value) }))
     this.#place(list, slots, target.path)
   }
@@ -172,7 +172,7 @@ export class Author {
     if (register.length > 0) this.#emit({ action: 'del', obj: map && idOf(map), key, pred: register.map(idOf) })
   }
 
-  #editList(field: Field, edit: ListEdit, scope: Scope): void {
+  #editList(field: Field, edit: ListEdit, scope: EditScope): void {
     const { shown } = field
     const isArray = shown !== undefined && showsArray(shown)
     if (isArray && shown.maps && this.#editElements(shown, shown.maps, edit, scope)) return
@@ -192,7 +192,7 @@ export class Author {
   }
 
   /** False if the array must be written whole. */
-  #editElements(shown: Shown, lists: readonly LiveMap[], edit: ListEdit, scope: Scope): boolean {
+  #editElements(shown: Shown, lists: readonly LiveMap[], edit: ListEdit, scope: EditScope): boolean {
     const current = elementsOf(lists)
     const read = elementsRead(edit, shown, current)
     const others = othersIn(current, read)
@@ -216,9 +216,15 @@ export class Author {
     )
     // A removal or an increment leaves no operation by which a concurrent replacement would notice that it drops them.
     const [list] = lists as [LiveMap]
-    const marks = this.#at(list, MARK)
+    const marks = this.#at(list, TAG_KEY)
     if (touched.length > missing.length)
-      this.#emit({ action: 'set', obj: idOf(list), key: MARK, value: marks[0]!.value as Scalar, pred: marks.map(idOf) })
+      this.#emit({
+        action: 'set',
+        obj: idOf(list),
+        key: TAG_KEY,
+        value: marks[0]!.value as Scalar,
+        pred: marks.map(idOf),
+      })
     const slots = arrange(edit.isDeclared ? edit.elements : withoutTwins(edit.elements, others), read, others)
     this.#place(idOf(list), slots, edit.path, edit.isDeclared ? undefined : idsByValue(lists.map(this.#read)))
     return true
@@ -230,7 +236,7 @@ export class Author {
     read: readonly (Element | undefined)[],
     removed: readonly number[],
     edit: ListEdit,
-    outer: Scope,
+    outer: EditScope,
   ): void {
     const { conflicts } = this.#options
     const elements = `${patternOf(edit, outer)}/*`
@@ -252,7 +258,7 @@ export class Author {
   }
 
   /** Inserts the new elements of a list, and sets the positions that change. */
-  #place(list: OpId, slots: readonly Slot[], path: Pointer, idFor?: (value: Content) => string): void {
+  #place(list: OpId, slots: readonly OrderedElement[], path: Pointer, idFor?: (value: Content) => string): void {
     if (slots.every((slot) => slot.element && !slot.isMoved)) return
     const nextToken = () => tokenOf({ counter: this.#draft.next, actor: this.#actor })
     const ids = slots.map((slot) => (slot.element ? undefined : idFor?.(slot.value)))
@@ -290,7 +296,7 @@ export class Author {
     }
     if (by === 0) return
     const { top } = shown
-    const holder = holderOf(field, this.#read)
+    const holder = containingMapOf(field, this.#read)
     // The additions of one actor to one operation are stored as one number. If that would exceed 2^53, the counter
     // starts anew.
     if (Number.isSafeInteger((top.increments?.get(this.#actor) ?? 0) + by))

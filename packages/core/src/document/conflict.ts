@@ -3,10 +3,10 @@ import { isConversion, isConvertedList } from './arrays/conversion.js'
 import { keysIn, POSITION, registersOf, VALUE } from './arrays/list.js'
 import { type Change, compareOpIds, NO_TIME, type OpId } from './automerge/op.js'
 import { type Edit, isBookkeeping } from './edit.js'
+import { type EditScope, fieldSlotOf, patternOf, ROOT } from './field-slot.js'
 import { type Fold, hasSeen, maxOpOf } from './fold.js'
 import { FoldDraft } from './fold-draft.js'
 import { isList, isMap, type LiveOp, latestTimeIn, type Register, type Registers } from './live.js'
-import { patternOf, placeOf, ROOT, type Scope } from './place.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import { MAX_AS_ONE, type Shown, shownAt } from './shown.js'
 import { contentToValue, isContentMap, isPlainObject, isWholeData, sameValue } from './value.js'
@@ -23,7 +23,7 @@ export interface Conflict {
 const MAX_CONFLICTS = 16
 
 /** The conflicts of one decision, each pointer once. */
-export class Conflicts {
+export class ConflictSet {
   #found: Map<Pointer, Conflict> | undefined
 
   /** Undefined if there are none. */
@@ -41,7 +41,7 @@ export class Conflicts {
    * Notes the local edits that overwrite a value which their author has not read.
    * @param current the value of the scope before the edits
    */
-  ofEdits(edits: readonly Edit[], current: unknown, scope: Scope): void {
+  ofEdits(edits: readonly Edit[], current: unknown, scope: EditScope): void {
     for (const edit of edits) {
       if (edit.kind === 'increment' || edit.kind === 'list') continue
       let value = current
@@ -55,7 +55,7 @@ export class Conflicts {
   ofCreations(edits: readonly Edit[], before: Registers, after: Registers): void {
     for (const edit of edits) {
       if (edit.kind !== 'set' || !edit.isNew || !isContentMap(edit.value)) continue
-      const [was, now] = [before, after].map((root) => placeOf(edit, (map) => map?.value.registers ?? root, ROOT))
+      const [was, now] = [before, after].map((root) => fieldSlotOf(edit, (map) => map?.value.registers ?? root, ROOT))
       if (!was?.shown?.maps?.some((map) => !includes(now?.shown?.maps, map))) continue
       const hidden = valueIn(
         was.objects.map((map) => map?.value.registers ?? before),

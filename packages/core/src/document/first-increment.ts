@@ -3,10 +3,10 @@ import { hash } from 'node:crypto'
 import { encodeChange } from './automerge/change.js'
 import type { ActorId, Change, ChangeHash, OpId } from './automerge/op.js'
 import type { Increment } from './edit.js'
+import { fieldSlotOf, ROOT } from './field-slot.js'
 import type { Fold } from './fold.js'
 import { checkCount } from './increment.js'
 import { idOf, nameOf } from './live.js'
-import { placeOf, ROOT } from './place.js'
 
 /**
  * The change that creates a counter of 0 in an existing object. It depends only on the object, the key, and the number
@@ -14,7 +14,7 @@ import { placeOf, ROOT } from './place.js'
  * actor belongs to the field, and each new creation after a deletion is its next change, building on the previous one.
  */
 export const makeCounter = (fold: Fold, edit: Increment): Change | undefined => {
-  const place = placeOf(edit, (map) => map?.value.registers ?? fold.registers, ROOT)
+  const place = fieldSlotOf(edit, (map) => map?.value.registers ?? fold.registers, ROOT)
   if (place === undefined || place.shown !== undefined) return undefined
   const { objects, key } = place
   checkCount([], key, undefined, edit.path, edit.by)

@@ -3,8 +3,8 @@ import { isConversion, settled } from './arrays/conversion.js'
 import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './automerge/op.js'
 import { FoldDraft } from './fold-draft.js'
 import type { LiveOp, Lost, LostMap, Register, Registers } from './live.js'
-import { indexIn, isMap, liveOp, MARK, MapNode, nameOf } from './live.js'
-import { isListMark } from './value.js'
+import { indexIn, isMap, liveOp, MapNode, nameOf, TAG_KEY } from './live.js'
+import { isListTag } from './value.js'
 
 /** The changes of an actor that a document includes: all up to `seq`, with operations up to `maxOp`. */
 export interface Seen {
@@ -42,10 +42,14 @@ export const MAX_MAP_DEPTH = 256
 /** The author and sequence of each change on which a change builds. */
 export type Context = readonly { readonly actor: ActorId; readonly seq: number }[]
 
-export type Readiness = 'ready' | 'known' | 'missing'
+export type ChangeReadiness = 'ready' | 'known' | 'missing'
 
 /** `ready`: the change is next. `known`: it is already included. `missing`: it builds on changes that are not here. */
-export const readiness = (fold: Fold, change: Pick<Change, 'actor' | 'seq' | 'ops'>, context: Context): Readiness => {
+export const readiness = (
+  fold: Fold,
+  change: Pick<Change, 'actor' | 'seq' | 'ops'>,
+  context: Context,
+): ChangeReadiness => {
   const seq = fold.seen.get(change.actor)?.seq ?? 0
   if (change.seq <= seq) return 'known'
   if (change.seq > seq + 1) return 'missing'
@@ -93,8 +97,8 @@ const makesList = ({ actor, seq, startOp, ops: [make, mark] }: Change): boolean 
   mark?.action === 'set' &&
   mark.obj?.actor === actor &&
   mark.obj.counter === startOp &&
-  mark.key === MARK &&
-  isListMark(mark.value)
+  mark.key === TAG_KEY &&
+  isListTag(mark.value)
 
 /** Applies a change that is `ready`. */
 export const applyChange = (fold: Fold, change: Change, hash: ChangeHash): Fold => {

@@ -2,7 +2,7 @@
 import { sha256Of } from '../ports/platform.js'
 import { type ActorId, compareOpIds, isInteger, NO_TIME, type OpId, type Scalar } from './automerge/op.js'
 import { shownCount } from './count.js'
-import { isConverted, isListMark, isWholeData } from './value.js'
+import { isConverted, isListTag, isWholeData } from './value.js'
 
 /** An operation that has not been overwritten. The latest one of a key is visible. */
 export interface LiveOp extends OpId {
@@ -81,15 +81,15 @@ export interface LiveMap extends LiveOp {
 export const isMap = (live: LiveOp): live is LiveMap => live.value instanceof MapNode
 
 /** The key of the mark of a list, and of the data of a session that is one value. */
-export const MARK = ''
+export const TAG_KEY = ''
 
-export const hasListMark = (registers: Registers): boolean => isListMark(registers.get(MARK)?.[0]?.value)
+export const hasListTag = (registers: Registers): boolean => isListTag(registers.get(TAG_KEY)?.[0]?.value)
 
-export const isList = (live: LiveOp): boolean => isMap(live) && hasListMark(live.value.registers)
+export const isList = (live: LiveOp): boolean => isMap(live) && hasListTag(live.value.registers)
 
 /** The data of a session that is one value. It hides all other fields. */
 export const wholeIn = (root: Registers): Uint8Array | undefined => {
-  const wholes = root.get(MARK)?.filter(({ value }) => isWholeData(value))
+  const wholes = root.get(TAG_KEY)?.filter(({ value }) => isWholeData(value))
   return wholes?.length ? (winner(wholes).value as Uint8Array) : undefined
 }
 

@@ -7,12 +7,20 @@ import { Author, edited } from './author.js'
 import { encodeChange } from './automerge/change.js'
 import type { ActorId, Change, Scalar } from './automerge/op.js'
 import { MAX_COUNTER } from './automerge/operation-columns.js'
-import type { Conflicts } from './conflict.js'
+import type { ConflictSet } from './conflict.js'
 import type { Edit } from './edit.js'
+import {
+  containingMapOf,
+  type EditScope,
+  fieldSlotOf,
+  type ReadRegisters,
+  ROOT,
+  scopeOf,
+  showsArray,
+} from './field-slot.js'
 import { makeCounter } from './first-increment.js'
 import { advanced, applyChange, type Context, type Fold, maxOpOf } from './fold.js'
 import { idOf, latestTimeIn, type Registers, wholeIn } from './live.js'
-import { holderOf, placeOf, type ReadRegisters, ROOT, type Scope, scopeOf, showsArray } from './place.js'
 import { keysOf } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
 
@@ -40,7 +48,7 @@ export interface Writing {
   /** True if the record has no room for further lists. */
   readonly isCrowded?: boolean
   /** Receives the edits that are lost. */
-  readonly conflicts?: Conflicts | undefined
+  readonly conflicts?: ConflictSet | undefined
 }
 
 /**
@@ -122,19 +130,19 @@ interface Conversion {
 const nextConversion = (
   fold: Fold,
   edits: readonly Edit[],
-  scope: Scope,
+  scope: EditScope,
   maxKeyBytes: number | undefined,
 ): Conversion | undefined => {
   const read: ReadRegisters = (map) => map?.value.registers ?? fold.registers
   for (const edit of edits) {
     if (edit.kind !== 'list') continue
-    const place = placeOf(edit, read, scope)
+    const place = fieldSlotOf(edit, read, scope)
     if (!place?.shown || place.rest.length > 0 || !showsArray(place.shown)) continue
     const { top, maps } = place.shown
     if (isArrayScalar(top.value)) {
       const values = fromScalar(top.value as Scalar) as readonly Value[]
       if (!fitsList(values, edit.path, maxKeyBytes)) continue
-      const holder = holderOf(place, read)
+      const holder = containingMapOf(place, read)
       const change = conversionOf(holder && idOf(holder), place.key, top, values)
       if (fold.seen.has(change.actor)) continue
       return { change, needs: [{ actor: top.actor, seq: fold.seen.get(top.actor)!.seq }] }

@@ -33,7 +33,7 @@ export const isArrayScalar = hasTag(TAG_ARRAY)
 /** True for an object that is one register. */
 export const isAtomicObject = hasTag(TAG_OBJECT)
 export const isConverted = hasTag(TAG_CONVERTED)
-export const isListMark = hasTag(TAG_LIST)
+export const isListTag = hasTag(TAG_LIST)
 export const isWholeData = hasTag(TAG_WHOLE)
 
 /** True for the values that only format 2 has. */
@@ -41,7 +41,7 @@ export const isStructural = (value: unknown): boolean => value instanceof Uint8A
 
 /** The rest of an array that has become a list: the hash of its content. */
 export const convertedScalar = (hash: string): Scalar => utf8(String.fromCharCode(TAG_CONVERTED) + hash)
-export const listMark = (name: string): Scalar => utf8(String.fromCharCode(TAG_LIST) + name)
+export const listTag = (name: string): Scalar => utf8(String.fromCharCode(TAG_LIST) + name)
 /** @param object an object that is one register */
 export const wholeData = (object: Scalar): Scalar => (object as Uint8Array).with(0, TAG_WHOLE)
 

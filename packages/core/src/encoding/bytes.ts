@@ -12,7 +12,7 @@ import { nibble } from './hex.js'
 /** Up to this length, reading as ASCII is tried first, because it is faster than the UTF-8 decoder. */
 const SHORT_TEXT = 48
 
-/** A growing buffer. It can be reused after {@link finish}, {@link borrow} or {@link take}. */
+/** A growing buffer. It can be reused after {@link finish}, {@link toPooledBytes} or {@link take}. */
 export class ByteWriter {
   readonly #initialBytes: number
   #buffer: ArrayBuffer
@@ -199,7 +199,7 @@ export class ByteWriter {
    * A copy in pooled memory, which is cheaper, for short use only: keeping it would keep the whole pool. Clears the
    * writer.
    */
-  borrow(): Uint8Array {
+  toPooledBytes(): Uint8Array {
     const out = Buffer.allocUnsafe(this.length)
     this.#bytes.copy(out, 0, this.#start, this.#end)
     this.clear()

@@ -140,13 +140,17 @@ const sameBytes = (a: Uint8Array, b: Uint8Array): boolean => {
 }
 
 /** `reused`: the secret was superseded, and its grace is over. */
-export type Opening = 'open' | 'unknown' | 'reused'
+export type SecretMatch = 'open' | 'unknown' | 'reused'
 
 /**
  * Checks if a secret opens a session at `now`. All hashes are compared, in constant time.
  * @param secret undefined for an id without one
  */
-export const opening = (credentials: Credentials | undefined, secret: SecretHash | undefined, now: number): Opening => {
+export const opening = (
+  credentials: Credentials | undefined,
+  secret: SecretHash | undefined,
+  now: number,
+): SecretMatch => {
   if (credentials === undefined || secret === undefined) return credentials === secret ? 'open' : 'unknown'
   for (let byte = 0; byte < KEY_BYTES; byte++)
     SHOWN[byte] = (nibble(secret.charCodeAt(2 * byte)) << 4) | nibble(secret.charCodeAt(2 * byte + 1))

@@ -6,7 +6,7 @@ import { SojournError } from '../errors/errors.js'
 import { type Decided, type Decision, notFound } from '../record/decide.js'
 import { type End, joinEnds, openLease, type Renewal, renewLease, timeOfUse } from '../record/lifetime.js'
 import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from '../record/record.js'
-import { type Parts, RestingRecord, withParts } from '../record/resting-record.js'
+import { type RecordParts, RestingRecord, withParts } from '../record/resting-record.js'
 import { isCrowded, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
 import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
@@ -65,7 +65,7 @@ export const rotateSecret = (
   }
 }
 
-const partsOf = ({ lease, limit, identity, others }: LiveRecord): Parts => ({ lease, limit, identity, others })
+const partsOf = ({ lease, limit, identity, others }: LiveRecord): RecordParts => ({ lease, limit, identity, others })
 
 /** The tombstone of a session that a cutoff ends. It is the same in every region. */
 const cutRecord = (record: LiveRecord, { reason, stamp }: CutoffEntry): EndedRecord => ({

@@ -24,7 +24,7 @@ export interface Authentication {
 /** The visible details of a login. */
 export interface Details {
   /** The subject, encrypted under a key of the cluster. */
-  readonly sealedSubject: Uint8Array | undefined
+  readonly encryptedSubject: Uint8Array | undefined
   readonly device: string | undefined
   /** The time of the login, milliseconds since the epoch. */
   readonly time: number
@@ -79,9 +79,9 @@ export const withLabels = <L extends LoginLabels>(login: L): L & KeptLabels => {
 
 const writer = new ByteWriter(512)
 
-export const encodeDetails = ({ sealedSubject, device, time, acr, amr, region }: Details): Uint8Array => {
+export const encodeDetails = ({ encryptedSubject, device, time, acr, amr, region }: Details): Uint8Array => {
   writer
-    .bytes(sealedSubject ?? NOTHING)
+    .bytes(encryptedSubject ?? NOTHING)
     .text(device ?? '')
     .uint(time)
     .text(acr ?? '')
@@ -104,7 +104,7 @@ export const decodeDetails = (bytes: Uint8Array): Details => {
   const region = from.text(MAX_REGION_BYTES)
   from.end()
   return {
-    sealedSubject: sealed.length > 0 ? sealed : undefined,
+    encryptedSubject: sealed.length > 0 ? sealed : undefined,
     device: device === '' ? undefined : device,
     time,
     acr: acr === '' ? undefined : acr,
@@ -114,7 +114,7 @@ export const decodeDetails = (bytes: Uint8Array): Details => {
 }
 
 /** The encrypted subject in checked details, without decoding the rest. */
-export const sealedSubjectIn = (details: Uint8Array): Uint8Array => {
+export const encryptedSubjectIn = (details: Uint8Array): Uint8Array => {
   const start = afterUint(details, 0)
   return details.subarray(start, start + uintAt(details, 0))
 }

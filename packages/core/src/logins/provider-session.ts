@@ -73,13 +73,13 @@ export const providerSessionOf = ({
 }
 
 /** The subject of a provider's session, from the record under its key. */
-export const holderOf = (record: SessionRecord): SubjectHash | undefined => {
+export const providerSubjectOf = (record: SessionRecord): SubjectHash | undefined => {
   const part = record.kind === 'ended' ? record.others?.get(HOLDER) : undefined
   return part?.length === KEY_BYTES ? Buffer.from(part).toString('hex') : undefined
 }
 
 /** The tombstone that stores the subject of a provider's session. Every region with the login creates the same one. */
-export const holderRecord = (holder: SubjectHash, stamp: Stamp, horizon: number): EndedRecord => ({
+export const providerSubjectRecord = (holder: SubjectHash, stamp: Stamp, horizon: number): EndedRecord => ({
   kind: 'ended',
   end: { reason: 'logout', stamp, horizon },
   others: withPart(undefined, HOLDER, new Uint8Array(Buffer.from(holder, 'hex'))),

@@ -8,7 +8,7 @@ import { type Credentials, credentialsFault, partsOfCredentials, wholeCredential
 import { type Cutoff, readCutoff, writeCutoff } from '../logins/cutoff.js'
 import { type Authentication, type Identity, readAuthentication, writeAuthentication } from '../logins/identity.js'
 import type { Limits } from '../options/limits.js'
-import type { End, Lease, Limit } from './lifetime.js'
+import type { End, IdleDeadline, Limit } from './lifetime.js'
 import { END_REASONS } from './lifetime.js'
 import type { OtherParts, SessionRecord } from './record.js'
 import { MAX_STAMP_COUNT, type Stamp } from './stamp.js'
@@ -226,12 +226,12 @@ const sharedActor = (actor: ActorId): ActorId => {
   return lastActor
 }
 
-export const writeLease = (out: ByteWriter, lease: Lease): ByteWriter =>
+export const writeLease = (out: ByteWriter, lease: IdleDeadline): ByteWriter =>
   writeStamp(out, lease.stamp)
     .uint(lease.idleTimeoutMs)
     .uint(lease.deadline)
     .uint(lease.horizon - lease.deadline)
-export const readLease = (from: ByteReader): Lease => {
+export const readLease = (from: ByteReader): IdleDeadline => {
   const stamp = readStamp(from)
   const idleTimeoutMs = from.uint(MAX_TIME)
   const deadline = from.uint(MAX_TIME)

@@ -2,17 +2,17 @@
 
 import type { SessionKey } from '../api/session-id.js'
 import type { ActorId } from '../document/automerge/op.js'
-import { type Conflict, Conflicts } from '../document/conflict.js'
+import { type Conflict, ConflictSet } from '../document/conflict.js'
 import { asOneValue, type Edit } from '../document/edit.js'
 import { spliceEdits } from '../document/encoded/splice.js'
 import { spliceText } from '../document/encoded/text.js'
+import { ROOT } from '../document/field-slot.js'
 import { type ChangeDelta, mutate, type Writing } from '../document/mutate.js'
-import { ROOT } from '../document/place.js'
 import type { Data } from '../document/value.js'
 import type { FieldSet } from '../document/view.js'
 import { SojournError } from '../errors/errors.js'
 import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from '../logins/identity.js'
-import { fromProvider, holderOf } from '../logins/provider-session.js'
+import { fromProvider, providerSubjectOf } from '../logins/provider-session.js'
 import { encodeRecord } from './codec.js'
 import type { Item } from './item.js'
 import { changeTime, type EndReason, longestLifeMs, openLease, type Renewal, renewLease } from './lifetime.js'
@@ -135,7 +135,7 @@ export const changeSession = (
   const data = view()
   const timeAfter = writer.format === 2 ? (latest: number) => changeTime(latest, now) : undefined
   const edits = timeAfter ? edit(data) : edit(data).map(inFormat1)
-  const lost = new Conflicts()
+  const lost = new ConflictSet()
   lost.ofEdits(edits, data, ROOT)
   let edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: lost })
   if (edited && isCrowded(edited, maxRecordBytes))
@@ -271,7 +271,7 @@ const taken = (
 
 const transition = (before: SessionRecord | undefined, after: SessionRecord): Transition | undefined => {
   if (after.kind === 'ended')
-    return before?.kind === 'ended' || after.cutoff || holderOf(after)
+    return before?.kind === 'ended' || after.cutoff || providerSubjectOf(after)
       ? undefined
       : { name: 'ended', reason: after.end.reason }
   if (before?.kind !== 'live') return { name: 'created' }

@@ -5,7 +5,7 @@ import { KEY_BYTES } from '../api/session-id.js'
 import type { ChangeDelta } from '../document/mutate.js'
 import { ByteReader, ByteWriter } from '../encoding/bytes.js'
 import { readEnd, readLease, writeEnd, writeLease, writeRecord } from './codec.js'
-import type { End, Lease } from './lifetime.js'
+import type { End, IdleDeadline } from './lifetime.js'
 import type { SessionRecord } from './record.js'
 
 /** Each change has its context, so that a receiver can detect missing changes. */
@@ -15,9 +15,9 @@ export type Item =
       readonly type: 'changes'
       readonly key: SessionKey
       readonly changes: readonly ChangeDelta[]
-      readonly lease: Lease | undefined
+      readonly lease: IdleDeadline | undefined
     }
-  | { readonly type: 'lease'; readonly key: SessionKey; readonly lease: Lease }
+  | { readonly type: 'lease'; readonly key: SessionKey; readonly lease: IdleDeadline }
   | { readonly type: 'end'; readonly key: SessionKey; readonly end: End }
 
 const TYPES = ['record', 'changes', 'lease', 'end'] as const

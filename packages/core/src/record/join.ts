@@ -3,9 +3,9 @@
 import { covers, joinFolds } from '../document/fold.js'
 import { joinCutoffs } from '../logins/cutoff.js'
 import { compareAuthentications, joinIdentities, sameIdentity } from '../logins/identity.js'
-import { type End, joinEnds, joinLeases, joinLimits, type Lease, type Limit } from './lifetime.js'
+import { type End, type IdleDeadline, joinEnds, joinLeases, joinLimits, type Limit } from './lifetime.js'
 import { frontierOf, type LiveRecord, type OtherParts, type SessionRecord, sameLimit, sameOthers } from './record.js'
-import { liveRecord, type Parts, withParts } from './resting-record.js'
+import { liveRecord, type RecordParts, withParts } from './resting-record.js'
 import { compareStamps } from './stamp.js'
 
 /** The merge is associative, commutative and idempotent. An end wins over everything, with the latest horizon. */
@@ -17,7 +17,7 @@ export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord =
   }
   if (a.kind === 'ended') return { ...a, end: outlive(a.end, b as LiveRecord) }
   if (b.kind === 'ended') return { ...b, end: outlive(b.end, a) }
-  const parts: Parts = {
+  const parts: RecordParts = {
     lease: joinLeases(a.lease, b.lease),
     limit: joinedLimit(a, b),
     identity: joinIdentities(a.identity, b.identity),
@@ -31,7 +31,7 @@ export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord =
 }
 
 /** Returns the record itself if its parts are unchanged. */
-const holding = (record: LiveRecord, parts: Parts): LiveRecord =>
+const holding = (record: LiveRecord, parts: RecordParts): LiveRecord =>
   sameLease(record.lease, parts.lease) &&
   sameLimit(record.limit, parts.limit) &&
   sameIdentity(record.identity, parts.identity) &&
@@ -40,7 +40,7 @@ const holding = (record: LiveRecord, parts: Parts): LiveRecord =>
     : withParts(record, parts)
 
 /** Leases with equal stamps can still differ in their horizon. */
-const sameLease = (a: Lease, b: Lease): boolean =>
+const sameLease = (a: IdleDeadline, b: IdleDeadline): boolean =>
   a === b || (a.horizon === b.horizon && compareStamps(a.stamp, b.stamp) === 0)
 
 /** A login starts a new limit, so that of the later login counts. */

@@ -4,7 +4,7 @@ import type { Stamp } from './stamp.js'
 import { compareStamps, MAX_STAMP_COUNT, nextStamp } from './stamp.js'
 
 /** The idle timeout and its deadline. Each use renews it; in a merge, the later stamp wins. */
-export interface Lease {
+export interface IdleDeadline {
   /** The time of the last use. Its count tells when the idle timeout was chosen: see {@link chosenAt}. */
   readonly stamp: Stamp
   /** The time from a use to the deadline, in milliseconds. */
@@ -74,7 +74,7 @@ export const changeTime = (latest: number, now: number): number =>
 export const isFarAhead = ({ stamp }: { readonly stamp: Stamp }, now: number): boolean =>
   stamp.time > now + MAX_STAMP_AHEAD_MS
 
-export const openLease = (idleTimeoutMs: number, now: number, actor: ActorId): Lease => ({
+export const openLease = (idleTimeoutMs: number, now: number, actor: ActorId): IdleDeadline => ({
   stamp: nextStamp(undefined, now, actor),
   idleTimeoutMs,
   deadline: now + idleTimeoutMs,
@@ -98,7 +98,7 @@ export interface Renewal {
 }
 
 /** The time of a use. If the clock may be behind, it is at least the time of the current lease. */
-export const timeOfUse = (lease: Lease, now: number, { isClockVerified = true }: Renewal): number =>
+export const timeOfUse = (lease: IdleDeadline, now: number, { isClockVerified = true }: Renewal): number =>
   isClockVerified ? now : Math.max(now, lease.stamp.time)
 
 /** Older choices count as this old: 12 days, in milliseconds. */
@@ -108,11 +108,11 @@ const MAX_CHOICE_AGE_MS = MAX_STAMP_COUNT / 2
  * When the idle timeout was chosen. A stamp with a new time is free to have any count, so a renewal that keeps the timeout
  * has the highest one less the age of the choice. Low counts belong to choices, and to all renewals of earlier versions.
  */
-const chosenAt = ({ stamp: { time, count } }: Lease): number =>
+const chosenAt = ({ stamp: { time, count } }: IdleDeadline): number =>
   count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_STAMP_COUNT - count)
 
 /** The stamp of a later use that keeps the idle timeout of `lease`. */
-const keeping = (lease: Lease, time: number, actor: ActorId): Stamp => ({
+const keeping = (lease: IdleDeadline, time: number, actor: ActorId): Stamp => ({
   time,
   count: MAX_STAMP_COUNT - Math.min(time - chosenAt(lease), MAX_CHOICE_AGE_MS),
   actor,
@@ -125,7 +125,7 @@ const keeping = (lease: Lease, time: number, actor: ActorId): Stamp => ({
  * A lease from a wrong clock, which other regions refuse, is replaced by a valid one, unless this clock may be the
  * wrong one.
  */
-export const renewLease = (lease: Lease, now: number, actor: ActorId, renewal: Renewal = {}): Lease => {
+export const renewLease = (lease: IdleDeadline, now: number, actor: ActorId, renewal: Renewal = {}): IdleDeadline => {
   const { idleTimeoutMs = lease.idleTimeoutMs, granularityMs = Math.floor(idleTimeoutMs * TOUCH_GRANULARITY) } = renewal
   const usedAt = timeOfUse(lease, now, renewal)
   if (isFarAhead(lease, usedAt)) return openLease(idleTimeoutMs, now, actor)
@@ -141,7 +141,7 @@ export const renewLease = (lease: Lease, now: number, actor: ActorId, renewal: R
 }
 
 /** Returns `a` itself if `b` adds nothing. */
-export const joinLeases = (a: Lease, b: Lease): Lease => {
+export const joinLeases = (a: IdleDeadline, b: IdleDeadline): IdleDeadline => {
   const later = compareStamps(a.stamp, b.stamp) >= 0 ? a : b
   const horizon = Math.max(a.horizon, b.horizon)
   if (later.horizon === horizon) return later
@@ -153,7 +153,7 @@ export const joinLeases = (a: Lease, b: Lease): Lease => {
  * The lease that restores a chosen idle timeout, after a merge has replaced it by a renewal that did not know of the choice.
  * Undefined otherwise. It is a write of its own, so that the merge stays the same for every version (ADR 5).
  */
-export const restoreChoice = (before: Lease, merged: Lease, actor: ActorId): Lease | undefined => {
+export const restoreChoice = (before: IdleDeadline, merged: IdleDeadline, actor: ActorId): IdleDeadline | undefined => {
   const { idleTimeoutMs } = before
   if (idleTimeoutMs === merged.idleTimeoutMs || chosenAt(before) <= chosenAt(merged)) return undefined
   const { time } = merged.stamp

@@ -1,7 +1,7 @@
 /** Merges items and records from peers or the journal into existing records. */
 import { decodeChange } from '../document/automerge/change.js'
 import type { Change, ChangeLimits, Op } from '../document/automerge/op.js'
-import { type Conflict, Conflicts } from '../document/conflict.js'
+import { type Conflict, ConflictSet } from '../document/conflict.js'
 import { spliceChange } from '../document/encoded/splice.js'
 import { applyChange, changeFault, covers, readiness } from '../document/fold.js'
 import type { ChangeDelta } from '../document/mutate.js'
@@ -91,7 +91,7 @@ const lostIn = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecor
   if (ours.kind === 'ended' || theirs.kind === 'ended' || joined.kind === 'ended') return undefined
   const [a, b] = [frontierOf(ours), frontierOf(theirs)]
   if (covers(a, b) || covers(b, a)) return undefined
-  const lost = new Conflicts()
+  const lost = new ConflictSet()
   lost.ofJoin(ours.document, theirs.document, joined.document)
   return lost.list
 }
@@ -126,7 +126,7 @@ const mergeChanges = (
   }
   const before = current.document
   let document = before
-  const lost = new Conflicts()
+  const lost = new ConflictSet()
   for (const [index, { change, hash }] of decoded.entries()) {
     const state = readiness(document, change, changes[index]!.context)
     if (state === 'missing') return undefined

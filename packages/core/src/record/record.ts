@@ -5,7 +5,7 @@ import { isMap, type Registers } from '../document/live.js'
 import { isStructural } from '../document/value.js'
 import { type Cutoff, cutoffText, sameCutoff } from '../logins/cutoff.js'
 import { type Identity, identityText, sameIdentity } from '../logins/identity.js'
-import type { End, Lease, Limit } from './lifetime.js'
+import type { End, IdleDeadline, Limit } from './lifetime.js'
 import { compareStamps, stampText } from './stamp.js'
 
 /** Parts that a newer version wrote, by tag, in order. They are kept; in a merge, the larger bytes win. */
@@ -22,7 +22,7 @@ export interface LiveRecord {
   readonly document: Fold
   /** Set if it is cheaper to read than the document. */
   readonly frontier?: Frontier
-  readonly lease: Lease
+  readonly lease: IdleDeadline
   readonly limit: Limit
   /** Undefined if middleware chose the id and nobody logged in. */
   readonly identity?: Identity
@@ -131,4 +131,4 @@ export const frontierOf = (record: LiveRecord): Frontier => record.frontier ?? r
 export const sameHeads = (a: Frontier, b: Frontier): boolean =>
   a.heads.length === b.heads.length && a.heads.every((head, index) => head.hash === b.heads[index]!.hash)
 
-const sameStamp = (a: Lease | End, b: Lease | End): boolean => compareStamps(a.stamp, b.stamp) === 0
+const sameStamp = (a: IdleDeadline | End, b: IdleDeadline | End): boolean => compareStamps(a.stamp, b.stamp) === 0

@@ -4,15 +4,15 @@ import { decodeDocument, eachHeadWord, frontierIn } from '../document/encoded/co
 import type { Fold } from '../document/fold.js'
 import type { Identity } from '../logins/identity.js'
 import { restIn } from './codec.js'
-import type { Lease, Limit } from './lifetime.js'
+import type { IdleDeadline, Limit } from './lifetime.js'
 import type { Frontier, LiveRecord, OtherParts, SessionRecord } from './record.js'
 
 /** The last decoded document, because a transaction reads it several times. */
 let last: { readonly bytes: Uint8Array; readonly document: Fold } | undefined
 
 /** The parts of a record besides its document. */
-export interface Parts {
-  readonly lease: Lease
+export interface RecordParts {
+  readonly lease: IdleDeadline
   readonly limit: Limit
   readonly identity?: Identity | undefined
   readonly others?: OtherParts | undefined
@@ -20,14 +20,14 @@ export interface Parts {
 
 export class RestingRecord implements LiveRecord {
   readonly kind = 'live'
-  readonly lease: Lease
+  readonly lease: IdleDeadline
   readonly limit: Limit
   declare readonly identity?: Identity
   declare readonly others?: OtherParts
   /** The encoded document, which was checked before. */
   readonly bytes: Uint8Array
 
-  constructor(bytes: Uint8Array, { lease, limit, identity, others }: Parts) {
+  constructor(bytes: Uint8Array, { lease, limit, identity, others }: RecordParts) {
     this.bytes = bytes
     this.lease = lease
     this.limit = limit
@@ -60,7 +60,7 @@ export const resting = (record: SessionRecord, encoded: Uint8Array): SessionReco
   return new RestingRecord(bytes, { lease, limit, identity, others })
 }
 
-export const liveRecord = (document: Fold, { lease, limit, identity, others }: Parts): LiveRecord => ({
+export const liveRecord = (document: Fold, { lease, limit, identity, others }: RecordParts): LiveRecord => ({
   kind: 'live',
   document,
   lease,
@@ -70,11 +70,11 @@ export const liveRecord = (document: Fold, { lease, limit, identity, others }: P
 })
 
 /** The same document with other parts. */
-export const withParts = (record: LiveRecord, parts: Parts): LiveRecord =>
+export const withParts = (record: LiveRecord, parts: RecordParts): LiveRecord =>
   record instanceof RestingRecord ? new RestingRecord(record.bytes, parts) : liveRecord(record.document, parts)
 
 /** The same record with another lease. */
-export const withLease = (record: LiveRecord, lease: Lease): LiveRecord =>
+export const withLease = (record: LiveRecord, lease: IdleDeadline): LiveRecord =>
   record.lease === lease
     ? record
     : withParts(record, { lease, limit: record.limit, identity: record.identity, others: record.others })

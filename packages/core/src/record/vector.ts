@@ -5,7 +5,7 @@ export type FeedId = string
 export type Vector = ReadonlyMap<FeedId, number>
 
 /** One entry of a vector. */
-export interface Held {
+export interface VectorEntry {
   readonly feed: FeedId
   readonly through: number
 }

@@ -39,7 +39,7 @@ const write = fc.oneof(
 const ENDS = {
   take: (out: ByteWriter) => out.take(),
   finish: (out: ByteWriter) => out.finish(),
-  borrow: (out: ByteWriter) => out.borrow(),
+  borrow: (out: ByteWriter) => out.toPooledBytes(),
   moveTo: (out: ByteWriter) => out.moveTo(new Uint8Array(out.length + 3), 3),
 }
 const end = fc.constantFrom('take', 'take', 'take', 'finish', 'borrow', 'moveTo')

@@ -1,5 +1,5 @@
 /** Convergence of records when deltas are lost, repeated and reordered. */
-import type { ActorId, ChangeDelta, Data, End, Fold, Lease, Op, SessionRecord } from '@sojourn/core/internal'
+import type { ActorId, ChangeDelta, Data, End, Fold, IdleDeadline, Op, SessionRecord } from '@sojourn/core/internal'
 import {
   applyChange,
   changeFault,
@@ -40,7 +40,7 @@ import { runs } from '../../../../test/support/runs.js'
 
 type Delta =
   | { readonly kind: 'change'; readonly change: ChangeDelta }
-  | { readonly kind: 'lease'; readonly lease: Lease }
+  | { readonly kind: 'lease'; readonly lease: IdleDeadline }
   | { readonly kind: 'end'; readonly end: End }
 
 type Step =

@@ -6,10 +6,10 @@ import {
   dueAt,
   EMPTY_FOLD,
   expiresAt,
+  type IdleDeadline,
   isVisible,
   joinLeases,
   joinRecords,
-  type Lease,
   nextStamp,
   openLease,
   renewLease,
@@ -227,7 +227,7 @@ describe('the idle deadline', () => {
         for (const round of list) {
           // Each region begins a round with the same lease, and then uses the session without news from the others.
           const start = last
-          const leases: Lease[] = [lease, lease, lease]
+          const leases: IdleDeadline[] = [lease, lease, lease]
           for (const [who, offset] of round.toSorted((a, b) => a[1] - b[1])) {
             last = start + offset
             expect(last).toBeLessThan(leases[who]!.deadline)

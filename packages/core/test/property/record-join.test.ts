@@ -1,6 +1,6 @@
 /** How two copies of a record join, and how versions identify the result. */
 import { isDeepStrictEqual } from 'node:util'
-import type { End, Lease, LiveRecord, SessionRecord, Stamp } from '@sojourn/core/internal'
+import type { End, IdleDeadline, LiveRecord, SessionRecord, Stamp } from '@sojourn/core/internal'
 import { isVisible, joinRecords, recordVersion, sameRecord, versionHash } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -66,7 +66,7 @@ describe('joining records', () => {
 
   test('[CONV-1] can rely on the version to change with every field of a record', () => {
     const stamp: Stamp = { time: 1, count: 1, actor: '0a'.repeat(16) }
-    const lease: Lease = { stamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
+    const lease: IdleDeadline = { stamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
     const end: End = { reason: 'logout', stamp, horizon: 9 }
     const live: LiveRecord = {
       kind: 'live',

@@ -1,5 +1,5 @@
 /** The idle deadline after a renewal, with arbitrary clocks. */
-import { joinLeases, type Lease, renewLease } from '@sojourn/core/internal'
+import { type IdleDeadline, joinLeases, renewLease } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 
@@ -10,7 +10,7 @@ const idleTimeoutMs = fc.integer({ min: 0, max: 100 * HOUR })
 
 const lease = fc
   .record({ time, count: fc.nat(3), actor: fc.constantFrom(...ACTORS), idleTimeoutMs, more: idleTimeoutMs })
-  .map(({ time, count, actor, idleTimeoutMs, more }): Lease => {
+  .map(({ time, count, actor, idleTimeoutMs, more }): IdleDeadline => {
     const deadline = time + idleTimeoutMs
     return { stamp: { time, count, actor }, idleTimeoutMs, deadline, horizon: deadline + more }
   })

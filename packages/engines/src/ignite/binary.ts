@@ -19,12 +19,15 @@ export const int = integer(4)
 export const long = integer(8)
 
 /** The parts of a message. */
-export type Parts = readonly Uint8Array[]
+export type MessageParts = readonly Uint8Array[]
 
 /** Puts the length in front. */
-export const sized = (parts: Parts): Parts => [int(parts.reduce((sum, { length }) => sum + length, 0)), ...parts]
-export const string = (text: string): Parts => [byte(STRING), ...sized([Buffer.from(text)])]
-export const byteArray = (bytes: Uint8Array): Parts => [byte(BYTE_ARRAY), ...sized([bytes])]
+export const sized = (parts: MessageParts): MessageParts => [
+  int(parts.reduce((sum, { length }) => sum + length, 0)),
+  ...parts,
+]
+export const string = (text: string): MessageParts => [byte(STRING), ...sized([Buffer.from(text)])]
+export const byteArray = (bytes: Uint8Array): MessageParts => [byte(BYTE_ARRAY), ...sized([bytes])]
 
 /** Java's `String.hashCode`, which is the id of a cache. */
 export const hashCode = (text: string): number => {
@@ -37,7 +40,7 @@ const malformed = () =>
   new SojournError('STORE_FAILED', 'an answer of Ignite is malformed, or has a value of another program')
 
 /** Reads an answer. @throws STORE_FAILED */
-export class Answer {
+export class AnswerReader {
   readonly #bytes: Buffer
   #at = 0
 

@@ -1,9 +1,9 @@
 /** The operations on a cache of Ignite: creating it, and reading and writing keys in transactions. */
 import { failure } from '../shared/failure.js'
-import { byte, byteArray, hashCode, int, long, type Parts, short, sized, string } from './binary.js'
+import { byte, byteArray, hashCode, int, long, type MessageParts, short, sized, string } from './binary.js'
 import { type IgniteConnection, isConflict } from './connection.js'
 import type { IgniteLocation } from './location.js'
-import { type Changes, cut, joined, type Read } from './values.js'
+import { cut, joined, type ReadValues, type ValueChanges } from './values.js'
 
 const OPERATIONS = {
   getAll: 1003,
@@ -26,9 +26,9 @@ const CONFIGURATION_GAPS = [9, 2, 16, 63]
 /** Immediate attempts at a transaction that conflicts with others. */
 const MAX_ATTEMPTS = 8
 
-export type Transaction<T> = (read: Read, changes: Changes) => Promise<T>
+export type IgniteTransaction<T> = (read: ReadValues, changes: ValueChanges) => Promise<T>
 
-export class Cache {
+export class IgniteCache {
   readonly #location: IgniteLocation
   readonly #id: Buffer
   readonly #timeoutMs: number
@@ -65,7 +65,11 @@ export class Cache {
       )
   }
 
-  async read(connection: IgniteConnection, keys: readonly string[], flags: Parts = [byte(0)]): ReturnType<Read> {
+  async read(
+    connection: IgniteConnection,
+    keys: readonly string[],
+    flags: MessageParts = [byte(0)],
+  ): ReturnType<ReadValues> {
     if (keys.length === 0) return []
     const answer = await this.#each(
       connection,
@@ -75,7 +79,7 @@ export class Cache {
     )
     const found = new Map<string, Buffer>()
     for (let count = answer.integer(4); count > 0; count--) found.set(`${answer.object()}`, answer.object())
-    const read: Read = (more) => this.read(connection, more, flags)
+    const read: ReadValues = (more) => this.read(connection, more, flags)
     const values: (Buffer | undefined)[] = []
     for (const key of keys) values.push(await joined(read, key, found.get(this.#location.prefix + key)))
     return values
@@ -84,7 +88,7 @@ export class Cache {
   #each(
     connection: IgniteConnection,
     operation: number,
-    flags: Parts,
+    flags: MessageParts,
     all: readonly (readonly [string, Uint8Array | undefined])[],
   ) {
     const parts = all.flatMap(([key, value]) => [
@@ -95,7 +99,7 @@ export class Cache {
   }
 
   /** Commits the changes if the keys that were read are unchanged. It holds no locks, so a paused process blocks nobody. */
-  transact<T>(connection: IgniteConnection, transaction: Transaction<T>): Promise<T> {
+  transact<T>(connection: IgniteConnection, transaction: IgniteTransaction<T>): Promise<T> {
     const attempts = async () => {
       for (let attempt = 1; ; attempt++)
         try {
@@ -111,11 +115,11 @@ export class Cache {
     return turn
   }
 
-  async #attempt<T>(connection: IgniteConnection, transaction: Transaction<T>): Promise<T> {
+  async #attempt<T>(connection: IgniteConnection, transaction: IgniteTransaction<T>): Promise<T> {
     const settings = [byte(OPTIMISTIC), byte(SERIALIZABLE), long(this.#timeoutMs), ...string('sojourn')]
     const id = (await connection.request(OPERATIONS.begin, settings)).raw(4)
     const flags = [byte(IN_TRANSACTION), id]
-    const changes: Changes = new Map()
+    const changes: ValueChanges = new Map()
     const result = await transaction((keys) => this.read(connection, keys, flags), changes)
     cut(changes)
     const put = [...changes].filter(([, value]) => value !== undefined)

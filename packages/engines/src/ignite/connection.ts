@@ -2,10 +2,10 @@
 import type { Socket } from 'node:net'
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import { dialStream } from '@sojourn/net'
-import { type Host, hostsText } from '../shared/address.js'
+import { hostsText, type ServerAddress } from '../shared/address.js'
 import { codeOf, failure, LOST_CONNECTION } from '../shared/failure.js'
-import type { Session } from '../shared/line.js'
-import { Answer, byte, long, type Parts, short, sized, string } from './binary.js'
+import type { DatabaseSession } from '../shared/reconnecting-connection.js'
+import { AnswerReader, byte, long, type MessageParts, short, sized, string } from './binary.js'
 import type { IgniteLocation } from './location.js'
 
 /** A handshake, for version 1.5.0, of a thin client. */
@@ -26,11 +26,11 @@ const PASSING =
 export const isConflict = (error: unknown): boolean => isSojournError(error) && CONFLICT.test(error.message)
 
 interface Waiting {
-  readonly resolve: (answer: Answer) => void
+  readonly resolve: (answer: AnswerReader) => void
   readonly reject: (error: SojournError) => void
 }
 
-export class IgniteConnection implements Session {
+export class IgniteConnection implements DatabaseSession {
   readonly name: string
   readonly #socket: Socket
   readonly #waiting = new Map<number, Waiting>()
@@ -40,7 +40,7 @@ export class IgniteConnection implements Session {
   #closed: SojournError | undefined
   #node = ''
 
-  private constructor(host: Host, { tls }: IgniteLocation) {
+  private constructor(host: ServerAddress, { tls }: IgniteLocation) {
     this.name = `Ignite at ${hostsText([host])}`
     this.#socket = dialStream(host, tls(host.host))
       .on('readable', () => this.#receive())
@@ -51,7 +51,12 @@ export class IgniteConnection implements Session {
   }
 
   /** @throws STORE_FAILED */
-  static async open(host: Host, location: IgniteLocation, clock: Clock, timeoutMs: number): Promise<IgniteConnection> {
+  static async open(
+    host: ServerAddress,
+    location: IgniteLocation,
+    clock: Clock,
+    timeoutMs: number,
+  ): Promise<IgniteConnection> {
     const connection = new IgniteConnection(host, location)
     const timer = clock.after(timeoutMs, () => connection.abort())
     try {
@@ -84,7 +89,7 @@ export class IgniteConnection implements Session {
   }
 
   /** @throws STORE_FAILED */
-  async request(operation: number, parts: Parts): Promise<Answer> {
+  async request(operation: number, parts: MessageParts): Promise<AnswerReader> {
     this.#lastId = (this.#lastId % MAX_ID) + 1
     const answer = await this.#send(this.#lastId, [short(operation), long(this.#lastId), ...parts])
     const flags = answer.integer(2)
@@ -95,7 +100,7 @@ export class IgniteConnection implements Session {
     throw this.#refusal(answer)
   }
 
-  #refusal(answer: Answer): SojournError {
+  #refusal(answer: AnswerReader): SojournError {
     // The details in brackets contain keys and values.
     const message = `${answer.object()}`.replace(/\s*\[.*/s, '')
     const error = failure(this.name, message, CONFLICT.test(message) || PASSING.test(message))
@@ -104,7 +109,7 @@ export class IgniteConnection implements Session {
     return error
   }
 
-  #send(id: number, parts: Parts): Promise<Answer> {
+  #send(id: number, parts: MessageParts): Promise<AnswerReader> {
     return new Promise((resolve, reject) => {
       if (this.#closed) return reject(this.#closed)
       this.#waiting.set(id, { resolve, reject })
@@ -127,7 +132,7 @@ export class IgniteConnection implements Session {
         return
       }
       this.#expected = undefined
-      const answer = new Answer(bytes)
+      const answer = new AnswerReader(bytes)
       const id = isHandshake ? HANDSHAKE_ID : answer.integer(8)
       this.#waiting.get(id)?.resolve(answer)
       this.#waiting.delete(id)

@@ -1,21 +1,30 @@
 /** A region in a cache of Ignite. Each write is a transaction that checks the end of its log. */
 import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
-import { type Host, hostsText } from '../shared/address.js'
+import { hostsText, type ServerAddress } from '../shared/address.js'
 import { hex } from '../shared/bytes.js'
-import type { Append, Database, Leases, LogWrite, Opening, RegionNote, RowKey, ShardEnd } from '../shared/database.js'
+import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
+import type {
+  Append,
+  Database,
+  Leases,
+  LogWrite,
+  OpenedShard,
+  RegionNote,
+  RowKey,
+  ShardEnd,
+} from '../shared/database.js'
 import { mayPass } from '../shared/failure.js'
 import { type LogEnd, refusalOf } from '../shared/fencing.js'
 import { firstReady } from '../shared/first-ready.js'
-import { type Heartbeat, HeartbeatLeases, type HeartbeatStore, type Posted } from '../shared/heartbeats.js'
-import { type Lane, Lanes } from '../shared/lanes.js'
-import { uncertain } from '../shared/line.js'
-import type { Place } from '../shared/login.js'
+import { HeartbeatLeases, type HeartbeatStore, type Posted, type ProcessHeartbeat } from '../shared/heartbeats.js'
+import type { DatabaseLocation } from '../shared/login.js'
 import type { EngineSettings } from '../shared/options.js'
-import { Cache } from './cache.js'
+import { uncertain } from '../shared/reconnecting-connection.js'
+import { IgniteCache } from './cache.js'
 import { IgniteConnection } from './connection.js'
 import type { IgniteLocation } from './location.js'
 import { listedKeys, updateLists } from './row-lists.js'
-import { type Changes, type Read, removePieces } from './values.js'
+import { type ReadValues, removePieces, type ValueChanges } from './values.js'
 
 /** Entries or rows in one answer. Their size is not known in advance. */
 const PAGE_KEYS = 256
@@ -41,31 +50,35 @@ const endIn = (bytes: Buffer | undefined): End => parsed(bytes) ?? EMPTY
 const range = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, at) => first + at)
 const follows = ({ opening, after }: LogWrite, end: End) => end.run === opening.run && end.number === after
 
-export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
+export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly name: string
   readonly leases: Leases
-  readonly #lanes: Lanes<IgniteConnection>
-  readonly #cache: Cache
+  readonly #lanes: ConnectionPool<IgniteConnection>
+  readonly #cache: IgniteCache
 
-  constructor({ location, current }: Place<IgniteLocation>, limits: EngineSettings, region: SharedStorageOptions) {
+  constructor(
+    { location, current }: DatabaseLocation<IgniteLocation>,
+    limits: EngineSettings,
+    region: SharedStorageOptions,
+  ) {
     const { clock, random } = region
-    const dial = (host: Host) => async () =>
+    const dial = (host: ServerAddress) => async () =>
       IgniteConnection.open(host, await current(), clock, limits.connectTimeoutMs)
     const open = () => firstReady(clock, location.hosts.map(dial), mayPass)
     const name = `Ignite at ${hostsText(location.hosts)}`
     this.name = `the keys ${location.prefix}… of the cache ${location.cache}`
-    this.#cache = new Cache(location, limits.timeoutMs)
-    this.#lanes = new Lanes({ limits, clock, random, name, open, isPassing: mayPass })
+    this.#cache = new IgniteCache(location, limits.timeoutMs)
+    this.#lanes = new ConnectionPool({ limits, clock, random, name, open, isPassing: mayPass })
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 
-  #read(lane: Lane, keys: readonly string[], timeoutMs?: number): ReturnType<Read> {
+  #read(lane: ConnectionPurpose, keys: readonly string[], timeoutMs?: number): ReturnType<ReadValues> {
     return this.#lanes.run(lane, (connection) => this.#cache.read(connection, keys), timeoutMs)
   }
 
   #transact<T>(
-    lane: Lane,
-    body: (read: Read, changes: Changes, isRepeat: boolean) => Promise<T>,
+    lane: ConnectionPurpose,
+    body: (read: ReadValues, changes: ValueChanges, isRepeat: boolean) => Promise<T>,
     timeoutMs?: number,
   ): Promise<T> {
     const call = (connection: IgniteConnection, isRepeat: boolean) =>
@@ -107,19 +120,19 @@ export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
   }
 
   /** Each heartbeat has its own key, so that processes conflict only when the list of terms changes. */
-  async post(own: Heartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
-    const post = async (read: Read, changes: Changes) => {
+  async post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
+    const post = async (read: ReadValues, changes: ValueChanges) => {
       const [list, stored] = await read(own ? ['terms', termKey(own.term)] : ['terms'])
       const before = parsed<string[]>(list) ?? []
       const terms = [...new Set(own ? [...before, own.term] : before)].filter((term) => !expired.includes(term))
       if (`${terms}` !== `${before}`) changes.set('terms', json(terms))
-      if (own && (parsed<Heartbeat>(stored)?.beat ?? 0) <= own.beat) changes.set(termKey(own.term), json(own))
+      if (own && (parsed<ProcessHeartbeat>(stored)?.beat ?? 0) <= own.beat) changes.set(termKey(own.term), json(own))
       for (const term of expired) changes.set(termKey(term), undefined)
       return terms
     }
     const terms = await this.#transact('reads', post, timeoutMs)
     const all = await this.#read('reads', terms.map(termKey), timeoutMs)
-    return { heartbeats: all.flatMap((bytes) => parsed<Heartbeat>(bytes) ?? []) }
+    return { heartbeats: all.flatMap((bytes) => parsed<ProcessHeartbeat>(bytes) ?? []) }
   }
 
   async runOf(shard: number): Promise<string> {
@@ -135,7 +148,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
     })
   }
 
-  take(shard: number, former: string, run: string): Promise<Opening | undefined> {
+  take(shard: number, former: string, run: string): Promise<OpenedShard | undefined> {
     const keys = LOGS.map((log) => endKey(shard, log))
     return this.#lanes.run('bulk', (connection) =>
       this.#cache.transact(connection, async (read, changes) => {
@@ -171,7 +184,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
     })
   }
 
-  async entries({ shard }: Opening, after: number): Promise<JournalEntry[]> {
+  async entries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
     const [end] = await this.#read('bulk', [endKey(shard, 'journal')])
     const numbers = range(after + 1, Math.min(endIn(end).number, after + PAGE_KEYS))
     const entries = await this.#read(
@@ -181,7 +194,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
     return numbers.map((number, at) => ({ number, bytes: entries[at] }))
   }
 
-  drop({ shard, run }: Opening, first: number, last: number): Promise<number | undefined> {
+  drop({ shard, run }: OpenedShard, first: number, last: number): Promise<number | undefined> {
     const keys = range(first, last).map((number) => entryKey(shard, number))
     return this.#transact('bulk', async (read, changes) => {
       const [dropped, ...entries] = await read([endKey(shard, 'dropped'), ...keys])
@@ -219,7 +232,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<Opening> {
     )
   }
 
-  async *scan({ shard }: Opening): AsyncGenerator<Row[]> {
+  async *scan({ shard }: OpenedShard): AsyncGenerator<Row[]> {
     const all = await listedKeys((keys) => this.#read('bulk', keys), shard)
     for (let start = 0; start < all.length; start += PAGE_KEYS) {
       const keys = all.slice(start, start + PAGE_KEYS)

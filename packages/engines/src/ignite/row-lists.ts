@@ -3,7 +3,7 @@ import type { RowWrite } from '@sojourn/core/internal'
 import { hex } from '../shared/bytes.js'
 import { groupBy } from '../shared/group-by.js'
 import { hashCode } from './binary.js'
-import type { Changes, Read } from './values.js'
+import type { ReadValues, ValueChanges } from './values.js'
 
 /** A power of two. A new or deleted row rewrites the one list that its hash names. */
 const LISTS = 1_024
@@ -12,8 +12,8 @@ const listOf = (shard: number, list: number) => `${shard}/list/${list}`
 const keysIn = (list: Buffer | undefined): string[] => list?.toString().split(' ') ?? []
 
 export const updateLists = async (
-  read: Read,
-  changes: Changes,
+  read: ReadValues,
+  changes: ValueChanges,
   shard: number,
   rows: readonly RowWrite[],
 ): Promise<void> => {
@@ -28,5 +28,5 @@ export const updateLists = async (
 }
 
 /** The keys of all rows, in order and in hexadecimal. */
-export const listedKeys = async (read: Read, shard: number): Promise<string[]> =>
+export const listedKeys = async (read: ReadValues, shard: number): Promise<string[]> =>
   (await read(Array.from({ length: LISTS }, (_, list) => listOf(shard, list)))).flatMap(keysIn).sort()

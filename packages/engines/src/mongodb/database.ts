@@ -6,32 +6,32 @@ import {
   type SharedStorageOptions,
   SojournError,
 } from '@sojourn/core/internal'
+import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
   Append,
   Confirmed,
   Database,
   Leases,
   LogWrite,
-  Opening,
+  OpenedShard,
   RegionNote,
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
 import { mayPass } from '../shared/failure.js'
 import { groupBy } from '../shared/group-by.js'
-import { type Heartbeat, HeartbeatLeases, type HeartbeatStore, type Posted } from '../shared/heartbeats.js'
-import { type Lane, Lanes } from '../shared/lanes.js'
-import { type Call, uncertain } from '../shared/line.js'
-import type { Place } from '../shared/login.js'
+import { HeartbeatLeases, type HeartbeatStore, type Posted, type ProcessHeartbeat } from '../shared/heartbeats.js'
+import type { DatabaseLocation } from '../shared/login.js'
 import type { EngineSettings } from '../shared/options.js'
 import { pages } from '../shared/pages.js'
+import { type DatabaseCall, uncertain } from '../shared/reconnecting-connection.js'
 import { dropEntries, entriesAfter, extentOf } from './journal.js'
 import type { MongoLocation } from './location.js'
-import { advance, idAt, type Log, lastStep, seal, stepsAt } from './log.js'
+import { advance, fenceLog, idAt, type Log, lastStep, stepsAt } from './log.js'
 import { VersionedRows, versions } from './rows.js'
-import { type Driver, MongoSession } from './session.js'
+import { type MongoDriver, MongoSession } from './session.js'
 
-interface MongoOpening extends Opening {
+interface MongoOpening extends OpenedShard {
   readonly journal: Log
   readonly rows: VersionedRows
 }
@@ -50,24 +50,24 @@ const unfinished = () => new SojournError('STORE_FENCED', 'an earlier write has 
 export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<MongoOpening> {
   readonly name: string
   readonly leases: Leases<MongoOpening>
-  readonly #lanes: Lanes<MongoSession>
+  readonly #lanes: ConnectionPool<MongoSession>
   /** A position is tried with one content only, or parts of two writes could mix. So these must be opened again. */
-  readonly #failed = new WeakSet<Opening>()
+  readonly #failed = new WeakSet<OpenedShard>()
 
   constructor(
-    { location, current }: Place<MongoLocation>,
-    driver: Driver,
+    { location, current }: DatabaseLocation<MongoLocation>,
+    driver: MongoDriver,
     limits: EngineSettings,
     region: SharedStorageOptions,
   ) {
     const { clock, random } = region
     const open = async () => new MongoSession(driver, await current(), limits, clock).connect()
     this.name = `the collections ${location.database}.${location.prefix}…`
-    this.#lanes = new Lanes({ limits, clock, random, name: location.name, open, isPassing: mayPass })
+    this.#lanes = new ConnectionPool({ limits, clock, random, name: location.name, open, isPassing: mayPass })
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 
-  #run<T>(lane: Lane, call: Call<MongoSession, T>, timeoutMs?: number): Promise<T> {
+  #run<T>(lane: ConnectionPurpose, call: DatabaseCall<MongoSession, T>, timeoutMs?: number): Promise<T> {
     return this.#lanes.run(lane, (session, isRepeat) => session.guard(call(session, isRepeat), isRepeat), timeoutMs)
   }
 
@@ -105,9 +105,9 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
   }
 
   /** The write comes first, because it proves that the server which is read has not been replaced. */
-  post(own: Heartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
+  post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
     const post = async (session: MongoSession) => {
-      const all = () => session.collection<Heartbeat & { _id: string }>('heartbeats')
+      const all = () => session.collection<ProcessHeartbeat & { _id: string }>('heartbeats')
       if (own) {
         const update = () => all().updateOne({ _id: own.term, beat: { $lte: own.beat } }, { $set: own })
         const isNew = (await update()).matchedCount === 0
@@ -130,8 +130,8 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
       const rowsEnd = await lastStep(session, rowsOf(shard))
       const name = journalOf(shard)
       const end = await lastStep(session, name)
-      const head = end.run === former || end.run === run ? await seal(session, name, end, run) : undefined
-      const written = head && (await seal(session, rowsOf(shard), rowsEnd, run))
+      const head = end.run === former || end.run === run ? await fenceLog(session, name, end, run) : undefined
+      const written = head && (await fenceLog(session, rowsOf(shard), rowsEnd, run))
       if (!head || !written) return undefined
       const rows = new VersionedRows(rowsOf(shard), written)
       const [extent, place] = await Promise.all([
@@ -179,7 +179,11 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
     await this.#write('bulk', [write], (session, isRepeat) => write.opening.rows.write(session, write, rows, isRepeat))
   }
 
-  async #write<T>(lane: Lane, writes: readonly LogWrite[], call: Call<MongoSession, T>): Promise<T> {
+  async #write<T>(
+    lane: ConnectionPurpose,
+    writes: readonly LogWrite[],
+    call: DatabaseCall<MongoSession, T>,
+  ): Promise<T> {
     try {
       return await this.#run(lane, call)
     } catch (error) {

@@ -1,7 +1,7 @@
 /** Reads and drops the entries of a journal in MongoDB. */
 import type { JournalEntry } from '@sojourn/core/internal'
 import { PAGE_ROWS } from '../shared/pages.js'
-import { idAt, type Log, type Step, steps } from './log.js'
+import { idAt, type Log, type LogStep, steps } from './log.js'
 import { below, joined } from './pieces.js'
 import type { MongoSession } from './session.js'
 
@@ -37,6 +37,6 @@ export const dropEntries = async (session: MongoSession, log: Log, last: number)
   const size = await sizeOf(session, { ...all, ...IS_ENTRY })
   await steps(session).deleteMany({ ...all, number: { $lt: last } })
   await steps(session).updateMany(all, { $unset: { bytes: '', size: '' } })
-  await session.collection<Step>('pieces').deleteMany(all)
+  await session.collection<LogStep>('pieces').deleteMany(all)
   return size
 }

@@ -1,11 +1,11 @@
 /** Parses the URL of a MongoDB database. Most parameters belong to the driver. */
-import { type Host, hostOf, parseAddress } from '../shared/address.js'
-import type { Login } from '../shared/login.js'
+import { hostOf, parseAddress, type ServerAddress } from '../shared/address.js'
+import type { DatabaseLogin } from '../shared/login.js'
 
-export interface MongoLocation extends Login {
+export interface MongoLocation extends DatabaseLogin {
   /** For the driver. */
-  readonly urlFor: (login: Login) => string
-  readonly hosts: readonly Host[]
+  readonly urlFor: (login: DatabaseLogin) => string
+  readonly hosts: readonly ServerAddress[]
   /** The servers, without user and password. */
   readonly name: string
   readonly database: string
@@ -29,7 +29,7 @@ export const parseLocation = (location: string): MongoLocation => {
   const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
   const servers = authority || 'localhost'
   const query = new URLSearchParams([...parameters].filter(([name]) => name !== 'prefix'))
-  const urlFor = ({ user, password }: Login): string => {
+  const urlFor = ({ user, password }: DatabaseLogin): string => {
     const login = [user ?? '', ...(password === undefined ? [] : [password])].map(encodeURIComponent).join(':')
     return `${scheme}://${login && `${login}@`}${servers}/${encodeURIComponent(path ?? '')}?${query}`
   }

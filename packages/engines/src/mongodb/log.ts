@@ -5,14 +5,14 @@
 import type { SojournError } from '@sojourn/core/internal'
 import type { LogWrite } from '../shared/database.js'
 import { type LogEnd, refusalOf } from '../shared/fencing.js'
-import { below, cut, type Holder, padded } from './pieces.js'
+import { below, cut, type PieceHead, padded } from './pieces.js'
 import type { MongoSession } from './session.js'
 
 /** A seal is needed while its former owner may be paused between two statements: for this many further openings. */
 const KEPT_SEALS = 100
 
 /** A write or a seal. A seal repeats the number and the id of the last write. */
-export interface Step extends Holder, LogEnd {
+export interface LogStep extends PieceHead, LogEnd {
   readonly run: string
   /** The count of seals so far. The position of a step is its number plus its epoch. */
   readonly epoch: number
@@ -32,22 +32,27 @@ export interface Log {
 export interface NextStep {
   readonly log: Log
   readonly write: LogWrite
-  readonly content: Pick<Step, 'bytes' | 'size' | 'seals'>
+  readonly content: Pick<LogStep, 'bytes' | 'size' | 'seals'>
 }
 
-const EMPTY: Step = { _id: '', run: '', number: 0, last: null, epoch: 0, isSeal: false }
+const EMPTY: LogStep = { _id: '', run: '', number: 0, last: null, epoch: 0, isSeal: false }
 const WITHOUT_CONTENT = { projection: { run: 1, number: 1, last: 1 } }
 
-export const steps = (session: MongoSession) => session.collection<Step>('logs')
+export const steps = (session: MongoSession) => session.collection<LogStep>('logs')
 
 export const idAt = ({ name, epoch }: Log, number: number): string => `${name}/${padded(number + epoch)}`
 
 /** The last step is never deleted. */
-export const lastStep = async (session: MongoSession, name: string): Promise<Step> =>
+export const lastStep = async (session: MongoSession, name: string): Promise<LogStep> =>
   (await steps(session).findOne({ _id: below(name) }, { sort: { _id: -1 }, projection: { bytes: 0 } })) ?? EMPTY
 
 /** Seals a log after a step. Returns the seal, or undefined if the step was no longer the last. */
-export const seal = async (session: MongoSession, name: string, end: Step, run: string): Promise<Step | undefined> => {
+export const fenceLog = async (
+  session: MongoSession,
+  name: string,
+  end: LogStep,
+  run: string,
+): Promise<LogStep | undefined> => {
   if (end.run === run) return end
   const { number, last } = end
   const epoch = end.epoch + 1
@@ -92,7 +97,7 @@ export const advance = async (
         id,
       },
       content,
-    }): Step | undefined =>
+    }): LogStep | undefined =>
       previous.get(idAt(log, after))?.run === run
         ? { _id: idAt(log, after + 1), run, number: after + 1, last: id, epoch: log.epoch, isSeal: false, ...content }
         : undefined,

@@ -4,7 +4,7 @@ import type { MongoSession } from './session.js'
 const PIECE_BYTES = 2 ** 23
 
 /** A document with a byte string, or with its beginning. */
-export interface Holder {
+export interface PieceHead {
   readonly _id: string
   readonly bytes?: Uint8Array
   /** True if the rest is in the collection `pieces`. */
@@ -18,8 +18,8 @@ export const below = (name: string) => ({ $gt: `${name}/`, $lt: `${name}0` })
 export const padded = (number: number): string => `${number}`.padStart(16, '0')
 
 /** Inserts the pieces of large documents, and returns documents that fit. */
-export const cut = async <H extends Holder>(session: MongoSession, holders: readonly H[]): Promise<H[]> => {
-  const pieces: Holder[] = []
+export const cut = async <H extends PieceHead>(session: MongoSession, holders: readonly H[]): Promise<H[]> => {
+  const pieces: PieceHead[] = []
   const fitting = holders.map((holder) => {
     const { _id, bytes } = holder
     if (bytes === undefined || bytes.length <= PIECE_BYTES) return holder
@@ -33,10 +33,13 @@ export const cut = async <H extends Holder>(session: MongoSession, holders: read
 }
 
 /** The whole byte string of a document. */
-export const joined = async (session: MongoSession, { _id, bytes, isCut }: Holder): Promise<Uint8Array | undefined> => {
+export const joined = async (
+  session: MongoSession,
+  { _id, bytes, isCut }: PieceHead,
+): Promise<Uint8Array | undefined> => {
   if (!isCut || bytes === undefined) return bytes
   const pieces = await session
-    .collection<Holder>('pieces')
+    .collection<PieceHead>('pieces')
     .find({ _id: below(_id) }, { sort: { _id: 1 } })
     .toArray()
   return Buffer.concat([bytes, ...pieces.map((piece) => piece.bytes!)])

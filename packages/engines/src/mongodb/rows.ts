@@ -7,19 +7,19 @@ import { hex } from '../shared/bytes.js'
 import type { LogWrite } from '../shared/database.js'
 import { PAGE_ROWS } from '../shared/pages.js'
 import { ONE_PAGE } from './journal.js'
-import { advance, idAt, type Log, type Step, steps } from './log.js'
-import { below, cut, type Holder, joined, padded } from './pieces.js'
+import { advance, idAt, type Log, type LogStep, steps } from './log.js'
+import { below, cut, joined, type PieceHead, padded } from './pieces.js'
 import type { MongoSession } from './session.js'
 
 /** A value of a row. Without bytes, the row is deleted. */
-export interface Version extends Holder {
+export interface RowVersion extends PieceHead {
   /** The shard and the key of the row. */
   readonly key: string
   /** The id of the step that commits it. */
   readonly step: string
 }
 
-export const versions = (session: MongoSession) => session.collection<Version>('rows')
+export const versions = (session: MongoSession) => session.collection<RowVersion>('rows')
 
 const remove = (session: MongoSession, filter: object) =>
   Promise.all([versions(session).deleteMany(filter), session.collection('pieces').deleteMany(filter)])
@@ -31,7 +31,7 @@ export class VersionedRows {
   /** The id of the last step. Later versions do not count yet. */
   #committed: string
 
-  constructor(name: string, seal: Step) {
+  constructor(name: string, seal: LogStep) {
     this.log = { name, epoch: seal.epoch }
     this.#seals = seal.seals!
     this.#sealed = new Set(this.#seals.map((position) => this.#stepAt(position)))
@@ -63,7 +63,7 @@ export class VersionedRows {
     const { log } = this
     const step = idAt(log, write.after + 1)
     const position = padded(write.after + 1 + log.epoch)
-    const staged = rows.map((row): Version => {
+    const staged = rows.map((row): RowVersion => {
       const key = this.keyOf(row.key)
       return { _id: `${key}/${position}`, key, step, ...(row.type === 'put' && { bytes: row.value }) }
     })
@@ -77,7 +77,7 @@ export class VersionedRows {
     await this.#removeReplaced(session, step, staged)
   }
 
-  async #removeReplaced(session: MongoSession, step: string, written: readonly Version[]): Promise<void> {
+  async #removeReplaced(session: MongoSession, step: string, written: readonly RowVersion[]): Promise<void> {
     for (let at = 0; at < written.length; at += PAGE_ROWS) {
       const keys = written.slice(at, at + PAGE_ROWS).map(({ key }) => key)
       await remove(session, { key: { $in: keys }, step: { $lt: step } })
@@ -88,12 +88,12 @@ export class VersionedRows {
     ])
   }
 
-  #counts({ step }: Version): boolean {
+  #counts({ step }: RowVersion): boolean {
     return step <= this.#committed && !this.#sealed.has(step)
   }
 
   /** The value of a row among its versions. */
-  async valueAmong(session: MongoSession, all: readonly Version[] = []): Promise<Uint8Array | undefined> {
+  async valueAmong(session: MongoSession, all: readonly RowVersion[] = []): Promise<Uint8Array | undefined> {
     const [latest] = all.filter((version) => this.#counts(version)).sort((a, b) => (a.step < b.step ? 1 : -1))
     return latest && joined(session, latest)
   }

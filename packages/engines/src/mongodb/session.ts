@@ -4,14 +4,14 @@ import type { Collection, Db, MongoBulkWriteError, MongoClient } from 'mongodb'
 import { refuse } from '../shared/address.js'
 import { LATE, within } from '../shared/deadline.js'
 import { codeOf, failure, LOST_CONNECTION, mayPass, missingDriver } from '../shared/failure.js'
-import type { Session } from '../shared/line.js'
 import type { EngineSettings } from '../shared/options.js'
+import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import type { MongoLocation } from './location.js'
 
-export type Driver = typeof MongoClient
+export type MongoDriver = typeof MongoClient
 
 /** @throws INVALID_OPTION if it is not installed */
-export const loadDriver = async (): Promise<Driver> =>
+export const loadDriver = async (): Promise<MongoDriver> =>
   (await import('mongodb').catch(missingDriver('mongodb', 'mongodb', '6 or 7'))).MongoClient
 
 type CollectionName = 'notes' | 'heartbeats' | 'logs' | 'rows' | 'pieces'
@@ -32,7 +32,7 @@ const ADVICE: Readonly<Record<string, string>> = {
     'the password is wrong, or the user belongs to another database. Check the location, and its ?authSource=',
 }
 
-export class MongoSession implements Session {
+export class MongoSession implements DatabaseSession {
   readonly #client: MongoClient
   readonly #database: Db
   readonly #location: MongoLocation
@@ -42,7 +42,12 @@ export class MongoSession implements Session {
   #isOpen = true
 
   /** @throws INVALID_OPTION */
-  constructor(driver: Driver, location: MongoLocation, { connectTimeoutMs, timeoutMs }: EngineSettings, clock: Clock) {
+  constructor(
+    driver: MongoDriver,
+    location: MongoLocation,
+    { connectTimeoutMs, timeoutMs }: EngineSettings,
+    clock: Clock,
+  ) {
     this.#clock = clock
     this.#attemptMs = Math.min(connectTimeoutMs, Math.ceil(timeoutMs / 2))
     this.#location = location

@@ -2,16 +2,16 @@
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Client, ClientConfig } from 'pg'
-import type { Host } from '../shared/address.js'
+import type { ServerAddress } from '../shared/address.js'
 import { missingDriver } from '../shared/failure.js'
 import { mayNeedOtherTransport } from './failure.js'
 import type { PostgresLocation } from './location.js'
 import { transportsOf } from './tls.js'
 
-export type Driver = Pick<typeof import('pg'), 'Client' | 'Query'>
+export type PostgresDriver = Pick<typeof import('pg'), 'Client' | 'Query'>
 
 /** @throws INVALID_OPTION if it is not installed */
-export const loadDriver = async (): Promise<Driver> =>
+export const loadDriver = async (): Promise<PostgresDriver> =>
   (await import('pg').catch(missingDriver('postgres', 'pg', '8'))).default
 
 /** With the members that the driver's types lack. */
@@ -24,9 +24,9 @@ export type PostgresClient = Client & {
 
 /** Tries TLS and plain text as `sslmode` allows. @throws the errors of the driver */
 export const connectClient = async (
-  driver: Driver,
+  driver: PostgresDriver,
   location: PostgresLocation,
-  server: Host,
+  server: ServerAddress,
   timeoutMs: number,
 ): Promise<PostgresClient> => {
   const errors: Error[] = []

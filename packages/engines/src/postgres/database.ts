@@ -1,12 +1,12 @@
 /** A region in PostgreSQL: the journals and rows of its shards. */
 import type { Clock, JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
-import type { Append, Database, Leases, LogWrite, Opening, RegionNote, RowKey } from '../shared/database.js'
+import { Batcher } from '../shared/batcher.js'
+import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
+import type { Append, Database, Leases, LogWrite, OpenedShard, RegionNote, RowKey } from '../shared/database.js'
 import { type LogEnd, refusalOf } from '../shared/fencing.js'
-import { Gathered } from '../shared/gathered.js'
-import { type Lane, Lanes } from '../shared/lanes.js'
-import type { Place } from '../shared/login.js'
+import type { DatabaseLocation } from '../shared/login.js'
 import { pages } from '../shared/pages.js'
-import type { Driver } from './client.js'
+import type { PostgresDriver } from './client.js'
 import { isAtLimit, isPassing } from './failure.js'
 import { PostgresLeases } from './leases.js'
 import { nameOf, type PostgresLocation } from './location.js'
@@ -15,7 +15,7 @@ import { packed } from './packed.js'
 import { findRegion, prepareTables } from './schema.js'
 import { PostgresSession } from './session.js'
 import { JOURNAL, ROWS, type Statement, type Statements, statementsFor } from './statements.js'
-import { type Tables, tablesOf } from './tables.js'
+import { type TableNames, tablesOf } from './tables.js'
 
 /** Ends a compaction that hangs. */
 const VACUUM_TIMEOUT_MS = 3_600_000
@@ -24,18 +24,18 @@ export class PostgresDatabase implements Database {
   readonly name: string
   readonly leases: Leases
   readonly #sql: Statements
-  readonly #tables: Tables
-  readonly #lanes: Lanes<PostgresSession>
-  readonly #compactions: Gathered<undefined, undefined>
+  readonly #tables: TableNames
+  readonly #lanes: ConnectionPool<PostgresSession>
+  readonly #compactions: Batcher<undefined, undefined>
   readonly #open: () => Promise<PostgresSession>
   readonly #clock: Clock
   /** Where the last append has left the head of each shard. */
-  readonly #hints = new WeakMap<Opening, string | undefined>()
+  readonly #hints = new WeakMap<OpenedShard, string | undefined>()
   readonly #closed = new AbortController()
 
   constructor(
-    { location, current }: Place<PostgresLocation>,
-    driver: Driver,
+    { location, current }: DatabaseLocation<PostgresLocation>,
+    driver: PostgresDriver,
     limits: PostgresSettings,
     region: SharedStorageOptions,
   ) {
@@ -46,12 +46,12 @@ export class PostgresDatabase implements Database {
     this.name = `the tables ${this.#tables.region} …`
     this.#sql = statementsFor(this.#tables)
     this.#open = async () => PostgresSession.open({ driver, location: await current(), limits, clock })
-    this.#lanes = new Lanes(
+    this.#lanes = new ConnectionPool(
       { limits, clock, random, name: nameOf(location), open: this.#open, isPassing, isAtLimit },
       location.connections ?? limits.connections,
     )
     this.leases = new PostgresLeases(this.#lanes, this.#sql, region)
-    this.#compactions = new Gathered({
+    this.#compactions = new Batcher({
       ...{ clock, maxWaiting, maxTrips: 1, maxItems: maxWaiting, maxBytes: 0 },
       sizeOf: () => 0,
       send: async (shards) => {
@@ -61,7 +61,7 @@ export class PostgresDatabase implements Database {
     })
   }
 
-  #query<R extends object>(lane: Lane, statement: Statement, values: readonly unknown[]): Promise<R[]> {
+  #query<R extends object>(lane: ConnectionPurpose, statement: Statement, values: readonly unknown[]): Promise<R[]> {
     return this.#lanes.run(lane, (session) => session.query<R>(statement, values))
   }
 
@@ -114,11 +114,11 @@ export class PostgresDatabase implements Database {
     )
   }
 
-  entries({ shard }: Opening, after: number): Promise<JournalEntry[]> {
+  entries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
     return this.#query('bulk', this.#sql.entries, [shard, after])
   }
 
-  async drop({ shard, run }: Opening, _first: number, last: number): Promise<number | undefined> {
+  async drop({ shard, run }: OpenedShard, _first: number, last: number): Promise<number | undefined> {
     const [dropped] = await this.#query<{ owners: number; bytes: number }>('bulk', this.#sql.drop, [shard, run, last])
     return dropped!.owners === 0 ? undefined : dropped!.bytes
   }
@@ -147,7 +147,7 @@ export class PostgresDatabase implements Database {
     return rows.map(({ value }) => value ?? undefined)
   }
 
-  scan({ shard }: Opening): AsyncIterable<Row[]> {
+  scan({ shard }: OpenedShard): AsyncIterable<Row[]> {
     return pages<Row>(async (last) => {
       const [statement, values] = last ? [this.#sql.nextRows, [shard, last[0]]] : [this.#sql.firstRows, [shard]]
       const rows = await this.#query<{ key: Uint8Array; value: Uint8Array }>('bulk', statement, values)

@@ -1,7 +1,7 @@
 /** Leases in PostgreSQL, which expire by the clock of the server. */
 import type { Member, SharedStorageOptions } from '@sojourn/core/internal'
-import type { Leases, Opening, Renewal, ShardEnd } from '../shared/database.js'
-import type { Lanes } from '../shared/lanes.js'
+import type { ConnectionPool } from '../shared/connection-pool.js'
+import type { LeaseRenewal, Leases, OpenedShard, ShardEnd } from '../shared/database.js'
 import type { PostgresSession } from './session.js'
 import type { Statements } from './statements.js'
 
@@ -9,19 +9,19 @@ import type { Statements } from './statements.js'
 type RosterRow = Member & (ShardEnd | { readonly shard: null })
 
 export class PostgresLeases implements Leases {
-  readonly #lanes: Lanes<PostgresSession>
+  readonly #lanes: ConnectionPool<PostgresSession>
   readonly #sql: Statements
   readonly #region: SharedStorageOptions
   /** The runs of the shards that are open or opening. Only their leases are renewed, so any other one expires. */
   readonly #runs = new Set<string>()
 
-  constructor(lanes: Lanes<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
+  constructor(lanes: ConnectionPool<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
     this.#lanes = lanes
     this.#sql = sql
     this.#region = region
   }
 
-  async renew(_open: unknown, timeoutMs: number): Promise<Renewal> {
+  async renew(_open: unknown, timeoutMs: number): Promise<LeaseRenewal> {
     const { member, leaseMs } = this.#region
     const rows = await this.#lanes.run(
       'reads',
@@ -42,7 +42,7 @@ export class PostgresLeases implements Leases {
     }
   }
 
-  async open(shard: number, run: string): Promise<Opening | undefined> {
+  async open(shard: number, run: string): Promise<OpenedShard | undefined> {
     this.#runs.add(run)
     try {
       const opening = await this.#take(shard, run)
@@ -55,7 +55,7 @@ export class PostgresLeases implements Leases {
     }
   }
 
-  async #take(shard: number, run: string): Promise<Opening | undefined> {
+  async #take(shard: number, run: string): Promise<OpenedShard | undefined> {
     const { member, leaseMs } = this.#region
     const values = [shard, run, member.id, member.address, leaseMs]
     const [journal, rows] = await this.#lanes.run('reads', (session) =>
@@ -69,7 +69,7 @@ export class PostgresLeases implements Leases {
     return { shard, run, place: rows.place, head: journal.number, written: rows.number, first, bytes: size!.bytes }
   }
 
-  async release({ shard, run }: Pick<Opening, 'shard' | 'run'>): Promise<void> {
+  async release({ shard, run }: Pick<OpenedShard, 'shard' | 'run'>): Promise<void> {
     this.#runs.delete(run)
     await this.#lanes.run('reads', (session) => session.query(this.#sql.release, [shard, run]))
   }

@@ -1,11 +1,11 @@
 /** Parses the URL of a PostgreSQL database. */
-import { type Host, hostOf, hostsText, parseAddress, refuse } from '../shared/address.js'
+import { hostOf, hostsText, parseAddress, refuse, type ServerAddress } from '../shared/address.js'
 import { IGNORED, Parameters, USED } from './parameters.js'
-import { type TlsSettings, tlsSettingsOf } from './tls.js'
+import { type PostgresTls, tlsSettingsOf } from './tls.js'
 
-export interface PostgresLocation extends TlsSettings {
+export interface PostgresLocation extends PostgresTls {
   /** The servers, in the order in which they are tried. */
-  readonly hosts: readonly Host[]
+  readonly hosts: readonly ServerAddress[]
   /** Undefined values come from the environment, as for psql: PGUSER, PGPASSWORD, PGDATABASE, PGOPTIONS. */
   readonly user: string | undefined
   readonly password: string | undefined

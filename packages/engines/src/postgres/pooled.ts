@@ -1,15 +1,15 @@
 /** Sends statements through a connection pooler, and leaves nothing behind in the server's connection. */
 import type { Client, Connection, QueryConfig, QueryResult } from 'pg'
-import type { Driver } from './client.js'
+import type { PostgresDriver } from './client.js'
 
 export class Pooled {
-  readonly #driver: Driver
+  readonly #driver: PostgresDriver
   readonly #client: Client
   readonly #settings: string
   #idle: Promise<unknown> = Promise.resolve()
 
   /** @param settings a statement without result rows, which begins each transaction */
-  constructor(driver: Driver, client: Client, settings: string) {
+  constructor(driver: PostgresDriver, client: Client, settings: string) {
     this.#driver = driver
     this.#client = client
     this.#settings = settings

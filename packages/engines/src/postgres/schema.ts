@@ -1,7 +1,7 @@
 /** The tables of a region, and their creation. */
 import type { RegionNote } from '../shared/database.js'
 import type { PostgresSession } from './session.js'
-import { literal, makePrivate, TABLES, type Tables } from './tables.js'
+import { literal, makePrivate, TABLES, type TableNames } from './tables.js'
 
 /** An advisory lock, taken while tables are created. Any constant. */
 const CREATION_LOCK = 0x50_4a_52_4e
@@ -13,7 +13,7 @@ const CREATION_LOCK = 0x50_4a_52_4e
  * The note `timeline` tells since when the present server is the primary: see `open` in `statements.ts`.
  */
 const creation = (
-  tables: Tables,
+  tables: TableNames,
   isSchemaMissing: boolean,
   { format, region, shards, server }: RegionNote,
   timeline: string,
@@ -51,7 +51,7 @@ const creation = (
  */
 export const prepareTables = async (
   session: PostgresSession,
-  tables: Tables,
+  tables: TableNames,
   wanted: RegionNote,
 ): Promise<RegionNote> => {
   const [found] = await session.query<{ any: boolean; all: boolean; schema: boolean }>(
@@ -70,11 +70,11 @@ export const prepareTables = async (
   return (await noteIn(session, tables))!
 }
 
-const noteIn = async (session: PostgresSession, { region }: Tables): Promise<RegionNote | undefined> =>
+const noteIn = async (session: PostgresSession, { region }: TableNames): Promise<RegionNote | undefined> =>
   (await session.query<RegionNote>({ text: `select format, region, shards, server from ${region}` }, []))[0]
 
 /** Undefined if the tables do not exist. @throws STORE_FAILED */
-export const findRegion = async (session: PostgresSession, tables: Tables): Promise<RegionNote | undefined> => {
+export const findRegion = async (session: PostgresSession, tables: TableNames): Promise<RegionNote | undefined> => {
   const text = 'select to_regclass($1) is not null as any'
   const [found] = await session.query<{ any: boolean }>({ text }, [tables.region])
   return found!.any ? noteIn(session, tables) : undefined

@@ -8,22 +8,22 @@ import { type Clock, SojournError } from '@sojourn/core/internal'
 import type { QueryConfig, QueryResult } from 'pg'
 import { failure } from '../shared/failure.js'
 import { firstReady } from '../shared/first-ready.js'
-import type { Session } from '../shared/line.js'
 import type { EngineSettings } from '../shared/options.js'
-import { connectClient, type Driver, type PostgresClient } from './client.js'
+import type { DatabaseSession } from '../shared/reconnecting-connection.js'
+import { connectClient, type PostgresClient, type PostgresDriver } from './client.js'
 import { failureOf, isPassing } from './failure.js'
 import { nameOf, type PostgresLocation } from './location.js'
 import { Pooled } from './pooled.js'
 import type { Statement } from './statements.js'
 
 interface SessionOptions {
-  readonly driver: Driver
+  readonly driver: PostgresDriver
   readonly location: PostgresLocation
   readonly limits: EngineSettings
   readonly clock: Clock
 }
 
-export class PostgresSession implements Session {
+export class PostgresSession implements DatabaseSession {
   readonly #client: PostgresClient
   readonly #name: string
   /** Undefined for a direct connection. */

@@ -1,6 +1,6 @@
 /** The SQL statements of a region. */
 import { PAGE_BYTES, PAGE_ROWS } from '../shared/pages.js'
-import type { Tables } from './tables.js'
+import type { TableNames } from './tables.js'
 
 export interface Statement {
   /** A direct connection prepares a statement with a name only once. */
@@ -28,7 +28,7 @@ const headOf = (heads: string, shard: string, hint: string): string =>
     (select ctid from ${heads} h where ctid = ${hint} and (h.shard = ${shard} and part = ${JOURNAL}) is true),
     (select ctid from ${heads} h where h.shard = ${shard} and part = ${JOURNAL}))`
 
-const storageStatements = ({ heads, journal, rows, leases }: Tables) => ({
+const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
   /** An entry of one shard. Changes nothing if its journal does not end as the writer expects. Returns the next hint. */
   append: `with step as (
       update ${heads} set number = number + 1, last = $4
@@ -82,10 +82,10 @@ const storageStatements = ({ heads, journal, rows, leases }: Tables) => ({
  * Notes since when the server is the primary. Each statement asks for the timeline itself, because the connection to a
  * pooler outlives a failover.
  */
-const noteFailover = ({ notes }: Tables, timeline: string): string =>
+const noteFailover = ({ notes }: TableNames, timeline: string): string =>
   `update ${notes} set text = ${timeline}, since = clock_timestamp() where name = 'timeline' and text <> ${timeline}`
 
-const regionStatements = (tables: Tables, { members, leases, heads, journal, notes } = tables) => ({
+const regionStatements = (tables: TableNames, { members, leases, heads, journal, notes } = tables) => ({
   /**
    * Takes a free lease, and excludes the former owner, in one step. Has the same effect if it is repeated. Also takes a
    * lease that this process has already, because the answer of the first attempt can be lost.
@@ -140,7 +140,7 @@ export type Statements = {
   readonly [name in keyof Texts]: Texts[name] extends string ? Statement : (timeline: string) => Statement
 }
 
-export const statementsFor = (tables: Tables): Statements => {
+export const statementsFor = (tables: TableNames): Statements => {
   const named = Object.entries({ ...storageStatements(tables), ...regionStatements(tables) }).map(([key, text]) => {
     const name = `sojourn_${key}`
     return [key, typeof text === 'string' ? { name, text } : (timeline: string) => ({ name, text: text(timeline) })]

@@ -4,7 +4,9 @@ import type { PostgresLocation } from './location.js'
 export const TABLES = ['region', 'members', 'leases', 'heads', 'journal', 'rows', 'notes'] as const
 
 /** Quoted. The schema is undefined for the first one of the search path. */
-export type Tables = { readonly [name in (typeof TABLES)[number]]: string } & { readonly schema: string | undefined }
+export type TableNames = { readonly [name in (typeof TABLES)[number]]: string } & {
+  readonly schema: string | undefined
+}
 
 const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`
 
@@ -14,8 +16,8 @@ export const literal = (text: string): string => `E'${text.replace(/['\\]/g, '$&
 export const tableOf = ({ schema, prefix }: PostgresLocation, name: string): string =>
   `${schema === undefined ? '' : `${quoted(schema)}.`}${quoted(prefix + name)}`
 
-export const tablesOf = (location: PostgresLocation): Tables => ({
-  ...(Object.fromEntries(TABLES.map((name) => [name, tableOf(location, name)])) as Tables),
+export const tablesOf = (location: PostgresLocation): TableNames => ({
+  ...(Object.fromEntries(TABLES.map((name) => [name, tableOf(location, name)])) as TableNames),
   schema: location.schema === undefined ? undefined : quoted(location.schema),
 })
 

@@ -11,7 +11,7 @@ const VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3'] as const
 /** A file has a list for each authority of the chain, and Node.js reads only the first one of a text. */
 const NEXT_CRL = /(?<=-----END X509 CRL-----\s*)(?=-----BEGIN)/
 
-export interface TlsSettings {
+export interface PostgresTls {
   readonly sslmode: (typeof MODES)[number]
   /** A file with trusted authorities. Undefined for those of Node.js. */
   readonly sslrootcert: string | undefined
@@ -26,7 +26,7 @@ export interface TlsSettings {
 }
 
 /** @throws INVALID_OPTION */
-export const tlsSettingsOf = (parameters: Parameters): TlsSettings => {
+export const tlsSettingsOf = (parameters: Parameters): PostgresTls => {
   const root = parameters.text('sslrootcert')
   const isSystem = root === 'system'
   const channelBinding = parameters.choice('channel_binding', ['disable', 'prefer', 'require']) ?? 'disable'
@@ -58,7 +58,7 @@ export const tlsSettingsOf = (parameters: Parameters): TlsSettings => {
 }
 
 /** The ways to connect, in the order in which they are tried; false is plain text. Reads the files anew. */
-export const transportsOf = (settings: TlsSettings, host: string): (ConnectionOptions | false)[] => {
+export const transportsOf = (settings: PostgresTls, host: string): (ConnectionOptions | false)[] => {
   const { sslmode, sslrootcert, sslcert, sslkey, sslpassword, sslcrl, minVersion, maxVersion } = settings
   if (sslmode === 'disable' || host.startsWith('/')) return [false]
   const secure: ConnectionOptions = {

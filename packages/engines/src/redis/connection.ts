@@ -1,21 +1,21 @@
 /** A connection to one Redis server, whose settings are safe for sessions. */
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import type { Redis } from 'ioredis'
-import { type Host, hostsText } from '../shared/address.js'
+import { hostsText, type ServerAddress } from '../shared/address.js'
 import { codeOf, failure, LOST_CONNECTION, missingDriver } from '../shared/failure.js'
-import type { Session } from '../shared/line.js'
 import type { EngineSettings } from '../shared/options.js'
+import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import type { RedisLocation } from './location.js'
 import type { Script } from './scripts.js'
 
-export type Driver = typeof Redis
+export type RedisDriver = typeof Redis
 
 /** @throws INVALID_OPTION if it is not installed */
-export const loadDriver = async (): Promise<Driver> =>
+export const loadDriver = async (): Promise<RedisDriver> =>
   (await import('ioredis').catch(missingDriver('redis', 'ioredis', '5 or 6'))).default.default
 
 export interface ConnectionOptions {
-  readonly driver: Driver
+  readonly driver: RedisDriver
   readonly location: RedisLocation
   readonly limits: EngineSettings
   readonly clock: Clock
@@ -29,7 +29,7 @@ export interface ScriptCall {
 }
 
 /** The result of a script, or the node of a cluster that has its keys. */
-export type Reply = { readonly result: unknown } | { readonly movedTo: Host }
+export type ScriptReply = { readonly result: unknown } | { readonly movedTo: ServerAddress }
 
 /** How long WAIT may block a connection before the write is repeated. Milliseconds. */
 const WAIT_MS = 1_000
@@ -50,15 +50,15 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/unknown command .wait/i, 'this service has no WAIT. Remove ?wait='],
 ]
 
-export class RedisConnection implements Session {
-  readonly host: Host
+export class RedisConnection implements DatabaseSession {
+  readonly host: ServerAddress
   readonly #client: Redis
   readonly #name: string
   readonly #location: RedisLocation
   /** The driver emits the reason of a failed connection, and rejects its calls with a general error. */
   #reason: unknown
 
-  private constructor(host: Host, { driver, location, limits }: ConnectionOptions) {
+  private constructor(host: ServerAddress, { driver, location, limits }: ConnectionOptions) {
     this.host = host
     this.#name = `Redis at ${hostsText([host])}`
     this.#location = location
@@ -80,7 +80,7 @@ export class RedisConnection implements Session {
   }
 
   /** @throws STORE_FAILED, also for a replica outside a cluster */
-  static async open(host: Host, options: ConnectionOptions): Promise<RedisConnection> {
+  static async open(host: ServerAddress, options: ConnectionOptions): Promise<RedisConnection> {
     const connection = new RedisConnection(host, options)
     const timer = options.clock.after(options.limits.connectTimeoutMs, () => connection.abort())
     try {
@@ -114,7 +114,7 @@ export class RedisConnection implements Session {
   }
 
   /** Sends scripts in one packet, and waits for the replicas once. @throws STORE_FAILED */
-  async run(calls: readonly ScriptCall[]): Promise<Reply[]> {
+  async run(calls: readonly ScriptCall[]): Promise<ScriptReply[]> {
     const { wait } = this.#location
     try {
       this.#client.stream.cork()
@@ -132,7 +132,7 @@ export class RedisConnection implements Session {
     }
   }
 
-  async #evaluate(call: ScriptCall, isCached = true): Promise<Reply> {
+  async #evaluate(call: ScriptCall, isCached = true): Promise<ScriptReply> {
     const { script, tag, values } = call
     const keys = script.keys.map((key) => `${this.#location.prefix}{${tag}}:${key}`)
     try {

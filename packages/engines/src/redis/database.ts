@@ -2,34 +2,43 @@
 import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
 import { hostsText } from '../shared/address.js'
 import { bufferOf } from '../shared/bytes.js'
-import type { Append, Database, Leases, LogWrite, Opening, RegionNote, RowKey, ShardEnd } from '../shared/database.js'
+import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
+import type {
+  Append,
+  Database,
+  Leases,
+  LogWrite,
+  OpenedShard,
+  RegionNote,
+  RowKey,
+  ShardEnd,
+} from '../shared/database.js'
 import { mayPass } from '../shared/failure.js'
 import { refusalOf } from '../shared/fencing.js'
 import { groupBy } from '../shared/group-by.js'
-import { type Heartbeat, HeartbeatLeases, type HeartbeatStore, type Posted } from '../shared/heartbeats.js'
-import { type Lane, Lanes } from '../shared/lanes.js'
-import { uncertain } from '../shared/line.js'
-import type { Place } from '../shared/login.js'
+import { HeartbeatLeases, type HeartbeatStore, type Posted, type ProcessHeartbeat } from '../shared/heartbeats.js'
+import type { DatabaseLocation } from '../shared/login.js'
 import type { EngineSettings } from '../shared/options.js'
 import { pages } from '../shared/pages.js'
-import type { Driver, ScriptCall } from './connection.js'
+import { uncertain } from '../shared/reconnecting-connection.js'
+import type { RedisDriver, ScriptCall } from './connection.js'
 import type { RedisLocation } from './location.js'
 import { SCRIPTS, type Script } from './scripts.js'
 import { RedisSession, type Routes } from './session.js'
 
 type Values = ScriptCall['values']
 
-export class RedisDatabase implements Database, HeartbeatStore<Opening> {
+export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly name: string
   readonly leases: Leases
-  readonly #lanes: Lanes<RedisSession>
+  readonly #lanes: ConnectionPool<RedisSession>
   readonly #leaseMs: number
   /** The stored note of the region. */
   #note = ''
 
   constructor(
-    { location, current }: Place<RedisLocation>,
-    driver: Driver,
+    { location, current }: DatabaseLocation<RedisLocation>,
+    driver: RedisDriver,
     limits: EngineSettings,
     region: SharedStorageOptions,
   ) {
@@ -38,12 +47,18 @@ export class RedisDatabase implements Database, HeartbeatStore<Opening> {
     const open = async () => RedisSession.open({ driver, location: await current(), limits, clock }, routes)
     const name = `Redis at ${hostsText(location.hosts)}`
     this.name = `the keys ${location.prefix}… of database ${location.database}`
-    this.#lanes = new Lanes({ limits, clock, random, name, open, isPassing: mayPass })
+    this.#lanes = new ConnectionPool({ limits, clock, random, name, open, isPassing: mayPass })
     this.#leaseMs = region.leaseMs
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 
-  async #run<T>(lane: Lane, script: Script, tag: ScriptCall['tag'], values: Values, timeoutMs?: number): Promise<T> {
+  async #run<T>(
+    lane: ConnectionPurpose,
+    script: Script,
+    tag: ScriptCall['tag'],
+    values: Values,
+    timeoutMs?: number,
+  ): Promise<T> {
     const [result] = await this.#lanes.run(lane, (session) => session.run<T>([{ script, tag, values }]), timeoutMs)
     return result as T
   }
@@ -64,7 +79,7 @@ export class RedisDatabase implements Database, HeartbeatStore<Opening> {
     claim: async (name, text) => `${await this.#run('reads', SCRIPTS.claimNote, 'region', [name, text])}`,
   }
 
-  async post(own: Heartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
+  async post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
     const values = [this.#note, own ? JSON.stringify(own) : '', ...expired]
     const [primaryForMs, all] = await this.#run<[number, Buffer[]]>('reads', SCRIPTS.post, 'region', values, timeoutMs)
     return { heartbeats: all.map((text) => JSON.parse(`${text}`)), mayBeIncomplete: primaryForMs < this.#leaseMs }
@@ -85,7 +100,7 @@ export class RedisDatabase implements Database, HeartbeatStore<Opening> {
     }))
   }
 
-  async take(shard: number, former: string, run: string): Promise<Opening | undefined> {
+  async take(shard: number, former: string, run: string): Promise<OpenedShard | undefined> {
     const [server, ...numbers] = (await this.#run<Buffer[] | null>('reads', SCRIPTS.take, shard, [former, run])) ?? []
     if (server === undefined) return undefined
     const [head, written, first, bytes] = numbers.map(Number) as [number, number, number, number]
@@ -104,7 +119,12 @@ export class RedisDatabase implements Database, HeartbeatStore<Opening> {
     if (refusal) throw refusal
   }
 
-  #advance<W extends LogWrite>(lane: Lane, script: Script, writes: readonly W[], contentOf: (write: W) => Values) {
+  #advance<W extends LogWrite>(
+    lane: ConnectionPurpose,
+    script: Script,
+    writes: readonly W[],
+    contentOf: (write: W) => Values,
+  ) {
     const calls = writes.map((write) => {
       const { opening, after, id } = write
       return { script, tag: opening.shard, values: [opening.run, after, id, ...contentOf(write)] }
@@ -120,12 +140,12 @@ export class RedisDatabase implements Database, HeartbeatStore<Opening> {
     })
   }
 
-  async entries({ shard }: Opening, after: number): Promise<JournalEntry[]> {
+  async entries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
     const page = await this.#run<[number, Buffer | null][]>('bulk', SCRIPTS.entries, shard, [after])
     return page.map(([number, bytes]) => ({ number, bytes: bytes ?? undefined }))
   }
 
-  async drop({ shard, run }: Opening, first: number, last: number): Promise<number | undefined> {
+  async drop({ shard, run }: OpenedShard, first: number, last: number): Promise<number | undefined> {
     return (await this.#run<number | null>('bulk', SCRIPTS.drop, shard, [run, first, last])) ?? undefined
   }
 
@@ -141,7 +161,7 @@ export class RedisDatabase implements Database, HeartbeatStore<Opening> {
     return keys.map(({ opening }) => values.get(opening.shard)!.next().value ?? undefined)
   }
 
-  scan({ shard }: Opening): AsyncIterable<Row[]> {
+  scan({ shard }: OpenedShard): AsyncIterable<Row[]> {
     return pages<Row>((last) =>
       this.#run('bulk', SCRIPTS.scan, shard, [last ? Buffer.concat([Buffer.from('('), last[0]]) : '-']),
     )

@@ -2,20 +2,20 @@
  * The connections to a primary, or to the primaries of a cluster. A region has few hash tags, so it learns the node of
  * each from the first redirection, and needs no table of slots.
  */
-import { type Host, hostsText } from '../shared/address.js'
+import { hostsText, type ServerAddress } from '../shared/address.js'
 import { failure, mayPass } from '../shared/failure.js'
 import { firstReady } from '../shared/first-ready.js'
 import { groupBy } from '../shared/group-by.js'
-import type { Session } from '../shared/line.js'
+import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import { type ConnectionOptions, RedisConnection, type ScriptCall } from './connection.js'
 
 /** Nodes can disagree for a moment after a failover. */
 const MAX_REDIRECTIONS = 4
 
 /** The last known node of each hash tag. */
-export type Routes = Map<ScriptCall['tag'], Host>
+export type Routes = Map<ScriptCall['tag'], ServerAddress>
 
-export class RedisSession implements Session {
+export class RedisSession implements DatabaseSession {
   readonly #options: ConnectionOptions
   readonly #known: Routes
   readonly #first: Promise<RedisConnection>
@@ -67,7 +67,7 @@ export class RedisSession implements Session {
     )
   }
 
-  #redirect(tag: ScriptCall['tag'], host: Host): void {
+  #redirect(tag: ScriptCall['tag'], host: ServerAddress): void {
     if (!this.#isOpen) return
     const address = hostsText([host])
     const connection = this.#byAddress.get(address) ?? RedisConnection.open(host, this.#options)

@@ -1,7 +1,7 @@
 /** Parses the URL of a database. Not done by `URL`, which refuses several hosts. */
 import { SojournError } from '@sojourn/core/internal'
 
-export interface Host {
+export interface ServerAddress {
   readonly host: string
   readonly port: number
 }
@@ -90,7 +90,7 @@ const parametersOf = (query: string, { known, ignored }: Dialect): Map<string, s
 }
 
 /** Parses `db1`, `db1:5432` or `[::1]:5432`. @throws INVALID_OPTION */
-export const hostOf = (text: string, standardPort: number | string, standardHost?: string): Host => {
+export const hostOf = (text: string, standardPort: number | string, standardHost?: string): ServerAddress => {
   const [, host = '', ownPort] = /^(\[[^\]]*\]|[^:]*)(?::(\d*))?$/.exec(text) ?? []
   if (host === '' && text !== '') throw refuse('a host must be written as host, host:port or [IPv6 address]:port')
   const port = Number(ownPort || standardPort)
@@ -98,4 +98,5 @@ export const hostOf = (text: string, standardPort: number | string, standardHost
   return { host: decoded(host.replace(/^\[|\]$/g, ''), 'host') || standardHost || 'localhost', port }
 }
 
-export const hostsText = (hosts: readonly Host[]): string => hosts.map(({ host, port }) => `${host}:${port}`).join(', ')
+export const hostsText = (hosts: readonly ServerAddress[]): string =>
+  hosts.map(({ host, port }) => `${host}:${port}`).join(', ')

@@ -21,7 +21,7 @@ export interface ShardEnd {
 }
 
 /** A shard at the moment when this process opened it. A database may add its own state. */
-export interface Opening extends ShardEnd {
+export interface OpenedShard extends ShardEnd {
   /** Differs in a copy of the database. Undefined if the database cannot tell. */
   readonly place: string | undefined
   /** The first entry that is not dropped. */
@@ -31,7 +31,7 @@ export interface Opening extends ShardEnd {
 }
 
 /** A write to a log. It is executed at most once, and only if the log still ends as the writer expects. */
-export interface LogWrite<O = Opening> {
+export interface LogWrite<O = OpenedShard> {
   readonly opening: O
   /** The number of the previous write. */
   readonly after: number
@@ -39,21 +39,21 @@ export interface LogWrite<O = Opening> {
   readonly id: string
 }
 
-export interface Append<O = Opening> extends LogWrite<O> {
+export interface Append<O = OpenedShard> extends LogWrite<O> {
   readonly bytes: Uint8Array
 }
 
-export interface RowKey<O = Opening> {
+export interface RowKey<O = OpenedShard> {
   readonly opening: O
   readonly key: Uint8Array
 }
 
 /** A shard that is open here, with the writes that the database has confirmed. */
-export interface Confirmed<O = Opening> extends ShardEnd {
+export interface Confirmed<O = OpenedShard> extends ShardEnd {
   readonly opening: O
 }
 
-export interface Renewal {
+export interface LeaseRenewal {
   readonly members: readonly Member[]
   readonly owners: ReadonlyMap<number, Member>
   /** The present ends of at least those shards whose leases were renewed. */
@@ -61,8 +61,8 @@ export interface Renewal {
 }
 
 /** The leases of this process. */
-export interface Leases<O = Opening> {
-  renew(open: readonly Confirmed<O>[], timeoutMs: number): Promise<Renewal>
+export interface Leases<O = OpenedShard> {
+  renew(open: readonly Confirmed<O>[], timeoutMs: number): Promise<LeaseRenewal>
   /** Takes a free lease, and excludes the former owner. */
   open(shard: number, run: string): Promise<O | undefined>
   release(opening: O): Promise<void>
@@ -70,7 +70,7 @@ export interface Leases<O = Opening> {
 }
 
 /** Every call can fail with STORE_FAILED, and writes with STORE_FENCED. */
-export interface Database<O extends Opening = Opening> {
+export interface Database<O extends OpenedShard = OpenedShard> {
   /** The data of the region, for messages: `the tables sojourn_…`. */
   readonly name: string
   readonly leases: Leases<O>

@@ -1,6 +1,6 @@
 /** Tries several servers in turn, without waiting long for one that is silent. */
 import { type Clock, messageOf, SojournError } from '@sojourn/core/internal'
-import type { Session } from './line.js'
+import type { DatabaseSession } from './reconnecting-connection.js'
 
 /** How long the next server waits for an answer of the previous one. Milliseconds. */
 const STAGGER_MS = 250
@@ -9,7 +9,7 @@ const STAGGER_MS = 250
  * Resolves with the first connection, and closes later ones.
  * @throws one error that names the failures of all attempts
  */
-export const firstReady = <S extends Session>(
+export const firstReady = <S extends DatabaseSession>(
   clock: Clock,
   attempts: readonly (() => Promise<S>)[],
   isPassing: (error: unknown) => boolean,

@@ -3,12 +3,12 @@
  * claims. Others take it for dead when they have seen the same heartbeat for the time of a lease.
  */
 import type { Member, SharedStorageOptions } from '@sojourn/core/internal'
+import { Batcher } from './batcher.js'
 import { hex } from './bytes.js'
-import type { Confirmed, Leases, Opening, Renewal, ShardEnd } from './database.js'
-import { Gathered } from './gathered.js'
+import type { Confirmed, LeaseRenewal, Leases, OpenedShard, ShardEnd } from './database.js'
 import type { EngineSettings } from './options.js'
 
-export interface Heartbeat {
+export interface ProcessHeartbeat {
   /** A random name for a period without a late heartbeat. A term that has expired never becomes valid again. */
   readonly term: string
   /** Grows with each heartbeat. */
@@ -20,7 +20,7 @@ export interface Heartbeat {
 }
 
 export interface Posted {
-  readonly heartbeats: readonly Heartbeat[]
+  readonly heartbeats: readonly ProcessHeartbeat[]
   /** True for one lease after a failover that may have lost heartbeats. */
   readonly mayBeIncomplete?: boolean
 }
@@ -28,7 +28,7 @@ export interface Posted {
 /** The operations of a database on which these leases rest. */
 export interface HeartbeatStore<O> {
   /** Stores a heartbeat unless its term has a later one, deletes the expired terms, and then reads all others. */
-  post(own: Heartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted>
+  post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted>
   /** The run that last opened a shard; empty if there was none. */
   runOf(shard: number): Promise<string>
   /** Opens a shard, unless another run than `former` has opened it last. From then on, `former` cannot write. */
@@ -42,12 +42,12 @@ interface Sighting {
   readonly since: number
 }
 
-export class HeartbeatLeases<O extends Opening> implements Leases<O> {
+export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
   readonly #store: HeartbeatStore<O>
   readonly #region: SharedStorageOptions
   readonly #timeoutMs: number
   /** One heartbeat at a time, for all callers that wait. Each gives its time limit, and gets the live heartbeats. */
-  readonly #beats: Gathered<number, Posted>
+  readonly #beats: Batcher<number, Posted>
   readonly #claims = new Map<number, string>()
   #term: string
   #beat = 0
@@ -62,7 +62,7 @@ export class HeartbeatLeases<O extends Opening> implements Leases<O> {
     this.#region = region
     this.#timeoutMs = timeoutMs
     this.#term = hex(region.random.bytes(12))
-    this.#beats = new Gathered({
+    this.#beats = new Batcher({
       ...{ clock: region.clock, maxWaiting, maxTrips: 1, maxItems: maxWaiting, maxBytes: 0 },
       sizeOf: () => 0,
       send: async (limits) => {
@@ -72,7 +72,7 @@ export class HeartbeatLeases<O extends Opening> implements Leases<O> {
     })
   }
 
-  async renew(open: readonly Confirmed<O>[], timeoutMs: number): Promise<Renewal> {
+  async renew(open: readonly Confirmed<O>[], timeoutMs: number): Promise<LeaseRenewal> {
     const [{ heartbeats }, ends] = await Promise.all([
       this.#beats.add(timeoutMs),
       open.length > 0 ? this.#store.ends(open, timeoutMs) : [],
@@ -104,7 +104,7 @@ export class HeartbeatLeases<O extends Opening> implements Leases<O> {
     }
   }
 
-  async release({ shard, run }: Pick<Opening, 'shard' | 'run'>): Promise<void> {
+  async release({ shard, run }: Pick<OpenedShard, 'shard' | 'run'>): Promise<void> {
     if (this.#claims.get(shard) === run) this.#claims.delete(shard)
     await this.#beats.add(this.#timeoutMs)
   }
@@ -114,7 +114,7 @@ export class HeartbeatLeases<O extends Opening> implements Leases<O> {
     await this.#beats.add(this.#timeoutMs)
   }
 
-  get #heartbeat(): Heartbeat {
+  get #heartbeat(): ProcessHeartbeat {
     const { member, leaseMs } = this.#region
     return { term: this.#term, beat: this.#beat, member, leaseMs, claims: Object.fromEntries(this.#claims) }
   }
@@ -141,7 +141,7 @@ export class HeartbeatLeases<O extends Opening> implements Leases<O> {
   }
 
   /** A heartbeat is known to be unchanged from the first answer that had it to the last request. */
-  #liveAmong({ heartbeats, mayBeIncomplete }: Posted, askedAt: number): Heartbeat[] {
+  #liveAmong({ heartbeats, mayBeIncomplete }: Posted, askedAt: number): ProcessHeartbeat[] {
     const now = this.#region.clock.monotonic()
     const before = mayBeIncomplete ? undefined : this.#sightings
     this.#sightings = new Map()

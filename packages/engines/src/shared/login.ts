@@ -4,29 +4,29 @@ import { LATE, within } from './deadline.js'
 import { failure } from './failure.js'
 import type { EngineSettings } from './options.js'
 
-export interface Login {
+export interface DatabaseLogin {
   readonly user: string | undefined
   readonly password: string | undefined
 }
 
 /** A location, whose servers and names stay as they were at the start. */
-export interface Place<L> {
+export interface DatabaseLocation<L> {
   readonly location: L
   /** The location with the current login. @throws STORE_FAILED, which may pass */
   readonly current: () => Promise<L>
 }
 
 /** @param latest reads the location again */
-export const placeOf = <L extends Login>(
+export const databaseLocationOf = <L extends DatabaseLogin>(
   location: L,
-  latest: () => Login,
+  latest: () => DatabaseLogin,
   { password: ask, connectTimeoutMs }: EngineSettings,
   clock: Clock,
-): Place<L> => ({
+): DatabaseLocation<L> => ({
   location,
   async current() {
     const unknown = (why: string) => failure('the password of the database is unknown', why, true)
-    let login: Login
+    let login: DatabaseLogin
     let answer: unknown
     try {
       login = latest()

@@ -10,8 +10,8 @@ import {
   settingsReader,
   typedOption,
 } from '@sojourn/core/internal'
-import type { LineLimits } from './line.js'
 import type { EngineOptions } from './options.generated.js'
+import type { LineLimits } from './reconnecting-connection.js'
 
 export type { EngineOptions }
 

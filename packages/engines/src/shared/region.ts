@@ -2,11 +2,11 @@
 import type { OpenedStorage, Roster, SharedEngine, SharedStorage, SharedStorageOptions } from '@sojourn/core/internal'
 import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { sourceAddress } from '@sojourn/net'
-import type { Host } from './address.js'
+import type { ServerAddress } from './address.js'
 import { hex } from './bytes.js'
 import type { Database, RegionNote } from './database.js'
 import { LATE, within } from './deadline.js'
-import { type Login, type Place, placeOf } from './login.js'
+import { type DatabaseLocation, type DatabaseLogin, databaseLocationOf } from './login.js'
 import type { EngineSettings } from './options.js'
 import { spreadOver } from './spread.js'
 import { type Requests, requestsTo, ShardStorage } from './storage.js'
@@ -42,10 +42,12 @@ const withInfix = <L extends { readonly prefix: string }>(location: L, infix: st
   prefix: location.prefix + infix,
 })
 
-export const engineOf = <L extends Login & { readonly hosts: readonly Host[]; readonly prefix: string }>(
+export const engineOf = <
+  L extends DatabaseLogin & { readonly hosts: readonly ServerAddress[]; readonly prefix: string },
+>(
   limits: EngineSettings,
   parse: (address: string) => L,
-  databaseAt: (place: Place<L>, region: SharedStorageOptions) => Promise<Database>,
+  databaseAt: (place: DatabaseLocation<L>, region: SharedStorageOptions) => Promise<Database>,
 ): SharedEngine => ({
   async sourceAddress(location, clock) {
     // A path names a Unix socket.
@@ -58,7 +60,7 @@ export const engineOf = <L extends Login & { readonly hosts: readonly Host[]; re
     const { addresses, infix } = partsOf(location)
     const place = withInfix(parse(addresses[0]!), infix)
     const database = await databaseAt(
-      placeOf(place, () => place, limits, ports.clock),
+      databaseLocationOf(place, () => place, limits, ports.clock),
       { ...NOBODY, ...ports },
     )
     return (await database.find().finally(() => database.close()))?.region
@@ -74,7 +76,7 @@ export const engineOf = <L extends Login & { readonly hosts: readonly Host[]; re
     let known: number | undefined
     return spreadOver(addresses.length, shards, async ({ index, count }) => {
       const latest = () => parse(partsOf(options.currentLocation?.() ?? location).addresses[index] ?? '')
-      const place = placeOf(withInfix(parse(addresses[index]!), infix), latest, limits, options.clock)
+      const place = databaseLocationOf(withInfix(parse(addresses[index]!), infix), latest, limits, options.clock)
       const database = await databaseAt(place, options)
       try {
         const wanted = { format: FORMAT, region, shards: known ?? shards, server: `${index + 1} of ${count}` }

@@ -9,10 +9,10 @@ import type {
   SharedStorageOptions,
 } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
+import { Batcher } from './batcher.js'
 import { hex } from './bytes.js'
-import type { Append, Confirmed, Database, Opening, RowKey, ShardEnd } from './database.js'
+import type { Append, Confirmed, Database, OpenedShard, RowKey, ShardEnd } from './database.js'
 import { lossOf, TAKEN_OVER } from './fencing.js'
-import { Gathered } from './gathered.js'
 import { PAGE_BYTES, PAGE_ROWS } from './pages.js'
 
 /** The limits of a request for several shards. */
@@ -24,8 +24,8 @@ const MAX_READ_TRIPS = 4
 /** The access to the database that all shards of a process share. */
 export interface Requests {
   readonly database: Database
-  readonly appends: Gathered<Append, undefined>
-  readonly reads: Gathered<RowKey, Uint8Array | undefined>
+  readonly appends: Batcher<Append, undefined>
+  readonly reads: Batcher<RowKey, Uint8Array | undefined>
   readonly newId: () => string
   readonly lost: SharedStorageOptions['lost']
 }
@@ -42,12 +42,12 @@ export const requestsTo = (
     database,
     lost,
     newId: () => `${name}${++count}`,
-    appends: new Gathered({
+    appends: new Batcher({
       ...{ ...bounds, maxTrips: 1, maxItems: MAX_APPENDS },
       sizeOf: ({ bytes }) => bytes.length,
       send: (appends) => database.append(appends),
     }),
-    reads: new Gathered({
+    reads: new Batcher({
       ...{ ...bounds, maxTrips: MAX_READ_TRIPS, maxItems: MAX_READS },
       sizeOf: ({ key }) => key.length,
       send: (keys) => database.read(keys),
@@ -59,12 +59,12 @@ export class ShardStorage implements OpenedStorage {
   readonly journal: Journal
   readonly rows: ShardRows
   readonly place: string | undefined
-  readonly #opening: Opening
+  readonly #opening: OpenedShard
   readonly #requests: Requests
   #isOpen = true
   #isLossReported = false
 
-  constructor(opening: Opening, requests: Requests) {
+  constructor(opening: OpenedShard, requests: Requests) {
     this.#opening = opening
     this.#requests = requests
     this.place = opening.place
@@ -100,14 +100,14 @@ export class ShardStorage implements OpenedStorage {
 
 class ShardJournal implements Journal {
   readonly readsAnytime = true
-  readonly #opening: Opening
+  readonly #opening: OpenedShard
   readonly #requests: Requests
   #head: number
   #first: number
   #bytes: number
   #isAppending = false
 
-  constructor(opening: Opening, requests: Requests) {
+  constructor(opening: OpenedShard, requests: Requests) {
     this.#opening = opening
     this.#requests = requests
     this.#head = opening.head
@@ -161,13 +161,13 @@ class ShardJournal implements Journal {
 }
 
 class ShardRows implements Rows {
-  readonly #opening: Opening
+  readonly #opening: OpenedShard
   readonly #requests: Requests
   #written: number
   /** Writes are sent one after the other, so that one whose answer was lost can be recognised. */
   #writing: Promise<unknown> = Promise.resolve()
 
-  constructor(opening: Opening, requests: Requests) {
+  constructor(opening: OpenedShard, requests: Requests) {
     this.#opening = opening
     this.#requests = requests
     this.#written = opening.written

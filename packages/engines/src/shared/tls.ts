@@ -1,7 +1,7 @@
 /** The TLS parameters of a location. */
 import type { ConnectionOptions } from 'node:tls'
 import { checkIdentityOr, readText } from '@sojourn/net'
-import { type Address, type Host, refuse } from './address.js'
+import { type Address, refuse, type ServerAddress } from './address.js'
 
 /** Files: trusted authorities, and the certificate and key of this client. */
 export const TLS_PARAMETERS = ['ca', 'cert', 'key'] as const
@@ -14,7 +14,7 @@ export type TlsFor = (host: string) => ConnectionOptions | undefined
  * @param listed the servers in the location
  * @throws INVALID_OPTION
  */
-export const tlsOf = ({ scheme, parameters }: Address, secure: string, listed: readonly Host[]): TlsFor => {
+export const tlsOf = ({ scheme, parameters }: Address, secure: string, listed: readonly ServerAddress[]): TlsFor => {
   const given = TLS_PARAMETERS.filter((name) => parameters.has(name))
   if (scheme !== secure) {
     if (given.length > 0) throw refuse(`${given[0]} is for TLS. Begin the address with ${secure}://`)

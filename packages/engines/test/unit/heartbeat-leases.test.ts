@@ -4,15 +4,15 @@ import { expect, it } from 'vitest'
 import { Prng } from '../../../sim/src/machine/prng.js'
 import { WorldTime } from '../../../sim/src/machine/time.js'
 // Internal modules: the engines' leases, and the simulator's virtual time.
-import type { Opening } from '../../src/shared/database.js'
-import { type Heartbeat, HeartbeatLeases, type HeartbeatStore } from '../../src/shared/heartbeats.js'
+import type { OpenedShard } from '../../src/shared/database.js'
+import { HeartbeatLeases, type HeartbeatStore, type ProcessHeartbeat } from '../../src/shared/heartbeats.js'
 import { resolveEngine } from '../../src/shared/options.js'
 
 const LEASE_MS = 100
 const END_MS = 60_000
 
-const storeIn = (time: WorldTime, delay: () => Promise<void>): HeartbeatStore<Opening> => {
-  const heartbeats = new Map<string, Heartbeat>()
+const storeIn = (time: WorldTime, delay: () => Promise<void>): HeartbeatStore<OpenedShard> => {
+  const heartbeats = new Map<string, ProcessHeartbeat>()
   let [owner, lostAt] = ['', Number.NEGATIVE_INFINITY]
   const trip = async <T>(execute: () => T): Promise<T> => {
     await delay()

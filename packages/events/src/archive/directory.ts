@@ -3,7 +3,7 @@ import { access, type FileHandle, readdir, readFile, rm } from 'node:fs/promises
 import { join, resolve } from 'node:path'
 import { jsonIn } from '@sojourn/net'
 import { appendLines, makeDirectory, NEWLINE, unlessMissing, withFile } from '../sinks/json-lines.js'
-import type { ArchiveEntry, ArchiveQuery, ArchiveStore, Erasure } from './store.js'
+import type { ArchiveEntry, ArchiveQuery, ArchiveStore, ErasureRecord } from './store.js'
 
 const DAY_FILE = /^\d{4}-\d\d-\d\d\.ndjson$/
 const fileOf = (time: Date | string): string => `${new Date(time).toISOString().slice(0, 10)}.ndjson`
@@ -102,13 +102,13 @@ export class DirectoryStore implements ArchiveStore {
     return ids.size
   }
 
-  noteErasure({ hash, time }: Erasure): Promise<void> {
+  noteErasure({ hash, time }: ErasureRecord): Promise<void> {
     // The command may run as another user than the server. The directory keeps others out.
     return appendLines(join(this.#erasures, hash), [time], 0o644)
   }
 
-  async erasures(hashes: readonly string[]): Promise<Erasure[]> {
-    const read = async (hash: string): Promise<Erasure[]> => {
+  async erasures(hashes: readonly string[]): Promise<ErasureRecord[]> {
+    const read = async (hash: string): Promise<ErasureRecord[]> => {
       const text = await readFile(join(this.#erasures, hash), 'utf8').catch(unlessMissing)
       const time = text?.split('\n').map(jsonIn).findLast(Boolean)
       return time ? [{ hash, time: new Date(time as string) }] : []

@@ -1,6 +1,6 @@
 /** The archive in PostgreSQL. docs/events.md describes its tables. */
 import type { Destination } from '../sinks/destination.js'
-import { type ArchiveStore, type Erasure, entryOfRow, PRUNE_ENTRIES } from './store.js'
+import { type ArchiveStore, type ErasureRecord, entryOfRow, PRUNE_ENTRIES } from './store.js'
 
 const COLUMNS = 'id, subject, handle, type, reason, time, created_at, region, device, auth, data'
 
@@ -72,7 +72,7 @@ export const postgresStore = async (url: string, destination: Destination): Prom
     async noteErasure({ hash, time }) {
       await query(`insert into ${erasures} values ($1, $2) on conflict (hash) do update set time = $2`, [hash, time])
     },
-    erasures: (hashes) => query<Erasure>(`select hash, time from ${erasures} where hash = any($1)`, [hashes]),
+    erasures: (hashes) => query<ErasureRecord>(`select hash, time from ${erasures} where hash = any($1)`, [hashes]),
     prune: async (before) => (await deleteSome('time < $1', before)) === PRUNE_ENTRIES,
   }
 }

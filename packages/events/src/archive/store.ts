@@ -37,7 +37,7 @@ export interface ArchiveQuery {
 }
 
 /** Records that a subject was erased, without naming it. */
-export interface Erasure {
+export interface ErasureRecord {
   readonly hash: string
   readonly time: Date
 }
@@ -53,8 +53,8 @@ export interface ArchiveStore {
   find(query: ArchiveQuery): Promise<ArchiveEntry[]>
   /** Deletes the entries of a subject, and returns their number. */
   erase(subject: string): Promise<number>
-  noteErasure(erasure: Erasure): Promise<void>
-  erasures(hashes: readonly string[]): Promise<readonly Erasure[]>
+  noteErasure(erasure: ErasureRecord): Promise<void>
+  erasures(hashes: readonly string[]): Promise<readonly ErasureRecord[]>
   /** Deletes entries from before a time. @returns true if there may be more */
   prune(before: Date): Promise<boolean>
 }

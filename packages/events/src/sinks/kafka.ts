@@ -3,8 +3,8 @@ import type * as Kafka from '@platformatic/kafka'
 import { type CloudEvent, type EventSink, KEY_BYTES, type RejectedEvent, SojournError } from '@sojourn/core/internal'
 import { sinkOf } from './destination.js'
 import { kafkaTopic, loadKafka } from './kafka-topic.js'
-import { CONTENT_TYPE } from './lanes.js'
 import type { KafkaOptions } from './options.generated.js'
+import { CONTENT_TYPE } from './session-queues.js'
 
 type Message = Kafka.MessageToProduce<Buffer, Buffer, Buffer, Buffer>
 

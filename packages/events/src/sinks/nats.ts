@@ -5,9 +5,9 @@ import { EVENT_TYPE_PREFIX, type EventSink, eventKind, refuseOption, type Settin
 import { checkIdentityOr, readText } from '@sojourn/net'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
 import { loadPackage, sinkOf } from './destination.js'
-import { CONTENT_TYPE, type Deliver, Lanes } from './lanes.js'
 import type { NatsOptions } from './options.generated.js'
 import { NATS_OPTIONS } from './options.js'
+import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
 import { type BrokerUrl, parseBrokerUrl, settingsWithUrl } from './url.js'
 
 type NatsSettings = SettingsOf<typeof NATS_OPTIONS>
@@ -59,7 +59,7 @@ export const natsSink = (options: NatsOptions): EventSink => {
   const prefix = url.path || EVENT_TYPE_PREFIX.slice(0, -1)
   if (!/^[\w-]+(\.[\w-]+)*$/.test(prefix))
     refuseOption('url', 'the prefix of subjects must be words separated by dots, without wildcards')
-  const lanes = new Lanes()
+  const lanes = new SessionQueues()
   return sinkOf('nats', `NATS at ${url.servers}`, settings, async (destination) => {
     const nats = await loadPackage<typeof Nats>('@nats-io/transport-node', PACKAGES)
     const { jetstream } = await loadPackage<typeof JetStream>('@nats-io/jetstream', PACKAGES)

@@ -3,9 +3,9 @@ import { type EventSink, SojournError } from '@sojourn/core/internal'
 import type * as Amqp from 'amqplib'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
 import { loadPackage, sinkOf } from './destination.js'
-import { CONTENT_TYPE, type Deliver, Lanes } from './lanes.js'
 import type { RabbitmqOptions } from './options.generated.js'
 import { RABBITMQ_OPTIONS } from './options.js'
+import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
 import { parseBrokerUrl, settingsWithUrl } from './url.js'
 
 const STANDARD_PORTS = { amqp: 5672, amqps: 5671 }
@@ -44,7 +44,7 @@ export const rabbitmqSink = (options: RabbitmqOptions): EventSink => {
   const { exchange, queue } = settings
   const protocol = /^amqps/i.test(settings.url) || usesTls(settings) ? 'amqps' : 'amqp'
   const url = parseBrokerUrl(settings.url, STANDARD_PORTS[protocol])
-  const lanes = new Lanes()
+  const lanes = new SessionQueues()
   let connections = 0
   return sinkOf('rabbitmq', `RabbitMQ at ${url.servers}`, settings, async (destination) => {
     const { connect } = await loadPackage<typeof Amqp>('amqplib')

@@ -11,9 +11,9 @@ import {
 import { openEndpoint, readText } from '@sojourn/net'
 import { certificatesOf } from './credentials.js'
 import { sinkOf } from './destination.js'
-import { CONTENT_TYPE, type Deliver, Lanes } from './lanes.js'
 import type { WebhookOptions } from './options.generated.js'
 import { WEBHOOK_OPTIONS } from './options.js'
+import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
 import { settingsWithUrl } from './url.js'
 
 /** Statuses that blame the event. 400 is not among them, because many endpoints answer a wrong signature with it. */
@@ -61,7 +61,7 @@ export const webhookSink = (options: WebhookOptions): EventSink => {
   const { allowPrivate, timeout: timeoutMs, concurrency, maxAttempts = Number.POSITIVE_INFINITY } = settings
   const url = new URL(settings.url)
   keysOf(settings)
-  const lanes = new Lanes()
+  const lanes = new SessionQueues()
   const attempts = new WeakMap<CloudEvent, number>()
   let pausedUntil = Number.NEGATIVE_INFINITY
   const traits = { ...settings, maxBatchEvents: concurrency * EVENTS_PER_CONNECTION }

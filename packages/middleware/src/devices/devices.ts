@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto'
 import { headerOf, type SubjectSession, systemClock } from '@sojourn/core/internal'
 import type { DevicesOptions } from '../options.generated.js'
 import { readDevicesOptions } from '../options.js'
-import { checkWrite, type VisitedRequest } from '../other-sites.js'
+import { checkWrite, type IncomingRequest } from '../other-sites.js'
 import { devicesPage, STYLE, TEXTS } from './page.js'
 
-export interface DevicesRequest extends VisitedRequest {
+export interface DevicesRequest extends IncomingRequest {
   readonly url: string
 }
 

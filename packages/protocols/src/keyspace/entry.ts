@@ -1,6 +1,6 @@
 /** Keys, their entries, and the changes that commands decide on. */
 import { type MaybePromise, SojournError } from '@sojourn/core/internal'
-import type { Bytes, Item } from './values.js'
+import type { Bytes, KeyItem } from './values.js'
 
 /** Leaves room for a database and a generation in the id of a session. */
 export const MAX_KEY_BYTES = 480
@@ -22,7 +22,7 @@ export const keyOf = (db: number, name: Bytes): Key => {
 /** The time to live of a key without an expiry. */
 export const FOREVER = Number.POSITIVE_INFINITY
 
-export interface Entry extends Item {
+export interface KeyEntry extends KeyItem {
   readonly ttlMs: number
   /** Differs for each session that the key has had, and is the same in all regions. */
   readonly handle: string
@@ -30,7 +30,7 @@ export interface Entry extends Item {
   readonly version: string
 }
 
-export interface Write extends Item {
+export interface KeyWrite extends KeyItem {
   /**
    * `save` stores the result of a request, and is dropped if it is late. `swap` stores a value only if the entry is
    * still the one on which the command decided.
@@ -42,19 +42,19 @@ export interface Write extends Item {
   readonly isWhole?: boolean
 }
 
-export type Change = Write | { readonly kind: 'expire'; readonly ttlMs: number } | { readonly kind: 'delete' }
+export type KeyChange = KeyWrite | { readonly kind: 'expire'; readonly ttlMs: number } | { readonly kind: 'delete' }
 
-export const DELETE: Change = { kind: 'delete' }
+export const DELETE: KeyChange = { kind: 'delete' }
 
 /** A pure function. It is called again if another server changes the entry in the meantime. */
-export type Decide<R> = (entry: Entry | undefined) => readonly [reply: R, change?: Change | undefined]
+export type DecideKeyChange<R> = (entry: KeyEntry | undefined) => readonly [reply: R, change?: KeyChange | undefined]
 
 /** With `read`, the client receives the value. With `peek`, it learns only that the key exists. */
 export type Purpose = 'read' | 'peek' | 'change'
 
 /** Sessions or locks. */
-export interface EntryStore<E extends Entry = Entry> {
+export interface EntryStore<E extends KeyEntry = KeyEntry> {
   find(key: Key, purpose: Purpose): MaybePromise<E | undefined>
   /** Returns false if `entry` is outdated, and nothing was changed. */
-  apply(key: Key, entry: E | undefined, change: Change): MaybePromise<boolean>
+  apply(key: Key, entry: E | undefined, change: KeyChange): MaybePromise<boolean>
 }

@@ -17,10 +17,10 @@ import {
 } from '@sojourn/core/internal'
 import { DELETE, type EntryStore, type Key } from './entry.js'
 import type { Matcher } from './glob.js'
-import type { AskOwner } from './owners.js'
+import type { AskKeyOwner } from './owners.js'
 import type { Stored } from './values.js'
 
-export type Sessions = SessionApi & AtOnce
+export type KeySessions = SessionApi & AtOnce
 export type KeySession = Session<Stored> & { readonly idleTimeoutMs?: number | undefined }
 
 const GENERATION_BYTES = 12
@@ -30,7 +30,7 @@ const RETRY_MS = 50
 const subjectOf = ({ id }: Key): string => KEY_SUBJECT + sessionKey(id)
 
 interface GenerationsOptions {
-  readonly ask: AskOwner
+  readonly ask: AskKeyOwner
   readonly isFinal: Matcher
   readonly locks: EntryStore
   readonly random: Random
@@ -38,10 +38,10 @@ interface GenerationsOptions {
 }
 
 export class Generations {
-  readonly #sessions: Sessions
+  readonly #sessions: KeySessions
   readonly #options: GenerationsOptions
 
-  constructor(sessions: Sessions, options: GenerationsOptions) {
+  constructor(sessions: KeySessions, options: GenerationsOptions) {
     this.#sessions = sessions
     this.#options = options
   }

@@ -1,7 +1,7 @@
 /** The keyspace as the commands of one connection use it. */
 import { andThen, type MaybePromise, SojournError } from '@sojourn/core/internal'
 import { aliasStore } from './aliases.js'
-import { DELETE, type Decide, type Entry, type EntryStore, type Key } from './entry.js'
+import { DELETE, type DecideKeyChange, type EntryStore, type Key, type KeyEntry } from './entry.js'
 import type { Keyspace } from './keyspace.js'
 import { handleIn } from './listing.js'
 import { RecentWrites } from './recent-writes.js'
@@ -32,16 +32,16 @@ export class Keys {
   }
 
   /** For commands that give the value to the client, which may save it later. */
-  read<R>(key: Key, reply: (entry: Entry | undefined) => R): MaybePromise<R> {
+  read<R>(key: Key, reply: (entry: KeyEntry | undefined) => R): MaybePromise<R> {
     return andThen(this.#storeOf(key).find(key, 'read'), reply)
   }
 
-  peek<R>(key: Key, reply: (entry: Entry | undefined) => R): MaybePromise<R> {
+  peek<R>(key: Key, reply: (entry: KeyEntry | undefined) => R): MaybePromise<R> {
     return andThen(this.#storeOf(key).find(key, 'peek'), reply)
   }
 
   /** An expiry that has passed deletes the key. */
-  change<R>(key: Key, decide: Decide<R>, attempts = MAX_ATTEMPTS): MaybePromise<R> {
+  change<R>(key: Key, decide: DecideKeyChange<R>, attempts = MAX_ATTEMPTS): MaybePromise<R> {
     if (attempts === 0)
       throw new SojournError('OVERLOADED', `other servers changed the key ${MAX_ATTEMPTS} times in a row`)
     const store = this.#storeOf(key)
@@ -56,12 +56,12 @@ export class Keys {
   }
 
   /** Renews a key. This is no read, so a late write that follows stays late. */
-  touch(key: Key, ttlMs: number): MaybePromise<Entry | undefined> {
+  touch(key: Key, ttlMs: number): MaybePromise<KeyEntry | undefined> {
     return this.change(key, (entry) => [entry, entry && { kind: 'expire', ttlMs }])
   }
 
   /** Renews a key and reads it. */
-  async renew(key: Key, ttlMs: number): Promise<Entry | undefined> {
+  async renew(key: Key, ttlMs: number): Promise<KeyEntry | undefined> {
     const found = await this.touch(key, ttlMs)
     return ttlMs > 0 ? this.read(key, (entry) => entry) : found
   }

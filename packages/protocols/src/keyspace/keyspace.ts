@@ -2,17 +2,17 @@
 import { type Clock, type Random, readOptions, systemClock, systemRandom } from '@sojourn/core/internal'
 import { KEYSPACE_OPTIONS, type KeyspaceSettings } from '../options.js'
 import type { EntryStore } from './entry.js'
-import { Generations, type Sessions } from './generations.js'
+import { Generations, type KeySessions } from './generations.js'
 import { anyOf, type Matcher } from './glob.js'
 import { KeyOrder } from './key-order.js'
 import { Listing } from './listing.js'
 import { lockStore } from './locks.js'
-import type { AskOwner } from './owners.js'
-import { Reads } from './reads.js'
+import type { AskKeyOwner } from './owners.js'
+import { KeyReads } from './reads.js'
 
 export interface KeyspaceOptions {
-  readonly sessions: Sessions & { readonly limits: { readonly maxTimeoutMs: number } }
-  readonly ask: AskOwner
+  readonly sessions: KeySessions & { readonly limits: { readonly maxTimeoutMs: number } }
+  readonly ask: AskKeyOwner
   /** The number of other regions. */
   readonly peers: () => number
   /** Called for each late write. */
@@ -29,14 +29,14 @@ export interface KeyspaceOptions {
  */
 export class Keyspace {
   readonly sessions: KeyspaceOptions['sessions']
-  readonly ask: AskOwner
+  readonly ask: AskKeyOwner
   readonly clock: Clock
   readonly peers: () => number
   readonly dropped: () => void
   readonly maxLifetimeMs: number
   readonly order = new KeyOrder()
   readonly generations: Generations
-  readonly reads: Reads
+  readonly reads: KeyReads
   readonly listing: Listing
   readonly locks: EntryStore
   readonly isLock: Matcher
@@ -51,7 +51,7 @@ export class Keyspace {
     this.peers = options.peers
     this.dropped = options.dropped ?? (() => {})
     this.maxLifetimeMs = sessions.lifetimes().maxLifetimeMs
-    this.reads = new Reads(settings, clock)
+    this.reads = new KeyReads(settings, clock)
     this.listing = new Listing(sessions, settings)
     this.locks = lockStore(ask, settings.maxLocks)
     this.generations = new Generations(sessions, {

@@ -1,8 +1,8 @@
 /** The locks of one shard, in memory. */
-import type { Entry } from './entry.js'
+import type { KeyEntry } from './entry.js'
 import type { Bytes } from './values.js'
 
-export type Lock = Entry & { readonly value: Bytes }
+export type Lock = KeyEntry & { readonly value: Bytes }
 
 export interface LockSwap {
   /** The version that the lock must have; undefined if it must be free. */

@@ -1,12 +1,12 @@
 /** Keys that are locks. PHP sets and deletes one in each request; as a session, each would leave a tombstone. */
 import { SojournError, sessionKey } from '@sojourn/core/internal'
-import { type Change, type Entry, type EntryStore, FOREVER } from './entry.js'
-import type { AskOwner } from './owners.js'
+import { type EntryStore, FOREVER, type KeyChange, type KeyEntry } from './entry.js'
+import type { AskKeyOwner } from './owners.js'
 
 const MAX_LOCK_BYTES = 256
 const MAX_LOCK_MS = 300_000
 
-const nextLock = (entry: Entry | undefined, change: Change) => {
+const nextLock = (entry: KeyEntry | undefined, change: KeyChange) => {
   if (change.kind === 'delete') return undefined
   const { value, flags } = change.kind === 'expire' ? entry! : change
   if (typeof value !== 'string' || value.length > MAX_LOCK_BYTES)
@@ -17,7 +17,7 @@ const nextLock = (entry: Entry | undefined, change: Change) => {
   return { value, flags, ttlMs: Math.min(change.ttlMs ?? entry?.ttlMs ?? FOREVER, MAX_LOCK_MS) }
 }
 
-export const lockStore = (ask: AskOwner, maxLocks: number): EntryStore => ({
+export const lockStore = (ask: AskKeyOwner, maxLocks: number): EntryStore => ({
   find: async ({ id }) => (await ask({ call: 'lock', handle: sessionKey(id) })) ?? undefined,
   async apply({ id }, entry, change) {
     const next = nextLock(entry, change)

@@ -17,7 +17,7 @@ interface Answers {
 }
 
 /** Takes a request to the shard of its handle. */
-export type AskOwner = <R extends OwnerRequest>(request: R) => Promise<Answers[R['call']]>
+export type AskKeyOwner = <R extends OwnerRequest>(request: R) => Promise<Answers[R['call']]>
 
 interface Shard {
   now(): number

@@ -2,7 +2,7 @@
 import type { Clock, Data } from '@sojourn/core/internal'
 import type { KeyspaceSettings } from '../options.js'
 
-export interface Read {
+export interface KeyRead {
   /** The session that was read. */
   readonly handle: string
   /** The base of a merge. The next write uses it up. */
@@ -15,7 +15,7 @@ export interface Read {
 }
 
 /** The reads of a connection, by the id of the key. */
-export type Reader = Map<string, Read>
+export type Reader = Map<string, KeyRead>
 
 /** Estimates of memory. Fields take a multiple of their text. */
 const READ_BYTES = 384
@@ -23,11 +23,11 @@ const FIELDS_FACTOR = 4
 /** Evicting in bulk keeps the cost per read constant. */
 const KEPT_SHARE = 0.9
 
-export class Reads {
+export class KeyReads {
   readonly #settings: KeyspaceSettings
   readonly #clock: Clock
   /** The oldest first. */
-  readonly #all = new Set<Read>()
+  readonly #all = new Set<KeyRead>()
   #bytes = 0
   #evicted = 0
 
@@ -45,7 +45,7 @@ export class Reads {
     return this.#clock.monotonic() - this.#settings.readWindow
   }
 
-  add(reader: Reader, id: string, seen: Pick<Read, 'handle' | 'fields'> & { readonly textBytes: number }): void {
+  add(reader: Reader, id: string, seen: Pick<KeyRead, 'handle' | 'fields'> & { readonly textBytes: number }): void {
     const { handle, fields } = seen
     const bytes = READ_BYTES + id.length + (fields ? seen.textBytes * FIELDS_FACTOR : 0)
     const read = { handle, fields, at: this.#clock.monotonic(), bytes, id, reader }
@@ -56,7 +56,7 @@ export class Reads {
     if (this.#bytes > this.#settings.maxReadBytes) this.sweep(this.#settings.maxReadBytes * KEPT_SHARE)
   }
 
-  last(reader: Reader, id: string): Read | undefined {
+  last(reader: Reader, id: string): KeyRead | undefined {
     const read = reader.get(id)
     return read && read.at >= this.#since ? read : undefined
   }
@@ -79,7 +79,7 @@ export class Reads {
     }
   }
 
-  forget(read: Read | undefined): void {
+  forget(read: KeyRead | undefined): void {
     if (read === undefined) return
     read.reader.delete(read.id)
     this.#all.delete(read)

@@ -1,6 +1,6 @@
 /** Holds back the deletions of a transaction, so that a later write in it replaces the value and keeps the session. */
 import { andThen, type MaybePromise } from '@sojourn/core/internal'
-import { type Change, type Entry, type EntryStore, FOREVER, type Key, type Purpose } from './entry.js'
+import { type EntryStore, FOREVER, type Key, type KeyChange, type KeyEntry, type Purpose } from './entry.js'
 
 export class Replacements implements EntryStore {
   readonly #store: EntryStore
@@ -15,11 +15,11 @@ export class Replacements implements EntryStore {
     return [...this.#deleted.values()]
   }
 
-  find(key: Key, purpose: Purpose): MaybePromise<Entry | undefined> {
+  find(key: Key, purpose: Purpose): MaybePromise<KeyEntry | undefined> {
     return this.#deleted.has(key.id) ? undefined : this.#store.find(key, purpose)
   }
 
-  apply(key: Key, entry: Entry | undefined, change: Change): MaybePromise<boolean> {
+  apply(key: Key, entry: KeyEntry | undefined, change: KeyChange): MaybePromise<boolean> {
     if (change.kind === 'delete') {
       this.#deleted.set(key.id, key)
       return true

@@ -11,7 +11,15 @@ import {
   sameValue,
   shortTimeout,
 } from '@sojourn/core/internal'
-import { type Change, type Entry, type EntryStore, FOREVER, type Key, type Purpose, type Write } from './entry.js'
+import {
+  type EntryStore,
+  FOREVER,
+  type Key,
+  type KeyChange,
+  type KeyEntry,
+  type KeyWrite,
+  type Purpose,
+} from './entry.js'
 import type { KeySession } from './generations.js'
 import type { Keyspace } from './keyspace.js'
 import type { Reader } from './reads.js'
@@ -32,7 +40,7 @@ const baseOfItem = (read: Stored, next: Stored) => ({
 })
 
 /** Computes its parts on demand, because most commands need one of them. */
-class SessionEntry implements Entry {
+class SessionEntry implements KeyEntry {
   readonly session: KeySession
   readonly handle: string
   readonly #maxLifetimeMs: number
@@ -92,7 +100,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
     })
   }
 
-  apply(key: Key, entry: SessionEntry | undefined, change: Change): MaybePromise<boolean> {
+  apply(key: Key, entry: SessionEntry | undefined, change: KeyChange): MaybePromise<boolean> {
     if (change.kind === 'delete') return this.#delete(key, entry)
     if (change.kind === 'expire') return this.#renew(entry!, change.ttlMs)
     const { reads, generations } = this.#space
@@ -125,7 +133,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
   }
 
   /** @param base the fields that the request has read */
-  #set(key: Key, entry: SessionEntry | undefined, write: Write, base: Data | undefined): MaybePromise<boolean> {
+  #set(key: Key, entry: SessionEntry | undefined, write: KeyWrite, base: Data | undefined): MaybePromise<boolean> {
     // Several libraries save in every request, even if nothing has changed.
     const isSame = write.kind === 'save' && entry?.value === write.value && (entry.flags ?? 0) === (write.flags ?? 0)
     if (isSame && write.ttlMs !== undefined)
@@ -152,7 +160,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
   }
 
   /** For a session that vanished during a write. If it has only expired, the write is repeated. */
-  async #dropIfDeleted({ handle }: Entry): Promise<boolean> {
+  async #dropIfDeleted({ handle }: KeyEntry): Promise<boolean> {
     return (await this.#space.generations.wasDeleted(handle)) && this.#drop()
   }
 
@@ -164,7 +172,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
   #write(
     key: Key,
     entry: SessionEntry | undefined,
-    write: Write,
+    write: KeyWrite,
     base: Data | undefined,
     isMerged: boolean,
   ): MaybePromise<boolean> {
@@ -183,7 +191,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
     })
   }
 
-  async #create(key: Key, next: Stored, { kind, ttlMs = FOREVER }: Write): Promise<boolean> {
+  async #create(key: Key, next: Stored, { kind, ttlMs = FOREVER }: KeyWrite): Promise<boolean> {
     const created = await this.#space.generations.create(key, next, this.#idleTimeout(ttlMs))
     if (created === 'live') return false
     if (created !== 'ended') return this.#wrote(created)
@@ -194,7 +202,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
   #replace(
     { id, data }: KeySession,
     next: Stored,
-    { kind, ttlMs }: Write,
+    { kind, ttlMs }: KeyWrite,
     base: Data | undefined,
   ): MaybePromise<KeySession> {
     const { sessions } = this.#space

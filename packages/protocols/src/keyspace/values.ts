@@ -6,7 +6,7 @@ import { fieldsIn, fromField, PARSED_LEAVES, TEXT_LEAVES, toField, withFields } 
 export type Bytes = string
 export type Hash = ReadonlyMap<Bytes, Bytes>
 
-export interface Item {
+export interface KeyItem {
   readonly value: Bytes | Hash
   /** The number that Memcached's clients store with a value. */
   readonly flags?: number | undefined
@@ -44,7 +44,7 @@ const strictTextOf = (bytes: Bytes): string | undefined => {
 /** The fields for `SCAN`. */
 export type Label = Pick<Stored, 'prefix'> & { readonly $db: number }
 
-export const toStored = ({ value, flags }: Item, label: Label, isMerged: boolean): Stored => {
+export const toStored = ({ value, flags }: KeyItem, label: Label, isMerged: boolean): Stored => {
   const { $db, prefix } = label
   if (typeof value !== 'string')
     return { ...label, hash: Object.fromEntries([...value].map(([name, each]) => [toField(name), toRegister(each)])) }

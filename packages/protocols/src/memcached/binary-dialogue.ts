@@ -3,7 +3,7 @@ import { messageOf, SojournError } from '@sojourn/core/internal'
 import { answered, type Caller, checkCommandSize, type Dialogue, type Request } from '../dialogue.js'
 import type { Input } from '../input.js'
 import { type Bytes, bytesOf } from '../keyspace/values.js'
-import { FAILURES, OPERATIONS, type Operation, type Packet, type Response } from './binary.js'
+import { type BinaryOperation, FAILURES, OPERATIONS, type Packet, type Response } from './binary.js'
 import { keyNamed, tokenRemover } from './key-names.js'
 
 export const REQUEST_MAGIC = 0x80
@@ -71,7 +71,7 @@ const failureOf = (error: SojournError | undefined): Response => {
   return { ...(STATUS_BY_CODE[error.code] ?? FAILURES.INTERNAL), value }
 }
 
-const fits = ({ extraBytes, name, hasValue }: Operation, header: Header): boolean =>
+const fits = ({ extraBytes, name, hasValue }: BinaryOperation, header: Header): boolean =>
   extraBytes.includes(header.extraBytes) &&
   (name === 'any' || header.keyBytes > 0 === (name === 'key')) &&
   (hasValue || header.bodyBytes === header.extraBytes + header.keyBytes)
@@ -134,7 +134,7 @@ export class BinaryDialogue implements Dialogue {
     return { extras, name, bareName }
   }
 
-  #request(header: Header, operation: Operation, { extras, name, bareName }: Front, value: Bytes): Request {
+  #request(header: Header, operation: BinaryOperation, { extras, name, bareName }: Front, value: Bytes): Request {
     const { label, scope, unsaid } = operation
     const caller = this.#caller
     if (scope) caller.need(scope)

@@ -1,15 +1,15 @@
 /** The commands of Memcached's binary protocol. */
 import type { MaybePromise } from '@sojourn/core/internal'
-import type { Scope } from '@sojourn/region/clients'
+import type { TokenScope } from '@sojourn/region/clients'
 import { DELETE } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
   added,
-  type Call,
   casOf,
   flush,
   isCounter,
   MEMCACHED_VERSION,
+  type MemcachedCall,
   type Mode,
   retrieve,
   statsOf,
@@ -19,7 +19,7 @@ import {
   writeItem,
 } from './items.js'
 
-export interface Packet extends Pick<Call, 'key' | 'keys' | 'caller' | 'value'> {
+export interface Packet extends Pick<MemcachedCall, 'key' | 'keys' | 'caller' | 'value'> {
   readonly extras: Buffer
   /** The key as it was sent. */
   readonly name: Bytes
@@ -34,11 +34,11 @@ export interface Response {
   readonly cas?: bigint
 }
 
-export interface Operation {
+export interface BinaryOperation {
   /** For metrics: the name of the like text command. */
   readonly label: string
   /** Undefined if the command is allowed before authentication. */
-  readonly scope: Scope | undefined
+  readonly scope: TokenScope | undefined
   readonly extraBytes: readonly number[]
   /** The packet's bytes in the place of the key. */
   readonly name: 'key' | 'none' | 'any'
@@ -68,7 +68,7 @@ const bigEndian = (number: number | bigint, bytes: number): Bytes =>
 
 const expiryAt = ({ keys, extras }: Packet, at: number): number => ttlIn(keys, String(extras.readUInt32BE(at)))
 
-const retrieval = (label: 'get' | 'gat' | 'touch', { hasName = false } = {}): Operation => ({
+const retrieval = (label: 'get' | 'gat' | 'touch', { hasName = false } = {}): BinaryOperation => ({
   label,
   scope: label === 'get' ? 'read' : 'write',
   extraBytes: [label === 'get' ? 0 : 4],
@@ -84,7 +84,7 @@ const retrieval = (label: 'get' | 'gat' | 'touch', { hasName = false } = {}): Op
   },
 })
 
-const storage = (mode: Mode, notStored: Response = FAILURES.NOT_STORED): Operation => {
+const storage = (mode: Mode, notStored: Response = FAILURES.NOT_STORED): BinaryOperation => {
   const isWhole = mode !== 'append' && mode !== 'prepend'
   return {
     label: mode,
@@ -102,7 +102,7 @@ const storage = (mode: Mode, notStored: Response = FAILURES.NOT_STORED): Operati
   }
 }
 
-const arithmetic = (label: string, sign: bigint): Operation => ({
+const arithmetic = (label: string, sign: bigint): BinaryOperation => ({
   label,
   scope: 'write',
   extraBytes: [20],
@@ -121,7 +121,7 @@ const arithmetic = (label: string, sign: bigint): Operation => ({
   },
 })
 
-const deletion: Operation = {
+const deletion: BinaryOperation = {
   label: 'delete',
   scope: 'write',
   extraBytes: [0],
@@ -136,10 +136,10 @@ const deletion: Operation = {
 
 const keyless = (
   label: string,
-  scope: Scope | undefined,
-  run: Operation['run'],
-  more?: Partial<Operation>,
-): Operation => ({
+  scope: TokenScope | undefined,
+  run: BinaryOperation['run'],
+  more?: Partial<BinaryOperation>,
+): BinaryOperation => ({
   label,
   scope,
   extraBytes: [0],
@@ -169,14 +169,19 @@ const authenticate = ({ caller, name, value }: Packet) => {
 }
 
 /** A command, and its quiet form. */
-const pair = (opcode: number, quietOpcode: number, operation: Operation, unsaid = 0): [number, Operation][] => [
+const pair = (
+  opcode: number,
+  quietOpcode: number,
+  operation: BinaryOperation,
+  unsaid = 0,
+): [number, BinaryOperation][] => [
   [opcode, operation],
   [quietOpcode, { ...operation, unsaid }],
 ]
 
 const MISS = FAILURES.NOT_FOUND.status
 
-export const OPERATIONS: ReadonlyMap<number, Operation> = new Map([
+export const OPERATIONS: ReadonlyMap<number, BinaryOperation> = new Map([
   ...pair(0x00, 0x09, retrieval('get'), MISS),
   ...pair(0x0c, 0x0d, retrieval('get', { hasName: true }), MISS),
   ...pair(0x1d, 0x1e, retrieval('gat'), MISS),

@@ -1,13 +1,13 @@
 /** The operations that Memcached's text and meta commands share. */
 import { hash } from 'node:crypto'
 import { type MaybePromise, SojournError, VERSION } from '@sojourn/core/internal'
-import type { Scope } from '@sojourn/region/clients'
+import type { TokenScope } from '@sojourn/region/clients'
 import type { Caller } from '../dialogue.js'
-import { type Decide, type Entry, FOREVER, type Key } from '../keyspace/entry.js'
+import { type DecideKeyChange, FOREVER, type Key, type KeyEntry } from '../keyspace/entry.js'
 import type { Keys } from '../keyspace/keys.js'
 import type { Bytes } from '../keyspace/values.js'
 
-export interface Call {
+export interface MemcachedCall {
   /** Without the name and `noreply`. */
   readonly args: readonly Bytes[]
   readonly value: Bytes
@@ -18,9 +18,9 @@ export interface Call {
   readonly caller: Caller
 }
 
-export interface Command {
+export interface MemcachedCommand {
   /** Undefined if the command is allowed before authentication. */
-  readonly scope: Scope | undefined
+  readonly scope: TokenScope | undefined
   readonly arity: readonly [least: number, most: number]
   /** The slice of the arguments that are keys. */
   readonly range: readonly [start: number, end?: number]
@@ -28,10 +28,10 @@ export interface Command {
   readonly lengthAt?: number
   readonly takesNoreply?: boolean
   /** Returns the reply without its last line end; undefined for none. */
-  run(call: Call): MaybePromise<Bytes | undefined>
+  run(call: MemcachedCall): MaybePromise<Bytes | undefined>
 }
 
-export type Commands = { readonly [name: string]: Command }
+export type MemcachedCommands = { readonly [name: string]: MemcachedCommand }
 
 /** Clients choose their commands by it. */
 export const MEMCACHED_VERSION = '1.6.0'
@@ -56,21 +56,25 @@ export const ttlIn = ({ space }: Keys, text: Bytes, otherwise = BAD_FORMAT): num
   return seconds === 0 ? FOREVER : Math.ceil(seconds * 1_000 - (seconds > MAX_RELATIVE_SECONDS ? space.now() : 0))
 }
 
-export const stringOf = ({ value }: Entry): Bytes =>
+export const stringOf = ({ value }: KeyEntry): Bytes =>
   typeof value === 'string' ? value : refuse('the key holds a Redis hash')
 
 /** A hash of the content, so it is the same in every region. It is positive, and fits a double. */
-export const casOf = (entry: Entry): bigint =>
+export const casOf = (entry: KeyEntry): bigint =>
   BigInt(`0x1${hash('sha256', `${entry.handle} ${entry.flags ?? 0} ${stringOf(entry)}`).slice(0, 13)}`)
 
-export const retrieve = (keys: Keys, key: Key, ttlMs: number | undefined): MaybePromise<Entry | undefined> =>
+export const retrieve = (keys: Keys, key: Key, ttlMs: number | undefined): MaybePromise<KeyEntry | undefined> =>
   ttlMs === undefined ? keys.read(key, (entry) => entry) : keys.renew(key, ttlMs)
 
 /**
  * Also returns the item that was written, if any. It has the command's own value, even if another server has changed
  * the key since: its CAS value must not match a value that the client has never seen.
  */
-export const writeItem = async <R>(keys: Keys, key: Key, decide: Decide<R>): Promise<[R, Entry | undefined]> => {
+export const writeItem = async <R>(
+  keys: Keys,
+  key: Key,
+  decide: DecideKeyChange<R>,
+): Promise<[R, KeyEntry | undefined]> => {
   const [reply, change] = await keys.change(key, (entry) => {
     const decision = decide(entry)
     return [decision, decision[1]]
@@ -94,10 +98,14 @@ export const statsOf = async ({ server, keys: { space } }: Caller): Promise<[nam
   }).map(([name, value]) => [name, String(value)])
 
 export type Mode = 'set' | 'add' | 'replace' | 'append' | 'prepend'
-export type Outcome = 'STORED' | 'NOT_STORED' | 'EXISTS' | 'NOT_FOUND'
+export type ItemOutcome = 'STORED' | 'NOT_STORED' | 'EXISTS' | 'NOT_FOUND'
 
 export const store =
-  (mode: Mode, item: { value: Bytes; flags: number; ttlMs: number }, cas: bigint | undefined): Decide<Outcome> =>
+  (
+    mode: Mode,
+    item: { value: Bytes; flags: number; ttlMs: number },
+    cas: bigint | undefined,
+  ): DecideKeyChange<ItemOutcome> =>
   (entry) => {
     if (entry ? mode === 'add' : mode !== 'add' && mode !== 'set') return ['NOT_STORED']
     if (mode === 'add') return ['STORED', { kind: 'swap', ...item }]
@@ -107,10 +115,10 @@ export const store =
     return ['STORED', { kind: 'swap', value, flags: entry!.flags }]
   }
 
-export const isCounter = (entry: Entry): boolean => isUnsigned(stringOf(entry).trim(), 64)
+export const isCounter = (entry: KeyEntry): boolean => isUnsigned(stringOf(entry).trim(), 64)
 
 /** Increments wrap around at 64 bits, and decrements stop at 0. */
-export const added = (entry: Entry, step: bigint) => {
+export const added = (entry: KeyEntry, step: bigint) => {
   const sum = unsignedIn(stringOf(entry).trim(), 64, 'cannot increment or decrement non-numeric value') + step
   return { kind: 'swap', value: String(sum < 0n ? 0n : BigInt.asUintN(64, sum)), flags: entry.flags } as const
 }

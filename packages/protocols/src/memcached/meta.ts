@@ -1,13 +1,13 @@
 /** The commands of Memcached's meta protocol. */
-import { DELETE, type Entry, FOREVER } from '../keyspace/entry.js'
+import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
   ANY,
   added,
-  type Call,
-  type Command,
-  type Commands,
   casOf,
+  type MemcachedCall,
+  type MemcachedCommand,
+  type MemcachedCommands,
   type Mode,
   refuse,
   retrieve,
@@ -28,7 +28,7 @@ const CODES = { STORED: 'HD', NOT_STORED: 'NS', EXISTS: 'EX', NOT_FOUND: 'NF' }
 const COMMON_FLAGS = 'bkOqPL'
 
 /** The flags that return something about an item. */
-const RETURNED: { readonly [flag: string]: (entry: Entry) => number | bigint } = {
+const RETURNED: { readonly [flag: string]: (entry: KeyEntry) => number | bigint } = {
   c: casOf,
   f: ({ flags = 0 }) => flags,
   s: (entry) => stringOf(entry).length,
@@ -36,10 +36,10 @@ const RETURNED: { readonly [flag: string]: (entry: Entry) => number | bigint } =
 }
 
 class Flags {
-  readonly #call: Call
+  readonly #call: MemcachedCall
   readonly #tokens = new Map<string, Bytes>()
 
-  constructor(call: Call, from: number, allowed: string) {
+  constructor(call: MemcachedCall, from: number, allowed: string) {
     this.#call = call
     for (const word of call.args.slice(from)) {
       if (!(COMMON_FLAGS + allowed).includes(word[0]!)) refuse('invalid flag')
@@ -63,12 +63,12 @@ class Flags {
   }
 
   /** True if the command names another CAS value than that of the entry. */
-  conflictsWith(entry: Entry): boolean {
+  conflictsWith(entry: KeyEntry): boolean {
     return this.#tokens.has('C') && this.number('C') !== casOf(entry)
   }
 
   /** @param usual the code that the flag `q` suppresses */
-  reply(code: string, entry?: Entry, usual = 'HD'): Bytes | undefined {
+  reply(code: string, entry?: KeyEntry, usual = 'HD'): Bytes | undefined {
     const tokens = this.#tokens
     const returned = [...tokens].map(([flag, token]) => {
       if (flag === 'O') return ` O${token}`
@@ -81,7 +81,7 @@ class Flags {
   }
 }
 
-const mg = async (call: Call) => {
+const mg = async (call: MemcachedCall) => {
   const flags = new Flags(call, 1, 'cfstuvT')
   const ttlMs = flags.ttlMs('T')
   if (ttlMs !== undefined) call.caller.need('write')
@@ -89,7 +89,7 @@ const mg = async (call: Call) => {
   return flags.reply(entry ? 'HD' : 'EN', entry, 'EN')
 }
 
-const ms = async (call: Call) => {
+const ms = async (call: MemcachedCall) => {
   const { keys, key, value, args } = call
   const flags = new Flags(call, 2, 'cCFMT')
   const mode = MODES.get(flags.mode ?? 'S') ?? refuse('invalid mode for ms M token')
@@ -100,14 +100,14 @@ const ms = async (call: Call) => {
   return flags.reply(CODES[outcome], written)
 }
 
-const md = (call: Call) => {
+const md = (call: MemcachedCall) => {
   const flags = new Flags(call, 1, 'C')
   return call.keys.change(call.key, (entry) =>
     entry && flags.conflictsWith(entry) ? [flags.reply('EX')] : [flags.reply(entry ? 'HD' : 'NF'), DELETE],
   )
 }
 
-const ma = async (call: Call) => {
+const ma = async (call: MemcachedCall) => {
   const { keys, key } = call
   const flags = new Flags(call, 1, 'ctvCDJMNT')
   const step = (SIGNS.get(flags.mode ?? 'I') ?? refuse('invalid mode for ma M token')) * (flags.number('D') ?? 1n)
@@ -119,9 +119,14 @@ const ma = async (call: Call) => {
   return flags.reply(code, written)
 }
 
-const meta = (scope: Command['scope'], run: Command['run']): Command => ({ scope, arity: [1, ANY], range: [0, 1], run })
+const meta = (scope: MemcachedCommand['scope'], run: MemcachedCommand['run']): MemcachedCommand => ({
+  scope,
+  arity: [1, ANY],
+  range: [0, 1],
+  run,
+})
 
-export const META_COMMANDS: Commands = {
+export const META_COMMANDS: MemcachedCommands = {
   mg: meta('read', mg),
   ms: { ...meta('write', ms), arity: [2, ANY], lengthAt: 1 },
   md: meta('write', md),

@@ -12,19 +12,21 @@ import {
 } from '../dialogue.js'
 import type { Input } from '../input.js'
 import { type Bytes, bytesOf } from '../keyspace/values.js'
-import { BAD_FORMAT, type Command, refuse, unsignedIn } from './items.js'
+import { BAD_FORMAT, type MemcachedCommand, refuse, unsignedIn } from './items.js'
 import { keyNamed, tokenRemover } from './key-names.js'
 import { META_COMMANDS } from './meta.js'
 import { TEXT_COMMANDS } from './text.js'
 
-export const COMMANDS: ReadonlyMap<string, Command> = new Map(Object.entries({ ...TEXT_COMMANDS, ...META_COMMANDS }))
+export const COMMANDS: ReadonlyMap<string, MemcachedCommand> = new Map(
+  Object.entries({ ...TEXT_COMMANDS, ...META_COMMANDS }),
+)
 
 const CLIENT_ERRORS = ['TOKEN_REFUSED', 'SCOPE_REFUSED', 'FRAME_INVALID', 'INVALID_DATA']
 
 /** The first line of a command. */
 interface Head {
   readonly name: string
-  readonly command: Command
+  readonly command: MemcachedCommand
   readonly args: readonly Bytes[]
   readonly names: readonly Bytes[]
   readonly isQuiet: boolean

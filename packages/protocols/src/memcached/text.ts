@@ -1,14 +1,14 @@
 /** The commands of Memcached's text protocol. */
-import { inTurn, replyMeter } from '../dialogue.js'
+import { mapSerially, replyMeter } from '../dialogue.js'
 import {
   ANY,
   added,
   BAD_FORMAT,
-  type Command,
-  type Commands,
   casOf,
   flush,
   MEMCACHED_VERSION,
+  type MemcachedCommand,
+  type MemcachedCommands,
   type Mode,
   refuse,
   retrieve,
@@ -21,14 +21,14 @@ import {
 
 const BAD_EXPIRY = 'invalid exptime argument'
 
-const retrieval = ({ hasCas = false, renews = false }): Command => ({
+const retrieval = ({ hasCas = false, renews = false }): MemcachedCommand => ({
   scope: renews ? 'write' : 'read',
   arity: [renews ? 2 : 1, ANY],
   range: [renews ? 1 : 0],
   async run({ keys, all, args, caller }) {
     const ttlMs = renews ? ttlIn(keys, args[0]!, BAD_EXPIRY) : undefined
     const counted = replyMeter(caller)
-    const items = await inTurn(all, async (key, at) => {
+    const items = await mapSerially(all, async (key, at) => {
       const entry = await retrieve(keys, key, ttlMs)
       if (entry === undefined) return ''
       const value = stringOf(entry)
@@ -39,7 +39,7 @@ const retrieval = ({ hasCas = false, renews = false }): Command => ({
   },
 })
 
-const change = (arity: Command['arity'], run: Command['run']): Command => ({
+const change = (arity: MemcachedCommand['arity'], run: MemcachedCommand['run']): MemcachedCommand => ({
   scope: 'write',
   arity,
   range: [0, 1],
@@ -47,7 +47,7 @@ const change = (arity: Command['arity'], run: Command['run']): Command => ({
   run,
 })
 
-const storage = (mode: Mode, count = 4): Command => ({
+const storage = (mode: Mode, count = 4): MemcachedCommand => ({
   ...change([count, count], ({ keys, key, value, args: [, flags, expiry, , cas] }) => {
     const item = { value, flags: Number(unsignedIn(flags!, 32)), ttlMs: ttlIn(keys, expiry!) }
     return keys.change(key, store(mode, item, cas === undefined ? undefined : unsignedIn(cas, 64)))
@@ -64,7 +64,7 @@ const arithmetic = (sign: bigint) =>
     })
   })
 
-const keyless = (scope: Command['scope'], most: number, run: Command['run']): Command => ({
+const keyless = (scope: MemcachedCommand['scope'], most: number, run: MemcachedCommand['run']): MemcachedCommand => ({
   scope,
   arity: [0, most],
   range: [0, 0],
@@ -72,7 +72,7 @@ const keyless = (scope: Command['scope'], most: number, run: Command['run']): Co
   run,
 })
 
-export const TEXT_COMMANDS: Commands = {
+export const TEXT_COMMANDS: MemcachedCommands = {
   get: retrieval({}),
   gets: retrieval({ hasCas: true }),
   gat: retrieval({ renews: true }),

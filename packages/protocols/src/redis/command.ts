@@ -1,20 +1,20 @@
 /** The declaration of a Redis command, and the parsing of common arguments. */
 import type { MaybePromise } from '@sojourn/core/internal'
-import type { Scope } from '@sojourn/region/clients'
+import type { TokenScope } from '@sojourn/region/clients'
 import type { Caller } from '../dialogue.js'
 import type { Key } from '../keyspace/entry.js'
 import type { Keys } from '../keyspace/keys.js'
 import type { Bytes } from '../keyspace/values.js'
-import { type Reply, refuse, type Version } from './replies.js'
+import { type RespReply, type RespVersion, refuse } from './replies.js'
 
 /** The settings of a connection. Only barriers change them. */
-export interface Settings {
-  version: Version
+export interface ConnectionSettings {
+  version: RespVersion
   db: number
   name: Bytes | null
 }
 
-export interface Call {
+export interface RedisCall {
   readonly name: string
   /** Without the name. */
   readonly args: readonly Bytes[]
@@ -23,7 +23,7 @@ export interface Call {
   readonly key: Key
   readonly keys: Keys
   readonly caller: Caller
-  readonly settings: Settings
+  readonly settings: ConnectionSettings
 }
 
 /** The positions of keys, as `COMMAND` reports them: the name is at 0, and the last argument at -1. */
@@ -33,27 +33,27 @@ export interface Signature {
   /** The number of arguments with the name; negative for a minimum. */
   readonly arity: number
   /** Undefined if the command is allowed before authentication. */
-  readonly scope: Scope | undefined
+  readonly scope: TokenScope | undefined
   readonly range?: KeyRange | undefined
   /** In place of `range`: the position of the number of keys, which follow it. */
   readonly keyCountAt?: number
 }
 
-export interface Command extends Signature {
-  run(call: Call): MaybePromise<Reply>
+export interface RedisCommand extends Signature {
+  run(call: RedisCall): MaybePromise<RespReply>
 }
 
-export type Commands = { readonly [name: string]: Command }
+export type RedisCommands = { readonly [name: string]: RedisCommand }
 
 export const ALL_KEYS: KeyRange = [1, -1, 1]
 
 const withKeys =
-  (scope: Scope) =>
-  (arity: number, run: Command['run'], range: KeyRange = [1, 1, 1]): Command => ({ arity, scope, range, run })
+  (scope: TokenScope) =>
+  (arity: number, run: RedisCommand['run'], range: KeyRange = [1, 1, 1]): RedisCommand => ({ arity, scope, range, run })
 
 export const reads = withKeys('read')
 export const writes = withKeys('write')
-export const keyless = (scope: Scope | undefined, arity: number, run: Command['run']): Command => ({
+export const keyless = (scope: TokenScope | undefined, arity: number, run: RedisCommand['run']): RedisCommand => ({
   arity,
   scope,
   range: undefined,
@@ -66,7 +66,7 @@ export const shown = (arg: Bytes): Bytes => arg.slice(0, 128)
 export const syntaxError = (): never => refuse('syntax error')
 export const wrongArity = (name: string): never => refuse(`wrong number of arguments for '${name}' command`)
 export const wrongType = (): never => refuse('Operation against a key holding the wrong kind of value', 'WRONGTYPE')
-export const unknownSubcommand = ({ name, args }: Call): never =>
+export const unknownSubcommand = ({ name, args }: RedisCall): never =>
   refuse(`unknown subcommand '${shown(args[0]!)}'. Try ${name.toUpperCase()} HELP.`)
 
 const fits = (value: bigint): boolean => BigInt.asIntN(64, value) === value
@@ -86,7 +86,7 @@ export type TimeUnit = 'ex' | 'px' | 'exat' | 'pxat'
 const SMALL_INTEGER = /^[1-9]\d{0,14}$/
 
 /** Converts a time to the milliseconds from now. @param least the lowest valid number */
-export const ttlIn = ({ name, keys }: Call, unit: TimeUnit, text: Bytes, least = 1): number => {
+export const ttlIn = ({ name, keys }: RedisCall, unit: TimeUnit, text: Bytes, least = 1): number => {
   const ms = Number(SMALL_INTEGER.test(text) ? text : integerIn(text)) * (unit.startsWith('ex') ? 1_000 : 1)
   if (ms < least || Math.abs(ms) >= 2 ** 63) refuse(`invalid expire time in '${name}' command`)
   return unit.endsWith('at') ? Math.ceil(ms - keys.space.now()) : ms

@@ -1,21 +1,21 @@
 /** The table of all Redis commands. */
-import { ALL_KEYS, type Call, type Command, keyless, type Signature, unknownSubcommand } from './command.js'
+import { ALL_KEYS, keyless, type RedisCall, type RedisCommand, type Signature, unknownSubcommand } from './command.js'
 import { DATABASE_COMMANDS } from './databases.js'
 import { HASH_COMMANDS } from './hashes.js'
 import { LIFECYCLE_COMMANDS } from './lifecycle.js'
-import { type Reply, status } from './replies.js'
+import { type RespReply, status } from './replies.js'
 import { SCRIPT_COMMANDS } from './scripts.js'
 import { SERVER_COMMANDS } from './server.js'
 import { STRING_COMMANDS } from './strings.js'
 
-const describe = (name: string): Reply => {
+const describe = (name: string): RespReply => {
   const found = COMMANDS.get(name)
   if (found === undefined) return null
   const { arity, scope, range = [0, 0, 0] } = found
   return [name, arity, [status(scope === 'read' ? 'readonly' : (scope ?? 'no_auth'))], ...range, [], [], [], []]
 }
 
-const command = (call: Call): Reply => {
+const command = (call: RedisCall): RespReply => {
   const [subcommand = 'info', ...asked] = call.args.map((arg) => arg.toLowerCase())
   const names = [...COMMANDS.keys()]
   if (subcommand === 'count') return names.length
@@ -24,8 +24,8 @@ const command = (call: Call): Reply => {
 }
 
 /** The commands without `run` are those of `Transaction`. */
-export const COMMANDS: ReadonlyMap<string, Command | Signature> = new Map(
-  Object.entries<Command | Signature>({
+export const COMMANDS: ReadonlyMap<string, RedisCommand | Signature> = new Map(
+  Object.entries<RedisCommand | Signature>({
     ...STRING_COMMANDS,
     ...HASH_COMMANDS,
     ...LIFECYCLE_COMMANDS,

@@ -3,7 +3,7 @@ import { replyMeter } from '../dialogue.js'
 import { MAX_KEY_BYTES } from '../keyspace/entry.js'
 import { glob } from '../keyspace/glob.js'
 import type { Bytes } from '../keyspace/values.js'
-import { type Call, type Commands, integerIn, keyless, pairsOf, syntaxError } from './command.js'
+import { integerIn, keyless, pairsOf, type RedisCall, type RedisCommands, syntaxError } from './command.js'
 import { OK, refuse } from './replies.js'
 
 export const DATABASES = 16
@@ -11,7 +11,7 @@ export const DATABASES = 16
 const patternIn = (text: Bytes) =>
   text.length <= MAX_KEY_BYTES ? glob(text) : refuse(`a pattern has at most ${MAX_KEY_BYTES} bytes`)
 
-const scan = async ({ keys, settings, args: [from, ...rest] }: Call) => {
+const scan = async ({ keys, settings, args: [from, ...rest] }: RedisCall) => {
   if (!/^\d{1,20}$/.test(from!)) refuse('invalid cursor')
   const options = Object.fromEntries(pairsOf(rest).map(([word, value]) => [word.toLowerCase(), value]))
   const { match = '*', count = '10', type, ...unknown } = options
@@ -22,13 +22,13 @@ const scan = async ({ keys, settings, args: [from, ...rest] }: Call) => {
   return [String(page.cursor), found.map(({ name }) => name)]
 }
 
-const flush = async ({ keys, args }: Call, db: number | undefined) => {
+const flush = async ({ keys, args }: RedisCall, db: number | undefined) => {
   if (!/^(?:a?sync)?$/i.test(args.join())) syntaxError()
   await keys.flush(db)
   return OK
 }
 
-export const DATABASE_COMMANDS: Commands = {
+export const DATABASE_COMMANDS: RedisCommands = {
   select: keyless('read', 2, ({ settings, args }) => {
     const db = Number(integerIn(args[0]!))
     settings.db = db >= 0 && db < DATABASES ? db : refuse('DB index is out of range')

@@ -4,11 +4,19 @@ import { answered, type Caller, type Dialogue, type Request } from '../dialogue.
 import type { Input } from '../input.js'
 import { type Key, keyOf } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
-import { type Call, type Command, type KeyRange, type Settings, type Signature, shown, wrongArity } from './command.js'
+import {
+  type ConnectionSettings,
+  type KeyRange,
+  type RedisCall,
+  type RedisCommand,
+  type Signature,
+  shown,
+  wrongArity,
+} from './command.js'
 import { COMMANDS } from './commands.js'
 import { Parser } from './parser.js'
-import { print, printError, type Reply, refuse } from './replies.js'
-import { Transaction } from './transaction.js'
+import { print, printError, type RespReply, refuse } from './replies.js'
+import { RedisTransaction } from './transaction.js'
 
 const unknown = ([name, ...args]: readonly Bytes[]): never =>
   refuse(
@@ -29,14 +37,14 @@ export class RedisDialogue implements Dialogue {
   readonly printError = printError
   readonly #caller: Caller
   readonly #parser: Parser
-  readonly #transaction: Transaction
-  readonly #settings: Settings = { version: 2, db: 0, name: null }
-  readonly #print = (reply: Reply) => print(reply, this.#settings.version)
+  readonly #transaction: RedisTransaction
+  readonly #settings: ConnectionSettings = { version: 2, db: 0, name: null }
+  readonly #print = (reply: RespReply) => print(reply, this.#settings.version)
 
   constructor(caller: Caller) {
     this.#caller = caller
     this.#parser = new Parser(caller)
-    this.#transaction = new Transaction(caller)
+    this.#transaction = new RedisTransaction(caller)
   }
 
   get isPartial(): boolean {
@@ -60,7 +68,7 @@ export class RedisDialogue implements Dialogue {
     }
   }
 
-  #request(name: string, command: Command | Signature, words: readonly Bytes[]): Request {
+  #request(name: string, command: RedisCommand | Signature, words: readonly Bytes[]): Request {
     const { arity, scope, keyCountAt: at } = command
     const range: KeyRange | undefined = at ? [at + 1, at + Math.max(0, Number(words[at]) || 0), 1] : command.range
     const caller = this.#caller
@@ -69,7 +77,7 @@ export class RedisDialogue implements Dialogue {
     if (arity < 0 ? words.length < -arity : words.length !== arity) wrongArity(name)
     if (scope) caller.need(scope)
     const all = range ? keysIn(words, range, settings.db) : []
-    const call: Call = { name, args: words.slice(1), all, key: all[0]!, keys: caller.keys, caller, settings }
+    const call: RedisCall = { name, args: words.slice(1), all, key: all[0]!, keys: caller.keys, caller, settings }
     if (!('run' in command)) return this.#transaction.control(call, bytes)
     const run = () => andThen(command.run(call), this.#print)
     // Replies with many values can be large, so a connection builds one at a time.

@@ -1,27 +1,37 @@
 /** The commands for hashes. Each field is a field of the session, so regions merge them. */
 import { replyMeter } from '../dialogue.js'
-import { DELETE, type Entry, type Write } from '../keyspace/entry.js'
+import { DELETE, type KeyEntry, type KeyWrite } from '../keyspace/entry.js'
 import type { Bytes, Hash } from '../keyspace/values.js'
-import { type Call, type Commands, integerIn, pairsOf, reads, sumOf, writes, wrongArity, wrongType } from './command.js'
-import { OK, type Reply } from './replies.js'
+import {
+  integerIn,
+  pairsOf,
+  type RedisCall,
+  type RedisCommands,
+  reads,
+  sumOf,
+  writes,
+  wrongArity,
+  wrongType,
+} from './command.js'
+import { OK, type RespReply } from './replies.js'
 
-export const hashOf = (entry: Entry | undefined): Hash => {
+export const hashOf = (entry: KeyEntry | undefined): Hash => {
   const value = entry?.value ?? new Map()
   return typeof value === 'string' ? wrongType() : value
 }
 
-const view = (arity: number, reply: (hash: Hash, call: Call) => Reply) =>
+const view = (arity: number, reply: (hash: Hash, call: RedisCall) => RespReply) =>
   reads(arity, (call) => call.keys.read(call.key, (entry) => reply(hashOf(entry), call)))
 
 /** @param change edits a copy, and returns the reply */
-const edit = ({ keys, key }: Call, kind: Write['kind'], change: (hash: Map<Bytes, Bytes>) => Reply) =>
+const edit = ({ keys, key }: RedisCall, kind: KeyWrite['kind'], change: (hash: Map<Bytes, Bytes>) => RespReply) =>
   keys.change(key, (entry) => {
     const value = new Map(hashOf(entry))
     const reply = change(value)
     return [reply, value.size > 0 ? { kind, value } : entry && DELETE]
   })
 
-const setFields = (reply: (added: number) => Reply) =>
+const setFields = (reply: (added: number) => RespReply) =>
   writes(-4, (call) => {
     if (call.args.length % 2 === 0) wrongArity(call.name)
     return edit(call, 'save', (hash) => {
@@ -31,7 +41,7 @@ const setFields = (reply: (added: number) => Reply) =>
     })
   })
 
-export const HASH_COMMANDS: Commands = {
+export const HASH_COMMANDS: RedisCommands = {
   hgetall: view(2, (hash) => hash),
   hget: view(3, (hash, { args }) => hash.get(args[1]!) ?? null),
   hmget: view(-3, (hash, { args, caller }) =>

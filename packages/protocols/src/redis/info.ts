@@ -1,8 +1,8 @@
 /** `INFO`, with the fields that clients and redis_exporter read. */
 import { VERSION } from '@sojourn/core/internal'
 import type { Keyspace } from '../keyspace/keyspace.js'
-import type { Call } from './command.js'
-import type { Reply } from './replies.js'
+import type { RedisCall } from './command.js'
+import type { RespReply } from './replies.js'
 
 /** Clients choose their commands by it. */
 export const REDIS_VERSION = '7.0.0'
@@ -24,7 +24,7 @@ const keyspaceOf = async ({ sessions, clock }: Keyspace): Promise<Fields> => {
   return keys > 0 ? { db0: `keys=${keys},expires=${keys},avg_ttl=0` } : {}
 }
 
-const SECTIONS: { readonly [title: string]: (call: Call) => Fields | Promise<Fields> } = {
+const SECTIONS: { readonly [title: string]: (call: RedisCall) => Fields | Promise<Fields> } = {
   Server: ({ caller }) => ({
     redis_version: REDIS_VERSION,
     sojourn_version: VERSION,
@@ -55,7 +55,7 @@ const SECTIONS: { readonly [title: string]: (call: Call) => Fields | Promise<Fie
   Keyspace: ({ keys }) => keyspaceOf(keys.space),
 }
 
-export const info = async (call: Call): Promise<Reply> => {
+export const info = async (call: RedisCall): Promise<RespReply> => {
   const asked = call.args.map((arg) => arg.toLowerCase())
   const isAll = asked.length === 0 || ALL_SECTIONS.some((name) => asked.includes(name))
   const sections = Object.entries(SECTIONS)

@@ -1,22 +1,23 @@
 /** The effects of the scripts of lock and session libraries, by the SHA-1 of their text or of its normalized form. */
-import { inTurn } from '../dialogue.js'
-import { type Change, DELETE, type Entry, FOREVER } from '../keyspace/entry.js'
-import { type Call, type Command, integerIn, ttlIn } from './command.js'
+import { mapSerially } from '../dialogue.js'
+import { DELETE, FOREVER, type KeyChange, type KeyEntry } from '../keyspace/entry.js'
+import { integerIn, type RedisCall, type RedisCommand, ttlIn } from './command.js'
 import { hashOf } from './hashes.js'
-import { OK, type Reply } from './replies.js'
+import { OK, type RespReply } from './replies.js'
 import { stringOf } from './strings.js'
 
 /** The `args` of its call are those after the keys, and `arity` is their number. */
-type Script = Pick<Command, 'arity' | 'run'>
+type Script = Pick<RedisCommand, 'arity' | 'run'>
 
-const expiry = (call: Call, text: string) => ({ kind: 'expire', ttlMs: ttlIn(call, 'px', text, -FOREVER) }) as const
-const pttlOf = ({ ttlMs }: Entry): number => (ttlMs === FOREVER ? -1 : ttlMs)
+const expiry = (call: RedisCall, text: string) =>
+  ({ kind: 'expire', ttlMs: ttlIn(call, 'px', text, -FOREVER) }) as const
+const pttlOf = ({ ttlMs }: KeyEntry): number => (ttlMs === FOREVER ? -1 : ttlMs)
 
 /** Acts on a lock whose value is the first argument. */
 const ifHeld = (
   arity: number,
-  act: (lock: Entry, call: Call) => readonly [Reply, (Change | undefined)?],
-  otherwise: Reply = 0,
+  act: (lock: KeyEntry, call: RedisCall) => readonly [RespReply, (KeyChange | undefined)?],
+  otherwise: RespReply = 0,
 ): Script => ({
   arity,
   run: (call) =>
@@ -42,21 +43,24 @@ const extend = (mayEnd: boolean) =>
   })
 
 /** Acts on several locks if all have the first argument as their value. */
-const ifAllHeld = (arity: number, act: (locks: readonly Entry[], call: Call) => Promise<Reply> | Reply): Script => ({
+const ifAllHeld = (
+  arity: number,
+  act: (locks: readonly KeyEntry[], call: RedisCall) => Promise<RespReply> | RespReply,
+): Script => ({
   arity,
   async run(call) {
-    const locks = await inTurn(call.all, (key) => call.keys.peek(key, (entry) => entry))
-    return locks.every((lock) => lock?.value === call.args[0]) ? act(locks as Entry[], call) : null
+    const locks = await mapSerially(call.all, (key) => call.keys.peek(key, (entry) => entry))
+    return locks.every((lock) => lock?.value === call.args[0]) ? act(locks as KeyEntry[], call) : null
   },
 })
 
 /** Another server may have taken a lock since it was read. */
-const changeAll = async ({ keys, all, args }: Call, change: Change): Promise<Reply> => {
-  await inTurn(all, (key) => keys.change(key, (entry) => [null, entry?.value === args[0] ? change : undefined]))
+const changeAll = async ({ keys, all, args }: RedisCall, change: KeyChange): Promise<RespReply> => {
+  await mapSerially(all, (key) => keys.change(key, (entry) => [null, entry?.value === args[0] ? change : undefined]))
   return OK
 }
 
-const shortestTtl = (locks: readonly Entry[]): number => {
+const shortestTtl = (locks: readonly KeyEntry[]): number => {
   const shortest = locks.reduce((least, { ttlMs }) => Math.min(least, ttlMs), FOREVER)
   return shortest === FOREVER ? 0 : shortest
 }
@@ -68,10 +72,10 @@ const obtain: Script = {
     const { keys, all, args } = call
     const lock = { kind: 'swap', value: args[0]!, ttlMs: ttlIn(call, 'px', args[2]!) } as const
     const token = lock.value.slice(0, Number(integerIn(args[1]!)))
-    const isOwn = (entry: Entry | undefined) => stringOf(entry)?.startsWith(token) ?? false
-    const found = await inTurn(all, (key) => keys.peek(key, (entry) => entry))
+    const isOwn = (entry: KeyEntry | undefined) => stringOf(entry)?.startsWith(token) ?? false
+    const found = await mapSerially(all, (key) => keys.peek(key, (entry) => entry))
     if (found.some(Boolean) && !found.every(isOwn)) return null
-    const taken = await inTurn(all, (key) =>
+    const taken = await mapSerially(all, (key) =>
       keys.change(key, (entry) => (entry && !isOwn(entry) ? [false] : [true, lock])),
     )
     if (taken.every(Boolean)) return OK

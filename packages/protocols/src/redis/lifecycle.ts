@@ -1,7 +1,7 @@
 /** The commands for keys of any type: existence, expiry, renaming and deletion. */
-import { inTurn } from '../dialogue.js'
+import { mapSerially } from '../dialogue.js'
 import { FOREVER, type Key } from '../keyspace/entry.js'
-import { ALL_KEYS, type Call, type Commands, reads, shown, type TimeUnit, ttlIn, writes } from './command.js'
+import { ALL_KEYS, type RedisCall, type RedisCommands, reads, shown, type TimeUnit, ttlIn, writes } from './command.js'
 import { OK, refuse, status } from './replies.js'
 
 const CONDITIONS = new Map<string, (currentMs: number, nextMs: number) => boolean>([
@@ -34,7 +34,7 @@ const timeToLive = (unitMs: number) =>
 const del = writes(-2, ({ keys, all }) => keys.deleteAll(all), ALL_KEYS)
 
 /** The two keys may be in different shards. The copy is made first, so that a failure in between loses nothing. */
-const rename = async ({ keys, all }: Call, mayReplace: boolean): Promise<boolean> => {
+const rename = async ({ keys, all }: RedisCall, mayReplace: boolean): Promise<boolean> => {
   const [from, to] = all as [Key, Key]
   const { value, flags, ttlMs } = await keys.peek(from, (entry) => entry ?? refuse('no such key'))
   if (from.id === to.id) return false
@@ -47,12 +47,12 @@ const rename = async ({ keys, all }: Call, mayReplace: boolean): Promise<boolean
   return refuse('no such key')
 }
 
-export const LIFECYCLE_COMMANDS: Commands = {
+export const LIFECYCLE_COMMANDS: RedisCommands = {
   del,
   unlink: del,
   exists: reads(
     -2,
-    async ({ keys, all }) => (await inTurn(all, (key) => keys.peek(key, Boolean))).filter(Boolean).length,
+    async ({ keys, all }) => (await mapSerially(all, (key) => keys.peek(key, Boolean))).filter(Boolean).length,
     ALL_KEYS,
   ),
   type: reads(2, ({ keys, key }) =>

@@ -3,21 +3,21 @@ import { messageOf, SojournError } from '@sojourn/core/internal'
 import { oneLine } from '../dialogue.js'
 import { type Bytes, bytesOf } from '../keyspace/values.js'
 
-export type Version = 2 | 3
+export type RespVersion = 2 | 3
 
-export type Reply =
+export type RespReply =
   | null
   | Bytes
   | number
   | bigint
-  | readonly Reply[]
-  | ReadonlyMap<Bytes, Reply>
+  | readonly RespReply[]
+  | ReadonlyMap<Bytes, RespReply>
   | { readonly printed: Bytes }
 
 export const status = (text: string) => ({ printed: `+${text}\r\n` })
 export const OK = status('OK')
 
-export const print = (reply: Reply, version: Version): Bytes => {
+export const print = (reply: RespReply, version: RespVersion): Bytes => {
   if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`
   if (typeof reply !== 'object') return `:${reply}\r\n`
   if (reply === null) return version === 3 ? '_\r\n' : '$-1\r\n'

@@ -1,7 +1,14 @@
 /** There is no Lua. The scripts of some libraries are recognized by their hash, and run natively. */
 import { hash } from 'node:crypto'
 import type { Bytes } from '../keyspace/values.js'
-import { type Call, type Command, type Commands, integerIn, keyless, unknownSubcommand } from './command.js'
+import {
+  integerIn,
+  keyless,
+  type RedisCall,
+  type RedisCommand,
+  type RedisCommands,
+  unknownSubcommand,
+} from './command.js'
 import { KNOWN_SCRIPTS } from './known-scripts.js'
 import { refuse } from './replies.js'
 
@@ -14,11 +21,11 @@ const recognize = (script: Bytes): string =>
   [script, normalized(script)].map(sha1).find((each) => KNOWN_SCRIPTS.has(each)) ??
   refuse(`Sojourn runs no Lua, and ${sha1(script)} is not among the scripts that it knows`)
 
-const evaluate = (shaOf: (text: Bytes) => string): Command => ({
+const evaluate = (shaOf: (text: Bytes) => string): RedisCommand => ({
   arity: -3,
   scope: 'write',
   keyCountAt: 2,
-  run(call: Call) {
+  run(call: RedisCall) {
     const [text, count, ...rest] = call.args
     const keyCount = integerIn(count!)
     if (keyCount < 0) refuse("Number of keys can't be negative")
@@ -31,7 +38,7 @@ const evaluate = (shaOf: (text: Bytes) => string): Command => ({
   },
 })
 
-export const SCRIPT_COMMANDS: Commands = {
+export const SCRIPT_COMMANDS: RedisCommands = {
   eval: evaluate(recognize),
   evalsha: evaluate((sha) => sha.toLowerCase()),
   script: keyless('write', -2, (call) => {

@@ -2,10 +2,10 @@
 import { glob } from '../keyspace/glob.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
-  type Call,
-  type Commands,
   integerIn,
   keyless,
+  type RedisCall,
+  type RedisCommands,
   shown,
   syntaxError,
   unknownSubcommand,
@@ -13,7 +13,7 @@ import {
 } from './command.js'
 import { DATABASES } from './databases.js'
 import { info, REDIS_VERSION } from './info.js'
-import { OK, type Reply, refuse, status } from './replies.js'
+import { OK, type RespReply, refuse, status } from './replies.js'
 
 const PONG = status('PONG')
 
@@ -25,7 +25,7 @@ const nameIn = (text: Bytes): Bytes | null =>
     ? text || null
     : refuse('Client names cannot contain spaces, newlines or special characters.')
 
-const hello = ({ args, caller, settings }: Call): Reply => {
+const hello = ({ args, caller, settings }: RedisCall): RespReply => {
   const version = Number(
     integerIn(args[0] ?? `${settings.version}`, 'Protocol version is not an integer or out of range'),
   )
@@ -40,10 +40,10 @@ const hello = ({ args, caller, settings }: Call): Reply => {
   caller.need('read')
   Object.assign(settings, { version, name })
   const about = { server: 'redis', version: REDIS_VERSION, proto: version, id: caller.id }
-  return new Map<Bytes, Reply>(Object.entries({ ...about, mode: 'standalone', role: 'master', modules: [] }))
+  return new Map<Bytes, RespReply>(Object.entries({ ...about, mode: 'standalone', role: 'master', modules: [] }))
 }
 
-const client = (call: Call): Reply => {
+const client = (call: RedisCall): RespReply => {
   const { args, settings, caller } = call
   switch (args[0]!.toLowerCase()) {
     case 'id':
@@ -60,7 +60,7 @@ const client = (call: Call): Reply => {
   }
 }
 
-const wait = ({ args, keys: { space, writes } }: Call): Promise<Reply> => {
+const wait = ({ args, keys: { space, writes } }: RedisCall): Promise<RespReply> => {
   const wanted = Number(integerIn(args[0]!))
   const timeoutMs = Number(integerIn(args[1]!, 'timeout is not an integer or out of range'))
   if (timeoutMs < 0) refuse('timeout is negative')
@@ -69,7 +69,7 @@ const wait = ({ args, keys: { space, writes } }: Call): Promise<Reply> => {
   return writes.confirm(Math.min(wanted, space.peers()), Math.min(timeoutMs || maxTimeoutMs, maxTimeoutMs))
 }
 
-export const SERVER_COMMANDS: Commands = {
+export const SERVER_COMMANDS: RedisCommands = {
   auth: keyless(undefined, -2, ({ args, caller }) => {
     caller.authenticate(args.length > 2 ? syntaxError() : args.at(-1)!)
     return OK

@@ -1,12 +1,12 @@
 /** The commands for strings. */
-import { inTurn, replyMeter } from '../dialogue.js'
-import { DELETE, type Entry, FOREVER } from '../keyspace/entry.js'
+import { mapSerially, replyMeter } from '../dialogue.js'
+import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
   ALL_KEYS,
-  type Call,
-  type Commands,
   integerIn,
+  type RedisCall,
+  type RedisCommands,
   reads,
   sumOf,
   syntaxError,
@@ -16,9 +16,9 @@ import {
   wrongArity,
   wrongType,
 } from './command.js'
-import { OK, type Reply } from './replies.js'
+import { OK, type RespReply } from './replies.js'
 
-export const stringOf = (entry: Entry | undefined): Bytes | null => {
+export const stringOf = (entry: KeyEntry | undefined): Bytes | null => {
   const value = entry ? entry.value : null
   return value === null || typeof value === 'string' ? value : wrongType()
 }
@@ -34,7 +34,7 @@ const SET_WORDS = [...UNITS, 'nx', 'xx', 'get', 'keepttl']
 const GETEX_WORDS = [...UNITS, 'persist']
 
 /** @param expiry the word that applies if the command names no expiry */
-const optionsIn = (call: Call, from: number, allowed: readonly string[], expiry: string): SetOptions => {
+const optionsIn = (call: RedisCall, from: number, allowed: readonly string[], expiry: string): SetOptions => {
   let only: string | undefined
   let given: string | undefined
   let time: Bytes | undefined
@@ -51,8 +51,8 @@ const optionsIn = (call: Call, from: number, allowed: readonly string[], expiry:
   return { only, isGet, ttlMs: (given ?? expiry) === 'persist' ? FOREVER : undefined }
 }
 
-const set = ({ keys, key }: Call, value: Bytes, { only, isGet, ttlMs }: SetOptions) =>
-  keys.change<Reply>(key, (entry) => {
+const set = ({ keys, key }: RedisCall, value: Bytes, { only, isGet, ttlMs }: SetOptions) =>
+  keys.change<RespReply>(key, (entry) => {
     const old = isGet ? stringOf(entry) : null
     if (only === (entry ? 'nx' : 'xx')) return [old]
     return [isGet ? old : OK, { kind: only === 'nx' || (isGet && entry) ? 'swap' : 'save', value, ttlMs }]
@@ -70,13 +70,13 @@ const add = (arity: number, sign: bigint) =>
     })
   })
 
-export const STRING_COMMANDS: Commands = {
+export const STRING_COMMANDS: RedisCommands = {
   get: reads(2, ({ keys, key }) => keys.read(key, stringOf)),
   mget: reads(
     -2,
     ({ keys, all, caller }) => {
       const counted = replyMeter(caller)
-      return inTurn(all, (key) =>
+      return mapSerially(all, (key) =>
         keys.read(key, (entry) => counted(typeof entry?.value === 'string' ? entry.value : null)),
       )
     },
@@ -92,7 +92,7 @@ export const STRING_COMMANDS: Commands = {
     -3,
     async (call) => {
       if (call.args.length % 2 !== 0) wrongArity(call.name)
-      await inTurn(call.all, (key, at) => set({ ...call, key }, call.args[2 * at + 1]!, { ttlMs: FOREVER }))
+      await mapSerially(call.all, (key, at) => set({ ...call, key }, call.args[2 * at + 1]!, { ttlMs: FOREVER }))
       return OK
     },
     [1, -1, 2],

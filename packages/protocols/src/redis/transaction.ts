@@ -1,8 +1,8 @@
 /** `MULTI` and `WATCH`. A transaction is one request with all its keys, so no command of this server comes between. */
-import { answered, type Caller, checkCommandSize, inTurn, type Request, replyMeter } from '../dialogue.js'
-import type { Entry, Key } from '../keyspace/entry.js'
+import { answered, type Caller, checkCommandSize, mapSerially, type Request, replyMeter } from '../dialogue.js'
+import type { Key, KeyEntry } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
-import type { Call } from './command.js'
+import type { RedisCall } from './command.js'
 import { OK, refuse } from './replies.js'
 
 /** The memory of a queued command or a watched key, without its arguments. */
@@ -10,9 +10,9 @@ const KEPT_BYTES = 256
 /** They would change the keys or scopes of queued commands, or hold keys while they wait. */
 const NOT_QUEUED = ['select', 'auth', 'hello', 'wait']
 
-const versionOf = (entry: Entry | undefined) => entry?.version
+const versionOf = (entry: KeyEntry | undefined) => entry?.version
 
-export class Transaction {
+export class RedisTransaction {
   readonly #caller: Caller
   #state: 'idle' | 'queueing' | 'spoilt' = 'idle'
   #queue: Request[] = []
@@ -41,7 +41,7 @@ export class Transaction {
     return answered(request.name, '+QUEUED\r\n')
   }
 
-  control(call: Call, bytes: number): Request {
+  control(call: RedisCall, bytes: number): Request {
     const { name } = call
     const isOpen = this.#state !== 'idle'
     const ok = answered(name, OK.printed)
@@ -78,7 +78,7 @@ export class Transaction {
     this.#bytes = 0
   }
 
-  #watch({ name, all, keys }: Call, bytes: number): Request {
+  #watch({ name, all, keys }: RedisCall, bytes: number): Request {
     this.#keep(bytes + all.length * KEPT_BYTES)
     const run = async () => {
       for (const key of all) this.#watched.push({ key, version: await keys.peek(key, versionOf) })
@@ -87,7 +87,7 @@ export class Transaction {
     return { name, bytes, keys: all, isBarrier: true, run }
   }
 
-  #exec({ name, keys, settings }: Call): Request {
+  #exec({ name, keys, settings }: RedisCall): Request {
     const [state, queue, watched, bytes] = [this.#state, this.#queue, this.#watched, this.#bytes]
     this.#reset()
     if (state === 'spoilt') refuse('Transaction discarded because of previous errors.', 'EXECABORT')
@@ -96,7 +96,7 @@ export class Transaction {
         if ((await keys.peek(key, versionOf)) !== version) return settings.version === 3 ? '_\r\n' : '*-1\r\n'
       const counted = replyMeter(this.#caller)
       const replies = await keys.transact(() =>
-        inTurn(queue, async (request) => {
+        mapSerially(queue, async (request) => {
           try {
             const reply = await request.run()
             // A write that has succeeded says so, even beyond the limit.

@@ -5,7 +5,7 @@ import type { Region } from '../region.js'
 import { type Counter, type Histogram, Instruments } from './metrics/instruments.js'
 import { CALL_CODES, DISK_WORK, FAULT_CODES, isTimed, OPERATIONS } from './metrics/labels.js'
 import { readLinks } from './metrics/links.js'
-import { countEvents, readHoldings, readTraffic } from './metrics/replica.js'
+import { countEvents, readTraffic, readUsage } from './metrics/replica.js'
 import { readSinks } from './metrics/sinks.js'
 import { OwnShards } from './own-shards.js'
 import { directoryBytes, directoryOf } from './resources.js'
@@ -51,7 +51,7 @@ export class Meter {
       { kind: ['read', 'write'] },
     )
     this.turnover = countEvents(instruments, this.own)
-    for (const read of [readHoldings, readTraffic, readSinks, readLinks]) read(instruments, this.own)
+    for (const read of [readUsage, readTraffic, readSinks, readLinks]) read(instruments, this.own)
     watchStorage(instruments, region)
     readProcess(instruments, state)
   }

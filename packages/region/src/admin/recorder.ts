@@ -11,7 +11,7 @@ const MAX_SAMPLES = 600
 /** Measuring the disk reads every directory of the store, so the result is reused for this long. */
 const DISK_MS = 10_000
 
-export interface RecorderOptions {
+export interface ActivityRecorderOptions {
   /** The Redis and Memcached commands since the previous call. */
   readonly takeCommands?: () => ActivitySample['calls']
   /** True to sample only while somebody asks at least every ten minutes. */
@@ -20,7 +20,7 @@ export interface RecorderOptions {
 
 export class ActivityRecorder {
   readonly #meter: Meter
-  readonly #options: RecorderOptions
+  readonly #options: ActivityRecorderOptions
   /** The previous value of each series. Callers cannot create series, so their number is bounded. */
   readonly #previous = new Map<string, number>()
   #samples: readonly ActivitySample[] = []
@@ -29,7 +29,7 @@ export class ActivityRecorder {
   #disk: { readonly until: number; readonly usage: ReturnType<typeof diskUsage> } | undefined
   #timer: Timer | undefined
 
-  constructor(meter: Meter, options: RecorderOptions) {
+  constructor(meter: Meter, options: ActivityRecorderOptions) {
     this.#meter = meter
     this.#options = options
   }

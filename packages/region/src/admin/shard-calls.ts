@@ -69,7 +69,7 @@ export const SHARD_CALLS = {
     { shard }: ShardAt,
     { time, places, kinds, sink }: EventsAsked,
   ): Promise<EventPage> => {
-    const start = { time, place: places[shard] }
+    const start = { time, position: places[shard] }
     return sink === undefined ? outbox.read(start, kinds) : outbox.replay(sink, start, kinds)
   },
   repair: async (replica: Replica): Promise<null> => {

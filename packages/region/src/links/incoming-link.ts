@@ -12,7 +12,7 @@ import { decodeMessage } from '@sojourn/wire'
 import { encodeHeader } from './relay-header.js'
 
 /** The links of a process, and the ways to the others. */
-export interface LinkHost {
+export interface IncomingLinkHost {
   readonly clock: Clock
   /** How long it may take until the process that runs the shard has answered. */
   readonly timeoutMs: number
@@ -29,7 +29,7 @@ export interface LinkHost {
 }
 
 export class IncomingLink implements ConnectionHandler {
-  readonly #host: LinkHost
+  readonly #host: IncomingLinkHost
   readonly #connection: Connection
   readonly #shard: number
   readonly #patience: Timer
@@ -40,7 +40,7 @@ export class IncomingLink implements ConnectionHandler {
   #hangUp: ConnectionHandler['closed'] | undefined
   #isOver = false
 
-  constructor(host: LinkHost, connection: Connection, shard: number) {
+  constructor(host: IncomingLinkHost, connection: Connection, shard: number) {
     this.#host = host
     this.#connection = connection
     this.#shard = shard

@@ -17,7 +17,7 @@ import { IGNORED } from '../routing/process-requests.js'
 import { type ProcessToken, processToken } from '../routing/process-token.js'
 import { moved } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
-import { IncomingLink, type LinkHost } from './incoming-link.js'
+import { IncomingLink, type IncomingLinkHost } from './incoming-link.js'
 import { type LinkPort, NOBODY } from './link-port.js'
 import type { RelayHeader } from './relay-header.js'
 import { relayedConnection, withRelayedLinks } from './relayed-links.js'
@@ -39,7 +39,7 @@ interface LinksSettings extends RegionSettings {
   readonly hasMoved: boolean
 }
 
-export class RegionLinks implements LinkHost {
+export class RegionLinks implements IncomingLinkHost {
   readonly #settings: LinksSettings
   readonly #shards: () => Shards
   readonly #hooks: LinkHooks

@@ -10,7 +10,7 @@ import type { Reserved } from '../shards/shard-state.js'
 import type { Shards } from '../shards/shards.js'
 import type { Copies, Copy } from './copies.js'
 import { type Departure, decide } from './move-notes.js'
-import type { Target } from './target.js'
+import type { MoveTarget } from './target.js'
 
 /** After this time an attempt is given up, before the waiting calls reach their default timeout. Milliseconds. */
 export const ATTEMPT_MS = 3_000
@@ -25,7 +25,7 @@ export interface AttemptOptions {
   readonly id: string
   readonly settings: RegionSettings
   readonly shards: Shards
-  readonly target: Target
+  readonly target: MoveTarget
   readonly copies: Copies
   /** See `RegionHost`. */
   readonly leaving: () => void
@@ -33,10 +33,10 @@ export interface AttemptOptions {
   readonly left: (departure: Departure) => void
 }
 
-export class Attempt {
+export class SwitchAttempt {
   readonly id: string
   /** The numbers of the shards that are sealed. */
-  readonly sealed: Promise<number[]>
+  readonly frozen: Promise<number[]>
   readonly #options: AttemptOptions
   readonly #limit: Task
   /** Lets the copies go on. */
@@ -47,7 +47,7 @@ export class Attempt {
   constructor(options: AttemptOptions) {
     const vote = deferred<number[]>()
     this.id = options.id
-    this.sealed = vote.promise
+    this.frozen = vote.promise
     this.#options = options
     this.#limit = new Task(options.settings.clock)
     this.#limit.after(ATTEMPT_MS, () => {
@@ -92,9 +92,9 @@ export class Attempt {
       leaving()
       return pausing
     }).finally(() => hurry.timer.cancel())
-    const isLinked = target.wish.shards > shards.count && copies.some(({ shard }) => shard.hasPeers)
+    const isLinked = target.desired.shards > shards.count && copies.some(({ shard }) => shard.hasPeers)
     await each(({ shard }) => Promise.all([shard.drain(), isLinked && sleep(settings.clock, LINGER_MS, true)]))
-    await each(({ shard }) => shard.seal(id))
+    await each(({ shard }) => shard.freeze(id))
     this.#state = 'sealed'
     return copies.map(({ own }) => own.number)
   }
@@ -118,7 +118,7 @@ export class Attempt {
     if (this.#end()) return
     await Promise.all(
       this.#paused.map(async ({ own, shard }) => {
-        await shard.unseal()
+        await shard.unfreeze()
         own.resume()
       }),
     )

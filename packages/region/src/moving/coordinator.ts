@@ -8,7 +8,7 @@ import type { Shards } from '../shards/shards.js'
 import { ATTEMPT_MS } from './attempt.js'
 import { type Copies, pauseAfter, textOf } from './copies.js'
 import { type Departure, decide, randomId } from './move-notes.js'
-import type { Target } from './target.js'
+import type { MoveTarget } from './target.js'
 
 /** How long a process may take to report. Milliseconds. */
 const REPORT_MS = 2_000
@@ -53,7 +53,7 @@ export class Coordinator {
   }
 
   /** @param first shard 0, whose links speak for the region */
-  async step(first: OwnShard, target: Target): Promise<void> {
+  async step(first: OwnShard, target: MoveTarget): Promise<void> {
     const { settings, shards, processes } = this.#options
     const { apps, commands } = processes()
     const request = { move: 'report', summary: this.summary } as const
@@ -65,10 +65,10 @@ export class Coordinator {
     const reasons = [...apps.flatMap((app, at) => obstacleAt(app, reports[at], target)), ...(await this.#obstacles())]
     if (!first.isOpen) return
     const isReady = reasons.length === 0 && ready.size === shards.count
-    if (target.wish.shards > shards.count) {
+    if (target.desired.shards > shards.count) {
       const { split } = first.replica.runtime.links
-      split.tell(target.wish.shards, isReady)
-      if (!reports.some((report) => report?.isBehind)) reasons.push(...split.obstacles(target.wish.shards))
+      split.tell(target.desired.shards, isReady)
+      if (!reports.some((report) => report?.isBehind)) reasons.push(...split.obstacles(target.desired.shards))
     }
     if (this.#failure && settings.clock.monotonic() < this.#failure.until) reasons.push(this.#failure.text)
     const sumOf = (name: 'copied' | 'total') => progress.reduce((sum, each) => sum + each[name], 0)
@@ -85,7 +85,7 @@ export class Coordinator {
     return [...((await isRestored(shards.storage)) ? [restored] : []), ...disagreements()]
   }
 
-  async #switch({ id: to, wish, storage }: Target, owners: readonly Member[]): Promise<void> {
+  async #switch({ id: to, desired: wish, storage }: MoveTarget, owners: readonly Member[]): Promise<void> {
     const { settings, shards, processes } = this.#options
     const attempt = randomId(settings.random)
     let proposal: Departure | undefined
@@ -134,7 +134,7 @@ export class Coordinator {
   }
 }
 
-const obstacleAt = ({ id }: Member, report: Report | undefined, target: Target): string[] => {
+const obstacleAt = ({ id }: Member, report: Report | undefined, target: MoveTarget): string[] => {
   if (report === undefined) return [`process ${id} does not answer`]
   if (report.failure !== undefined) return [`process ${id} cannot copy: ${report.failure}`]
   if (report.target === undefined) return [`process ${id} has not reached the new place yet`]

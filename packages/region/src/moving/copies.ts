@@ -1,12 +1,12 @@
 /** The copies of the shards that this process runs: one loop fills them in turns, and then keeps them up to date. */
-import { backoffMs, nextTurn, type OpenedStorage, SojournError, Task } from '@sojourn/core/internal'
+import { backoffMs, nextTick, type OpenedStorage, SojournError, Task } from '@sojourn/core/internal'
 import { ShardCopy } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import type { OwnShard } from '../shards/own-shard.js'
 import type { Reserved } from '../shards/shard-state.js'
 import type { Shards } from '../shards/shards.js'
-import type { Target } from './target.js'
+import type { MoveTarget } from './target.js'
 
 /** The pause while all copies have caught up. Its changes are copied while calls wait. Milliseconds. */
 const FOLLOW_MS = 100
@@ -44,7 +44,7 @@ export interface Copy {
 export interface CopiesOptions {
   readonly settings: RegionSettings
   readonly shards: Shards
-  readonly target: Target
+  readonly target: MoveTarget
   readonly encryption: () => RegionSettings['replica']['encryption']
   /** Runs before anything is written for a shard. */
   readonly beginning: (own: OwnShard) => Promise<void>
@@ -100,7 +100,7 @@ export class Copies {
     const { clock } = this.#options.settings
     while (!this.#task.isClosed) {
       const pauseMs = await this.holding(() => this.#round())
-      await (pauseMs > 0 ? this.#task.sleep(pauseMs) : nextTurn(clock))
+      await (pauseMs > 0 ? this.#task.sleep(pauseMs) : nextTick(clock))
     }
   }
 
@@ -140,7 +140,7 @@ export class Copies {
   /** Undefined while a former owner of the shard has a successor. */
   async #begin(own: OwnShard): Promise<Copy | undefined> {
     const { shards, target, encryption, beginning } = this.#options
-    const numbers = successorsOf(own.number, shards.count, target.wish.shards)
+    const numbers = successorsOf(own.number, shards.count, target.desired.shards)
     const openings = new Map<number, OpenedStorage>()
     const check = checkFor(this.#task, own)
     await beginning(own)
@@ -151,7 +151,7 @@ export class Copies {
         openings.set(number, opening)
       }
       // The keys of cutoffs and of providers' sessions may be in the range of another shard.
-      const placeOf = (key: string) => shardOf(key, target.wish.shards) % numbers.length
+      const placeOf = (key: string) => shardOf(key, target.desired.shards) % numbers.length
       const options = { storages: [...openings.values()], placeOf, encryption: encryption(), check }
       const copy = { own, openings, hasCaughtUp: false, shard: await ShardCopy.begin(own.replica.runtime, options) }
       this.#copies.set(own, copy)
@@ -170,7 +170,7 @@ export class Copies {
     if (free === undefined || free >= needed) return
     throw new SojournError(
       'STORE_FAILED',
-      `the copy needs about ${Math.ceil(needed / MB)} MB in ${target.wish.place.placeName}, more than is free`,
+      `the copy needs about ${Math.ceil(needed / MB)} MB in ${target.desired.place.placeName}, more than is free`,
     )
   }
 

@@ -4,18 +4,18 @@ import { proveOwnership } from '@sojourn/replica'
 import { wipe } from '@sojourn/store'
 import type { Membership } from '../membership.js'
 import type { RegionSettings } from '../options.js'
-import type { Place } from '../place.js'
 import type { OwnShard } from '../shards/own-shard.js'
+import type { StorageLocation } from '../storage-location.js'
 import { closeAll, successorsOf } from './copies.js'
-import { type Stop, stopsIn, visit } from './locate.js'
+import { type Stop, stopsIn, withStorage } from './locate.js'
 import {
-  claim,
-  claimFate,
   type Departure,
+  decideFate,
   hasLeftBy,
   hasNote,
   NOTE,
   noteDeparture,
+  putIfAbsent,
   readMoveNotes,
 } from './move-notes.js'
 
@@ -39,7 +39,7 @@ const eraseShards = async (storage: SharedStorage, check: Check): Promise<boolea
     if (opening === undefined) isDone = false
     else
       await erase(opening, check)
-        .then(() => claim(storage, note))
+        .then(() => putIfAbsent(storage, note))
         .finally(() => opening.close())
   }
   return isDone
@@ -54,7 +54,7 @@ const formersOf = async (settings: RegionSettings, stops: readonly Stop[], at: n
 
 /** @throws STORE_FOREIGN unless the region has left this storage for good, and not a copy of it */
 const giveUp = async (storage: SharedStorage, departure: Departure): Promise<void> => {
-  if (!(await hasLeftBy(storage, departure)) || !(await claimFate(storage, departure, 'erased')))
+  if (!(await hasLeftBy(storage, departure)) || !(await decideFate(storage, departure, 'erased')))
     throw new SojournError('STORE_FOREIGN', 'it holds a region that has not left by this move')
   await noteDeparture(storage, departure)
 }
@@ -64,20 +64,20 @@ const giveUp = async (storage: SharedStorage, departure: Departure): Promise<voi
  * @returns false if it must be tried again
  * @throws the errors of the storage
  */
-export const eraseFormers = async (settings: RegionSettings, root: Place, check: Check): Promise<boolean> => {
+export const eraseFormers = async (settings: RegionSettings, root: StorageLocation, check: Check): Promise<boolean> => {
   const stops = await stopsIn(settings, root)
   for (const [at, { place, arrived, isCleared }] of stops.entries()) {
     const formers = arrived && !isCleared ? await formersOf(settings, stops, at) : []
     if (formers.length === 0) continue
-    await visit(settings, formers.at(-1)!.place, (storage) => giveUp(storage, arrived!))
+    await withStorage(settings, formers.at(-1)!.place, (storage) => giveUp(storage, arrived!))
     for (const former of formers) {
-      const isErased = await visit(settings, former.place, (storage, keepLeases) => {
+      const isErased = await withStorage(settings, former.place, (storage, keepLeases) => {
         keepLeases()
         return eraseShards(storage, check)
       })
       if (!isErased) return false
     }
-    await visit(settings, place, (storage) => claim(storage, NOTE.cleared))
+    await withStorage(settings, place, (storage) => putIfAbsent(storage, NOTE.cleared))
   }
   return true
 }
@@ -117,7 +117,7 @@ export const replaceSplitCopies = async (
       await closeAll(openings)
     }
   }
-  if (place && (await place.exists()) && !(await visit(settings, place, discard)))
+  if (place && (await place.exists()) && !(await withStorage(settings, place, discard)))
     throw new SojournError('STORE_LOCKED', `another process still has the copy for ${noted} shards`)
   await notes?.write(note, wanted?.toString())
 }

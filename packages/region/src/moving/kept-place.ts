@@ -1,11 +1,11 @@
 /** An operator's two choices while the old place of a move is kept: to release it early, or to return to it. */
 import { isSojournError, refuseOption } from '@sojourn/core/internal'
+import { regionAt } from '../attach.js'
 import type { RegionOptions } from '../options.generated.js'
 import { type RegionSettings, resolveRegion } from '../options.js'
-import type { Place } from '../place.js'
-import { regionAt } from '../visit.js'
-import { type Stop, visit } from './locate.js'
-import { movedAway, readMoveNotes, releaseOldPlace, undoMove } from './move-notes.js'
+import type { StorageLocation } from '../storage-location.js'
+import { type Stop, withStorage } from './locate.js'
+import { movedAway, readMoveNotes, releaseOldLocation, undoMove } from './move-notes.js'
 
 /** No process is contacted, so any secret will do. */
 const SECRET = 'x'.repeat(32)
@@ -13,10 +13,10 @@ const SECRET = 'x'.repeat(32)
 type Location = RegionOptions['location']
 
 /** Unlike `stopsIn`, this accepts a place that is lost. */
-const stopsFrom = async (settings: RegionSettings, root: Place | undefined): Promise<Stop[]> => {
+const stopsFrom = async (settings: RegionSettings, root: StorageLocation | undefined): Promise<Stop[]> => {
   const stops: Stop[] = []
   for (let place = root; place && (await place.exists()); ) {
-    const notes = await visit(settings, place, readMoveNotes)
+    const notes = await withStorage(settings, place, readMoveNotes)
     stops.push({ place, ...notes })
     place = notes.departure?.isSplit ? root!.split?.(notes.departure.shards) : undefined
   }
@@ -46,17 +46,21 @@ export const settleMove = async (
   if (last?.departure && !last.departure.isSplit) throw movedAway(last.departure)
   if (choice === 'release') {
     if (!last?.arrived || last.departure) return refuseOption('location', 'no move has arrived there yet')
-    return last.isCleared ? undefined : visit(settings, last.place, releaseOldPlace)
+    return last.isCleared ? undefined : withStorage(settings, last.place, releaseOldLocation)
   }
   const { place, departure } =
     [...(await stopsFrom(settings, await settings.movedFrom?.())), ...stops].findLast((stop) => stop.departure) ??
     refuseOption('movedFrom', 'give the location that the region has left')
   if (!departure!.isSplit && departure!.placeName !== settings.place.placeName) throw movedAway(departure!)
-  if (last && !last.departure && (await visit(settings, last.place, (storage) => storage.renew())).members.length > 1)
+  if (
+    last &&
+    !last.departure &&
+    (await withStorage(settings, last.place, (storage) => storage.renew())).members.length > 1
+  )
     refuseOption(
       'location',
       'the region is running. Stop its processes first. One that was killed counts for two leases',
     )
-  if (!(await visit(settings, place, (storage) => undoMove(storage, departure!))))
+  if (!(await withStorage(settings, place, (storage) => undoMove(storage, departure!))))
     refuseOption('location', 'the old place has been released, and its sessions are erased. Restore a backup instead')
 }

@@ -1,9 +1,9 @@
 /** Finds the place in which a region is now, by the notes of its earlier places. */
 import { isSojournError, pause, refuseOption, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'
-import { aboutMovedFrom, type Place } from '../place.js'
-import { withMarks } from '../shards/setting-marks.js'
+import { withFingerprints } from '../shards/fingerprints.js'
 import { RENEWALS } from '../shards/shards.js'
+import { aboutMovedFrom, type StorageLocation } from '../storage-location.js'
 import {
   type Arrival,
   type Departure,
@@ -18,21 +18,21 @@ import {
 } from './move-notes.js'
 
 /** Where a process joins the region. */
-export interface Whereabouts {
-  readonly place: Place
+export interface FoundLocation {
+  readonly place: StorageLocation
   /** Set if the region has come here by a move. */
   readonly arrival?: Arrival | undefined
   /** The decision that has brought it here, unless the old place is erased. */
   readonly arrived?: Departure | undefined
   /** The option `location`, while the region is still at `movedFrom`. */
-  readonly target?: Place | undefined
+  readonly target?: StorageLocation | undefined
   /** True if an earlier place may still have sessions. */
   readonly mustErase?: boolean | undefined
 }
 
 /** A place on the way of a region. */
 export interface Stop extends MoveNotes {
-  readonly place: Place
+  readonly place: StorageLocation
 }
 
 /** Nothing listens there. */
@@ -50,15 +50,15 @@ export const keepLeases = (storage: SharedStorage, task: Task): void => {
  * Uses a place without being one of its processes. To those, this one is a command, and a sign that the region moves.
  * @param shards the number if the place is created
  */
-export const visit = async <T>(
+export const withStorage = async <T>(
   settings: RegionSettings,
-  place: Place,
+  place: StorageLocation,
   use: (storage: SharedStorage, keepLeases: () => void) => Promise<T>,
   shards?: number,
 ): Promise<T> => {
   const { clock, random, maxFormat } = settings
   const visitor = { id: randomId(random), address: NO_ADDRESS }
-  const member = withMarks(visitor, { role: 'command' }, maxFormat, { shards: 0, isLeaving: true })
+  const member = withFingerprints(visitor, { role: 'command' }, maxFormat, { shards: 0, isLeaving: true })
   const { location, engine, currentLocation } = place
   const storage = await engine.connect(String(location), { ...settings, member, shards, currentLocation })
   const renewing = new Task(clock)
@@ -71,8 +71,8 @@ export const visit = async <T>(
 }
 
 /** A location, and the places of its splits. @throws STORE_CORRUPT if one is missing; STORE_FAILED, STORE_FOREIGN */
-export const stopsIn = async (settings: RegionSettings, root: Place): Promise<Stop[]> => {
-  const stops: Stop[] = [{ place: root, ...(await visit(settings, root, readMoveNotes)) }]
+export const stopsIn = async (settings: RegionSettings, root: StorageLocation): Promise<Stop[]> => {
+  const stops: Stop[] = [{ place: root, ...(await withStorage(settings, root, readMoveNotes)) }]
   for (let { departure } = stops[0]!; departure?.isSplit; { departure } = stops.at(-1)!) {
     const place = root.split?.(departure.shards)
     const notes = place && (await place.exists()) ? await arrive(settings, place, departure) : undefined
@@ -87,8 +87,8 @@ export const stopsIn = async (settings: RegionSettings, root: Place): Promise<St
 }
 
 /** Notes a decided move in the new place, if a crash has kept it from there. Undefined if that is another place. */
-const arrive = (settings: RegionSettings, place: Place, departure: Departure) =>
-  visit(settings, place, async (storage): Promise<MoveNotes | undefined> => {
+const arrive = (settings: RegionSettings, place: StorageLocation, departure: Departure) =>
+  withStorage(settings, place, async (storage): Promise<MoveNotes | undefined> => {
     const notes = await readMoveNotes(storage)
     if (notes.arrived ? notes.arrived.attempt !== departure.attempt : notes.arrival?.id !== departure.to)
       return undefined
@@ -97,7 +97,7 @@ const arrive = (settings: RegionSettings, place: Place, departure: Departure) =>
   })
 
 /** @throws STORE_MOVED if the region has left the location */
-const lastOf = (stops: readonly Stop[], knowsOrigin: boolean): Whereabouts => {
+const lastOf = (stops: readonly Stop[], knowsOrigin: boolean): FoundLocation => {
   const { place, arrival, arrived, isCleared, departure } = stops.at(-1)!
   if (departure) throw movedAway(departure)
   const mustErase = stops.some((stop, at) => stop.arrived && !stop.isCleared && (at > 0 || knowsOrigin))
@@ -105,7 +105,7 @@ const lastOf = (stops: readonly Stop[], knowsOrigin: boolean): Whereabouts => {
 }
 
 /** @throws STORE_MOVED, INVALID_OPTION, and the errors of the storage */
-export const locate = async (settings: RegionSettings): Promise<Whereabouts> => {
+export const locate = async (settings: RegionSettings): Promise<FoundLocation> => {
   const { place, movedFrom } = settings
   if (movedFrom) return locateMoving(settings, movedFrom)
   const stops = await stopsIn(settings, place)
@@ -117,7 +117,10 @@ export const locate = async (settings: RegionSettings): Promise<Whereabouts> => 
   return lastOf(stops, false)
 }
 
-const locateMoving = async (settings: RegionSettings, movedFrom: () => Promise<Place>): Promise<Whereabouts> => {
+const locateMoving = async (
+  settings: RegionSettings,
+  movedFrom: () => Promise<StorageLocation>,
+): Promise<FoundLocation> => {
   const { place: target } = settings
   let there: Stop[] | undefined
   let away: unknown
@@ -150,20 +153,20 @@ const locateMoving = async (settings: RegionSettings, movedFrom: () => Promise<P
 }
 
 /** True for two names of one place. A copy has the same notes, so a new one is written. */
-const isSame = (settings: RegionSettings, one: Place, other: Place): Promise<boolean> =>
-  visit(settings, one, async ({ notes }) => {
+const isSame = (settings: RegionSettings, one: StorageLocation, other: StorageLocation): Promise<boolean> =>
+  withStorage(settings, one, async ({ notes }) => {
     const name = `probe-${randomId(settings.random)}`
     await notes?.write(name, name)
-    const found = visit(settings, other, (storage) => hasNote(storage, name))
+    const found = withStorage(settings, other, (storage) => hasNote(storage, name))
     return found.finally(() => notes?.write(name, undefined))
   })
 
 /** The old place decides: a location is not served while `movedFrom` has a region that has not left for it. */
 const checkOrigin = async (settings: RegionSettings, arrived: Departure): Promise<void> => {
-  const findRival = async (origin: Place) => {
+  const findRival = async (origin: StorageLocation) => {
     if (!(await origin.exists())) return undefined
     const { place } = (await stopsIn(settings, origin)).at(-1)!
-    if (await visit(settings, place, (storage) => hasLeftBy(storage, arrived))) return undefined
+    if (await withStorage(settings, place, (storage) => hasLeftBy(storage, arrived))) return undefined
     return (await isSame(settings, origin, settings.place)) ? undefined : origin
   }
   const late = pause(settings.clock, ORIGIN_MS)
@@ -179,7 +182,7 @@ const checkOrigin = async (settings: RegionSettings, arrived: Departure): Promis
     )
 }
 
-const noRegionIn = ({ placeName }: Place, target: Stop | undefined): SojournError =>
+const noRegionIn = ({ placeName }: StorageLocation, target: Stop | undefined): SojournError =>
   target?.arrival
     ? new SojournError(
         'STORE_MOVED',

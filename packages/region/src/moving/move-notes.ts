@@ -51,7 +51,7 @@ const outcomeNote = (attempt: string): string => `outcome-${attempt}`
 export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
 
 /** @throws INVALID_OPTION if the engine cannot decide a move; STORE_FAILED */
-export const claim = async ({ notes }: Noted, name: string, text = ''): Promise<string> =>
+export const putIfAbsent = async ({ notes }: Noted, name: string, text = ''): Promise<string> =>
   notes?.claim ? notes.claim(name, text) : refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
 
 export const hasNote = async ({ notes }: Noted, name: string): Promise<boolean> =>
@@ -94,13 +94,16 @@ export const readMoveNotes = async (storage: Noted): Promise<MoveNotes> => {
   return { id, isLeaving, departure, arrival, arrived: parsed<Departure>(arrived, 'to'), isCleared }
 }
 
-export const claimId = (storage: Noted, random: Random): Promise<string> => claim(storage, NOTE.id, randomId(random))
+export const ensureId = (storage: Noted, random: Random): Promise<string> =>
+  putIfAbsent(storage, NOTE.id, randomId(random))
 
-export const claimArrival = async (storage: Noted, arrival: Arrival): Promise<Arrival> =>
-  parsed<Arrival>(await claim(storage, NOTE.arrival, JSON.stringify(arrival)), 'id')!
+export const recordArrival = async (storage: Noted, arrival: Arrival): Promise<Arrival> =>
+  parsed<Arrival>(await putIfAbsent(storage, NOTE.arrival, JSON.stringify(arrival)), 'id')!
 
-export const noteDeparture = (storage: Noted, moved: Departure) => claim(storage, NOTE.departure, JSON.stringify(moved))
-export const noteArrived = (storage: Noted, moved: Departure) => claim(storage, NOTE.arrived, JSON.stringify(moved))
+export const noteDeparture = (storage: Noted, moved: Departure) =>
+  putIfAbsent(storage, NOTE.departure, JSON.stringify(moved))
+export const noteArrived = (storage: Noted, moved: Departure) =>
+  putIfAbsent(storage, NOTE.arrived, JSON.stringify(moved))
 
 const outcomeIn = (text: string | undefined): Departure | undefined =>
   text === STAYED ? undefined : parsed<Departure>(text, 'to')
@@ -110,7 +113,7 @@ const outcomeIn = (text: string | undefined): Departure | undefined =>
  * @param proposal undefined to stay
  */
 export const decide = async (storage: Noted, attempt: string, proposal?: Departure): Promise<Departure | undefined> =>
-  outcomeIn(await claim(storage, outcomeNote(attempt), proposal ? JSON.stringify(proposal) : STAYED))
+  outcomeIn(await putIfAbsent(storage, outcomeNote(attempt), proposal ? JSON.stringify(proposal) : STAYED))
 
 /** True if the region has left this very storage, and not a copy of it, in that attempt. */
 export const hasLeftBy = async ({ notes }: Noted, { attempt }: Departure): Promise<boolean> =>
@@ -120,17 +123,18 @@ export const hasLeftBy = async ({ notes }: Noted, { attempt }: Departure): Promi
  * @internal Lets the processes erase the old place now, instead of keeping it. Give the storage of the new place.
  * @example await releaseOldPlace(region.storage)
  */
-export const releaseOldPlace = async (storage: Noted): Promise<void> => void (await claim(storage, NOTE.released))
+export const releaseOldLocation = async (storage: Noted): Promise<void> =>
+  void (await putIfAbsent(storage, NOTE.released))
 
 /** Decides between erasing an old place and returning to it. Returns false if the other was decided first. */
-export const claimFate = async (storage: Noted, { attempt }: Departure, fate: 'erased' | 'undone'): Promise<boolean> =>
-  (await claim(storage, `fate-${attempt}`, fate)) === fate
+export const decideFate = async (storage: Noted, { attempt }: Departure, fate: 'erased' | 'undone'): Promise<boolean> =>
+  (await putIfAbsent(storage, `fate-${attempt}`, fate)) === fate
 
 /** Lets the region run in its old place again, as it was at the switch. Returns false if that is no longer kept. */
 export const undoMove = async (storage: Noted, departure: Departure): Promise<boolean> => {
   // Earlier versions erase without deciding.
   if (departure.keptUntil === undefined || (await hasNote(storage, 'erased-0'))) return false
-  if (!(await claimFate(storage, departure, 'undone'))) return false
+  if (!(await decideFate(storage, departure, 'undone'))) return false
   await storage.notes!.write(outcomeNote(departure.attempt), STAYED)
   await storage.notes!.write(NOTE.departure, undefined)
   return true

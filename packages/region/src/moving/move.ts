@@ -10,13 +10,13 @@ import type { Membership } from '../membership.js'
 import type { OwnShard } from '../shards/own-shard.js'
 import type { Reserved } from '../shards/shard-state.js'
 import { MOVE_STEP_MS } from '../shards/shards.js'
-import { Attempt } from './attempt.js'
+import { SwitchAttempt } from './attempt.js'
 import { Coordinator, type MoveRequest, type Report, type Summary } from './coordinator.js'
 import { Copies, checkFor, closeAll, pauseAfter, textOf } from './copies.js'
+import { desiredStatesIn } from './desired-states.js'
 import { replaceSplitCopies } from './erase.js'
 import { type Departure, movedAway, noteArrived, noteDeparture, readDeparture, readMoveNotes } from './move-notes.js'
-import { Target, type TargetOptions, type Wish } from './target.js'
-import { wishesIn } from './wishes.js'
+import { type DesiredState, MoveTarget, type TargetOptions } from './target.js'
 
 /** The pause while the new place does not answer, and calls wait for it. Milliseconds. */
 const RETRY_MS = 100
@@ -35,7 +35,7 @@ export interface MoveOptions extends TargetOptions {
 }
 
 /** Undefined if the options describe the present place. @throws INVALID_OPTION */
-const wishOf = ({ settings, from, isCommand }: MoveOptions): Wish | undefined => {
+const wishOf = ({ settings, from, isCommand }: MoveOptions): DesiredState | undefined => {
   const { place, target } = from.where
   const { count } = from.shards
   const shards = Math.max(count, settings.shards ?? count)
@@ -49,14 +49,14 @@ const wishOf = ({ settings, from, isCommand }: MoveOptions): Wish | undefined =>
 
 export class Move {
   readonly #options: MoveOptions
-  readonly #wish: Wish | undefined
+  readonly #wish: DesiredState | undefined
   readonly #task: Task
   readonly #sweep: Task
   readonly #swept = new WeakSet<OwnShard>()
   readonly #coordinator: Coordinator
-  #target: Target | undefined
+  #target: MoveTarget | undefined
   #copies: Copies | undefined
-  #attempt: Attempt | undefined
+  #attempt: SwitchAttempt | undefined
   /** The last attempts to join the target, which failed. */
   #failure: { readonly count: number; readonly text: string; readonly until: number } | undefined
   /** The error of the last step. */
@@ -85,8 +85,8 @@ export class Move {
   }
 
   get #wishes() {
-    const { guests, shards } = this.#options.from
-    return wishesIn(guests.members, shards.count)
+    const { nonOwners, shards } = this.#options.from
+    return desiredStatesIn(nonOwners.members, shards.count)
   }
 
   /** True if this process wants more shards. */
@@ -119,9 +119,9 @@ export class Move {
     }
   }
 
-  async #join(wish: Wish): Promise<void> {
+  async #join(wish: DesiredState): Promise<void> {
     const { settings, from, encryption, failed } = this.#options
-    const target = await Target.join(this.#options, wish)
+    const target = await MoveTarget.join(this.#options, wish)
     const beginning = (own: OwnShard) => this.#replaceCopies(own)
     this.#target = target
     this.#failure = undefined
@@ -226,8 +226,8 @@ export class Move {
     const isFree = this.#attempt?.isOver !== false && !this.#task.isClosed && this.#following === undefined
     if (!target || !copies || !isFree) throw new SojournError('UNAVAILABLE', 'a process is not ready for the switch')
     const left = (departure: Departure) => this.left(departure)
-    this.#attempt = new Attempt({ id, settings, shards: from.shards, target, copies, leaving, left })
-    return this.#attempt.sealed
+    this.#attempt = new SwitchAttempt({ id, settings, shards: from.shards, target, copies, leaving, left })
+    return this.#attempt.frozen
   }
 
   /** The region has moved. This process follows it, if it can. */
@@ -260,14 +260,18 @@ export class Move {
   }
 
   /** @throws STORE_MOVED if this process does not know the new place */
-  async #targetOf(departure: Departure): Promise<Target> {
+  async #targetOf(departure: Departure): Promise<MoveTarget> {
     const { to, shards, isSplit } = departure
     if (this.#target?.id === to) return this.#target
     await this.#leaveTarget()
     const { where } = this.#options.from
     const place = isSplit ? where.place.split?.(shards) : where.target
     if (place && (await place.exists()))
-      this.#target = await Target.join(this.#options, { place, shards, isSplit }, isSplit ? where.target : undefined)
+      this.#target = await MoveTarget.join(
+        this.#options,
+        { place, shards, isSplit },
+        isSplit ? where.target : undefined,
+      )
     if (this.#target?.id !== to) throw movedAway(departure)
     return this.#target
   }

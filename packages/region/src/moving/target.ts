@@ -3,27 +3,27 @@ import { refuseOption, type SharedStorage, SojournError, sleep, Task } from '@so
 import { Successor } from '@sojourn/store'
 import type { Membership } from '../membership.js'
 import type { RegionSettings } from '../options.js'
-import type { Place } from '../place.js'
 import { RESTORED } from '../restored-region.js'
-import { keepLeases, visit, type Whereabouts } from './locate.js'
+import type { StorageLocation } from '../storage-location.js'
+import { type FoundLocation, keepLeases, withStorage } from './locate.js'
 import {
   type Arrival,
-  claim,
-  claimArrival,
-  claimId,
+  ensureId,
   hasLeftBy,
   hasNote,
   NOTE,
+  putIfAbsent,
   readArrival,
   readMoveNotes,
+  recordArrival,
 } from './move-notes.js'
 
 /** Another process that checks the same place holds its first shard for less. Milliseconds. */
 const CHECK_MS = 2_000
 const RETRY_MS = 50
 
-export interface Wish {
-  readonly place: Place
+export interface DesiredState {
+  readonly place: StorageLocation
   readonly shards: number
   /** True if the place is inside the present location. */
   readonly isSplit: boolean
@@ -34,7 +34,7 @@ export interface TargetOptions {
   /** The present place. */
   readonly from: Membership
   readonly encryption: () => RegionSettings['replica']['encryption']
-  readonly join: (where: Whereabouts) => Promise<Membership>
+  readonly join: (where: FoundLocation) => Promise<Membership>
 }
 
 /** True if a region has run in a place to which none is moving. */
@@ -56,22 +56,22 @@ const markShards = async (storage: SharedStorage, { settings, encryption }: Targ
     if (opening)
       await Successor.reserve(opening, { ...settings, encryption: encryption() }).finally(() => opening.close())
   }
-  await claim(storage, NOTE.reserved)
+  await putIfAbsent(storage, NOTE.reserved)
 }
 
 /** Reserves the place for this region. @throws INVALID_OPTION, and the errors of the storage */
-const reserve = async (options: TargetOptions, { place, shards, isSplit }: Wish): Promise<Arrival> => {
+const reserve = async (options: TargetOptions, { place, shards, isSplit }: DesiredState): Promise<Arrival> => {
   const { settings, from } = options
   const { random } = settings
   // The place of a split is copied with its location.
   const source = isSplit ? undefined : from.where.place.identity()
-  const fromId = await claimId(from.shards.storage, random)
+  const fromId = await ensureId(from.shards.storage, random)
   // Each doubling counts, so that the place of a split gets the same number on every way to it.
   const moves = (from.where.arrival?.moves ?? 0) + (isSplit ? Math.log2(shards / from.count) : 1)
   const check = async (storage: SharedStorage, keepLeases: () => void) => {
     const remedy = isSplit ? 'Give another number of shards' : 'Give an empty directory, or another ?prefix='
     const refuse = (why: string, more = '') => refuseOption('location', `${place.placeName} ${why}. ${remedy}${more}`)
-    const id = await claimId(storage, random)
+    const id = await ensureId(storage, random)
     const { departure, arrived } = await readMoveNotes(storage)
     if (arrived && !(await hasLeftBy(from.shards.storage, arrived))) refuse('holds the result of another move')
     if (id === fromId || departure || (await isUsed(storage, settings)))
@@ -79,7 +79,7 @@ const reserve = async (options: TargetOptions, { place, shards, isSplit }: Wish)
         'holds a region already, which the move would replace',
         '. If the app ran there without movedFrom, its logins are lost and its logouts are undone: repeat them, or run `sojourn end --all` after the move',
       )
-    const arrival = await claimArrival(storage, { id, from: fromId, source, moves })
+    const arrival = await recordArrival(storage, { id, from: fromId, source, moves })
     if (!isSplit && arrival.from !== fromId) refuse('is reserved for another region than that in movedFrom')
     if ((arrival.source ?? source) !== source)
       refuse('is reserved for another copy of the region in movedFrom', ', or give all processes the same movedFrom')
@@ -89,21 +89,21 @@ const reserve = async (options: TargetOptions, { place, shards, isSplit }: Wish)
     if (!isSplit && !arrived && !(await hasNote(storage, NOTE.reserved))) await markShards(storage, options)
     return arrival
   }
-  const arrival = await visit(settings, place, check, shards)
-  await claim(from.shards.storage, NOTE.leaving)
+  const arrival = await withStorage(settings, place, check, shards)
+  await putIfAbsent(from.shards.storage, NOTE.leaving)
   return arrival
 }
 
-export class Target {
-  readonly wish: Wish
+export class MoveTarget {
+  readonly desired: DesiredState
   readonly id: string
   /** It runs no shard yet. */
   readonly membership: Membership
   readonly #renewing: Task
 
-  private constructor(wish: Wish, id: string, membership: Membership, { clock }: RegionSettings) {
+  private constructor(wish: DesiredState, id: string, membership: Membership, { clock }: RegionSettings) {
     const { storage } = membership.shards
-    this.wish = wish
+    this.desired = wish
     this.id = id
     this.membership = membership
     this.#renewing = new Task(clock)
@@ -111,10 +111,10 @@ export class Target {
   }
 
   /** @param target see `Whereabouts` @throws INVALID_OPTION, and the errors of the storage */
-  static async join(options: TargetOptions, wish: Wish, target?: Place): Promise<Target> {
+  static async join(options: TargetOptions, wish: DesiredState, target?: StorageLocation): Promise<MoveTarget> {
     const arrival = await reserve(options, wish)
     const membership = await options.join({ place: wish.place, arrival, target })
-    return new Target(wish, arrival.id, membership, options.settings)
+    return new MoveTarget(wish, arrival.id, membership, options.settings)
   }
 
   get storage(): SharedStorage {

@@ -1,6 +1,6 @@
 /** Answers calls about sessions of which other processes of the region may have copies. */
 import { type Call, type Clock, deferred, type Session, type SessionKey } from '@sojourn/core/internal'
-import { Marks, Watches } from '@sojourn/gateway'
+import { VersionStamps, Watches } from '@sojourn/gateway'
 import type { HeldState, Replica } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 
@@ -13,7 +13,7 @@ type Shard = Pick<Replica, 'on' | 'off' | 'states'>
  */
 export class Grants {
   readonly watches: Watches
-  readonly marks: Marks
+  readonly versionStamps: VersionStamps
   readonly #clock: Clock
   /** Each resolves when copies that are not known here are no longer used. */
   readonly #taken = new Set<Promise<void>>()
@@ -27,7 +27,7 @@ export class Grants {
   constructor(member: string, clock: Clock, maxGrants: number, runs?: (key: SessionKey) => boolean) {
     this.#clock = clock
     this.watches = new Watches(maxGrants, runs)
-    this.marks = new Marks(member, () => {
+    this.versionStamps = new VersionStamps(member, () => {
       this.#unmarked = this.#outlast(() => {
         this.#unmarked = undefined
       })
@@ -56,15 +56,16 @@ export class Grants {
   /** The state before a write whose change other processes are sent. */
   #followed(shard: Shard, call: Call): HeldState | undefined {
     const { changes, gives } = call.declaration
-    const key = changes && this.marks.hasLent && (gives === 'session' || gives === 'session?') ? call.key : undefined
-    return key !== undefined && this.marks.isFollowed(key) ? shard.states.latest(key) : undefined
+    const key =
+      changes && this.versionStamps.hasGrants && (gives === 'session' || gives === 'session?') ? call.key : undefined
+    return key !== undefined && this.versionStamps.isFollowed(key) ? shard.states.latest(key) : undefined
   }
 
   #answer(shard: Shard, call: Call, value: unknown, before: HeldState | undefined): unknown {
     const over = this.#until(shard, call, value)
     if (over) return over.then(() => value)
     const after = before && shard.states.latest(call.key!)
-    if (after && after.written !== before!.written) this.marks.push(call.key!, before!, after)
+    if (after && after.written !== before!.written) this.versionStamps.push(call.key!, before!, after)
     return value
   }
 
@@ -76,14 +77,14 @@ export class Grants {
 
   /** Resolves when nobody shows an older state than the answer; undefined if that is now. */
   #until(shard: Shard, call: Call, value: unknown): Promise<unknown> | undefined {
-    const { watches, marks } = this
+    const { watches, versionStamps: marks } = this
     const { revocations } = watches
-    if (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0 && !marks.hasLent) return undefined
+    if (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0 && !marks.hasGrants) return undefined
     if (call.declaration.about === 'many') return this.#unmarked?.then(() => revocations.all()) ?? revocations.all()
     const key = keyOf(call, value)
     if (key === undefined) return undefined
     // Copies end when a change is in the journal.
-    const hasCopies = marks.isLent(key) || watches.has(key) || this.#taken.size > 0
+    const hasCopies = marks.isGranted(key) || watches.has(key) || this.#taken.size > 0
     const written = hasCopies ? shard.states.written(key) : undefined
     return written ? this.#revokedAfter(written, key) : this.#revoked(key)
   }
@@ -113,7 +114,7 @@ export class Grants {
    */
   opened(number: number, shard: Shard, hasCopies: boolean): void {
     if (!hasCopies) {
-      this.marks.settle(number, true)
+      this.versionStamps.settle(number, true)
       return
     }
     const created = new Set<SessionKey>()
@@ -128,7 +129,7 @@ export class Grants {
     shard.on('committed', changed).on('created', isNew)
     const over = this.#outlast(() => {
       shard.off('committed', changed).off('created', isNew)
-      this.marks.settle(number, true)
+      this.versionStamps.settle(number, true)
     })
   }
 
@@ -154,10 +155,10 @@ export class Grants {
 
   /** Another process will take a shard of this one over. Resolves when nobody uses a copy any more. */
   async leaving(number: number): Promise<void> {
-    this.marks.changedAll()
+    this.versionStamps.changedAll()
     this.watches.changedAll()
     await this.ended()
-    this.marks.settle(number, false)
+    this.versionStamps.settle(number, false)
   }
 }
 

@@ -50,7 +50,7 @@ const sendPart = (connection: Connection, part: Uint8Array): void => {
   connection.send(framed(PART, part.subarray(at)))
 }
 
-export interface AnswerOptions {
+export interface ProcessAnswerOptions {
   /** Checks the token of the other process. */
   readonly isMember: (token: string) => boolean
   readonly answer: AnswerRequest
@@ -118,7 +118,11 @@ export const byFirstFrame = (client: SocketHandler, take: (frame: Uint8Array) =>
 }
 
 /** Answers the request with which a connection begins. Undefined if it begins otherwise. */
-export const answering = (socket: SocketConnection, frame: Uint8Array, { isMember, answer, failed }: AnswerOptions) => {
+export const answering = (
+  socket: SocketConnection,
+  frame: Uint8Array,
+  { isMember, answer, failed }: ProcessAnswerOptions,
+) => {
   if (frame[0] !== JSON_START) return undefined
   const { token, request } = (jsonIn(Buffer.from(frame).toString()) ?? {}) as Partial<Opening>
   if (typeof token !== 'string' || !isMember(token)) {

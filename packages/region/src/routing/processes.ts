@@ -5,8 +5,8 @@ import {
   type ClientListener,
   type Granting,
   listenForClients,
-  type Marks,
   type TokenBook,
+  type VersionStamps,
   WEIGHTS,
 } from '@sojourn/gateway'
 import { jsonIn } from '@sojourn/net'
@@ -53,7 +53,7 @@ export class Processes {
   readonly #token: ProcessToken
   readonly #clients = new Map<string, Client>()
   #listener: ClientListener | undefined
-  #marks: Marks | undefined
+  #marks: VersionStamps | undefined
 
   constructor(options: ProcessesOptions) {
     this.#options = options
@@ -64,7 +64,7 @@ export class Processes {
   async listen(served: ServedShards, grants: Granting): Promise<string> {
     const { sockets, host, port, maxGrantsInAll, clock, random, answer, failed } = this.#options
     if (sockets === undefined) return ''
-    this.#marks = grants.marks
+    this.#marks = grants.versionStamps
     const tokens: TokenBook = {
       check: (presented) => {
         const [, token = '', shard = ''] = TOKEN.exec(presented) ?? []

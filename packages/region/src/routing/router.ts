@@ -26,7 +26,7 @@ import { OwnShard } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 import { OpenWrites, repeated } from './open-writes.js'
 import type { Processes } from './processes.js'
-import { isBarrier, type Place, ShardOrder } from './shard-order.js'
+import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
 import { Successors } from './successors.js'
 
 export interface RouterOptions {
@@ -52,7 +52,7 @@ interface RoutedCall {
   readonly shard: number
   call: Call
   /** Undefined if its order does not matter. */
-  readonly place: Place | undefined
+  readonly position: CallPosition | undefined
   /** True after an attempt that may have been made. */
   wasLost: boolean
 }
@@ -109,11 +109,11 @@ export class Router {
   async performLater(shard: number, call: Call, ready: Promise<Call>): Promise<unknown> {
     const routed = ordered(shard, call)
     const order = this.#orders[shard]!
-    order.reserve(routed.place!)
+    order.reserve(routed.position!)
     try {
       routed.call = await ready
     } catch (error) {
-      order.leave(routed.place!)
+      order.leave(routed.position!)
       throw error
     }
     return this.#route(routed)
@@ -121,7 +121,7 @@ export class Router {
 
   /** Makes a call that neither waits for other calls, nor makes them wait. */
   performUnordered(shard: number, call: Call): Promise<unknown> {
-    return this.#route({ shard, call, place: undefined, wasLost: false })
+    return this.#route({ shard, call, position: undefined, wasLost: false })
   }
 
   /** Call `Shards.notify` afterwards, for the calls that wait. */
@@ -210,7 +210,7 @@ export class Router {
   /** @param first the result of the first attempt, if there was one */
   async #route(routed: RoutedCall, first?: Promise<unknown>): Promise<unknown> {
     const { shards, clock, timeoutMs } = this.#options
-    const { shard, place } = routed
+    const { shard, position: place } = routed
     const until = clock.monotonic() + timeoutMs
     const order = this.#orders[shard]!
     this.#calls.enter()
@@ -236,7 +236,7 @@ export class Router {
         } catch (error) {
           this.#prepareRepeat(routed, owner, error)
         }
-        order.doubt()
+        order.expectRetries()
         await this.#nextOwner(shard, changes, until, timeoutMs)
       }
     } catch (error) {
@@ -249,7 +249,7 @@ export class Router {
   }
 
   /** Waits for an earlier call. Those about the same session have their own timeouts. @throws UNAVAILABLE */
-  async #turn(shard: number, place: Place, until: number): Promise<void> {
+  async #turn(shard: number, place: CallPosition, until: number): Promise<void> {
     const { clock, timeoutMs } = this.#options
     const order = this.#orders[shard]!
     const leftMs = until - clock.monotonic()
@@ -278,7 +278,7 @@ export class Router {
   }
 
   /** An owner has made a call. */
-  #heard({ shard, place }: RoutedCall, owner: Owner): void {
+  #heard({ shard, position: place }: RoutedCall, owner: Owner): void {
     if (place && owner === this.#ownerOf(shard)) this.#orders[shard]!.confirm(owner)
   }
 
@@ -325,7 +325,7 @@ export class Router {
   }
 }
 
-const ordered = (shard: number, call: Call): RoutedCall => ({ shard, call, place: { call }, wasLost: false })
+const ordered = (shard: number, call: Call): RoutedCall => ({ shard, call, position: { call }, wasLost: false })
 
 /** The error of a write that an earlier attempt may have made. An update's function runs again only if none has. */
 const afterLoss = (error: unknown): unknown => (isSojournError(error) ? asUncertain(error) : error)

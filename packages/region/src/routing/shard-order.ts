@@ -11,7 +11,7 @@ import type { Call, SessionKey } from '@sojourn/core/internal'
 export type Owner = object | undefined
 
 /** A call's place in the order. */
-export interface Place {
+export interface CallPosition {
   readonly call: Call
   /** Set while it waits: rises in the order of the calls. */
   rank?: number | undefined
@@ -25,14 +25,14 @@ export class ShardOrder {
   /** The owner that has answered, and has refused nothing since. */
   #owner: Owner
   /** Its open calls, in their order. Their keys are not needed, which saves a hash for each. */
-  readonly #sent = new Set<Place>()
+  readonly #sent = new Set<CallPosition>()
   /** The ends of subjects among them. */
-  readonly #sentEnds = new Set<Place>()
+  readonly #sentEnds = new Set<CallPosition>()
   /** All other open calls, in their order. */
-  readonly #waiting = new Set<Place>()
+  readonly #waiting = new Set<CallPosition>()
   /** The same calls by session, and the barriers among them. Only the first of a queue may be made. */
-  readonly #queues = new Map<SessionKey, Place[]>()
-  readonly #barriers: Place[] = []
+  readonly #queues = new Map<SessionKey, CallPosition[]>()
+  readonly #barriers: CallPosition[] = []
   #rank = 0
 
   get isSure(): boolean {
@@ -50,12 +50,12 @@ export class ShardOrder {
   /** Notes that an owner runs the shard now. */
   confirm(owner: Owner): void {
     if (owner === this.#owner) return
-    this.doubt()
+    this.expectRetries()
     this.#owner = owner
   }
 
   /** The open calls may have to be repeated, before those that wait. */
-  doubt(): void {
+  expectRetries(): void {
     this.#owner = undefined
     if (this.#sent.size === 0) return
     const all = [...this.#sent, ...this.#waiting]
@@ -66,13 +66,13 @@ export class ShardOrder {
 
   /** True if a new call to this owner cannot overtake an earlier one. */
   isClear(owner: Owner, call: Call): boolean {
-    if (owner !== this.#owner) this.doubt()
+    if (owner !== this.#owner) this.expectRetries()
     if (this.#waiting.size === 0) return true
     return !this.hasBarrier && !isBarrier(call) && !this.#queues.has(call.key!)
   }
 
   /** Makes later calls wait for one that is not ready yet. */
-  reserve(place: Place): void {
+  reserve(place: CallPosition): void {
     place.rank = ++this.#rank
     this.#waiting.add(place)
     const { call } = place
@@ -82,8 +82,8 @@ export class ShardOrder {
   }
 
   /** True if the call may be made now. Otherwise, ask again when it is woken. Either way, it must {@link leave}. */
-  admit(place: Place, owner: Owner): boolean {
-    if (owner !== this.#owner) this.doubt()
+  admit(place: CallPosition, owner: Owner): boolean {
+    if (owner !== this.#owner) this.expectRetries()
     const { isSure } = this
     if (place.rank === undefined && !(isSure && this.#waiting.size === 0 && !this.#awaitsEnd(place)))
       this.reserve(place)
@@ -96,13 +96,13 @@ export class ShardOrder {
     return true
   }
 
-  leave(place: Place): void {
+  leave(place: CallPosition): void {
     if (!this.#sent.delete(place)) this.#release(place)
     if (this.#sentEnds.delete(place)) this.#wakeDue()
   }
 
   /** True for a login after an unanswered end of its subject, which would end the login if it had to be repeated. */
-  #awaitsEnd({ call }: Place): boolean {
+  #awaitsEnd({ call }: CallPosition): boolean {
     if (this.#sentEnds.size === 0 || call.subject === undefined || isBarrier(call)) return false
     return [...this.#sentEnds].some((end) => (end.call.subject ?? call.subject) === call.subject)
   }
@@ -111,23 +111,23 @@ export class ShardOrder {
     for (const next of this.#waiting) if (this.#isDue(next)) next.wake?.()
   }
 
-  #isDue(place: Place): boolean {
+  #isDue(place: CallPosition): boolean {
     if (isBarrier(place.call)) return place === this.#first
     if (this.#awaitsEnd(place)) return false
     const [barrier] = this.#barriers
     return (barrier === undefined || barrier.rank! > place.rank!) && (this.#queueOf(place)?.[0] ?? place) === place
   }
 
-  get #first(): Place | undefined {
+  get #first(): CallPosition | undefined {
     return this.#waiting.values().next().value
   }
 
   /** Undefined for a new session. */
-  #queueOf({ call }: Place): Place[] | undefined {
+  #queueOf({ call }: CallPosition): CallPosition[] | undefined {
     return isBarrier(call) ? this.#barriers : this.#queues.get(call.key!)
   }
 
-  #release(place: Place): void {
+  #release(place: CallPosition): void {
     if (!this.#waiting.delete(place)) return
     place.rank = undefined
     const queue = this.#queueOf(place)

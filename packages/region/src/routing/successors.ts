@@ -3,7 +3,7 @@ import { type Call, SojournError, sessionKey, WRITE_ID, writeIdOf } from '@sojou
 import { shardOf } from '@sojourn/wire'
 
 /** The region in its new place. */
-export interface NewPlace {
+export interface NewLocation {
   readonly count: number
   perform(call: Call): unknown
   /** Makes a call about many sessions on some shards, as if they were one. */
@@ -13,13 +13,13 @@ export interface NewPlace {
 
 export class Successors {
   readonly #count: number
-  readonly #next: NewPlace | SojournError
+  readonly #next: NewLocation | SojournError
 
   /**
    * @param count the number of shards in the old place
    * @param next an error if this process cannot follow
    */
-  constructor(count: number, next: NewPlace | SojournError) {
+  constructor(count: number, next: NewLocation | SojournError) {
     this.#count = count
     this.#next = next
   }
@@ -41,7 +41,7 @@ export class Successors {
  * A login may create a session, whose id the caller has chosen for the old shard.
  * @throws CONNECTION_LOST if the login may have been made, and another successor would have that session
  */
-const withNewIdIn = (next: NewPlace, call: Call): Call => {
+const withNewIdIn = (next: NewLocation, call: Call): Call => {
   const writeId = writeIdOf(call.options)
   if (writeId?.newId === undefined || call.key === undefined) return call
   const shard = shardOf(call.key, next.count)

@@ -20,7 +20,7 @@ import {
 import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { Grants } from '../routing/grants.js'
-import type { Roles } from './guests.js'
+import type { Roles } from './non-owners.js'
 import { OwnShard, type Tenure } from './own-shard.js'
 import {
   ELSEWHERE,
@@ -77,7 +77,7 @@ export class Shards implements Tenure {
   /** `joined`: the region may still be in another place, so the loop does not run yet. */
   #phase: 'joined' | 'running' | 'closing' = 'joined'
   /** By the last roster. A shard that this process is still opening has no owner in it. */
-  #roles: Roles = { roster: { members: [], owners: [] }, runners: { members: [], owners: [] }, isGuest: false }
+  #roles: Roles = { roster: { members: [], owners: [] }, runners: { members: [], owners: [] }, isNonOwner: false }
   /** Monotonic. */
   #readAt = Number.NEGATIVE_INFINITY
   #heldUntil = 0
@@ -223,7 +223,7 @@ export class Shards implements Tenure {
     const isAwaited =
       this.#isPoked ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
-      (this.#roles.isGuest ? this.all.length > 0 : isShort(this.member.id, this.#roles.runners))
+      (this.#roles.isNonOwner ? this.all.length > 0 : isShort(this.member.id, this.#roles.runners))
     const idleMs = Math.min(leaseMs / RENEWALS, isMoving() ? MOVE_STEP_MS : leaseMs)
     const pauseMs = isAwaited ? backoffMs((this.#failure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS) : idleMs
     this.#task.after(Math.max(0, pauseMs - (clock.monotonic() - this.#readAt)), () => this.#round())
@@ -248,13 +248,13 @@ export class Shards implements Tenure {
     this.#later()
   }
 
-  #reconcile({ roster, runners, isGuest }: Roles, askedAt: number): void {
+  #reconcile({ roster, runners, isNonOwner: isGuest }: Roles, askedAt: number): void {
     const isMine = (shard: number) => roster.owners[shard]?.id === this.member.id
     const owners = roster.owners.map((owner, shard) => (isMine(shard) && !this.own(shard) ? undefined : owner))
     this.#roles = {
       roster: { ...roster, owners },
       runners: { ...runners, owners: runners.owners.map((owner, shard) => owner && owners[shard]) },
-      isGuest,
+      isNonOwner: isGuest,
     }
     const hasLapsed = !this.isHeld()
     this.#heldUntil = askedAt + (this.storage.leaseMs ?? Number.POSITIVE_INFINITY) * (1 - MARGIN)
@@ -273,7 +273,7 @@ export class Shards implements Tenure {
 
   #act(): void {
     const now = this.#options.clock.monotonic()
-    const { runners, isGuest } = this.#roles
+    const { runners, isNonOwner: isGuest } = this.#roles
     const mayGive = this.isHeld() && !this.#handovers.isPaused(now)
     const wants = isGuest || this.#phase === 'closing' ? 'none' : mayGive ? 'share' : 'keep'
     const { take, give } = step(this.#states, { id: this.member.id, runners, former: this.#former, wants, now })
@@ -303,7 +303,7 @@ export class Shards implements Tenure {
   /** Releases the lease if it fails. */
   async #open(shard: number, opening: Reserved['opening'], isAlone: boolean, reserved?: Reserved): Promise<void> {
     const { openReplica, opened, clock, grants } = this.#options
-    const isClear = reserved || opening.isReleased || grants.marks.endFormer(opening.formerOwner, shard)
+    const isClear = reserved || opening.isReleased || grants.versionStamps.endFormer(opening.formerOwner, shard)
     // A replica that fails to open may or may not have closed its storage.
     const close = opening.close.bind(opening)
     let closing: Promise<void> | undefined

@@ -6,7 +6,7 @@ import { memorySink } from '../../../../test/support/services/memory-sink.js'
 import { FAULTS, MOVES, moveWithFault } from '../../../../test/support/simulation/move-faults.js'
 import { MovingLoad } from '../../../../test/support/simulation/moving-load.js'
 import { MovingWorld, type Running } from '../../../../test/support/simulation/moving-world.js'
-import type { Database } from '../../../sim/src/processes/database.js'
+import type { SimulatedDatabase } from '../../../sim/src/processes/database.js'
 import type { Directory } from '../../../sim/src/processes/directory-engine.js'
 import { notesBy } from '../../../sim/src/processes/tables.js'
 import { readDeparture, undoMove } from '../../src/moving/move-notes.js'
@@ -194,12 +194,13 @@ describe('a new database that loses writes', () => {
 
   /** Returns a function that takes the database back to this moment. */
   const snapshot = async ({ places }: MovingWorld) => {
-    const database = places.get('db') as Database
-    const [notes, restore] = await new Promise<[Map<string, string>, ReturnType<Database['backUp']>]>((resolve) =>
-      database.run(
-        ({ notes }) => new Map(notes),
-        (notes) => resolve([notes, database.backUp()]),
-      ),
+    const database = places.get('db') as SimulatedDatabase
+    const [notes, restore] = await new Promise<[Map<string, string>, ReturnType<SimulatedDatabase['backUp']>]>(
+      (resolve) =>
+        database.run(
+          ({ notes }) => new Map(notes),
+          (notes) => resolve([notes, database.backUp()]),
+        ),
     )
     return () => restore(notes)
   }
@@ -265,9 +266,9 @@ describe('a new database that loses writes', () => {
     const { world, load } = start('emptied')
     const old = await world.open('eu-1', { location: 'dir' })
     await load.fill(old.region, 5)
-    let empty: ReturnType<Database['backUp']> | undefined
+    let empty: ReturnType<SimulatedDatabase['backUp']> | undefined
     world.stepping = ({ location }) => {
-      if (location === 'db') empty ??= (world.places.get('db') as Database).backUp()
+      if (location === 'db') empty ??= (world.places.get('db') as SimulatedDatabase).backUp()
       return undefined
     }
     const next = await world.open('eu-2', moved)

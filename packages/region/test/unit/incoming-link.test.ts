@@ -3,7 +3,7 @@ import type { Connection, ConnectionHandler } from '@sojourn/core'
 import { systemClock } from '@sojourn/core'
 import { encodeMessage, LINK_MAGIC, NONCE_BYTES } from '@sojourn/wire'
 import { describe, expect, it, vi } from 'vitest'
-import { IncomingLink, type LinkHost } from '../../src/links/incoming-link.js'
+import { IncomingLink, type IncomingLinkHost } from '../../src/links/incoming-link.js'
 import { headerIn } from '../../src/links/relay-header.js'
 
 const GREETING = encodeMessage({
@@ -36,7 +36,7 @@ const relay = (refusalOf?: Connection['refusalOf']) => {
   const peer = fake(refusalOf)
   const owners: (ReturnType<typeof fake> & { readonly handler: ConnectionHandler })[] = []
   let change = () => {}
-  const host: LinkHost = {
+  const host: IncomingLinkHost = {
     clock: systemClock,
     timeoutMs: 60_000,
     maxBufferedBytes: 100,

@@ -1,10 +1,10 @@
 import { Call } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 // Internal to its package.
-import { type Place, ShardOrder } from '../../src/routing/shard-order.js'
+import { type CallPosition, ShardOrder } from '../../src/routing/shard-order.js'
 
 const [OLD, NEW] = [{}, {}]
-const touch = (id: unknown): Place => ({ call: new Call('touch', [id]) })
+const touch = (id: unknown): CallPosition => ({ call: new Call('touch', [id]) })
 const get = (id: string) => new Call('get', [id])
 
 it('[NET-16] an owner that has not answered gets one call a session, and one that has gets all', () => {
@@ -31,7 +31,7 @@ it('[NET-16] calls that the previous owner may refuse come before later ones', (
 it('[NET-16] an end of many sessions waits for all earlier calls, and all later ones wait for it', () => {
   const order = new ShardOrder()
   const woken: string[] = []
-  const named = (name: string, call: Call): Place => ({ call, wake: () => woken.push(name) })
+  const named = (name: string, call: Call): CallPosition => ({ call, wake: () => woken.push(name) })
   const create = named('create', new Call('create', [{}]))
   const end = named('end', new Call('endSubject', ['ada']))
   const later = named('later', get('b'))

@@ -18,7 +18,7 @@ export interface ClockView {
 }
 
 /** The limits for the offset of an untrusted clock. */
-export interface ClockDoubt {
+export interface ClockSkew {
   readonly min: number
   readonly max: number
 }
@@ -30,9 +30,9 @@ export interface ClockDoubt {
  * that has just started, and has never agreed with anybody, accepts no later time than that peer. Without peers, a
  * clock that jumped stays untrusted until one is heard.
  */
-export const doubtOf = ({ offset, trusted, wasVerified, peers, maxSkewMs }: ClockView): ClockDoubt | undefined => {
+export const clockSkewOf = ({ offset, trusted, wasVerified, peers, maxSkewMs }: ClockView): ClockSkew | undefined => {
   const isNear = (other: number, to = offset) => Math.abs(other - to) <= maxSkewMs
-  const around = (center: number): ClockDoubt => ({ min: center - maxSkewMs, max: center + maxSkewMs })
+  const around = (center: number): ClockSkew => ({ min: center - maxSkewMs, max: center + maxSkewMs })
   const hasJumped = !isNear(trusted)
   const [only, another] = peers
   if (only === undefined) return hasJumped ? around(trusted) : undefined

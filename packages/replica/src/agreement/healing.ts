@@ -12,7 +12,7 @@ const CONFIRM_MS = 1_000
 
 /** The part of a link that is needed here. */
 interface HealingLink {
-  readonly hasRoom: boolean
+  readonly hasCapacity: boolean
   send(message: Want): void
 }
 
@@ -21,7 +21,7 @@ export interface HealingOptions {
   readonly links: () => Iterable<HealingLink>
   /** Called once for each corrupt record, until it is healed. */
   readonly found: (key: SessionKey) => void
-  readonly doubts: RecordStore['doubts']
+  readonly unverified: RecordStore['unverified']
   readonly peers: ReadonlyMap<string, unknown>
   /** Asks all peers for a record, which ends the doubt if they answer. */
   readonly confirm: (key: SessionKey) => Promise<unknown>
@@ -57,15 +57,15 @@ export class Healing {
   /** Asks the peers for the records in doubt, until there are none. */
   confirmLater(): void {
     const task = this.#confirming
-    if (task.timer || task.isBusy || this.#options.doubts.size === 0) return
+    if (task.timer || task.isBusy || this.#options.unverified.size === 0) return
     task.after(CONFIRM_MS, () => task.track(this.#confirm()).then(() => this.confirmLater()))
   }
 
   async #confirm(): Promise<void> {
-    const { doubts, peers, links, confirm } = this.#options
-    if (peers.size === 0) for (const key of doubts.keys()) doubts.remove(key)
+    const { unverified, peers, links, confirm } = this.#options
+    if (peers.size === 0) for (const key of unverified.keys()) unverified.remove(key)
     const isLinkedWithAll = () => [...links()].length >= peers.size
-    const keys = isLinkedWithAll() ? [...doubts.keys()] : []
+    const keys = isLinkedWithAll() ? [...unverified.keys()] : []
     // A question that is refused, for example by an overload, is asked again in the next round.
     while (keys.length > 0 && !this.#confirming.isClosed && isLinkedWithAll())
       await Promise.allSettled(keys.splice(-CONFIRMED_AT_A_TIME).map(confirm))
@@ -78,7 +78,7 @@ export class Healing {
 
   /** Called after a commit or removal of a record. Returns true if it had been corrupt. */
   healed(key: SessionKey, isRemoved: boolean): boolean {
-    if (isRemoved) this.#options.doubts.remove(key)
+    if (isRemoved) this.#options.unverified.remove(key)
     return this.#corrupt.delete(key)
   }
 
@@ -89,7 +89,7 @@ export class Healing {
 
 const ask = (links: Iterable<HealingLink>, keys: Iterable<SessionKey>): void => {
   const some = [...keys].slice(0, HEALED_AT_A_TIME)
-  if (some.length > 0) for (const link of links) if (link.hasRoom) link.send({ type: 'want', keys: some })
+  if (some.length > 0) for (const link of links) if (link.hasCapacity) link.send({ type: 'want', keys: some })
 }
 
 /** Describes the lost parts of a store, one per sentence. `isAlone`: there are no other regions. */

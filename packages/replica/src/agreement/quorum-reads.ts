@@ -38,7 +38,7 @@ export interface QuorumReadsOptions {
   readonly ask: (peer: Peer, ask: Ask) => void
   /** Applies answers; resolves when their records are in the journal. */
   readonly repair: Pick<RecordRepair, 'held' | 'isTooLarge' | 'take'>
-  readonly doubts: RecordStore['doubts']
+  readonly unverified: RecordStore['unverified']
 }
 
 export class QuorumReads {
@@ -73,7 +73,7 @@ export class QuorumReads {
     timeoutMs: number,
     caller: object | undefined,
   ): Promise<Tally> {
-    const { clock, region, peers, linkTo, maxPending, doubts } = this.#options
+    const { clock, region, peers, linkTo, maxPending, unverified } = this.#options
     if (this.#asked.size >= maxPending)
       throw new SojournError('OVERLOADED', `${maxPending} reads wait for other regions (limits.maxPendingQuorums)`, {
         limit: maxPending,
@@ -87,7 +87,7 @@ export class QuorumReads {
     }
     const isCorrupt = held.state === 'corrupt'
     const need = typeof level === 'number' ? level : silent.size + (isCorrupt ? 0 : 1)
-    const finding = doubts.findingOf(key)
+    const finding = unverified.findingOf(key)
     const own = startTally(need, peers.size + 1, region, isCorrupt)
     const isUnsure = finding !== undefined && typeof level === 'number'
     const tally = away.reduce(fail, isUnsure ? { ...own, answered: [], failed: away.length > 0 ? [region] : [] } : own)
@@ -153,9 +153,9 @@ export class QuorumReads {
 
   /** Counts the records in doubt, once every peer was heard. */
   #beyondDoubt({ key, finding, heard }: Question, tally: Tally): Tally {
-    const { region, peers, doubts } = this.#options
+    const { region, peers, unverified } = this.#options
     if (![...peers.keys()].every((peer) => heard.has(peer))) return tally
-    if (finding !== undefined) doubts.remove(key, finding)
+    if (finding !== undefined) unverified.remove(key, finding)
     const unsure = [...heard].flatMap(([peer, state]) => (state === 'unsure' ? peer : []))
     return [...(finding === undefined ? [] : [region]), ...unsure].reduce(answer, tally)
   }

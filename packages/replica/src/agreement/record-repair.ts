@@ -44,7 +44,7 @@ export class RecordRepair {
     const held = await this.held(key)
     const reply = (what: Tell['what'], record?: Uint8Array): Tell => ({ type: 'tell', request, what, record })
     // A record in doubt must not count for a quorum, but may have writes that the peer lacks.
-    if (this.#options.store.doubts.findingOf(key) !== undefined)
+    if (this.#options.store.unverified.findingOf(key) !== undefined)
       return reply('corrupt', held.state === 'held' ? held.encoded : undefined)
     if (held.state !== 'held') return reply(held.state === 'corrupt' ? 'corrupt' : 'none')
     return versionOf(held) === version ? reply('same') : reply('record', held.encoded)

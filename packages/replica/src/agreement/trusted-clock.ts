@@ -2,7 +2,7 @@
  * The clock of a replica: the wall clock, corrected by the monotonic clock and the peers if it has jumped or is wrong.
  */
 import type { Clock, Timer } from '@sojourn/core/internal'
-import { type ClockDoubt, doubtOf } from './clock-trust.js'
+import { type ClockSkew, clockSkewOf } from './clock-trust.js'
 
 /** Clocks are read one after the other, and the thread may pause in between, so smaller differences do not count. */
 const MIN_SKEW_MS = 1_000
@@ -47,7 +47,7 @@ export class TrustedClock implements Clock {
   #startedAt: number | undefined
   /** True if peers confirmed it then. */
   #wasVerified = false
-  #doubt: ClockDoubt | undefined
+  #doubt: ClockSkew | undefined
   #doubtedAt = 0
   /** Nothing is purged before this monotonic time. */
   #purgesFrom = Number.NEGATIVE_INFINITY
@@ -155,7 +155,7 @@ export class TrustedClock implements Clock {
     return this.isTrusted && this.isKnown && this.#options.clock.monotonic() >= this.#purgesFrom
   }
 
-  #judge(offset: number, monotonic: number): ClockDoubt | undefined {
+  #judge(offset: number, monotonic: number): ClockSkew | undefined {
     const { maxSkewMs, isPeer } = this.#options
     if (this.#hasSlept(offset)) {
       this.#trusted = offset
@@ -168,7 +168,7 @@ export class TrustedClock implements Clock {
     const speaks = ({ offset: theirs, isSure }: PeerClock) => isSure || Math.abs(theirs - offset) <= maxSkewMs
     const peers = [...this.#peers.values()].filter(speaks).map((peer) => peer.offset)
     const known = { offset, trusted: this.#trusted, wasVerified: this.#wasVerified, peers, maxSkewMs }
-    const found = doubtOf(known)
+    const found = clockSkewOf(known)
     const isSettled = found !== undefined && this.#isSettled(offset, peers.length, monotonic)
     const doubt = isSettled ? undefined : found
     const wasTrusted = this.#doubt === undefined

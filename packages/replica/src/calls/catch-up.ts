@@ -1,6 +1,6 @@
 /** Lets a replica that has just opened answer with the sessions of its peers, until it holds them itself (ADR 9). */
 import type { Duration, FeedId, Pause, SessionKey } from '@sojourn/core/internal'
-import { nextTurn, OpenWork, pause, SojournError, sleep } from '@sojourn/core/internal'
+import { nextTick, OpenWork, pause, SojournError, sleep } from '@sojourn/core/internal'
 import { callTimeout } from '../options.js'
 import type { Link } from '../peering/link.js'
 import type { Runtime } from '../runtime.js'
@@ -79,7 +79,7 @@ export class CatchUp {
 
   /** The links that may have more than this replica, and answer. */
   get #sources(): Link[] {
-    const isSilent = (link: Link) => this.#silent.has(link) && !link.pulse.answeredSince(this.#silent.get(link)!)
+    const isSilent = (link: Link) => this.#silent.has(link) && !link.heartbeat.answeredSince(this.#silent.get(link)!)
     return [...this.#runtime.links].filter((link) => !link.hasCaughtUp && !link.isClosed && !isSilent(link))
   }
 
@@ -162,6 +162,6 @@ export class CatchUp {
   /** Closes the replica after the calls that wait. */
   close(close: () => Promise<void>): Promise<void> {
     const idle = this.#lookups.idle()
-    return idle ? idle.then(() => nextTurn(this.#clock)).then(close) : close()
+    return idle ? idle.then(() => nextTick(this.#clock)).then(close) : close()
   }
 }

@@ -5,7 +5,7 @@ import {
   type Deferred,
   deferred,
   isSojournError,
-  nextTurn,
+  nextTick,
   SojournError,
   Task,
 } from '@sojourn/core/internal'
@@ -64,7 +64,7 @@ export const endAll = async ({ clock, slices, end, stallMs }: EndAllOptions): Pr
         begin(key)
       }
       progressed()
-      if (keys.length > 0) await nextTurn(clock)
+      if (keys.length > 0) await nextTick(clock)
     }
     await downTo(0)
   }

@@ -2,7 +2,7 @@
 import { ByteWriter, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry, ReaderPositions, RecordStore, Successor } from '@sojourn/store'
 import { factsIn, writeFact } from '../outbox/fact-codec.js'
-import { withEntries } from '../outbox/mark.js'
+import { withEntries } from '../outbox/journal-position.js'
 
 /** Entries are joined within these limits, because each append takes a round trip. */
 const BATCH_MS = 1_000

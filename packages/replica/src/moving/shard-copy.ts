@@ -16,7 +16,7 @@ export interface ShardCopyOptions {
 }
 
 /** One attempt to seal the shard. */
-interface Sealing {
+interface Freezing {
   /** True if the seal has closed the links. */
   hasIsolated: boolean
   marking: Promise<void> | undefined
@@ -30,7 +30,7 @@ export class ShardCopy {
   readonly #events: EventCopy
   /** When the successors' files were last rid of replaced data, monotonic. */
   #erasedAt: number
-  #sealing: Sealing | undefined
+  #sealing: Freezing | undefined
 
   private constructor(runtime: Runtime, successors: readonly Successor[], { placeOf }: ShardCopyOptions) {
     const { store, settings } = runtime
@@ -86,11 +86,11 @@ export class ShardCopy {
 
   /**
    * Stops the shard, completes the successors, and marks the shard. Call it when no calls are made any more.
-   * @throws SHARD_MOVED after {@link unseal}; STORE_FAILED, STORE_FENCED
+   * @throws SHARD_MOVED after {@link unfreeze}; STORE_FAILED, STORE_FENCED
    */
-  async seal(attempt: string): Promise<void> {
+  async freeze(attempt: string): Promise<void> {
     const { links } = this.#runtime
-    const sealing: Sealing = { hasIsolated: !links.isIsolated, marking: undefined }
+    const sealing: Freezing = { hasIsolated: !links.isIsolated, marking: undefined }
     const check = () => {
       if (this.#sealing !== sealing) throw new SojournError('SHARD_MOVED', 'the attempt to move is over')
     }
@@ -101,12 +101,17 @@ export class ShardCopy {
     while (!(await this.#events.step()))
     await this.#records.finish(attempt, (successor) => this.#events.positionsIn(successor))
     check()
-    sealing.marking = this.#records.mark(attempt)
+    sealing.marking = this.#records.writeMoveMarker(attempt)
     await sealing.marking
   }
 
-  /** The region stays. It may be called while the shard is being sealed. */
-  async unseal(): Promise<void> {
+  /** @deprecated Use {@link freeze}. */
+  readonly seal = this.freeze
+  /** @deprecated Use {@link unfreeze}. */
+  readonly unseal = this.unfreeze
+
+  /** Cancels the switch. It may be called while the shard is being frozen. */
+  async unfreeze(): Promise<void> {
     const sealing = this.#sealing
     if (sealing === undefined) return
     this.#sealing = undefined

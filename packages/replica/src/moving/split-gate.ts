@@ -2,7 +2,7 @@
 import { type Clock, quoted } from '@sojourn/core/internal'
 import type { RecordStore, StoreMove } from '@sojourn/store'
 import type { Message } from '@sojourn/wire'
-import { Company } from '../peering/company.js'
+import { GracePeriod } from '../peering/grace-period.js'
 
 /** The link between a shard and the moves of its region. */
 export interface MoveHost extends StoreMove {
@@ -32,7 +32,7 @@ export interface SplitGateOptions {
 
 export class SplitGate {
   readonly #options: SplitGateOptions
-  readonly #company: Company
+  readonly #company: GracePeriod
   readonly #theirs = new WeakMap<Link, Split>()
   /** Regions whose refusal was not reported, because a split explained it. */
   readonly #excused = new Set<string>()
@@ -40,7 +40,7 @@ export class SplitGate {
 
   constructor(options: SplitGateOptions) {
     this.#options = options
-    this.#company = new Company(options)
+    this.#company = new GracePeriod(options)
   }
 
   /** @param shards the number that this region wants */

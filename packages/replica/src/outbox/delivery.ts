@@ -1,6 +1,6 @@
 /** The loop that feeds one sink from one store, beside the calls and never in their way. */
 import type { Clock, CloudEvent, SessionKey } from '@sojourn/core/internal'
-import { isSojournError, nextTurn } from '@sojourn/core/internal'
+import { isSojournError, nextTick } from '@sojourn/core/internal'
 import type { Entry, JournalReader, RecordStore } from '@sojourn/store'
 import type { SinkStatus } from '@sojourn/wire'
 import type { Courier } from './courier.js'
@@ -83,7 +83,7 @@ export abstract class Delivery {
 
   /** Lets calls run, even if the sink and the storage answer at once. @throws REPLICA_CLOSED */
   protected async pause(): Promise<void> {
-    await nextTurn(this.options.clock)
+    await nextTick(this.options.clock)
     this.courier.check()
   }
 

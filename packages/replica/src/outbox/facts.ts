@@ -10,12 +10,12 @@ import type {
 } from '@sojourn/core/internal'
 import {
   compareAuthentications,
+  encryptedSubjectIn,
   expiresAt,
-  holderOf,
   newHeads,
   newSecrets,
+  providerSubjectOf,
   recordVersion,
-  sealedSubjectIn,
   sha256Of,
   stampText,
 } from '@sojourn/core/internal'
@@ -65,7 +65,7 @@ export const eventId = (kind: EventKind, key: string, cause: string | number): s
 
 const subjectOf = ({ identity }: LiveRecord): Fact['subject'] => {
   const login = identity?.authentication
-  return login?.subject === undefined ? undefined : { hash: login.subject, sealed: sealedSubjectIn(login.details) }
+  return login?.subject === undefined ? undefined : { hash: login.subject, sealed: encryptedSubjectIn(login.details) }
 }
 
 /** @param cause tells the fact from others of the same kind and session */
@@ -95,7 +95,7 @@ export const expiryOf = (key: SessionKey, record: LiveRecord): Fact =>
 
 /** False for the records that hold cutoffs and the sessions of identity providers. */
 export const isSession = (record: SessionRecord): boolean =>
-  record.kind === 'live' || (record.cutoff === undefined && holderOf(record) === undefined)
+  record.kind === 'live' || (record.cutoff === undefined && providerSubjectOf(record) === undefined)
 
 /**
  * Describes a record as it is at `now`. It has a reason if the session is over.

@@ -1,7 +1,7 @@
 /** Reads the events of all regions that a journal still has, in pages, from a place or a time. */
-import { type Clock, type CloudEvent, type FeedId, nextTurn } from '@sojourn/core/internal'
+import { type Clock, type CloudEvent, type FeedId, nextTick } from '@sojourn/core/internal'
 import type { NotedEntry, RecordStore } from '@sojourn/store'
-import { type EventPlace, positionsIn } from '@sojourn/wire'
+import { type EventOffset, positionsIn } from '@sojourn/wire'
 import { BATCH_BYTES } from './delivery.js'
 import type { Envelopes } from './envelopes.js'
 import { factsIn } from './fact-codec.js'
@@ -13,7 +13,7 @@ const PAGE_ENTRIES = 32_768
 
 /** A place, or else a time in milliseconds since the epoch, or else the present. Time 0 is the oldest event. */
 export interface EventStart {
-  readonly place?: EventPlace | undefined
+  readonly position?: EventOffset | undefined
   readonly time?: number | undefined
 }
 
@@ -21,13 +21,13 @@ export interface EventPage {
   readonly events: readonly {
     readonly event: CloudEvent
     /** The place after the event. */
-    readonly next: EventPlace
+    readonly next: EventOffset
     /** When it was recorded. */
     readonly time: number
     /** The region whose commit caused it, if that is known. For an expiry, the region of the last use. */
     readonly origin?: string | undefined
   }[]
-  readonly next: EventPlace
+  readonly next: EventOffset
   /** The last entry of the journal. */
   readonly head: number
 }
@@ -43,7 +43,7 @@ export interface HistoryOptions {
   readonly regionOf: (feed: FeedId) => string | undefined
 }
 
-export class History {
+export class EventHistory {
   readonly #options: HistoryOptions
 
   constructor(options: HistoryOptions) {
@@ -51,18 +51,18 @@ export class History {
   }
 
   /** @throws STORE_FAILED */
-  async page({ place, time }: EventStart, filter: Filter): Promise<EventPage> {
+  async page({ position: place, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { entryOffset } = this.#options
-    const shifted = ({ entry, index }: EventPlace, by: number) => ({ entry: entry + by, index })
+    const shifted = ({ entry, index }: EventOffset, by: number) => ({ entry: entry + by, index })
     // A lower place is one from before the region moved.
     const own = place && place.entry > entryOffset ? shifted(place, -entryOffset) : undefined
-    const page = await this.#page({ place: own, time }, filter)
+    const page = await this.#page({ position: own, time }, filter)
     if (entryOffset === 0) return page
     const events = page.events.map((each) => ({ ...each, next: shifted(each.next, entryOffset) }))
     return { events, next: shifted(page.next, entryOffset), head: page.head + entryOffset }
   }
 
-  async #page({ place, time }: EventStart, filter: Filter): Promise<EventPage> {
+  async #page({ position: place, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { store, clock, envelopes } = this.#options
     const { head } = store.notes
     // A place beyond the end is one of a journal that was lost.
@@ -104,7 +104,7 @@ export class History {
     })
   }
 
-  async #placeAt(time: number | undefined): Promise<EventPlace> {
+  async #placeAt(time: number | undefined): Promise<EventOffset> {
     return { entry: 1 + (time === undefined ? this.#options.store.notes.head : await this.lastBefore(time)), index: 0 }
   }
 
@@ -126,7 +126,7 @@ export class History {
   async #timedAfter(after: number, through: number): Promise<readonly NotedEntry[]> {
     const { store, clock } = this.#options
     for await (const entries of store.notes.read(after, through)) {
-      await nextTurn(clock)
+      await nextTick(clock)
       const timed = entries.filter(({ notes }) => notes?.time)
       if (timed.length > 0) return timed
     }

@@ -3,12 +3,12 @@ import type { EventKind, EventSink, SessionKey, Timer } from '@sojourn/core/inte
 import { quoted, quotedList, refuseOption } from '@sojourn/core/internal'
 import type { Entry, RecordStore } from '@sojourn/store'
 import type { Delivered, EventsStatus } from '@sojourn/wire'
-import type { Settings } from '../options.js'
+import type { ReplicaSettings } from '../options.js'
 import { Courier } from './courier.js'
 import type { Delivery } from './delivery.js'
 import { Envelopes } from './envelopes.js'
-import { type EventPage, type EventStart, History } from './history.js'
-import type { Mark } from './mark.js'
+import { EventHistory, type EventPage, type EventStart } from './history.js'
+import type { JournalPosition } from './journal-position.js'
 import { PeerReports } from './peer-reports.js'
 import { PurgeGate } from './purge-gate.js'
 import { RecordDelivery } from './record-delivery.js'
@@ -34,13 +34,13 @@ const HISTORY = '(history)'
 /** The part of a link that carries reports. */
 export interface ReportLink {
   readonly peer: { readonly region: string; readonly feed: string }
-  readonly hasRoom: boolean
+  readonly hasCapacity: boolean
   can(capability: 'events'): boolean
   send(report: Delivered): void
 }
 
 export interface OutboxHost {
-  readonly settings: Settings
+  readonly settings: ReplicaSettings
   readonly store: RecordStore
   readonly links: Iterable<ReportLink>
   readonly logins: { openSubject(sealed: Uint8Array): string | undefined }
@@ -48,13 +48,16 @@ export interface OutboxHost {
   failed(error: unknown): void
 }
 
-const progressOf = ({ sequence, expiredThrough }: Mark) => ({ sequence, expiredThrough: Math.floor(expiredThrough) })
+const progressOf = ({ sequence, expiredThrough }: JournalPosition) => ({
+  sequence,
+  expiredThrough: Math.floor(expiredThrough),
+})
 
 export class Outbox {
   readonly #host: OutboxHost
   readonly #recorder: Recorder
   readonly #envelopes: Envelopes
-  readonly #history: History
+  readonly #history: EventHistory
   readonly #reports: PeerReports
   readonly #deliveries: Delivery[] = []
   readonly #timers: { [name in 'linger' | 'tick' | 'cut' | 'watch']?: Timer | undefined } = {}
@@ -75,7 +78,7 @@ export class Outbox {
     const openSubject = (sealed: Uint8Array) => host.logins.openSubject(sealed)
     this.#envelopes = new Envelopes({ region, shard, openSubject, maxSubjects: limits.maxCacheEntries })
     const regionOf = (feed: string) => host.progress.regionOf(feed)
-    this.#history = new History({
+    this.#history = new EventHistory({
       region,
       shard,
       entryOffset: settings.entryOffset,
@@ -186,7 +189,7 @@ export class Outbox {
   /** A region without sinks sends no reports by itself. It answers, so that the peer does not wait for it. */
   heard(link: ReportLink, report: Delivered): void {
     if (this.#deliveries.length > 0) this.#reports.heard(link.peer.region, report)
-    else if (report.sinks.length > 0 && link.hasRoom) link.send(this.#report)
+    else if (report.sinks.length > 0 && link.hasCapacity) link.send(this.#report)
   }
 
   #reportToAll(): void {

@@ -2,12 +2,12 @@
 import { base64, type CloudEvent, encodeRecord, RestingRecord, type SessionKey } from '@sojourn/core/internal'
 import type { Entry, FeedCursor } from '@sojourn/store'
 import { BATCH_BYTES, Delivery } from './delivery.js'
-import { bookmarkOf, endOfJournal, type Mark, markIn } from './mark.js'
+import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } from './journal-position.js'
 
 export class RecordDelivery extends Delivery {
-  delivered = this.#noted(markIn(this.options.reader.bookmark, 0, this.options.store))
+  delivered = this.#noted(journalPositionIn(this.options.reader.bookmark, 0, this.options.store))
 
-  #noted(mark: Mark): Mark {
+  #noted(mark: JournalPosition): JournalPosition {
     const { reader, store, clock } = this.options
     const timed = { ...mark, time: mark.time || clock.now() }
     reader.done(store.notes.head, bookmarkOf(timed))

@@ -9,7 +9,7 @@ import { type Filter, type Selection, select, selectionOf, wants } from './selec
 /** Uses of old secrets are recorded once per session in this time, so that a thief cannot fill the journal. */
 const REUSE_MS = 1_000
 
-export interface RecorderOptions {
+export interface FactRecorderOptions {
   readonly store: RecordStore
   readonly clock: Clock
   readonly purgeGraceMs: number
@@ -18,14 +18,14 @@ export interface RecorderOptions {
 }
 
 export class Recorder {
-  readonly #options: RecorderOptions
+  readonly #options: FactRecorderOptions
   readonly #selections: ReadonlyMap<EventKind, Selection | undefined>
   readonly #ownFeeds: ReadonlySet<FeedId>
   /** The store has held no session before this time. */
   readonly #foundedAt: number
   #reuses = { period: 0, keys: new Set<SessionKey>() }
 
-  constructor(options: RecorderOptions) {
+  constructor(options: FactRecorderOptions) {
     const { store, clock, filters } = options
     this.#options = options
     this.#selections = new Map(

@@ -1,7 +1,7 @@
 /** Remembers where the journal has facts that other regions have yet to deliver to one sink. */
 import type { FeedId } from '@sojourn/core/internal'
 import type { Fact } from './facts.js'
-import type { Mark } from './mark.js'
+import type { JournalPosition } from './journal-position.js'
 import type { Duty, Fate, PeerReports } from './peer-reports.js'
 
 /** Facts that were recorded within this time share a span. */
@@ -11,7 +11,7 @@ const MAX_SPANS = 256
 
 /** Awaited facts after a mark, with their lowest and highest place in the measure of their duty. */
 interface Span {
-  readonly after: Mark
+  readonly after: JournalPosition
   lowest: number
   highest: number
 }
@@ -27,7 +27,7 @@ export class Standby {
   }
 
   /** The fate of a fact with a sender. An awaited one is remembered. @param after the mark before its entry */
-  consider({ kind, sender }: Fact, after: Mark): Fate {
+  consider({ kind, sender }: Fact, after: JournalPosition): Fate {
     const { feed, at } = sender!
     const measure = kind === 'expired' ? 'expiredThrough' : 'sequence'
     const fate = this.#reports.fateOf({ sink: this.#sink, feed, measure }, at)
@@ -42,7 +42,7 @@ export class Standby {
   }
 
   /** The mark before the first awaited fact. */
-  get first(): Mark | undefined {
+  get first(): JournalPosition | undefined {
     const marks = Object.values(this.#spans).flatMap((feeds) => [...feeds.values()].map(([span]) => span!.after))
     return marks.sort((a, b) => a.entry - b.entry)[0]
   }

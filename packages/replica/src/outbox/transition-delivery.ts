@@ -5,7 +5,7 @@ import { positionsIn } from '@sojourn/wire'
 import { BATCH_BYTES, Delivery, type DeliveryOptions } from './delivery.js'
 import { factsIn } from './fact-codec.js'
 import { type Fact, isSession } from './facts.js'
-import { bookmarkOf, endOfJournal, type Mark, markIn } from './mark.js'
+import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } from './journal-position.js'
 import { wants } from './selection.js'
 import { Standby } from './standby.js'
 
@@ -18,24 +18,25 @@ const RECORDS_A_TURN = 128
 
 export class TransitionDelivery extends Delivery {
   /** Where the sink was added. */
-  readonly start: Mark
+  readonly start: JournalPosition
   /** The facts of this region are delivered through here. */
-  delivered: Mark
+  delivered: JournalPosition
   /** The facts of all regions are delivered through here. Reading resumes at this mark after a restart. */
-  settled: Mark
+  settled: JournalPosition
   /** The journal is read through here. A takeover moves it back. */
-  #cursor: Mark
+  #cursor: JournalPosition
   readonly #standby: Standby
   /** Sessions with a fact that was taken over late. Their later facts are repeated, so that the last one stays last. */
   readonly #repeated = new Set<SessionKey>()
   /** The sink has missed facts after this mark, and still needs the state of the sessions that changed since. */
-  #gap: Mark | undefined
+  #gap: JournalPosition | undefined
 
   constructor(options: DeliveryOptions) {
     super(options)
     const { reader, store, clock, courier, reports } = options
     const isNew = reader.bookmark.length === 0 && reader.through > 0
-    const mark = (index: number) => (isNew ? endOfJournal(store, clock) : markIn(reader.bookmark, index, store))
+    const mark = (index: number) =>
+      isNew ? endOfJournal(store, clock) : journalPositionIn(reader.bookmark, index, store)
     this.#cursor = this.settled = mark(0)
     this.delivered = mark(1)
     this.start = mark(2)
@@ -79,7 +80,7 @@ export class TransitionDelivery extends Delivery {
   }
 
   /** Adds the events of an entry, and returns the mark after it. */
-  #collect({ number, notes }: NotedEntry, before: Mark, events: CloudEvent[]): Mark {
+  #collect({ number, notes }: NotedEntry, before: JournalPosition, events: CloudEvent[]): JournalPosition {
     const { envelopes, courier, region, shard, entryOffset } = this.options
     if (notes === undefined) {
       this.#miss(before, events)
@@ -97,7 +98,7 @@ export class TransitionDelivery extends Delivery {
     return { entry: number, sequence, expiredThrough: before.expiredThrough, time: notes.time || before.time }
   }
 
-  #isDue(fact: Fact, before: Mark): boolean {
+  #isDue(fact: Fact, before: JournalPosition): boolean {
     const isReread = before.entry < this.delivered.entry
     if (isReread && (this.#repeated.has(fact.key) || this.#repeated.size >= MAX_REPEATED_SESSIONS)) return true
     if (fact.sender === undefined) return !isReread
@@ -108,7 +109,7 @@ export class TransitionDelivery extends Delivery {
   }
 
   /** Delivers the events up to a mark. */
-  async #send(events: readonly CloudEvent[], mark: Mark): Promise<void> {
+  async #send(events: readonly CloudEvent[], mark: JournalPosition): Promise<void> {
     await this.courier.deliver(events)
     this.#cursor = mark
     if (mark.entry < this.delivered.entry) return
@@ -119,7 +120,7 @@ export class TransitionDelivery extends Delivery {
     this.#note()
   }
 
-  #miss(after: Mark, events: CloudEvent[]): void {
+  #miss(after: JournalPosition, events: CloudEvent[]): void {
     const { envelopes, clock, courier } = this.options
     // A new object tells a running scan that it must start again.
     this.#gap = { ...(this.#gap && this.#gap.entry < after.entry ? this.#gap : after) }
@@ -133,7 +134,7 @@ export class TransitionDelivery extends Delivery {
   }
 
   /** Sends the state of every session that has changed or expired since a mark. */
-  async #fill(since: Mark): Promise<void> {
+  async #fill(since: JournalPosition): Promise<void> {
     const { index } = this.options.store
     for (const keys of index.keys()) {
       const changed = keys.filter((key) => {
@@ -148,7 +149,7 @@ export class TransitionDelivery extends Delivery {
     await this.#readJournal()
   }
 
-  async #sendStates(keys: readonly SessionKey[], since: Mark): Promise<void> {
+  async #sendStates(keys: readonly SessionKey[], since: JournalPosition): Promise<void> {
     const states = { live: [] as CloudEvent[], ended: [] as CloudEvent[] }
     for (const [at, key] of keys.entries()) {
       this.options.store.readAhead(keys, at)

@@ -13,7 +13,7 @@ const MAX_FEEDS_A_REGION = 32
 const ANSWER_MS = 1_000
 
 type KnownLink = Pick<Link, 'peer' | 'isClosed' | 'challenge'> & {
-  readonly pulse: Pick<Link['pulse'], 'answeredSince'>
+  readonly heartbeat: Pick<Link['heartbeat'], 'answeredSince'>
 }
 
 export interface DuplicateRegionsOptions {
@@ -76,7 +76,7 @@ export class DuplicateRegions {
   #lives(link: KnownLink): boolean {
     const { clock, heartbeatMs } = this.#options
     const askedAt = this.#challenges.get(link)
-    if (askedAt !== undefined && link.pulse.answeredSince(askedAt)) return true
+    if (askedAt !== undefined && link.heartbeat.answeredSince(askedAt)) return true
     if (askedAt !== undefined && clock.monotonic() - askedAt > heartbeatMs + ANSWER_MS) return false
     if (askedAt === undefined) {
       this.#challenges.set(link, clock.monotonic())

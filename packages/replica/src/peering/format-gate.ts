@@ -7,8 +7,15 @@
  */
 import { type Clock, FORMATS, quoted, SojournError, Task, warnOnce } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
-import { type Agreement, LINK_DIALECT, type Message, type ReplicaStatus, type Speech, speechOf } from '@sojourn/wire'
-import { Company } from './company.js'
+import {
+  type Agreement,
+  LINK_DIALECT,
+  type Message,
+  type ProtocolOffer,
+  protocolOfferOf,
+  type ReplicaStatus,
+} from '@sojourn/wire'
+import { GracePeriod } from './grace-period.js'
 
 /** The link between a shard and the other processes of its region. */
 export interface FormatHost {
@@ -31,7 +38,7 @@ export interface FormatGateOptions {
   readonly peers: ReadonlyMap<string, unknown>
   readonly maxFormat: number
   /** The versions that the settings allow. */
-  readonly speech: Speech
+  readonly protocolOffer: ProtocolOffer
   /** Undefined for a replica that is a whole region. */
   readonly formatHost: FormatHost | undefined
   readonly links: ReadonlyMap<string, Link>
@@ -48,7 +55,7 @@ export class FormatGate {
   readonly #theirs = new WeakMap<Link, number>()
   /** The last message that each link has sent. */
   readonly #told = new WeakMap<Link, string>()
-  readonly #company: Company
+  readonly #company: GracePeriod
   /** True from the switch until the journal has it. Meanwhile, a crash or another owner would undo it. */
   #isUnwritten = false
   #writing: Promise<void> | undefined
@@ -56,7 +63,7 @@ export class FormatGate {
   constructor(options: FormatGateOptions) {
     this.#options = options
     this.#task = new Task(options.clock)
-    this.#company = new Company(options)
+    this.#company = new GracePeriod(options)
   }
 
   get #isReached(): boolean {
@@ -64,8 +71,8 @@ export class FormatGate {
   }
 
   /** The versions of a new link. With the newest format, earlier ones are refused in the handshake. */
-  get speech(): Speech {
-    return this.#isReached ? { ...speechOf(LINK_DIALECT), min: LINK_VERSION } : this.#options.speech
+  get protocolOffer(): ProtocolOffer {
+    return this.#isReached ? { ...protocolOfferOf(LINK_DIALECT), min: LINK_VERSION } : this.#options.protocolOffer
   }
 
   get status(): NonNullable<ReplicaStatus['format']> {
@@ -75,9 +82,9 @@ export class FormatGate {
 
   /** The option that holds the format back, with its value. */
   get #hold(): string | undefined {
-    const { maxFormat, speech } = this.#options
+    const { maxFormat, protocolOffer } = this.#options
     if (maxFormat < FORMATS.newest) return `maxFormat is ${maxFormat}`
-    return speech.max < LINK_VERSION ? `links.maxVersion is ${speech.max}` : undefined
+    return protocolOffer.max < LINK_VERSION ? `links.maxVersion is ${protocolOffer.max}` : undefined
   }
 
   get #ownObstacle(): string | undefined {

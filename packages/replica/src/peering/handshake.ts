@@ -10,11 +10,11 @@ import {
   LINK_MAGIC,
   linkShard,
   type Message,
-  meet,
   NONCE_BYTES,
+  negotiate,
   ONLY_SHARD,
+  type ProtocolOffer,
   prove,
-  type Speech,
   sameProof,
   shardRefusal,
   type Transcript,
@@ -33,7 +33,7 @@ export interface HandshakeOptions {
   /** The expected region; undefined for an incoming connection. */
   readonly dials: string | undefined
   /** The protocol versions of this side. */
-  readonly speech: Speech
+  readonly protocolOffer: ProtocolOffer
   readonly isMember: (region: string) => boolean
   /** Creates our hello after authentication. */
   readonly hello: () => Hello
@@ -91,8 +91,9 @@ export class Handshake {
   }
 
   opened(): void {
-    const { region, dials, speech } = this.#options
-    if (dials !== undefined) this.#send({ type: 'greet', magic: LINK_MAGIC, ...speech, region, nonce: this.#nonce })
+    const { region, dials, protocolOffer } = this.#options
+    if (dials !== undefined)
+      this.#send({ type: 'greet', magic: LINK_MAGIC, ...protocolOffer, region, nonce: this.#nonce })
   }
 
   /** @throws a LINK_ or FRAME_ error, after which the connection must be closed */
@@ -128,12 +129,12 @@ export class Handshake {
   }
 
   #greeted(message: Message & { type: 'greet' }): void {
-    const { region, secret, speech } = this.#options
+    const { region, secret, protocolOffer } = this.#options
     if (message.magic !== LINK_MAGIC)
       throw new SojournError('LINK_VERSION', 'the first frame is not a greeting of this protocol')
     // So that the status of the link names the reason.
     this.#peer = message.region
-    const agreement = meet(speech, message)
+    const agreement = negotiate(protocolOffer, message)
     this.#admit(message.region)
     this.#transcript = { dialer: message, listener: { ...agreement, region, nonce: this.#nonce } }
     const proof = prove(secret, 'listener', this.#transcript)
@@ -142,12 +143,12 @@ export class Handshake {
   }
 
   #proven(message: Message & { type: 'prove' }): void {
-    const { region, secret, dials, hello, speech } = this.#options
+    const { region, secret, dials, hello, protocolOffer } = this.#options
     this.#admit(message.region)
     if (message.region !== dials)
       throw new SojournError('LINK_REGION', `the address of ${quoted(dials!)} is that of ${quoted(message.region)}`)
-    checkAgreement(speech, message)
-    this.#transcript = { dialer: { ...speech, region, nonce: this.#nonce }, listener: message }
+    checkAgreement(protocolOffer, message)
+    this.#transcript = { dialer: { ...protocolOffer, region, nonce: this.#nonce }, listener: message }
     this.#check(message.proof, 'listener')
     this.#send({ type: 'accept', proof: prove(secret, 'dialer', this.#transcript) })
     this.#send(hello())

@@ -1,5 +1,5 @@
 /** Receives a peer's feed, and claims its segments. */
-import type { FeedId, Held, MaybePromise, SessionKey } from '@sojourn/core/internal'
+import type { FeedId, MaybePromise, SessionKey, VectorEntry } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { Segment } from '@sojourn/wire'
 import type { Peer } from './handshake.js'
@@ -40,10 +40,10 @@ export interface InboundOptions {
   readonly resume: (from: number, epoch: number) => void
   /** Called when a segment is on the disk but cannot be claimed yet. */
   readonly received: (through: number, epoch: number) => void
-  /** Called when claims may have become possible on any link: see {@link settleClaims}. */
+  /** Called when claims may have become possible on any link: see {@link settleAcknowledgements}. */
   readonly settle: () => void
   /** Called after claims. `whole`: the feed is now held as far as it was received. */
-  readonly claimed: (prompt: boolean, whole: boolean) => void
+  readonly onAcknowledged: (prompt: boolean, whole: boolean) => void
   /** Called when a commit has failed. Later segments cannot be claimed. */
   readonly failed: (error: unknown) => void
 }
@@ -207,14 +207,14 @@ export class Inbound {
   }
 
   /** Makes the first `count` claims. */
-  claim(count: number): void {
-    const { progress, claimed } = this.#options
+  acknowledge(count: number): void {
+    const { progress, onAcknowledged: claimed } = this.#options
     const done = this.#claims.splice(0, count)
     for (const { through, whole } of done) {
-      if (whole) progress.claim(this.feed, through)
+      if (whole) progress.advance(this.feed, through)
       else progress.scanned(this.feed, through)
     }
-    for (const { holds } of done) for (const [feed, through] of holds) progress.claim(feed, through)
+    for (const { holds } of done) for (const [feed, through] of holds) progress.advance(feed, through)
     claimed(
       done.some(({ prompt }) => prompt),
       done.at(-1)?.whole === true,
@@ -231,11 +231,11 @@ export class Inbound {
    * Handles the end of the peer's feed and its vector. If the feed is held up to that end, so is everything in the
    * vector.
    */
-  heard(head: number, vector: readonly Held[]): void {
+  heard(head: number, vector: readonly VectorEntry[]): void {
     const { progress } = this.#options
     if (this.#claims.length === 0 && this.#through >= head) {
-      for (const { feed, through } of vector) progress.claim(feed, through)
-      progress.claim(this.feed, head)
+      for (const { feed, through } of vector) progress.advance(feed, through)
+      progress.advance(this.feed, head)
     }
     this.#options.settle()
   }
@@ -286,9 +286,10 @@ const extend = (last: Claim, next: Claim): void => {
   for (const key of next.wants) last.wants.add(key)
 }
 
-const entriesOf = (held: ReadonlyMap<FeedId, number>): Held[] => [...held].map(([feed, through]) => ({ feed, through }))
+const entriesOf = (held: ReadonlyMap<FeedId, number>): VectorEntry[] =>
+  [...held].map(([feed, through]) => ({ feed, through }))
 
-const raiseAll = (held: Map<FeedId, number>, more: readonly Held[]): Map<FeedId, number> => {
+const raiseAll = (held: Map<FeedId, number>, more: readonly VectorEntry[]): Map<FeedId, number> => {
   for (const { feed, through } of more) held.set(feed, Math.max(held.get(feed) ?? 0, through))
   return held
 }
@@ -315,7 +316,7 @@ const unmetNeed = (
  * if it came from the named feed, and was there earlier; this chain ends at a peer that sent it. Only entries sent over
  * a link count: `holds` is derived from the segment, so it cannot satisfy the segment's own needs.
  */
-export const settleClaims = (inbounds: readonly Inbound[]): void => {
+export const settleAcknowledgements = (inbounds: readonly Inbound[]): void => {
   const claims = inbounds.map((inbound) => ({ inbound, ready: inbound.ready, count: 0 }))
   for (const claim of claims) claim.count = claim.ready.length
   for (let settled = false; !settled; ) {
@@ -334,5 +335,5 @@ export const settleClaims = (inbounds: readonly Inbound[]): void => {
       settled = false
     }
   }
-  for (const { inbound, count } of claims) if (count > 0) inbound.claim(count)
+  for (const { inbound, count } of claims) if (count > 0) inbound.acknowledge(count)
 }

@@ -1,5 +1,13 @@
 /** Applies the items and records that peers send. */
-import type { Decision, Item, Lease, Limits, MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
+import type {
+  Decision,
+  IdleDeadline,
+  Item,
+  Limits,
+  MaybePromise,
+  SessionKey,
+  SessionRecord,
+} from '@sojourn/core/internal'
 import {
   decodeItem,
   decodeRecord,
@@ -55,7 +63,7 @@ export const recordOf = (reading: Reading): SessionRecord | undefined =>
 export class Intake {
   readonly #options: IntakeOptions
   /** Leases whose idle timeout the current merges have replaced. */
-  readonly #replaced = new Map<SessionKey, Lease>()
+  readonly #replaced = new Map<SessionKey, IdleDeadline>()
 
   constructor(options: IntakeOptions) {
     this.#options = options
@@ -111,7 +119,7 @@ export class Intake {
     }
     for (const written of this.#restoreChoices()) writes.add(written)
     // Delays the acknowledgement, which makes the peer pause.
-    const room = store.room()
+    const room = store.whenWritable()
     if (room) writes.add(room)
     return { writes: [...writes], wants: [...wants] }
   }
@@ -174,6 +182,6 @@ export class Intake {
     })
     if (refused > 0) this.#refused(region, refused)
     await Promise.all(keys.map((key) => store.written(key)))
-    await store.room()
+    await store.whenWritable()
   }
 }

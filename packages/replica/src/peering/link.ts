@@ -13,13 +13,13 @@ import {
   type Records,
 } from '@sojourn/wire'
 import type { Met, Peer } from './handshake.js'
+import { LinkHeartbeat } from './heartbeat.js'
 import { Inbound } from './inbound.js'
 import type { Applied } from './intake.js'
 import type { LinkHost } from './link-host.js'
 import { Outbound } from './outbound.js'
-import { Pulse } from './pulse.js'
 import { Acknowledgements } from './replication-progress.js'
-import { SocketRoom } from './socket-room.js'
+import { SocketCapacity } from './socket-capacity.js'
 
 /** Why a replica that may have lost its shard has no links. */
 export const LAPSED = 'the process cannot renew its lease in the database'
@@ -38,9 +38,9 @@ export class Link {
   /** The sequence through which the peer held our feed, according to its hello. */
   readonly #heldFrom: number
   readonly #acks: Acknowledgements
-  readonly #room: SocketRoom
+  readonly #room: SocketCapacity
   #heartbeatTimer: Timer | undefined
-  readonly pulse: Pulse
+  readonly heartbeat: LinkHeartbeat
   /** The last reported end of the peer's feed. */
   #peerHead: number | undefined
   /** The first one. With continuous writes, the last one is always ahead. */
@@ -56,12 +56,12 @@ export class Link {
     this.dialed = peer.dialed
     this.#agreement = peer.agreement
     this.peer = { region: peer.region, feed: hello.feed, linked: new Set([hello.feed, ...hello.linked]) }
-    this.pulse = new Pulse({ ...host, region: peer.region, greetedMs })
-    this.pulse.checkSkew(hello, greetedMs)
+    this.heartbeat = new LinkHeartbeat({ ...host, region: peer.region, greetedMs })
+    this.heartbeat.checkSkew(hello, greetedMs)
     const { store, progress, limits, clock } = host
     progress.introduce(peer.region, hello.feed, hello.vector)
     const from = resumeFrom(progress.vector, hello.feed, hello.lineage)
-    progress.claim(hello.feed, from)
+    progress.advance(hello.feed, from)
     progress.retire(peer.region, hello.feed, hello.lineage)
     this.#acks = new Acknowledgements({
       peer: this.peer,
@@ -72,7 +72,7 @@ export class Link {
       send: (acks) => this.send(acks),
     })
     const { maxBufferedBytes } = limits
-    this.#room = new SocketRoom({ connection, clock, maxBufferedBytes, overloaded: (error) => this.close(error) })
+    this.#room = new SocketCapacity({ connection, clock, maxBufferedBytes, overloaded: (error) => this.close(error) })
     this.inbound = new Inbound({
       peer: this.peer,
       progress,
@@ -84,7 +84,7 @@ export class Link {
       resume: (position, epoch) => this.send({ type: 'resume', epoch, from: position, linked: host.linked() }),
       received: (through, epoch) => this.send({ type: 'received', through, epoch }),
       settle: () => host.settle(),
-      claimed: (prompt, whole) => {
+      onAcknowledged: (prompt, whole) => {
         this.#acks.owe(prompt)
         if (whole) host.delivered(this)
       },
@@ -117,8 +117,8 @@ export class Link {
       state: this.#outbound.state,
       unacked,
       lagMs: since === undefined ? 0 : Math.max(0, clock.monotonic() - since),
-      rttMs: this.pulse.rttMs,
-      skewMs: this.pulse.skewMs,
+      rttMs: this.heartbeat.rttMs,
+      skewMs: this.heartbeat.skewMs,
       bufferedBytes: this.#connection.bufferedBytes,
       toReceive:
         this.#peerHead === undefined ? undefined : Math.max(0, this.#peerHead - progress.through(this.peer.feed)),
@@ -181,13 +181,13 @@ export class Link {
   }
 
   /** True if the socket has room for more data. */
-  get hasRoom(): boolean {
-    return this.#room.hasRoom
+  get hasCapacity(): boolean {
+    return this.#room.hasCapacity
   }
 
   /** @throws an error after which the connection must be closed */
   received(frame: Uint8Array): void {
-    this.pulse.heard()
+    this.heartbeat.heard()
     this.#dispatch(decodeMessage(frame, this.#host.limits.maxFrameBytes))
   }
 
@@ -228,7 +228,7 @@ export class Link {
         break
       case 'digest':
         // A peer that has not read earlier messages gets no answer. It will compare again.
-        if (this.hasRoom) this.#answer(host.digests.received(this.peer, message))
+        if (this.hasCapacity) this.#answer(host.digests.received(this.peer, message))
         break
       case 'versions':
         this.#follow(host.digests.compared(this.peer, message).then((messages) => messages && this.#sendAll(messages)))
@@ -296,9 +296,9 @@ export class Link {
   }
 
   /** Called when a feed is held further here, so that left-out entries may be claimable. */
-  claimed(feed: FeedId): void {
+  onFeedAdvanced(feed: FeedId): void {
     if (feed !== this.peer.feed) {
-      this.#outbound.claimed(feed)
+      this.#outbound.onFeedAdvanced(feed)
       if (!this.peer.linked.has(feed)) this.#acks.owe(false)
     }
   }
@@ -323,7 +323,7 @@ export class Link {
   #beat(): void {
     const { clock, heartbeatMs, linkTimeoutMs } = this.#host
     if (this.#closed) return
-    if (this.pulse.isSilent())
+    if (this.heartbeat.isSilent())
       this.close(new SojournError('LINK_TIMEOUT', `the peer was silent for ${linkTimeoutMs} ms`))
     else if (!this.#host.isOwner()) this.close(new SojournError('LINK_CLOSED', LAPSED))
     else {
@@ -332,15 +332,15 @@ export class Link {
     }
   }
 
-  /** Sends a heartbeat, which the peer answers with its next one; {@link pulse} shows if that has arrived. */
+  /** Sends a heartbeat, which the peer answers with its next one; {@link heartbeat} shows if that has arrived. */
   challenge(): void {
     const { store, progress } = this.#host
     // A socket without room needs no additional heartbeats.
-    if (!this.hasRoom) return
+    if (!this.hasCapacity) return
     this.#outbound.flushLeftOut()
     this.send({
       type: 'heartbeat',
-      ...this.pulse.beat(),
+      ...this.heartbeat.beat(),
       head: store.committed,
       sum: this.#host.digests.sum,
       vector: progress.held(),
@@ -350,7 +350,7 @@ export class Link {
 
   #heartbeat(message: Heartbeat): void {
     const { progress } = this.#host
-    this.pulse.received(message)
+    this.heartbeat.received(message)
     this.#setLinked(message.linked)
     const { region, feed: holder } = this.peer
     this.#acked(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))

@@ -1,18 +1,18 @@
 /** The links of a replica, at most one per region. */
 import type { Connection, ConnectionHandler, FeedId, Listener, Random, Transport } from '@sojourn/core/internal'
 import { messageOf, parseError, quoted, SojournError } from '@sojourn/core/internal'
-import type { Hello, LinkFailure, Speech } from '@sojourn/wire'
+import type { Hello, LinkFailure, ProtocolOffer } from '@sojourn/wire'
 import { SplitGate, type SplitGateOptions } from '../moving/split-gate.js'
 import { Dialers } from './dialers.js'
 import { DuplicateRegions } from './duplicate-regions.js'
 import { FirstLinks } from './first-links.js'
 import { FormatGate, type FormatGateOptions } from './format-gate.js'
 import { Handshake, type Met } from './handshake.js'
-import { settleClaims } from './inbound.js'
+import { settleAcknowledgements } from './inbound.js'
 import { LAPSED, Link } from './link.js'
 import { type Failures, type LinkChange, LinkHistory, type Traffic } from './link-history.js'
 import type { LinkHost } from './link-host.js'
-import { type Ended, PendingLink } from './pending-link.js'
+import { type ConnectionEnd, PendingLink } from './pending-link.js'
 import { type OptionHashes, SharedOptions } from './shared-options.js'
 import { Stalls } from './stalls.js'
 import type { Succession } from './succession.js'
@@ -26,7 +26,7 @@ export interface LinksOptions
   readonly secret: string
   readonly acceptedSecret: string | undefined
   /** The protocol versions of this side. */
-  readonly speech: Speech
+  readonly protocolOffer: ProtocolOffer
   readonly sharedOptions: OptionHashes
   readonly random: Random
   readonly transport: Transport
@@ -87,7 +87,7 @@ export class Links {
       options: new SharedOptions(options.sharedOptions, options.host.failed),
       linked: () => this.linked,
       settle: () => {
-        settleClaims([...this.#links.values()].map((link) => link.inbound))
+        settleAcknowledgements([...this.#links.values()].map((link) => link.inbound))
         this.#stalls.watch()
       },
       delivered: (link) => this.#stalls.delivered(link),
@@ -199,7 +199,7 @@ export class Links {
 
   /** Peers that keep the link to another process of this region. */
   get takenAt(): string[] {
-    return this.#history.takenAt((region) => (this.#links.get(region)?.pulse.ageMs ?? 0) >= KEPT_MS)
+    return this.#history.takenAt((region) => (this.#links.get(region)?.heartbeat.ageMs ?? 0) >= KEPT_MS)
   }
 
   dialAll(): void {
@@ -279,7 +279,7 @@ export class Links {
       region,
       secret,
       acceptedSecret,
-      speech: this.format.speech,
+      protocolOffer: this.format.protocolOffer,
       random,
       dials,
       isMember: (name) => peers.has(name),
@@ -296,7 +296,7 @@ export class Links {
   }
 
   /** Called when a connection ended before it became a link. */
-  #refused({ region, code, fault, why }: Ended, isDialed: boolean): void {
+  #refused({ region, code, fault, why }: ConnectionEnd, isDialed: boolean): void {
     // These failures are expected after closing, isolating, or changing an address.
     if (isDialed && (this.#closed || this.#isolated || !this.#dialers.has(region))) return
     if (code === 'LINK_DUPLICATE') return
@@ -310,7 +310,7 @@ export class Links {
     this.#options.changed({ region, state: known === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused', ...failure })
   }
 
-  #noted({ region, code = 'LINK_CLOSED', fault, why }: Ended): Omit<LinkFailure, 'at'> {
+  #noted({ region, code = 'LINK_CLOSED', fault, why }: ConnectionEnd): Omit<LinkFailure, 'at'> {
     const isUnreachable = code === 'LINK_UNREACHABLE' || (code === 'LINK_CLOSED' && fault !== undefined)
     const failure = { code, reason: isUnreachable ? (fault ?? 'other') : code, why }
     if (this.#options.peers.has(region)) this.#history.failed(region, { ...failure, at: this.#host.clock.now() })
@@ -372,7 +372,7 @@ export class Links {
     return link
   }
 
-  #lost(link: Link, { code, fault, why }: Ended): void {
+  #lost(link: Link, { code, fault, why }: ConnectionEnd): void {
     link.stop()
     this.#stalls.forget(link)
     const { region } = link.peer
@@ -384,6 +384,6 @@ export class Links {
     this.#options.changed({ region, state: 'down', ...(code && { code }), reason, why })
     // Without this check, a link that always fails at once, for example because of a full disk, would be dialed without
     // delays.
-    this.#dialers.lost(region, link.pulse.ageMs >= STEADY_MS && code !== 'LINK_VERSION')
+    this.#dialers.lost(region, link.heartbeat.ageMs >= STEADY_MS && code !== 'LINK_VERSION')
   }
 }

@@ -3,7 +3,7 @@
  * records.
  */
 import type { Clock, Connection, FeedId, Limits, Timer } from '@sojourn/core/internal'
-import { encodeItem, nextTurn } from '@sojourn/core/internal'
+import { encodeItem, nextTick } from '@sojourn/core/internal'
 import type { FeedCursor, RecordStore } from '@sojourn/store'
 import type { Peer } from './handshake.js'
 import type { ReplicationProgress } from './replication-progress.js'
@@ -123,8 +123,8 @@ export class Outbound {
   }
 
   /** Called when more of another feed is held here. */
-  claimed(feed: FeedId): void {
-    if (!this.#segments.claimed(feed)) return
+  onFeedAdvanced(feed: FeedId): void {
+    if (!this.#segments.onFeedAdvanced(feed)) return
     this.#options.clock.soon(() => {
       if (this.#segments.holdsDue && this.state === 'live') this.#segments.send([], this.#position, 'live')
     })
@@ -202,7 +202,7 @@ export class Outbound {
     for (const commit of store.tail.after(this.#position)) {
       through = commit.sequence
       if (segments.leavesOut(commit.sequence, commit.origin)) continue
-      segments.seal()
+      segments.close()
       items.push(commit.item)
       bytes += commit.item.length
       if (bytes >= limits.targetFrameBytes) break
@@ -254,7 +254,7 @@ export class Outbound {
       if (row === undefined) break
       scan.isPartial = true
       this.#position = Math.max(this.#position, row.sequence)
-      if (count % ROWS_A_TURN === 0) await nextTurn(clock)
+      if (count % ROWS_A_TURN === 0) await nextTick(clock)
       if (this.#state !== scan) return
       if (segments.leavesOut(row.sequence, row.origin)) continue
       const found = store.journaled(row.key)
@@ -263,7 +263,7 @@ export class Outbound {
       // Corrupt records are skipped. When a peer has healed them, they are committed again.
       if (held.state !== 'held') continue
       const item = encodeItem({ type: 'record', key: row.key, record: held.encoded })
-      segments.seal()
+      segments.close()
       items.push(item)
       bytes += item.length
       if (bytes < limits.targetFrameBytes) continue

@@ -5,7 +5,7 @@ import type { Handshake, Met } from './handshake.js'
 import type { Link } from './link.js'
 
 /** The end of a connection. */
-export interface Ended {
+export interface ConnectionEnd {
   readonly region: string
   readonly code?: ErrorCode | undefined
   readonly fault?: ConnectionFault | undefined
@@ -28,7 +28,7 @@ export interface PendingLinkOptions {
   readonly heard: (region: string, bytes: number) => void
   /** The connection has ended or become a link. */
   readonly settled: (pending: PendingLink) => void
-  readonly ended: (link: Link | undefined, ended: Ended) => void
+  readonly ended: (link: Link | undefined, ended: ConnectionEnd) => void
   /** Called with unexpected errors. */
   readonly failed: (error: unknown) => void
 }

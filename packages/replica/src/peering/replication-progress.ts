@@ -1,7 +1,7 @@
 /** Tracks the progress of all regions on all feeds. */
-import type { Ancestor, Clock, FeedId, Held, Timer, Vector } from '@sojourn/core/internal'
+import type { Ancestor, Clock, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
 import { heldThrough, quoted, raise, SojournError } from '@sojourn/core/internal'
-import type { Acks, Holding } from '@sojourn/wire'
+import type { Acks, FeedProgress } from '@sojourn/wire'
 import type { Peer } from './handshake.js'
 
 interface Holder {
@@ -13,12 +13,12 @@ export interface KnowledgeOptions {
   readonly region: string
   /** This replica's own feed. */
   readonly feed: FeedId
-  readonly restored: readonly Held[]
+  readonly restored: readonly VectorEntry[]
   readonly maxFeeds: number
   /** The last sequence of this replica's own feed on the disk. */
   readonly committed: () => number
   /** Called when a feed is held further here. */
-  readonly claimed: (feed: FeedId) => void
+  readonly onFeedAdvanced: (feed: FeedId) => void
   /** Called when a region holds more of this replica's own feed. */
   readonly acked: (region: string, through: number) => void
 }
@@ -46,8 +46,8 @@ export class ReplicationProgress {
   }
 
   /** The vector as a list, for messages and the store. */
-  held(except: ReadonlySet<FeedId> = new Set()): Held[] {
-    const out: Held[] = []
+  held(except: ReadonlySet<FeedId> = new Set()): VectorEntry[] {
+    const out: VectorEntry[] = []
     for (const [feed, through] of this.#vector) if (!except.has(feed)) out.push({ feed, through })
     return out
   }
@@ -57,15 +57,15 @@ export class ReplicationProgress {
   }
 
   /** Raises the vector: everything of `feed` up to a sequence is on the disk here. */
-  claim(feed: FeedId, through: number): void {
+  advance(feed: FeedId, through: number): void {
     if (feed === this.#options.feed || this.#isRetired(feed) || !raise(this.#vector, feed, through)) return
     this.#trim(this.#vector)
     if ((this.#scanned.get(feed) ?? 0) <= through) this.#scanned.delete(feed)
-    this.#options.claimed(feed)
+    this.#options.onFeedAdvanced(feed)
   }
 
   /** Incomplete scans. */
-  scans(): Held[] {
+  scans(): VectorEntry[] {
     return [...this.#scanned].map(([feed, through]) => ({ feed, through }))
   }
 
@@ -87,7 +87,7 @@ export class ReplicationProgress {
    * Handles the hello of a peer, which replaces the known state of its region.
    * @throws LINK_REGION if it claims another region's feed
    */
-  introduce(region: string, holder: FeedId, vector: readonly Held[]): void {
+  introduce(region: string, holder: FeedId, vector: readonly VectorEntry[]): void {
     const owner = holder === this.#options.feed ? this.#options.region : this.#holders.get(holder)?.region
     if (owner !== undefined && owner !== region)
       throw new SojournError('LINK_REGION', `${quoted(region)} claims the feed of ${quoted(owner)} as its own`)
@@ -154,7 +154,7 @@ export class ReplicationProgress {
    * Stores a reported holding. Returns true if it was new.
    * @throws FRAME_INVALID for an acknowledgement of commits that were never sent, because quorums rely on it
    */
-  learn({ region, holder, feed, through }: Holding): boolean {
+  learn({ region, holder, feed, through }: FeedProgress): boolean {
     if (holder === this.#options.feed || this.#isRetired(holder) || this.#isRetired(feed)) return false
     if (feed === this.#options.feed && through > this.#options.committed())
       throw new SojournError('FRAME_INVALID', `sequence ${through} was acknowledged but never sent`)
@@ -188,7 +188,7 @@ export class ReplicationProgress {
    * @param linked the feeds that the peer receives over its own links
    * @param linkedHere the feeds that this replica receives over its links
    */
-  *holdingsFor(peer: FeedId, linked: ReadonlySet<FeedId>, linkedHere: readonly FeedId[]): Iterable<Holding> {
+  *holdingsFor(peer: FeedId, linked: ReadonlySet<FeedId>, linkedHere: readonly FeedId[]): Iterable<FeedProgress> {
     const { region, feed: holder } = this.#options
     for (const [feed, through] of this.#vector)
       if (feed === peer || !linked.has(feed) || !linkedHere.includes(feed)) yield { region, holder, feed, through }

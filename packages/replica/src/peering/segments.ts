@@ -75,7 +75,7 @@ export class Segments {
    * Called when more of another feed is held here. Returns true if the peer must be told, because it does not receive
    * that feed itself.
    */
-  claimed(feed: FeedId): boolean {
+  onFeedAdvanced(feed: FeedId): boolean {
     const { peer } = this.#options
     if (feed === peer.feed || peer.linked.has(feed) || this.#holdsDue) return false
     this.#holdsDue = true
@@ -96,8 +96,8 @@ export class Segments {
   }
 
   /** Called when an entry is sent: the needs of earlier ones are complete. */
-  seal(): void {
-    this.#needs.seal()
+  close(): void {
+    this.#needs.close()
   }
 
   send(items: Uint8Array[], through: number, mode: Segment['mode']): void {
@@ -134,7 +134,7 @@ class NeedList {
     else this.#run.set(origin.feed, { at, through: origin.sequence })
   }
 
-  seal(): void {
+  close(): void {
     if (this.#run.size === 0) return
     const needs = [...this.#run].map(([feed, need]) => ({ feed, ...need }))
     this.#needs.push(...needs.sort((a, b) => a.at - b.at))
@@ -142,7 +142,7 @@ class NeedList {
   }
 
   take(): Need[] {
-    this.seal()
+    this.close()
     return this.#needs.splice(0)
   }
 }

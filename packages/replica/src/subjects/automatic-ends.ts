@@ -3,12 +3,12 @@ import type { EndReason, SessionKey } from '@sojourn/core/internal'
 import { endSession, GONE } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Events } from '../events.js'
-import type { Settings } from '../options.js'
+import type { ReplicaSettings } from '../options.js'
 import type { Outbox } from '../outbox/outbox.js'
 
 export interface AutomaticEndsOptions {
   readonly store: RecordStore
-  readonly settings: Pick<Settings, 'reuse' | 'maxLifetimeMs' | 'ports'>
+  readonly settings: Pick<ReplicaSettings, 'reuse' | 'maxLifetimeMs' | 'ports'>
   readonly events: Events
   readonly outbox: Pick<Outbox, 'reused'>
   readonly failed: (error: unknown) => void

@@ -26,7 +26,7 @@ import {
   sessionKey,
   withLabels,
 } from '@sojourn/core/internal'
-import type { Settings } from '../options.js'
+import type { ReplicaSettings } from '../options.js'
 import { SubjectKeys } from './subject-keys.js'
 import type { SubjectEntry, Subjects } from './subjects.js'
 
@@ -68,7 +68,12 @@ export class Logins {
 
   /** @param actor the actor for the stamps of logins */
   constructor(
-    { region, subjectKey, maxClockSkewMs, ports }: Pick<Settings, 'region' | 'subjectKey' | 'maxClockSkewMs' | 'ports'>,
+    {
+      region,
+      subjectKey,
+      maxClockSkewMs,
+      ports,
+    }: Pick<ReplicaSettings, 'region' | 'subjectKey' | 'maxClockSkewMs' | 'ports'>,
     actor: ActorId,
     subjects: Subjects,
   ) {
@@ -123,9 +128,9 @@ export class Logins {
     const amr = auth?.amr ?? []
     if (amr.length > MAX_AMR) refuseOption('auth.amr', `has ${amr.length} methods. Give at most ${MAX_AMR}`)
     const hash = subject === undefined ? undefined : this.hashOf(subject)
-    const sealedSubject =
-      subject === undefined || subject.startsWith(KEY_SUBJECT) ? undefined : this.#keyed.seal(subject)
-    const details = encodeDetails({ sealedSubject, device, time, acr: auth?.acr, amr, region: this.#region })
+    const encryptedSubject =
+      subject === undefined || subject.startsWith(KEY_SUBJECT) ? undefined : this.#keyed.encrypt(subject)
+    const details = encodeDetails({ encryptedSubject, device, time, acr: auth?.acr, amr, region: this.#region })
     const providerSession = this.#providerSession(login)
     const stamp =
       loggedInAt === undefined
@@ -182,9 +187,9 @@ export class Logins {
   }
 
   #open(details: Uint8Array): ShownIdentity {
-    const { sealedSubject, device, time, acr, amr } = decodeDetails(details)
+    const { encryptedSubject, device, time, acr, amr } = decodeDetails(details)
     return {
-      subject: sealedSubject && this.openSubject(sealedSubject),
+      subject: encryptedSubject && this.openSubject(encryptedSubject),
       device,
       // Shared by all readers of the record.
       auth: Object.freeze({

@@ -1,7 +1,7 @@
 /** Hashes subjects, so that regions can find them, and encrypts them, with keys derived from that of the cluster. */
 import { createHmac, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto'
 import { KEY_BYTES, type ProviderSession, type Random, type SubjectHash } from '@sojourn/core/internal'
-import { NONCE_BYTES, openBytes, sealBytes } from '@sojourn/store/keys'
+import { encryptBytes, NONCE_BYTES, openBytes } from '@sojourn/store/keys'
 
 const DERIVED_BYTES = 32
 /** An encrypted subject is not bound to a record. */
@@ -44,8 +44,8 @@ export class SubjectKeys {
    * Returns nonce, ciphertext and tag. Random nonces are safe for 2^32 encryptions (NIST SP 800-38D, 8.3), far more
    * than one key will see.
    */
-  seal(subject: string): Uint8Array {
-    return sealBytes(this.#sealing, this.#random.bytes(NONCE_BYTES), ANYWHERE, Buffer.from(subject))
+  encrypt(subject: string): Uint8Array {
+    return encryptBytes(this.#sealing, this.#random.bytes(NONCE_BYTES), ANYWHERE, Buffer.from(subject))
   }
 
   /** Undefined if the bytes are invalid or were encrypted with another key. */

@@ -7,7 +7,7 @@ import type {
   Clock,
   Cutoff,
   CutoffEntry,
-  Lease,
+  IdleDeadline,
   Limit,
   LiveRecord,
   ProviderSession,
@@ -23,12 +23,12 @@ import {
   cutoffKey,
   cutSession,
   GONE,
-  holderOf,
-  holderRecord,
   isVisible,
   joinRecords,
-  nextTurn,
+  nextTick,
   providerSessionOf,
+  providerSubjectOf,
+  providerSubjectRecord,
   sameRecord,
   Task,
 } from '@sojourn/core/internal'
@@ -57,7 +57,7 @@ export interface SubjectsOptions {
 /** A live session of a subject, without its data, because the data of all its sessions may not fit into memory. */
 export interface SubjectEntry {
   readonly key: SessionKey
-  readonly lease: Lease
+  readonly lease: IdleDeadline
   readonly limit: Limit
   readonly authentication: Authentication
   readonly providerSession: ProviderSession | undefined
@@ -143,7 +143,7 @@ export class Subjects {
       keys.push(key)
       const cutoff = entry.record.kind === 'ended' ? entry.record.cutoff : undefined
       if (cutoff === undefined) continue
-      const holder = this.#origins.get(cutoff.subject)?.holder ?? holderOf(entry.record) ?? cutoff.subject
+      const holder = this.#origins.get(cutoff.subject)?.holder ?? providerSubjectOf(entry.record) ?? cutoff.subject
       for (const session of this.#options.store.index.keysOfSubject(holder)) keys.push(session)
     }
     return keys
@@ -214,7 +214,7 @@ export class Subjects {
     const shown: SubjectEntry[] = []
     const keys = await this.#keysOf(name)
     for (const [count, key] of keys.entries()) {
-      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await nextTurn(clock)
+      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await nextTick(clock)
       store.readAhead(keys, count)
       const entry = await store.readCommitted(key, 'scan')
       if (entry.state !== 'held' || !isVisible(entry.record, clock.now())) continue
@@ -236,7 +236,7 @@ export class Subjects {
 
   async #work(): Promise<void> {
     this.#task.enter()
-    await nextTurn(this.#options.clock)
+    await nextTick(this.#options.clock)
     for (const subject of this.#due) {
       if (this.#task.isClosed) break
       // Deleted first, so that later changes are handled again.
@@ -261,7 +261,7 @@ export class Subjects {
     if (origin === undefined) return
     const made = await this.#options.store.transact(cutoffKey(session), (reading) => {
       const current = reading.state === 'held' ? reading.record : undefined
-      const holder = holderRecord(origin.holder, origin.stamp, origin.horizon)
+      const holder = providerSubjectRecord(origin.holder, origin.stamp, origin.horizon)
       const next = current ? joinRecords(current, holder) : holder
       return current && sameRecord(current, next) ? GONE : { next, item: undefined, event: undefined }
     })
@@ -274,7 +274,7 @@ export class Subjects {
     const { store, clock } = this.#options
     if (!this.#cutoffs.has(subject)) return
     for (const [count, key] of (await this.#keysOf(subject)).entries()) {
-      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await nextTurn(clock)
+      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await nextTick(clock)
       const made = await store.transact(key, (reading) => {
         if (reading.state !== 'held' || reading.record.kind !== 'live') return GONE
         const entry = this.cutOf(key, reading.record)
@@ -300,7 +300,7 @@ export class Subjects {
 }
 
 const holderIn = (reading: Reading | undefined): SubjectHash | undefined =>
-  reading?.state === 'held' ? holderOf(reading.record) : undefined
+  reading?.state === 'held' ? providerSubjectOf(reading.record) : undefined
 
 const byLogin = (a: SubjectEntry, b: SubjectEntry): number =>
   compareStamps(a.authentication.stamp, b.authentication.stamp) || (a.key < b.key ? -1 : 1)

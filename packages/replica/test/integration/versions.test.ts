@@ -37,19 +37,19 @@ describe('links', () => {
     ['a later version', { max: 9 }, LINK_DIALECT.newest, ['digest', 'options', 'events', 'format', 'split']],
     ['an unknown capability', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
     ['an older version', OLDER, 1, []],
-  ] as const)('[WIRE-4] negotiate with a peer that offers %s', async (_what, speech, version, capabilities) => {
-    const peer = await linkAs(a, 'b', {}, speech)
+  ] as const)('[WIRE-4] negotiate with a peer that offers %s', async (_what, protocolOffer, version, capabilities) => {
+    const peer = await linkAs(a, 'b', {}, protocolOffer)
     await until(() => a.status().links.b?.state === 'live', 'the link')
     expect(a.status().links.b).toMatchObject({ version, capabilities })
     peer.socket.terminate()
   })
 
   it('[WIRE-4] send digests only to peers that support them', async () => {
-    for (const [speech, isSent] of [
+    for (const [protocolOffer, isSent] of [
       [{}, true],
       [OLDER, false],
     ] as const) {
-      const peer = await linkAs(a, 'b', {}, speech)
+      const peer = await linkAs(a, 'b', {}, protocolOffer)
       const beats = () => peer.received.filter(({ type }) => type === 'heartbeat').length
       const timer = setInterval(() => peer.beat({ sum: 'ff'.repeat(8) }), 5)
       if (isSent) await peer.next('digest')

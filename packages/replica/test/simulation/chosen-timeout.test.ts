@@ -1,5 +1,5 @@
 /** Checks that an idle timeout chosen for one session survives concurrent renewals in other regions. */
-import { joinLeases, type Lease, nextStamp, openLease, renewLease, restoreChoice } from '@sojourn/core/internal'
+import { type IdleDeadline, joinLeases, nextStamp, openLease, renewLease, restoreChoice } from '@sojourn/core/internal'
 import { RegionWorld } from '@sojourn/sim'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -54,7 +54,7 @@ describe('[EXP-6] a chosen idle timeout', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), fc.option(region, { freq: 2 }), (steps, earlier) => {
         let [now, chosen] = [1e12, USUAL]
-        const leases: Lease[] = ACTORS.map(() => openLease(USUAL, now, ACTORS[0]!))
+        const leases: IdleDeadline[] = ACTORS.map(() => openLease(USUAL, now, ACTORS[0]!))
         let latestDeadline = leases[0]!.deadline
         const merge = (at: number, from: number) => {
           const merged = joinLeases(leases[at]!, leases[from]!)

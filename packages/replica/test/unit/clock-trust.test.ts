@@ -1,7 +1,7 @@
 /** Tests when a replica trusts its wall clock, and which time it uses otherwise. */
 import type { Clock } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-import { type ClockView, doubtOf } from '../../src/agreement/clock-trust.js'
+import { type ClockView, clockSkewOf } from '../../src/agreement/clock-trust.js'
 import { TrustedClock } from '../../src/agreement/trusted-clock.js'
 
 const SKEW = 5_000
@@ -17,7 +17,7 @@ const view = (more: Partial<ClockView> = {}): ClockView => ({
 const around = (center: number) => ({ min: center - SKEW, max: center + SKEW })
 
 describe('[CLOCK-1] the decision to trust the wall clock', () => {
-  it.each<[string, Partial<ClockView>, ReturnType<typeof doubtOf>]>([
+  it.each<[string, Partial<ClockView>, ReturnType<typeof clockSkewOf>]>([
     ['trusts a steady clock without peers', {}, undefined],
     ['trusts a drift within the allowed skew', { offset: SKEW }, undefined],
     ['distrusts a jump forward without peers', { offset: HOUR }, around(0)],
@@ -38,7 +38,7 @@ describe('[CLOCK-1] the decision to trust the wall clock', () => {
     ['distrusts it if two of three peers disagree', { peers: [HOUR, 0, HOUR] }, around(HOUR)],
     ['trusts it if two of four peers disagree', { peers: [HOUR, 0, HOUR, 0] }, undefined],
   ])('%s', (_, more, doubt) => {
-    expect(doubtOf(view(more))).toEqual(doubt)
+    expect(clockSkewOf(view(more))).toEqual(doubt)
   })
 })
 

@@ -2,7 +2,7 @@
 import type { Clock } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { TrustedClock } from '../../src/agreement/trusted-clock.js'
-import { Pulse } from '../../src/peering/pulse.js'
+import { LinkHeartbeat } from '../../src/peering/heartbeat.js'
 
 const START = 1_800_000_000_000
 const SKEW = 5_000
@@ -18,7 +18,7 @@ const clockAfterDelay = (waitedMs: number) => {
   }
   const clock = new TrustedClock({ clock: raw, maxSkewMs: SKEW, isPeer: () => true, peerCount: () => 1 })
   const options = { heartbeatMs: 1_000, linkTimeoutMs: 5_000, maxClockSkewMs: SKEW }
-  const pulse = new Pulse({ ...options, region: 'us', clock, greetedMs: waitedMs })
+  const pulse = new LinkHeartbeat({ ...options, region: 'us', clock, greetedMs: waitedMs })
   const first = { type: 'heartbeat', sentAt: 1, echo: 0, echoAge: 0, head: 0, sum: '', vector: [], linked: [] } as const
   pulse.received({ ...first, clock: START, isClockSure: true })
   return clock

@@ -1,19 +1,19 @@
 /** Tests which feeds the version vector keeps and which it evicts. */
-import type { Held } from '@sojourn/core/internal'
+import type { VectorEntry } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { ReplicationProgress } from '../../src/peering/replication-progress.js'
 
 const feedOf = (n: number) => n.toString(16).padStart(32, '0')
 const OWN = feedOf(0xffff)
 
-const open = (maxFeeds: number, restored: readonly Held[] = []) =>
+const open = (maxFeeds: number, restored: readonly VectorEntry[] = []) =>
   new ReplicationProgress({
     region: 'a',
     feed: OWN,
     restored,
     maxFeeds,
     committed: () => 1_000,
-    claimed: () => {},
+    onFeedAdvanced: () => {},
     acked: () => {},
   })
 
@@ -31,8 +31,8 @@ describe('[SYNC-2] the bounded version vector', () => {
   it('evicts the feed that has been idle longest, but never the current feed of a region', () => {
     const progress = open(4)
     link(progress, 'b', feedOf(1))
-    progress.claim(feedOf(1), 7)
-    for (let n = 10; n < 30; n++) progress.claim(feedOf(n), 1)
+    progress.advance(feedOf(1), 7)
+    for (let n = 10; n < 30; n++) progress.advance(feedOf(n), 1)
     expect(progress.through(feedOf(1))).toBe(7)
     expect([...progress.vector.keys()]).toEqual([1, 27, 28, 29].map(feedOf))
   })
@@ -40,22 +40,22 @@ describe('[SYNC-2] the bounded version vector', () => {
   it('drops the feeds of previous incarnations, and ignores later reports about them', () => {
     const progress = open(64, [{ feed: feedOf(1), through: 5 }])
     link(progress, 'b', feedOf(3), [feedOf(2), feedOf(1)])
-    progress.claim(feedOf(1), 9)
-    progress.claim(feedOf(2), 9)
+    progress.advance(feedOf(1), 9)
+    progress.advance(feedOf(2), 9)
     expect(progress.held()).toEqual([])
     expect(progress.learn({ region: 'b', holder: feedOf(2), feed: OWN, through: 3 })).toBe(false)
     // A region that has lost its disk does not know its former feed. Its new feed is sufficient.
-    progress.claim(feedOf(3), 4)
+    progress.advance(feedOf(3), 4)
     link(progress, 'b', feedOf(4))
-    progress.claim(feedOf(3), 9)
-    progress.claim(feedOf(4), 1)
+    progress.advance(feedOf(3), 9)
+    progress.advance(feedOf(4), 1)
     expect(progress.held()).toEqual([{ feed: feedOf(4), through: 1 }])
   })
 
   it('keeps the current feed of a region when another region lists it as an ancestor', () => {
     const progress = open(64)
     link(progress, 'b', feedOf(1))
-    progress.claim(feedOf(1), 7)
+    progress.advance(feedOf(1), 7)
     link(progress, 'c', feedOf(2), [feedOf(1), OWN])
     expect(progress.through(feedOf(1))).toBe(7)
     expect(progress.learn({ region: 'b', holder: feedOf(1), feed: OWN, through: 3 })).toBe(true)

@@ -1,5 +1,5 @@
 /** Tests how a restarted replica confirms with its peers that its store was not rolled back or copied. */
-import type { Ancestor, Held } from '@sojourn/core/internal'
+import type { Ancestor, VectorEntry } from '@sojourn/core/internal'
 import { systemClock } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 import { Succession } from '../../src/peering/succession.js'
@@ -14,9 +14,9 @@ const [OWN, LAST, LOST, US, AP] = ['a0', 'a1', 'a2', 'b0', 'c0'].map((byte) => b
 const HEAD = 7
 const NOTED_MS = 5_000
 
-const held = (...feeds: readonly string[]): Held[] => feeds.map((feed) => ({ feed, through: HEAD }))
+const held = (...feeds: readonly string[]): VectorEntry[] => feeds.map((feed) => ({ feed, through: HEAD }))
 
-const open = (regions: readonly string[], restored: readonly Held[] = []) => {
+const open = (regions: readonly string[], restored: readonly VectorEntry[] = []) => {
   let now = 0
   const peers = new Map(regions.map((region) => [region, null]))
   const store = { actor: OWN, lineage: held(LAST), recovered: { progress: { vector: restored } } }
@@ -27,8 +27,12 @@ const open = (regions: readonly string[], restored: readonly Held[] = []) => {
     pass: (ms: number) => {
       now += ms
     },
-    greeted: (region: string, vector: readonly Held[], feed = region === 'us' ? US : AP, lineage: Ancestor[] = []) =>
-      succession.greeted(region, { feed, lineage, vector }),
+    greeted: (
+      region: string,
+      vector: readonly VectorEntry[],
+      feed = region === 'us' ? US : AP,
+      lineage: Ancestor[] = [],
+    ) => succession.greeted(region, { feed, lineage, vector }),
     /** Simulates a response from the peer, and waits until the peer has persisted this incarnation. */
     settled(region: string) {
       succession.answered(region)

@@ -25,7 +25,7 @@ const extreme = (all: readonly SessionFigures[], pick: typeof Math.min): Session
 const isEntry = (value: unknown): value is HistoryEntry =>
   Array.isArray(value) && Number.isSafeInteger(value[0]) && sessionFigures.fault(value[1]) === undefined
 
-export class History {
+export class ActivityHistory {
   #steps = new Map<number, SessionFigures>()
 
   get entries(): readonly HistoryEntry[] {

@@ -4,13 +4,13 @@ import { jsonIn } from '@sojourn/net'
 import { ActivityRecorder, addUp, joinActivities, SAMPLE_MS } from '@sojourn/region/admin'
 import { readIfThere } from '@sojourn/store'
 import type { ActivitySample, AdminAnswer } from '@sojourn/wire'
+import type { DataPaths } from '../data-paths.js'
 import { writeUnsynced } from '../files.js'
 import type { LogThrottle } from '../log-throttle.js'
 import type { Part } from '../part.js'
-import type { Places } from '../places.js'
 import type { OpenedRegion } from '../shards/open-region.js'
 import type { ServerCalls } from '../shards/server-calls.js'
-import { History, STEP_MS, stepBefore } from './history.js'
+import { ActivityHistory, STEP_MS, stepBefore } from './history.js'
 
 /** A step is recorded this long after its end, when every server has its last sample. */
 const SETTLE_MS = 3_000
@@ -19,7 +19,7 @@ export interface ActivityOptions {
   readonly clock: Clock
   /** The Redis and Memcached commands since the previous call. */
   readonly takeCommands: () => ActivitySample['calls']
-  readonly places: Places
+  readonly paths: DataPaths
   readonly throttle: LogThrottle
   /** Called after the start. */
   readonly opened: () => OpenedRegion
@@ -29,7 +29,7 @@ export class ActivityPart implements Part {
   readonly name = 'activity'
   readonly #options: ActivityOptions
   #recorder: ActivityRecorder | undefined
-  readonly #history = new History()
+  readonly #history = new ActivityHistory()
   #timer: Timer | undefined
 
   constructor(options: ActivityOptions) {
@@ -60,7 +60,7 @@ export class ActivityPart implements Part {
 
   /** Servers on a database have no file. They pass the history on, so it survives a rolling restart. */
   async #load(): Promise<void> {
-    const { places, opened } = this.#options
+    const { paths: places, opened } = this.#options
     if (places.history !== undefined) this.#history.add(jsonIn(readIfThere(places.history) ?? ''))
     else this.#history.add([...(await opened().whole.onProcesses('history')).values()].flat())
   }
@@ -75,7 +75,7 @@ export class ActivityPart implements Part {
   }
 
   async #record(at: number): Promise<void> {
-    const { places, opened } = this.#options
+    const { paths: places, opened } = this.#options
     const { whole, region } = opened()
     const { samples } = joinActivities([...(await whole.onProcesses('activity', 0)).values()])
     const step = samples.filter((sample) => sample.at > at - STEP_MS && sample.at <= at)

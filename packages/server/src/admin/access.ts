@@ -1,8 +1,8 @@
 /** Decides who may make an admin call. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { SojournError } from '@sojourn/core/internal'
-import { allows, type Bearer, type Scope, type TokenBook } from '@sojourn/region/clients'
-import type { Settings } from '../config/schema.js'
+import { allows, type Bearer, type TokenBook, type TokenScope } from '@sojourn/region/clients'
+import type { ServerSettings } from '../config/schema.js'
 import { isLoopback, namesThisMachine } from './hosts.js'
 
 interface Admission {
@@ -13,13 +13,13 @@ interface Admission {
 }
 
 /** @throws TOKEN_REFUSED, SCOPE_REFUSED */
-export type Admit = (scope: Scope, headers: IncomingHttpHeaders) => Admission
+export type Admit = (scope: TokenScope, headers: IncomingHttpHeaders) => Admission
 
 export const tokenIn = ({ authorization = '' }: IncomingHttpHeaders): string | undefined =>
   /^Bearer (\S+)$/i.exec(authorization)?.[1]
 
 /** @throws TOKEN_REFUSED, SCOPE_REFUSED */
-export const admitToken = (tokens: TokenBook, token: string | undefined, scope: Scope): Required<Admission> => {
+export const admitToken = (tokens: TokenBook, token: string | undefined, scope: TokenScope): Required<Admission> => {
   if (token === undefined)
     throw new SojournError(
       'TOKEN_REFUSED',
@@ -36,7 +36,7 @@ export const admitToken = (tokens: TokenBook, token: string | undefined, scope: 
 
 /** Admits by the `Authorization` header, or without a token where the settings allow it. */
 export const admitPrograms =
-  (tokens: TokenBook, admin: Settings['admin']): Admit =>
+  (tokens: TokenBook, admin: ServerSettings['admin']): Admit =>
   (scope, headers) => {
     try {
       return admitToken(tokens, tokenIn(headers), scope)
@@ -52,7 +52,7 @@ export const admitPrograms =
  * loopback name. Beyond loopback, the valid names are unknown, so nothing is checked.
  * @throws SCOPE_REFUSED
  */
-const checkHost = (header: string | undefined, { host, allowedHosts }: Settings['admin']): void => {
+const checkHost = (header: string | undefined, { host, allowedHosts }: ServerSettings['admin']): void => {
   if (!isLoopback(host) || namesThisMachine(header, allowedHosts)) return
   throw new SojournError(
     'SCOPE_REFUSED',

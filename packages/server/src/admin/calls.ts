@@ -56,7 +56,7 @@ export interface AdminCallMade {
   readonly code?: string
 }
 
-export interface CallOptions {
+export interface AdminCallOptions {
   readonly clock: Clock
   readonly maxStreams: number
   /** Called for each answered request whose route is logged. */
@@ -77,10 +77,10 @@ export const answerCall = async (
 }
 
 export class AdminCalls {
-  readonly #options: CallOptions
+  readonly #options: AdminCallOptions
   #streams = 0
 
-  constructor(options: CallOptions) {
+  constructor(options: AdminCallOptions) {
     this.#options = options
   }
 

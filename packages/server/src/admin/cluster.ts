@@ -1,7 +1,7 @@
 /** Reaches the admin API of every region with the caller's token, as the command line does. */
 import { type Clock, isSojournError, messageOf, SojournError, sleep } from '@sojourn/core/internal'
 import type { TlsOptions } from '@sojourn/net'
-import type { AdminAnswer, AdminRequest, Member, RegionUpdate } from '@sojourn/wire'
+import type { AdminAnswer, AdminRequest, MemberStatus, RegionUpdate } from '@sojourn/wire'
 import { AdminClient, type SettingNames } from './client.js'
 import { type AskedRegion, compareRegions, verdictOf } from './compare.js'
 
@@ -10,7 +10,11 @@ const NAMES: SettingNames = { address: 'admin.peers', authorities: 'admin.tls.ca
 const VERIFY_WAIT_MS = 10_000
 
 /** Each region checks the token itself. */
-export const otherRegions = (members: readonly Member[], token: string | undefined, tls: TlsOptions): AskedRegion[] =>
+export const otherRegions = (
+  members: readonly MemberStatus[],
+  token: string | undefined,
+  tls: TlsOptions,
+): AskedRegion[] =>
   members.map(({ region, admin }) => ({
     region,
     client: admin === undefined ? NO_ADDRESS : peer(region, new AdminClient(new URL(admin), token, tls, NAMES)),

@@ -8,7 +8,7 @@ import { ADMIN_ROUTES, CONSOLE_CALLS, type ConsoleUser } from '@sojourn/wire'
 import type { HttpRoute } from '../http-listener.js'
 import { type Admit, admitToken, tokenIn } from './access.js'
 import type { ServerSentEvent } from './answers.js'
-import type { AdminCalls, AdminHandlers, CallOptions } from './calls.js'
+import type { AdminCallOptions, AdminCalls, AdminHandlers } from './calls.js'
 import type { SignIns } from './sign-ins.js'
 
 const API = '/console/api'
@@ -22,7 +22,7 @@ export const NOT_FOUND = {
 export const pageOr404 = ({ method, url = '', headers }: IncomingMessage): HttpAnswer =>
   ((method === 'GET' || method === 'HEAD') && pageAnswer(url, headers['accept-encoding'])) || NOT_FOUND
 
-export interface ConsoleOptions extends Pick<CallOptions, 'called'> {
+export interface ConsoleOptions extends Pick<AdminCallOptions, 'called'> {
   readonly region: string
   readonly handlers: AdminHandlers
   readonly tokens: TokenBook

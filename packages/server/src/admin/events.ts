@@ -6,12 +6,12 @@ import {
   EVENT_KINDS,
   EVENT_TYPE_PREFIX,
   type EventKind,
-  nextTurn,
+  nextTick,
   sleep,
 } from '@sojourn/core/internal'
 import type { ShardCaller } from '@sojourn/region/admin'
 import type { EventPage } from '@sojourn/replica'
-import { type AdminLine, type AdminRequest, type EventPlace, parsePosition, positionText } from '@sojourn/wire'
+import { type AdminLine, type AdminRequest, type EventOffset, parsePosition, positionText } from '@sojourn/wire'
 
 /** The pause of a stream that has reached the end of the journals. */
 const POLL_MS = 200
@@ -49,7 +49,7 @@ const merged = (pages: ReadonlyMap<number, EventPage>) =>
 /** A position in all shards. It asks their present owners, so it survives their moves. */
 class Cursor {
   readonly #host: EventsHost
-  readonly #places: { [shard: number]: EventPlace }
+  readonly #places: { [shard: number]: EventOffset }
   readonly #kinds: EventKind[] | undefined
   #time: number | undefined
 
@@ -89,7 +89,7 @@ class Cursor {
         ends.set(shard, Math.min(head, ends.get(shard) ?? head))
         if (next.entry <= ends.get(shard)!) left.push(shard)
       }
-      await nextTurn(clock)
+      await nextTick(clock)
       if (whole.count !== count) return yield* this.steps(sink)
     }
     this.#time = startedAt

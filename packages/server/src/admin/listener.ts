@@ -10,7 +10,7 @@ import type { Config } from '../config/load.js'
 import { toldOf, withFormerMetrics } from '../deprecated.js'
 import { type HttpListener, listenForHttp } from '../http-listener.js'
 import type { Logger } from '../log.js'
-import type { Regions } from '../members/regions.js'
+import type { RegionList } from '../members/regions.js'
 import type { OpenedRegion } from '../shards/open-region.js'
 import { admitPrograms } from './access.js'
 import { refusal } from './answers.js'
@@ -22,7 +22,7 @@ import { SignIns } from './sign-ins.js'
 
 export interface AdminOptions extends Pick<OpenedRegion, 'whole' | 'sessions'> {
   readonly config: Config
-  readonly regions: Regions
+  readonly regions: RegionList
   readonly activity: ActivityPart
   readonly registry: Registry
   /** The certificates of the listener, which also serve for requests to other regions. */
@@ -67,7 +67,10 @@ const serverHandlers = (options: AdminOptions): AdminHandlers => {
   )
 }
 
-const changeMembers = async (regions: Regions, request: AdminRequest<'members'>): Promise<AdminAnswer<'members'>> => {
+const changeMembers = async (
+  regions: RegionList,
+  request: AdminRequest<'members'>,
+): Promise<AdminAnswer<'members'>> => {
   const { members } = regions
   let changed = true
   if (request.call === 'add') {

@@ -9,8 +9,8 @@ import {
 } from '@sojourn/region/admin'
 import { type Encryption, keyRefused } from '@sojourn/store/keys'
 import { ADMIN_END_REASON, type AdminAnswer, type AdminRequest, shardOf } from '@sojourn/wire'
+import { BackupCipher } from '../backup/cipher.js'
 import { encodeBackup } from '../backup/format.js'
-import { BackupSeal } from '../backup/sealing.js'
 import type { AdminCaller, AdminHandlers } from './calls.js'
 import { verifyCluster } from './cluster.js'
 import type { AskedRegion } from './compare.js'
@@ -96,7 +96,7 @@ const backUp = async (host: AdminHost, { seal: wanted = 'ring', corrupt }: Admin
   const isEncrypted = statuses.some(({ encryption }) => encryption)
   if (isEncrypted && wanted === 'none') log.info({}, 'an encrypted store is backed up without the seal of its ring')
   else if (isEncrypted && keys === undefined) throw keyRefused('the region is encrypted, so its backup needs the keys')
-  const seal = keys && wanted === 'ring' ? await BackupSeal.begin(keys, systemRandom, about) : undefined
+  const seal = keys && wanted === 'ring' ? await BackupCipher.begin(keys, systemRandom, about) : undefined
   const shards = statuses.length
   const rows = whole.rows(shards, corrupt === 'skip')
   return { stream: encodeBackup({ ...about, ...(shards > 1 && { shards }) }, rows, seal) }

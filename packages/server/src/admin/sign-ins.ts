@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Clock, Random } from '@sojourn/core/internal'
-import type { Settings } from '../config/schema.js'
+import type { ServerSettings } from '../config/schema.js'
 
 const ID_BYTES = 32
 
@@ -29,13 +29,13 @@ const keyIn = (headers: IncomingHttpHeaders): string =>
   keyOf(new RegExp(`(?:^|; ?)${cookieName(headers)}=([^;]*)`).exec(headers.cookie ?? '')?.[1] ?? '')
 
 export class SignIns {
-  readonly #settings: Settings['console']
+  readonly #settings: ServerSettings['console']
   readonly #clock: Clock
   readonly #random: Random
   /** Oldest first. */
   readonly #open = new Map<string, SignIn>()
 
-  constructor(settings: Settings['console'], clock: Clock, random: Random) {
+  constructor(settings: ServerSettings['console'], clock: Clock, random: Random) {
     this.#settings = settings
     this.#clock = clock
     this.#random = random

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto'
 import { ByteWriter, type Row, SojournError, VERSION } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { rowsIn } from '@sojourn/region/admin'
-import { type Encryption, SEAL_BYTES } from '@sojourn/store/keys'
-import { BackupSeal, type SealedAbout, type SealHeader } from './sealing.js'
+import { ENCRYPTION_OVERHEAD_BYTES, type Encryption } from '@sojourn/store/keys'
+import { BackupCipher, type BackupIdentity, type EncryptionHeader } from './cipher.js'
 
 /**
  * A line with the version, a line of JSON about the source, and chunks of rows, each after its length (4 bytes, big
@@ -20,21 +20,21 @@ const TARGET_CHUNK_BYTES = 1024 * 1024
 const MAX_CHUNK_BYTES = 256 * 1024 * 1024
 const DIGEST_BYTES = 32
 
-export interface BackupAbout extends SealedAbout {
+export interface BackupAbout extends BackupIdentity {
   /** The number of shards, whose rows follow each other. Default: 1. */
   readonly shards?: number | undefined
 }
 
 export interface BackupHeader extends BackupAbout {
   /** Set for a sealed backup. */
-  readonly sealed?: SealHeader | undefined
+  readonly sealed?: EncryptionHeader | undefined
 }
 
 const isHeader = (value: unknown): value is BackupHeader => {
   const { region, takenAt, version, shards, sealed } = (value ?? {}) as {
     readonly [name in keyof BackupHeader]: unknown
   }
-  const { key, wrapped } = (sealed ?? {}) as { readonly [name in keyof SealHeader]: unknown }
+  const { key, wrapped } = (sealed ?? {}) as { readonly [name in keyof EncryptionHeader]: unknown }
   const isSealSound = sealed === undefined || (typeof key === 'string' && typeof wrapped === 'string')
   return (
     typeof region === 'string' &&
@@ -56,7 +56,7 @@ const be = (bytes: 4 | 8, value: number): Buffer => {
 export const encodeBackup = async function* (
   head: BackupAbout,
   rows: AsyncIterable<readonly Row[]>,
-  seal?: BackupSeal,
+  seal?: BackupCipher,
 ): AsyncGenerator<Buffer> {
   const sum = createHash('sha256')
   const out = (bytes: Buffer): Buffer => {
@@ -69,7 +69,7 @@ export const encodeBackup = async function* (
   let chunk = new ByteWriter()
   let bytes = 0
   const flush = (): Buffer => {
-    const payload = seal ? seal.seal(chunk.finish()) : chunk.finish()
+    const payload = seal ? seal.encrypt(chunk.finish()) : chunk.finish()
     chunk = new ByteWriter()
     bytes = 0
     return out(Buffer.concat([be(4, payload.length), payload]))
@@ -158,12 +158,12 @@ export const decodeBackup = async (
   const { sealed } = about
   if ((sealed !== undefined) !== isSealed) damaged('its header does not fit its version')
   if (sealed === undefined) return { header: about, rows: rowsOf(taker) }
-  const seal = encryption === 'closed' ? encryption : await BackupSeal.open(encryption, sealed, about)
+  const seal = encryption === 'closed' ? encryption : await BackupCipher.open(encryption, sealed, about)
   return { header: about, rows: rowsOf(taker, seal) }
 }
 
 /** @returns the number of rows */
-const rowsOf = async function* (taker: Taker, seal?: BackupSeal | 'closed'): AsyncGenerator<Row[], number> {
+const rowsOf = async function* (taker: Taker, seal?: BackupCipher | 'closed'): AsyncGenerator<Row[], number> {
   const opener = seal === 'closed' ? undefined : seal
   let count = 0
   for (;;) {
@@ -172,13 +172,13 @@ const rowsOf = async function* (taker: Taker, seal?: BackupSeal | 'closed'): Asy
     if (length > MAX_CHUNK_BYTES) damaged('a chunk is too long')
     const chunk = await taker.take(length)
     if (seal === 'closed') continue
-    const rows = rowsIn(opener ? opener.unseal(chunk) : chunk)
+    const rows = rowsIn(opener ? opener.decrypt(chunk) : chunk)
     count += rows.length
     yield rows
   }
   const stated = Number((await taker.take(8)).readBigUInt64BE())
   if (seal !== 'closed' && stated !== count) damaged('rows are missing')
-  const end = seal && (await taker.take(SEAL_BYTES))
+  const end = seal && (await taker.take(ENCRYPTION_OVERHEAD_BYTES))
   if (end) opener?.checkEnd(stated, end)
   await checkSum(taker)
   return stated

@@ -1,9 +1,9 @@
 /** Checks between the settings of the identity listener. */
-import type { Settings } from './schema.js'
+import type { ServerSettings } from './schema.js'
 
 /** Returns one sentence per fault. @param where formats the name of a setting */
 export const identityFaults = (
-  { port, issuer, audience, keysFile, logout }: Settings['identity'],
+  { port, issuer, audience, keysFile, logout }: ServerSettings['identity'],
   where: (path: string) => string,
 ): string[] => {
   const faults: string[] = []

@@ -17,20 +17,20 @@ import type { KeyRing } from '@sojourn/store/keys'
 import { isThere } from '../files.js'
 import { namesAt, SETTINGS, type Setting } from './catalogue.js'
 import { identityFaults } from './identity-faults.js'
-import { SERVER_OPTIONS, type Settings } from './schema.js'
-import { type FormerPlace, needTokens, readKeyRing, readLocation, readMovedFrom, readSecret } from './secrets.js'
+import { SERVER_OPTIONS, type ServerSettings } from './schema.js'
+import { type FormerLocation, needTokens, readKeyRing, readLocation, readMovedFrom, readSecret } from './secrets.js'
 import { eventOptions, readArchiveUrl } from './sinks.js'
-import { fromEnvironment, fromFlags, fromYaml, type Source, type SourcedValue } from './sources.js'
+import { fromEnvironment, fromFlags, fromYaml, type SettingsSource, type SourcedValue } from './sources.js'
 
 /** The configuration of `sojourn serve`. */
 export interface Config {
-  readonly settings: Settings
+  readonly settings: ServerSettings
   /** The source of each setting by path: a file, variable or flag. Settings with defaults are not included. */
   readonly from: ReadonlyMap<string, string>
   /** The database that the servers of the region share; undefined for a directory. */
   readonly location: string | readonly string[] | undefined
   /** Set while the region moves. */
-  readonly movedFrom?: FormerPlace | undefined
+  readonly movedFrom?: FormerLocation | undefined
   /** The secret of the links; undefined without links. */
   readonly secret: string | undefined
   /** A second secret that others may use. */
@@ -50,7 +50,7 @@ export interface ConfigInput {
   /** Flags as text, by the path of their setting. */
   readonly flags: ReadonlyMap<string, string>
   /** Additional checks, which throw INVALID_OPTION. */
-  readonly checks?: (settings: Settings) => readonly (() => unknown)[]
+  readonly checks?: (settings: ServerSettings) => readonly (() => unknown)[]
 }
 
 const MAX_FILE_BYTES = 1024 * 1024
@@ -70,7 +70,7 @@ const unreadFault = (): string[] =>
     .map((name) => `${name} is in this directory, and was not read; give --config ${name}`)
 
 /** The settings of a file, and the faults in their names. */
-const fromFile = (file: string | undefined): { readonly source: Source; readonly faults: string[] } => {
+const fromFile = (file: string | undefined): { readonly source: SettingsSource; readonly faults: string[] } => {
   if (file === undefined) return { source: new Map(), faults: [] }
   const { source, refusedPaths } = fromYaml(readText(file, 'config', MAX_FILE_BYTES), file)
   const faults = refusedPaths.slice(0, MAX_REFUSED_PATHS).map((path) => pathFault(path, file))
@@ -87,7 +87,7 @@ const fromFile = (file: string | undefined): { readonly source: Source; readonly
 const gather = (
   { file: named, env, flags }: ConfigInput,
   needed = SETTINGS,
-  known: Source = new Map(),
+  known: SettingsSource = new Map(),
 ): ReadonlyMap<string, SourcedValue> => {
   const file = spelt(named)
   const { source, faults } = fromFile(file)
@@ -152,7 +152,7 @@ export const loadConfig = (input: ConfigInput): Config => {
  * @throws INVALID_OPTION
  */
 export const loadPart = (input: ConfigInput, region?: string) => {
-  const known: Source = new Map(region === undefined ? [] : [['region', { value: region, from: 'the backup' }]])
+  const known: SettingsSource = new Map(region === undefined ? [] : [['region', { value: region, from: 'the backup' }]])
   const { data, shards, location, locationFile, encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
   const keys = { encryptionKeys, encryptionKeysFile, encryptionActive }
   const { movedFrom, movedFromFile } = SERVER_OPTIONS
@@ -182,7 +182,7 @@ export const loadPart = (input: ConfigInput, region?: string) => {
 }
 
 /** Loads the settings with which a command joins a region, as options of that region. @throws INVALID_OPTION */
-export const loadGuestSettings = ({ env, flags }: Omit<ConfigInput, 'file'>) => {
+export const loadAttachSettings = ({ env, flags }: Omit<ConfigInput, 'file'>) => {
   const { secret, secretFile, subjectKey, subjectKeyFile, processes } = SERVER_OPTIONS
   const { encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
   const part = { secret, secretFile, subjectKey, subjectKeyFile, encryptionKeys, encryptionKeysFile, encryptionActive }
@@ -213,10 +213,10 @@ const refuse = (faults: readonly string[]): never => {
   throw new SojournError('INVALID_OPTION', text, { option: faults[0]!.split(' ')[0]! })
 }
 
-const merge = (...sources: readonly Source[]): Map<string, SourcedValue> =>
+const merge = (...sources: readonly SettingsSource[]): Map<string, SourcedValue> =>
   new Map(sources.flatMap((source) => [...source]))
 
-const unflatten = (given: Source): GivenOf<typeof SERVER_OPTIONS> => {
+const unflatten = (given: SettingsSource): GivenOf<typeof SERVER_OPTIONS> => {
   const root: Record<string, unknown> = {}
   for (const [path, { value }] of given) {
     const parts = path.split('.')
@@ -245,7 +245,7 @@ const pathFault = (path: string, file: string): string => {
 }
 
 /** The fault of a setting's value, as one sentence, if there is one. */
-const faultOf = (setting: Setting, given: Source): string[] => {
+const faultOf = (setting: Setting, given: SettingsSource): string[] => {
   const { path, env, flag, option, allowed } = setting
   const from = given.get(path)
   if (from === undefined) {
@@ -279,7 +279,7 @@ const MAX_SHOWN_CHARS = 200
 const show = (value: unknown): string => (JSON.stringify(value) ?? String(value)).slice(0, MAX_SHOWN_CHARS)
 
 /** Applies the timeouts of a session profile where none are given explicitly. */
-const withProfile = (given: Source): Source => {
+const withProfile = (given: SettingsSource): SettingsSource => {
   const profile = given.get('session.profile')
   if (profile === undefined) return given
   const said = Object.entries(PROFILES[profile.value as keyof typeof PROFILES])
@@ -287,7 +287,7 @@ const withProfile = (given: Source): Source => {
 }
 
 /** Explicit timeouts that exceed those of the profile. */
-const profileFaults = ({ session }: Settings, where: (path: string) => string): string[] => {
+const profileFaults = ({ session }: ServerSettings, where: (path: string) => string): string[] => {
   const { profile } = session
   if (profile === undefined) return []
   return (['idleTimeout', 'maxLifetime'] as const).flatMap((name) => {
@@ -298,7 +298,7 @@ const profileFaults = ({ session }: Settings, where: (path: string) => string): 
 }
 
 /** Contradictions between settings. */
-const contradictions = (settings: Settings, given: Source): string[] => {
+const contradictions = (settings: ServerSettings, given: SettingsSource): string[] => {
   const { region, peers, links, clients, admin, identity, redis, memcached } = settings
   const where = (path: string) => {
     const from = given.get(settingAt(path)?.path ?? path)?.from
@@ -344,7 +344,7 @@ const portFaults = (listeners: {
 }
 
 /** Settings that are given both directly and as a file. */
-const givenTwice = (given: Source, paths: readonly string[]): string[] =>
+const givenTwice = (given: SettingsSource, paths: readonly string[]): string[] =>
   paths.flatMap((path) => {
     const [itself, file] = [given.get(path), given.get(`${path}File`)]
     return itself && file

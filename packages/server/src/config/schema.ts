@@ -280,4 +280,4 @@ export const SERVER_OPTIONS = {
 }
 
 /** Validated and complete settings, with durations in milliseconds. */
-export type Settings = SettingsOf<typeof SERVER_OPTIONS>
+export type ServerSettings = SettingsOf<typeof SERVER_OPTIONS>

@@ -5,9 +5,9 @@ import { MIN_SECRET_CHARS } from '@sojourn/replica/options'
 import type { KeyRing } from '@sojourn/store/keys'
 import { exposureOf, OTHERS } from '../files.js'
 import { parseKeys } from '../key-list.js'
-import { databasesIn, isDatabase, type Settings } from './schema.js'
+import { databasesIn, isDatabase, type ServerSettings } from './schema.js'
 
-type KeySettings = Pick<Settings, 'encryptionKeys' | 'encryptionKeysFile' | 'encryptionActive'>
+type KeySettings = Pick<ServerSettings, 'encryptionKeys' | 'encryptionKeysFile' | 'encryptionActive'>
 
 export const readKeyRing = ({
   encryptionKeys,
@@ -43,7 +43,7 @@ const checkKeysFile = (path: string): void => {
 type SecretName = 'secret' | 'acceptedSecret' | 'subjectKey'
 
 export const readSecret = (
-  settings: Partial<Pick<Settings, SecretName | `${SecretName}File`>>,
+  settings: Partial<Pick<ServerSettings, SecretName | `${SecretName}File`>>,
   name: SecretName,
 ): string | undefined => {
   const option = `${name}File` as const
@@ -63,7 +63,7 @@ export const readSecret = (
 export const readLocation = ({
   location,
   locationFile,
-}: Pick<Settings, 'location' | 'locationFile'>): string | readonly string[] | undefined => {
+}: Pick<ServerSettings, 'location' | 'locationFile'>): string | readonly string[] | undefined => {
   const text = locationFile === undefined ? location : readText(locationFile, 'locationFile')
   if (text === undefined) return undefined
   const databases = databasesIn(text)
@@ -73,16 +73,16 @@ export const readLocation = ({
 }
 
 /** Has one of the two. */
-export interface FormerPlace {
+export interface FormerLocation {
   readonly data?: string
   readonly location?: string | readonly string[] | undefined
 }
 
 /** @param source the flag, file or variable that has `movedFrom` */
 export const readMovedFrom = (
-  { movedFrom, movedFromFile }: Pick<Settings, 'movedFrom' | 'movedFromFile'>,
+  { movedFrom, movedFromFile }: Pick<ServerSettings, 'movedFrom' | 'movedFromFile'>,
   source: string | undefined,
-): FormerPlace | undefined => {
+): FormerLocation | undefined => {
   const text = movedFromFile === undefined ? movedFrom : readText(movedFromFile, 'movedFromFile').trim()
   if (text === undefined) return undefined
   if (text === '') refuseOption('movedFromFile', 'is empty')
@@ -92,7 +92,7 @@ export const readMovedFrom = (
   return { location: readLocation({ location: text, locationFile: undefined }) }
 }
 
-export const needTokens = ({ clients, identity, redis, memcached }: Settings, tokens: number): void => {
+export const needTokens = ({ clients, identity, redis, memcached }: ServerSettings, tokens: number): void => {
   if (tokens > 0) return
   for (const [name, { port, dangerouslyAllowAnyone }] of Object.entries({ clients, redis, memcached }))
     if (port !== undefined && !dangerouslyAllowAnyone)

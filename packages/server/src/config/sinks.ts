@@ -3,7 +3,7 @@ import { checkOption, type EventSink, isAddress, isSojournError, messageOf, refu
 import { ARCHIVE_OPTIONS, sinkFromUrl } from '@sojourn/events'
 import { readText } from '@sojourn/net'
 import { eventSettings } from '@sojourn/replica'
-import type { Settings } from './schema.js'
+import type { ServerSettings } from './schema.js'
 
 /** @param name of the setting, which has a twin that names a file */
 const urlOf = (name: string, url: unknown, file: unknown): string | undefined => {
@@ -32,7 +32,7 @@ const sinkAt = (path: string, given: unknown): EventSink => {
  * @param given the settings that are not defaults. Without one below `events`, the journal records no events
  * @throws INVALID_OPTION
  */
-export const eventOptions = (settings: Settings, given: ReadonlyMap<string, unknown>) => {
+export const eventOptions = (settings: ServerSettings, given: ReadonlyMap<string, unknown>) => {
   const sinks = settings.events.sinks.map((sink, at) => sinkAt(`events.sinks.${at}`, sink))
   const events = [...given.keys()].some((path) => path.startsWith('events.'))
     ? { ...settings.events, sinks }
@@ -46,7 +46,7 @@ export const eventOptions = (settings: Settings, given: ReadonlyMap<string, unkn
 }
 
 /** Undefined without an archive. @throws INVALID_OPTION */
-export const readArchiveUrl = ({ archive }: Pick<Settings, 'archive'>): string | undefined => {
+export const readArchiveUrl = ({ archive }: Pick<ServerSettings, 'archive'>): string | undefined => {
   const to = urlOf('archive.to', archive.to, archive.toFile)
   if (to !== undefined) checkOption(to, 'archive.to', ARCHIVE_OPTIONS.to)
   else if (archive.keep !== undefined || archive.data !== 'none')

@@ -12,7 +12,7 @@ export interface SourcedValue {
 }
 
 /** Values by the path of their setting. */
-export type Source = ReadonlyMap<string, SourcedValue>
+export type SettingsSource = ReadonlyMap<string, SourcedValue>
 
 /**
  * Removes surrounding spaces and quotes, which `docker --env-file` and Kubernetes keep, unlike a shell.
@@ -64,7 +64,7 @@ const mapFromText = (text: string): unknown => {
 }
 
 /** Ignores empty variables, because container tools set variables without a value. */
-export const fromEnvironment = (given: NodeJS.ProcessEnv): Source => {
+export const fromEnvironment = (given: NodeJS.ProcessEnv): SettingsSource => {
   const env = withPresentNames(given)
   const source = new Map<string, SourcedValue>()
   for (const setting of SETTINGS) {
@@ -83,7 +83,7 @@ export const strangeVariables = (env: NodeJS.ProcessEnv, known: readonly string[
 }
 
 /** @param flags text by the path of its setting */
-export const fromFlags = (flags: ReadonlyMap<string, string>): Source =>
+export const fromFlags = (flags: ReadonlyMap<string, string>): SettingsSource =>
   new Map(
     SETTINGS.flatMap((setting): [string, SourcedValue][] => {
       const text = flags.get(setting.path)
@@ -106,7 +106,7 @@ const GROUPS = new Set(
  * The settings of a file, and the paths that are invalid: unknown names or secrets.
  * @throws INVALID_OPTION if it is not a YAML map
  */
-export const fromYaml = (text: string, file: string): { source: Source; refusedPaths: string[] } => {
+export const fromYaml = (text: string, file: string): { source: SettingsSource; refusedPaths: string[] } => {
   // The library does not recognise a single carriage return as a line break, so a comment would hide the rest of the
   // file.
   const lines = text.replace(/\r\n?/g, '\n')

@@ -1,14 +1,18 @@
 /** Authenticates callers of the identity listener by a server token, as a bearer token or HTTP Basic password. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { SojournError } from '@sojourn/core/internal'
-import { allows, type Bearer, type Scope, type TokenBook } from '@sojourn/region/clients'
+import { allows, type Bearer, type TokenBook, type TokenScope } from '@sojourn/region/clients'
 
 /**
  * Returns the caller if its token has the needed scope. OAuth 2.0 libraries use HTTP Basic, with the token's name as
  * client id and the token as client secret.
  * @throws TOKEN_REFUSED, SCOPE_REFUSED
  */
-export const callerOf = ({ authorization = '' }: IncomingHttpHeaders, tokens: TokenBook, needed: Scope): Bearer => {
+export const callerOf = (
+  { authorization = '' }: IncomingHttpHeaders,
+  tokens: TokenBook,
+  needed: TokenScope,
+): Bearer => {
   const bearer = presented(authorization, tokens)
   if (bearer === undefined)
     throw new SojournError('TOKEN_REFUSED', 'send a token of this server, by Authorization: Bearer or Basic')

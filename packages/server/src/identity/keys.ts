@@ -10,12 +10,12 @@ import {
   type TokenKeys,
   type TokenSessions,
 } from '@sojourn/identity'
-import type { Settings } from '../config/schema.js'
+import type { ServerSettings } from '../config/schema.js'
 import { readKeyFile, verifyingKeys } from './key-files.js'
 import { RemoteKeys } from './remote-keys.js'
 
 export interface IdentityKeysOptions {
-  readonly settings: Settings['identity']
+  readonly settings: ServerSettings['identity']
   readonly clock: Clock
   /** Called only after the store is open. */
   readonly sessions: () => TokenSessions
@@ -108,7 +108,7 @@ export class IdentityKeys {
  * Checks the key files as a server would, without opening anything.
  * @throws INVALID_OPTION
  */
-export const checkKeyFiles = ({ identity }: Settings): void => {
+export const checkKeyFiles = ({ identity }: ServerSettings): void => {
   const sessions = (): never => {
     throw new SojournError('REPLICA_CLOSED', 'no store is open')
   }

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { type CreateServer, type HttpAnswer, readBody } from '@sojourn/net'
-import type { Scope, TokenBook } from '@sojourn/region/clients'
+import type { TokenBook, TokenScope } from '@sojourn/region/clients'
 import { type HttpListener, type HttpRoute, listenForHttp } from '../http-listener.js'
 import { callerOf } from './callers.js'
 import type { Endpoints } from './endpoints.js'
@@ -74,7 +74,7 @@ const endpointsOf = (options: IdentityListenerOptions): ReadonlyMap<string, Endp
   /** An endpoint that accepts a form with one parameter. */
   const post = (
     name: EndpointName,
-    scope: Scope | undefined,
+    scope: TokenScope | undefined,
     parameter: string,
     act: (value: string) => Promise<EndpointResult>,
   ) =>
@@ -110,7 +110,7 @@ const endpointOf = (
   { tokens, isReady, answered }: IdentityListenerOptions,
   name: EndpointName,
   method: 'GET' | 'POST',
-  scope: Scope | undefined,
+  scope: TokenScope | undefined,
   act: (request: IncomingMessage) => Promise<EndpointResult>,
 ): Endpoint => ({
   name,

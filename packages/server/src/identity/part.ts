@@ -3,7 +3,7 @@ import type { Clock, SessionApi, SojournError } from '@sojourn/core/internal'
 import type { TokenSessions } from '@sojourn/identity'
 import type { CreateServer } from '@sojourn/net'
 import type { TokenBook } from '@sojourn/region/clients'
-import type { Settings } from '../config/schema.js'
+import type { ServerSettings } from '../config/schema.js'
 import type { HttpListener } from '../http-listener.js'
 import type { LogThrottle } from '../log-throttle.js'
 import type { Metrics } from '../metrics.js'
@@ -13,7 +13,7 @@ import { IdentityKeys } from './keys.js'
 import { listenForIdentity } from './listener.js'
 
 export interface IdentityOptions {
-  readonly settings: Settings['identity']
+  readonly settings: ServerSettings['identity']
   readonly clock: Clock
   readonly tokens: TokenBook
   readonly createServer: CreateServer

@@ -2,7 +2,7 @@
 import { SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { readIfThere, writeWhole } from '@sojourn/store'
-import type { Member, MemberEntry } from '@sojourn/wire'
+import type { MemberEntry, MemberStatus } from '@sojourn/wire'
 import { checkMember, joinEntries, parseEntries } from './entry.js'
 
 /** The replica's functions for adding and removing regions. */
@@ -58,10 +58,10 @@ export class Members {
   }
 
   /** All other regions. */
-  list(): Member[] {
+  list(): MemberStatus[] {
     const { own, peers, adminPeers } = this.#options
     const adminOf = (region: string) => (Object.hasOwn(adminPeers, region) ? adminPeers[region] : undefined)
-    const members = new Map<string, Member>()
+    const members = new Map<string, MemberStatus>()
     for (const [region, url] of Object.entries(peers))
       members.set(region, { region, url, admin: adminOf(region), from: 'settings' })
     for (const { region, present, url, admin } of this.#entries.values()) {

@@ -6,17 +6,17 @@ import type { Region } from '@sojourn/region'
 import { CLIENTS_NOTICE } from '@sojourn/region/clients'
 import type { MemberEntry, Notice } from '@sojourn/wire'
 import type { Config } from '../config/load.js'
+import { dataPathsIn } from '../data-paths.js'
 import type { Logger } from '../log.js'
 import type { LogThrottle } from '../log-throttle.js'
 import type { Part } from '../part.js'
-import { placesIn } from '../places.js'
 import { Gossip } from './gossip.js'
 import { Members } from './members.js'
 
 const REACH_MS = 5_000
 const REACH_PAUSE_MS = 250
 
-export interface RegionsOptions {
+export interface RegionListOptions {
   readonly config: Config
   /** The file for added and removed regions; undefined if they are not stored. */
   readonly file: string | undefined
@@ -33,15 +33,15 @@ export interface RegionsOptions {
   readonly exchange: (entries: readonly MemberEntry[]) => Promise<readonly MemberEntry[]>
 }
 
-export class Regions implements Part {
+export class RegionList implements Part {
   readonly name = 'regions'
   readonly members: Members
-  readonly #options: RegionsOptions
+  readonly #options: RegionListOptions
   /** Undefined without a secret, which authenticates the messages. */
   #gossip: Gossip | undefined
 
   /** @throws STORE_CORRUPT, STORE_FAILED */
-  constructor(options: RegionsOptions) {
+  constructor(options: RegionListOptions) {
     const { region, peers, admin } = options.config.settings
     const formerData = options.config.movedFrom?.data
     this.#options = options
@@ -50,7 +50,7 @@ export class Regions implements Part {
       peers,
       adminPeers: admin.peers,
       file: options.file,
-      formerFile: formerData && placesIn(formerData).members,
+      formerFile: formerData && dataPathsIn(formerData).members,
       changed: (entries) => this.#changed(entries),
     })
   }

@@ -5,8 +5,8 @@ import { Keyspace, MemcachedDialogue, ProtocolListener, RedisDialogue } from '@s
 import type { TokenBook } from '@sojourn/region/clients'
 import type { ActivitySample, AdminStatus } from '@sojourn/wire'
 import { CommandTally } from '../activity/command-tally.js'
-import { drainMsOf, tokensFor } from '../client-door.js'
-import type { Settings } from '../config/schema.js'
+import { drainMsOf, tokensFor } from '../client-gate.js'
+import type { ServerSettings } from '../config/schema.js'
 import type { LogThrottle } from '../log-throttle.js'
 import type { Metrics } from '../metrics.js'
 import type { OpenedRegion } from '../shards/open-region.js'
@@ -31,7 +31,7 @@ const LOGGED = [
 const isFailure = (error: unknown): boolean => !isSojournError(error, 'COMMAND_REFUSED')
 
 export interface ProtocolsOptions {
-  readonly settings: Settings
+  readonly settings: ServerSettings
   readonly clock: Clock
   readonly tokens: TokenBook
   readonly tls: { readonly [name in Protocol]: TlsFiles }

@@ -1,5 +1,5 @@
 /** Takes the requests of the keyspace to the servers that run their shards. */
-import type { AskOwner, OwnerRequest } from '@sojourn/protocols'
+import type { AskKeyOwner, OwnerRequest } from '@sojourn/protocols'
 import { shardOf } from '@sojourn/wire'
 import type { OpenedRegion } from '../shards/open-region.js'
 
@@ -17,7 +17,7 @@ interface Batch {
 }
 
 /** A call to another server opens a connection, so each shard has one call at a time, and the next one collects requests. */
-export const askOwners = ({ whole }: OpenedRegion): AskOwner => {
+export const askOwners = ({ whole }: OpenedRegion): AskKeyOwner => {
   const last = new Map<number, Batch>()
   const begin = (shard: number): Batch => {
     const send = async () => {
@@ -39,7 +39,7 @@ export const askOwners = ({ whole }: OpenedRegion): AskOwner => {
     last.set(shard, batch)
     return batch
   }
-  const ask: AskOwner = async (request) => {
+  const ask: AskKeyOwner = async (request) => {
     const shard = shardOf(request.handle, whole.count)
     const bytes = Buffer.byteLength(JSON.stringify(request))
     const open = last.get(shard)

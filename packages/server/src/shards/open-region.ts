@@ -12,8 +12,8 @@ import { hostRegion, type Region } from '@sojourn/region'
 import { Meter, type ProcessState, WholeRegion } from '@sojourn/region/admin'
 import type { Config } from '../config/load.js'
 import { readLocation } from '../config/secrets.js'
+import { dataPathsIn } from '../data-paths.js'
 import type { Logger } from '../log.js'
-import { placesIn } from '../places.js'
 import { loggedEngine } from '../replica-log.js'
 import { replicaOptions } from '../replica-options.js'
 import { SERVER_SHARD_CALLS, type ServerCalls, type ServerRegion } from './server-calls.js'
@@ -60,7 +60,7 @@ export const openServedRegion = async ({
 }: OpenRegionOptions): Promise<OpenedRegion> => {
   let whole: ServerRegion | undefined
   const { shards, processes } = config.settings
-  const { data, location: movedFrom = data && placesIn(data).store } = config.movedFrom ?? {}
+  const { data, location: movedFrom = data && dataPathsIn(data).store } = config.movedFrom ?? {}
   const region = await hostRegion(
     {
       ...replicaOptions(config),

@@ -6,7 +6,7 @@ import type { ServerRegion } from './server-calls.js'
 /** The pause between two questions. */
 const PAUSE_MS = 250
 
-export class Owners {
+export class OwnerReadiness {
   readonly #region: Region
   readonly #whole: ServerRegion
   readonly #clock: Clock

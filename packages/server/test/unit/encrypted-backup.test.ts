@@ -5,8 +5,8 @@ import { checkBackup, decodeBackup } from '@sojourn/server/parts'
 import { describe, expect, test } from 'vitest'
 import { refuses } from '../../../../test/support/regions/replica.js'
 import { ringOf } from '../../../../test/support/stores/encrypted.js'
+import { BackupCipher } from '../../src/backup/cipher.js'
 import { encodeBackup } from '../../src/backup/format.js'
-import { BackupSeal } from '../../src/backup/sealing.js'
 import { parseKeys } from '../../src/key-list.js'
 
 const ABOUT = { region: 'eu', takenAt: 1_764_000_000_000, version: '1.0.0' }
@@ -21,7 +21,7 @@ const source = async function* <T>(list: readonly T[]) {
 }
 
 const backupOf = async (ring = ringOf('a'), rows = ROWS, about = ABOUT): Promise<Buffer> => {
-  const seal = await BackupSeal.begin(ring, systemRandom, about)
+  const seal = await BackupCipher.begin(ring, systemRandom, about)
   const parts: Buffer[] = []
   for await (const part of encodeBackup(about, source([rows]), seal)) parts.push(part)
   return Buffer.concat(parts)

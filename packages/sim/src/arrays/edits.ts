@@ -1,6 +1,6 @@
 /** The edits that users make to the array `list`, written the way apps write them. */
 import type { ReplaceOptions, Session, SessionApi, UpdateOptions } from '@sojourn/core/internal'
-import type { ArrayDeed, Element, Operation, SessionData } from '../world/history.js'
+import type { ArrayDeed, ListElement, Operation, SessionData } from '../world/history.js'
 import type { ArrayEdit, OperationStep } from '../world/plan.js'
 
 type Draft = { list: { id: string; note?: string; count: number }[]; [register: string]: unknown }
@@ -9,7 +9,7 @@ const DECLARED = { merge: ['/list'] }
 /** Without a declaration, these would replace the array. */
 const ONLY_IN_MERGE: readonly ArrayEdit[] = ['splice', 'sort', 'reverse']
 
-export const elementsOf = (n: number, length: number): Element[] =>
+export const elementsOf = (n: number, length: number): ListElement[] =>
   Array.from({ length }, (_, index) => ({ id: `e${n}.${index}`, count: 0 }))
 
 /** One write of several fields. The one between them shifts the ids of its operations. */

@@ -1,7 +1,7 @@
 /** Bugs in arrays, in the order of writes, and in the switch of formats, which are put into the product on purpose. */
-import { type Mutation, mutation } from '../bugs/mutations.js'
+import { mutation, type SeededBug } from '../bugs/mutations.js'
 
-export const ARRAY_MUTATIONS: readonly Mutation[] = [
+export const ARRAY_MUTATIONS: readonly SeededBug[] = [
   mutation(
     'arrays-stay-whole',
     'a region writes the earlier format after the switch',

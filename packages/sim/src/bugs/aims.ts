@@ -2,7 +2,7 @@
 
 import { waysBetween } from '../machine/network.js'
 import { AIMED_AT_MOVES, aimedAtMoves } from '../moves/aims.js'
-import { AIMED_AT_MARKS, aimedAtMarks } from '../processes/mark-swarm.js'
+import { AIMED_AT_STAMPS, aimedAtStamps } from '../processes/stamp-swarm.js'
 import type { FaultStep, OperationKind, OperationStep, Plan, Step } from '../world/plan.js'
 
 const call = (at: number, region: string, kind: OperationKind, more?: Partial<OperationStep>): OperationStep => ({
@@ -79,11 +79,11 @@ const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
   },
 }
 
-export const AIMED_BUGS: readonly string[] = [...Object.keys(AIMS), ...AIMED_AT_MARKS, ...AIMED_AT_MOVES]
+export const AIMED_BUGS: readonly string[] = [...Object.keys(AIMS), ...AIMED_AT_STAMPS, ...AIMED_AT_MOVES]
 
 /** The world of a plan, with the steps that a bug needs in place of its own. The same plan for other bugs. */
 export const aimedAt = (bug: string, plan: Plan): Plan => {
-  if (AIMED_AT_MARKS.includes(bug)) return aimedAtMarks(bug, plan)
+  if (AIMED_AT_STAMPS.includes(bug)) return aimedAtStamps(bug, plan)
   if (AIMED_AT_MOVES.includes(bug)) return aimedAtMoves(bug, plan)
   const aimed = AIMS[bug]?.(plan, plan.regions.at(-1)!)
   if (aimed === undefined) return plan

@@ -8,10 +8,10 @@ import { EVENT_MUTATIONS } from '../events/mutations.js'
 import { LOGIN_MUTATIONS } from '../logins/mutations.js'
 import { MOVE_MUTATIONS } from '../moves/mutations.js'
 import { PROCESS_MUTATIONS } from '../processes/mutations.js'
-import { MUTATIONS, type Mutation } from './mutations.js'
+import { MUTATIONS, type SeededBug } from './mutations.js'
 
 /** All bugs that are put in on purpose. */
-export const ALL_MUTATIONS: readonly Mutation[] = [
+export const ALL_MUTATIONS: readonly SeededBug[] = [
   ...MUTATIONS,
   ...ARRAY_MUTATIONS,
   ...CLIENT_MUTATIONS,
@@ -31,7 +31,7 @@ export interface Caught {
 const compiled = (name: string) => new URL(`../../dist/bugs/${name}`, import.meta.url)
 
 /** Runs a product with one bug in it, in a process of its own; undefined where no checker noticed within its seeds. */
-export const tryMutation = async ({ name, within, worlds = 'regions' }: Mutation): Promise<Caught | undefined> => {
+export const tryMutation = async ({ name, within, worlds = 'regions' }: SeededBug): Promise<Caught | undefined> => {
   const { stdout } = await promisify(execFile)(
     process.execPath,
     ['--import', compiled('mutation-loader.js').href, fileURLToPath(compiled('mutant.js')), String(within), worlds],
@@ -43,7 +43,7 @@ export const tryMutation = async ({ name, within, worlds = 'regions' }: Mutation
 /** Tries all of them, `jobs` at a time, and returns a Markdown table. */
 export const tryMutations = async (
   jobs: number,
-  progress: (mutation: Mutation, caught: Caught | undefined) => void,
+  progress: (mutation: SeededBug, caught: Caught | undefined) => void,
 ): Promise<{ readonly table: string; readonly allCaught: boolean }> => {
   const queue = [...ALL_MUTATIONS]
   const results = new Map<string, Caught | undefined>()

@@ -1,11 +1,11 @@
 /** Hands out a mutated file in the place of the real one. */
 import type { InitializeHook, LoadHook } from 'node:module'
 import { ALL_MUTATIONS } from './mutants.js'
-import type { Edit } from './mutations.js'
+import type { SourceEdit } from './mutations.js'
 
-let active: readonly Edit[] = []
+let active: readonly SourceEdit[] = []
 
-export const initialize: InitializeHook<{ name: string } | { edits: readonly Edit[] }> = (data) => {
+export const initialize: InitializeHook<{ name: string } | { edits: readonly SourceEdit[] }> = (data) => {
   const edits = 'edits' in data ? data.edits : ALL_MUTATIONS.find(({ name }) => name === data.name)?.edits
   if (edits === undefined) throw new Error(`no mutation is called ${'name' in data && data.name}`)
   active = edits

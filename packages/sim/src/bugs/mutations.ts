@@ -2,7 +2,7 @@
 import type { Plan } from '../world/plan.js'
 import type { StoryKind, WorldKind } from '../worlds.js'
 
-export interface Edit {
+export interface SourceEdit {
   /** A compiled file of the product, from `packages/`. */
   readonly file: string
   /** Replaced wherever it stands; it must stand somewhere. */
@@ -11,11 +11,11 @@ export interface Edit {
 }
 
 /** A bug, put into the product on purpose. */
-export interface Mutation {
+export interface SeededBug {
   readonly name: string
   /** The mistake, described as its author would see it. */
   readonly what: string
-  readonly edits: readonly Edit[]
+  readonly edits: readonly SourceEdit[]
   /** The seeds within which some checker must notice. */
   readonly within: number
   /** Default: regions alone. */
@@ -29,7 +29,7 @@ export interface FoundWorld {
   /** The rule that the plan breaks with the bug. */
   readonly breaks: string
   /** The edits that undo the fix, or the name of a mutation that does. */
-  readonly bug: readonly Edit[] | string
+  readonly bug: readonly SourceEdit[] | string
   readonly plan: Plan
 }
 
@@ -41,7 +41,7 @@ export const mutation = (
   find: string,
   replace: string,
   within: number,
-): Mutation => ({ name, what, edits: [{ file, find, replace }], within })
+): SeededBug => ({ name, what, edits: [{ file, find, replace }], within })
 
 /**
  * One bug at a time, and a checker must see each: a simulator that finds nothing has to prove that it could.
@@ -50,7 +50,7 @@ export const mutation = (
  * is taken for the record, a sum that keeps a former version, a change without its base, a catch-up that is acknowledged in part, and a
  * region that waits for a peer that hangs.
  */
-export const MUTATIONS: readonly Mutation[] = [
+export const MUTATIONS: readonly SeededBug[] = [
   mutation(
     'ack-before-commit',
     'records of a peer are acknowledged before they are on disk',
@@ -279,7 +279,7 @@ export const MUTATIONS: readonly Mutation[] = [
     what: 'an edit is made in the object that is in its place now, not in the one that was read',
     edits: [
       {
-        file: 'core/dist/document/place.js',
+        file: 'core/dist/document/field-slot.js',
         find: 'if (within && !objects.some(',
         replace: 'if (false && !objects.some(',
       },

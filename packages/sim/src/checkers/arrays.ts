@@ -1,14 +1,14 @@
 /** Checks the promises about arrays, by the ids of their elements. */
 import { deedsOf, isKept, isLostBetween, violation } from '../world/expectations.js'
-import type { ArrayDeed, Checker, Element, History, Operation, SessionName, Violation } from '../world/history.js'
+import type { ArrayDeed, Checker, History, ListElement, Operation, SessionName, Violation } from '../world/history.js'
 import { isInNewFormat } from './formats.js'
-import { type View, viewsOf } from './views.js'
+import { type ObservedData, viewsOf } from './views.js'
 
 /** The age of the data of a near cache, at most. Milliseconds. */
 const STALE_MS = 4_000
 
-interface ArrayView extends Pick<View, 'kept' | 'possible'> {
-  readonly list: readonly Element[]
+interface ArrayView extends Pick<ObservedData, 'kept' | 'possible'> {
+  readonly list: readonly ListElement[]
 }
 
 export const arrays: Checker = function* (history) {

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ErrandCall } from '../processes/plan.js'
 import { violation } from '../world/expectations.js'
-import type { Checker, Errand, History, OptionsHistory, Reply, SessionData } from '../world/history.js'
+import type { Checker, Errand, ErrandReply, History, OptionsHistory, SessionData } from '../world/history.js'
 
 interface Modelled {
   readonly data: SessionData
@@ -14,12 +14,12 @@ interface Modelled {
 /** By the number of the session. Undefined for one that has ended, or was refused. */
 type Model = readonly (Modelled | undefined)[]
 
-const ABSENT: Reply = { was: false }
+const ABSENT: ErrandReply = { was: false }
 
 /** The sessions after one call, and its answer. @param at the number of the call */
-const applied = (model: Model, call: ErrandCall, at: number): [Model, Reply] => {
+const applied = (model: Model, call: ErrandCall, at: number): [Model, ErrandReply] => {
   if (call.do === 'endSubject') return [model.map((each) => (each?.isLogin ? undefined : each)), { was: true }]
-  const put = (next: Modelled | undefined, reply: Reply = { data: next!.data }): [Model, Reply] => [
+  const put = (next: Modelled | undefined, reply: ErrandReply = { data: next!.data }): [Model, ErrandReply] => [
     Object.assign([...model], { [call.session]: next }),
     reply,
   ]
@@ -42,7 +42,8 @@ const applied = (model: Model, call: ErrandCall, at: number): [Model, Reply] => 
   }
 }
 
-const shownIn = (model: Model, session: number): Reply => (model[session] ? { data: model[session].data } : ABSENT)
+const shownIn = (model: Model, session: number): ErrandReply =>
+  model[session] ? { data: model[session].data } : ABSENT
 
 /** Describes the first answer that no sequential caller would get. */
 const disorderIn = (errand: Errand, options: OptionsHistory, mayRepeat: boolean): string | undefined => {
@@ -50,12 +51,12 @@ const disorderIn = (errand: Errand, options: OptionsHistory, mayRepeat: boolean)
   const limit = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
   // Calls about different sessions do not wait for each other, so any login of too many may be the one that is refused.
   const hasTooMany = step.calls.filter((call) => call.do === 'login' || call.do === 'elevate').length > limit
-  const steps: [Model, Reply][] = []
+  const steps: [Model, ErrandReply][] = []
   for (const [at, call] of step.calls.entries()) {
     const model = steps.at(-1)?.[0] ?? []
     steps.push(hasTooMany && 'code' in replies[at]! ? [model, replies[at]] : applied(model, call, at))
   }
-  const differs = (what: string, reply: Reply, allowed: readonly Reply[]) =>
+  const differs = (what: string, reply: ErrandReply, allowed: readonly ErrandReply[]) =>
     allowed.some((each) => isDeepStrictEqual(each, reply))
       ? []
       : `${what} came to ${JSON.stringify(reply)}, not ${JSON.stringify(allowed[0])}`

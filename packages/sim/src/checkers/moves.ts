@@ -1,6 +1,6 @@
 /** Checks that a region is in one place at a time, and that a move without faults goes unnoticed. */
 
-import type { MovesHistory, Use } from '../moves/history.js'
+import type { LocationUse, MovesHistory } from '../moves/history.js'
 import { violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 
@@ -17,7 +17,7 @@ export const moves: Checker = function* (history) {
   if (history.moves === undefined) return
   const { runs, entries } = history.moves
   for (const undos of new Set(runs.map((run) => run.undos))) {
-    const isThen = (use: Use) => use.undos === undos
+    const isThen = (use: LocationUse) => use.undos === undos
     yield* secondPlaces(runs.filter(isThen), entries.filter(isThen))
   }
   yield* wrongStarts(history.moves)
@@ -27,7 +27,7 @@ export const moves: Checker = function* (history) {
 }
 
 /** Once a replica has run in a new place, no earlier place opens a replica or accepts an entry, until an undo. */
-const secondPlaces = function* (runs: readonly Use[], entries: readonly Use[]) {
+const secondPlaces = function* (runs: readonly LocationUse[], entries: readonly LocationUse[]) {
   const arrivals = runs.filter((run, at) => runs.findIndex(({ place }) => place === run.place) === at)
   for (const [uses, what] of [
     [runs, 'ran'],

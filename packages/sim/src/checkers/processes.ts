@@ -1,6 +1,6 @@
 /** Checks regions of several processes: one owner of each shard, and no answer older than an earlier one. */
 import { deedsOf, isKept, isLostBetween, looks, mayBePurged, violation } from '../world/expectations.js'
-import type { Checker, History, Opening, Operation, Seen, SessionName } from '../world/history.js'
+import type { Checker, History, Observation, Operation, SessionName, ShardOpening } from '../world/history.js'
 
 export const processes: Checker = function* (history) {
   if (history.openings === undefined) return
@@ -14,8 +14,8 @@ export const processes: Checker = function* (history) {
 }
 
 /** After another process has opened a shard, no write of the former owner may be accepted. */
-const formerOwners = function* (openings: readonly Opening[]) {
-  const last = new Map<string, Opening>()
+const formerOwners = function* (openings: readonly ShardOpening[]) {
+  const last = new Map<string, ShardOpening>()
   for (const opening of openings) {
     const { place, shard, incarnation, at } = opening
     const name = `shard ${shard} of ${place}`
@@ -32,7 +32,7 @@ const formerOwners = function* (openings: readonly Opening[]) {
 /** An answer that a user has received, at whatever process. */
 interface Answer {
   readonly op: Operation
-  readonly seen: Seen
+  readonly seen: Observation
 }
 
 /** Of two updates in a region, the later one must have read the value of the earlier one. */
@@ -77,7 +77,7 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
 
 type Deeds = ReturnType<typeof deedsOf>
 
-const lacking = (deeds: Deeds, { seen }: Answer, op: Operation, { data }: Seen): string | undefined => {
+const lacking = (deeds: Deeds, { seen }: Answer, op: Operation, { data }: Observation): string | undefined => {
   const { n = 0, cart = {} } = seen.data
   if ((data.n ?? 0) < n) return `n is ${data.n ?? 0}, not ${n}`
   const dropped = new Set(deeds.all.filter(({ kind }) => kind === 'drop').map(({ found }) => found))

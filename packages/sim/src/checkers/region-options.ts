@@ -1,6 +1,6 @@
 /** Checks that limits of logins, sinks, guests and restores keep their promises in regions of several processes. */
 
-import { isGuest } from '../processes/plan.js'
+import { isNonOwner } from '../processes/plan.js'
 import { violation } from '../world/expectations.js'
 import type { Checker, History } from '../world/history.js'
 import { keyOf } from '../world/users.js'
@@ -24,7 +24,7 @@ const exceededLimits = function* ({ options, unsettled }: History) {
 const missingEvents = function* ({ options, operations, openings, losses, unsettled }: History) {
   for (const [region, events] of Object.entries((!unsettled && options!.events) || {})) {
     if (losses.some((loss) => loss.region === region)) continue
-    if (openings!.some((opening) => opening.region === region && isGuest(opening.role))) continue
+    if (openings!.some((opening) => opening.region === region && isNonOwner(opening.role))) continue
     for (const op of operations) {
       if (op.region !== region || op.outcome !== 'ok' || op.session.ownId) continue
       const event = op.kind === 'create' ? `created ${keyOf(op.madeId!)}` : op.wasAlive && `ended ${keyOf(op.usedId!)}`
@@ -40,7 +40,7 @@ const missingEvents = function* ({ options, operations, openings, losses, unsett
 /** Until the first fault, apps are running. In the end they are again, and a script may have taken their place. */
 const guestsWithShards = function* ({ openings, troubles, unsettled }: History) {
   const last = new Map(openings!.map((opening) => [`${opening.region} ${opening.shard}`, opening]))
-  for (const opening of openings!.filter(({ role }) => isGuest(role))) {
+  for (const opening of openings!.filter(({ role }) => isNonOwner(role))) {
     const { region, shard, role, at } = opening
     const isCalm = !troubles.some((trouble) => trouble.region === region && trouble.from <= at)
     const stays = role === 'command' && !unsettled && last.get(`${region} ${shard}`) === opening

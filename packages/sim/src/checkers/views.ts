@@ -11,7 +11,7 @@ import {
 } from '../world/expectations.js'
 import type { History, Operation, SessionData, SessionName } from '../world/history.js'
 
-export interface View {
+export interface ObservedData {
   /** Names the session, the place and the time. */
   readonly where: string
   readonly session: SessionName
@@ -22,7 +22,7 @@ export interface View {
   readonly possible: readonly Operation[]
 }
 
-export const viewsOf = function* (history: History): Iterable<View> {
+export const viewsOf = function* (history: History): Iterable<ObservedData> {
   for (const { op, seen } of looks(history)) {
     const { session } = op
     const [deeds, observer] = [deedsOf(history, session), observerOf(op)]

@@ -1,10 +1,10 @@
 /** A simulated app: a process with the real client, on its own machine. */
 import { type Client, type ClientOptions, connect, type LinkChange } from '@sojourn/client'
-import { type Place, RunningHost } from '../machine/host.js'
+import { type HostMachine, RunningHost } from '../machine/host.js'
 import type { Dialed } from '../machine/network.js'
 import type { Prng } from '../machine/prng.js'
 import type { Process } from '../machine/process.js'
-import type { Answerer, Door } from '../world/calls.js'
+import type { Answerer, CallTarget } from '../world/calls.js'
 import { type AppPlan, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
 import { CLIENT_PORT } from './listener.js'
 
@@ -39,7 +39,7 @@ const urlOf = (region: string): string => `ws://${region}:${CLIENT_PORT}`
 export class App {
   readonly name: string
   readonly plan: AppPlan
-  readonly place: Place
+  readonly place: HostMachine
   readonly #host: AppHost
   #process: RunningHost | undefined
   #client: Client | undefined
@@ -53,7 +53,7 @@ export class App {
   #pausedAt: number | undefined
   #repeated = 0
 
-  constructor(place: Place, plan: AppPlan, host: AppHost) {
+  constructor(place: HostMachine, plan: AppPlan, host: AppHost) {
     this.name = place.name
     this.place = place
     this.plan = plan
@@ -153,7 +153,7 @@ export class App {
   }
 
   /** The users' way to call through the app; undefined while it has no client. */
-  door(members: number): Door | undefined {
+  door(members: number): CallTarget | undefined {
     const [client, process] = [this.#client, this.#process]
     if (client === undefined || process === undefined) return undefined
     const { walls } = this.#host

@@ -5,14 +5,14 @@ import type { ClientsStatus } from '@sojourn/server'
 import { endsOf } from '../machine/network.js'
 import type { Process } from '../machine/process.js'
 import { MachineClock } from '../machine/time.js'
-import type { Region } from '../regions/region.js'
-import type { Door } from '../world/calls.js'
-import type { AppState, ClientHistory, CommitsSeen, DoorState, LineSeen, Service } from '../world/history.js'
+import type { SimulatedRegion } from '../regions/region.js'
+import type { CallTarget } from '../world/calls.js'
+import type { AppState, ClientHistory, CommitsSeen, LineSeen, ListenerState, Service } from '../world/history.js'
 import type { ClientFaultStep, ClientsPlan, OperationStep } from '../world/plan.js'
 import type { World } from '../world/world.js'
 import { App } from './app.js'
 import { ClientFaults } from './faults.js'
-import { RegionDoor } from './listener.js'
+import { RegionListener } from './listener.js'
 
 /** Faults after which clocks may be wrong. */
 const CLOCK_FAULTS: ReadonlySet<string> = new Set(['clock-step', 'clock-drift', 'clock-strobe'])
@@ -36,19 +36,19 @@ export class Clients {
   readonly apps = new Map<string, App>()
   readonly faults: ClientFaults
   readonly #world: World
-  readonly #regions: ReadonlyMap<string, Region>
+  readonly #regions: ReadonlyMap<string, SimulatedRegion>
   readonly #plan: ClientsPlan
   readonly #services: Service[] = []
   readonly #commits: CommitsSeen[] = []
   readonly #misunderstandings: string[] = []
   readonly #lines: LineSeen[] = []
-  readonly #doors: RegionDoor[] = []
+  readonly #doors: RegionListener[] = []
   readonly #isFaithful: boolean
   #connections = 0
   #settled: readonly AppState[] = []
-  #left: readonly DoorState[] = []
+  #left: readonly ListenerState[] = []
 
-  constructor(world: World, clients: ClientsPlan, regions: ReadonlyMap<string, Region>) {
+  constructor(world: World, clients: ClientsPlan, regions: ReadonlyMap<string, SimulatedRegion>) {
     this.#world = world
     this.#regions = regions
     this.#plan = clients
@@ -105,14 +105,14 @@ export class Clients {
   }
 
   /** Called when a region's replica is open; clients can connect once it is ready. */
-  openDoor(region: Region, replica: Replica, process: Process): RegionDoor {
+  openListener(region: SimulatedRegion, replica: Replica, process: Process): RegionListener {
     const { time, random, trace, complaints } = this.#world
     const { name } = region
     const { incarnation } = process
     replica.on('committed', (keys) => {
       if (process.isAlive()) this.#commits.push({ at: time.now, region: name, incarnation, keys })
     })
-    const door = new RegionDoor({
+    const door = new RegionListener({
       region: name,
       replica,
       process,
@@ -137,7 +137,7 @@ export class Clients {
   }
 
   /** Calls through an app; does nothing while it has no client. */
-  call(name: string, perform: (door: Door) => void): void {
+  call(name: string, perform: (door: CallTarget) => void): void {
     const app = this.apps.get(name)!
     app.process?.deliver(() => {
       const door = app.door(this.#regions.size)
@@ -176,7 +176,7 @@ export class Clients {
 
   /** Notes what servers keep after all clients have been gone long enough. */
   noteWhatIsLeft(): void {
-    this.#left = [...this.#regions.values()].flatMap(({ name, door }) => {
+    this.#left = [...this.#regions.values()].flatMap(({ name, listener: door }) => {
       const status = door?.status
       if (status === undefined) return []
       const { connections, inFlight, remembered, watched, kept } = status

@@ -1,6 +1,6 @@
 /** Causes and repairs faults between apps and servers. */
 
-import type { Region } from '../regions/region.js'
+import type { SimulatedRegion } from '../regions/region.js'
 import { Remedies } from '../regions/remedies.js'
 import { WireFaults } from '../regions/wire-faults.js'
 import type { AppTrouble } from '../world/history.js'
@@ -21,14 +21,14 @@ interface Fuse {
 export class ClientFaults {
   readonly #world: World
   readonly #apps: ReadonlyMap<string, App>
-  readonly #regions: ReadonlyMap<string, Region>
+  readonly #regions: ReadonlyMap<string, SimulatedRegion>
   readonly #remedies: Remedies
   readonly #wires: WireFaults
   readonly #fuses = new Map<string, Fuse>()
   readonly troubles: AppTrouble[] = []
   readonly injected = new Map<ClientFaultKind, number>()
 
-  constructor(world: World, apps: ReadonlyMap<string, App>, regions: ReadonlyMap<string, Region>) {
+  constructor(world: World, apps: ReadonlyMap<string, App>, regions: ReadonlyMap<string, SimulatedRegion>) {
     this.#world = world
     this.#apps = apps
     this.#regions = regions

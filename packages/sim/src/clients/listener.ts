@@ -11,15 +11,15 @@ import {
 import type { Prng } from '../machine/prng.js'
 import type { Process } from '../machine/process.js'
 import type { Service } from '../world/history.js'
-import type { DoorPlan } from '../world/plan.js'
+import type { ListenerPlan } from '../world/plan.js'
 import { type AnswerFuse, simulatedSockets } from './sockets.js'
 import { Witness } from './witness.js'
 
-export interface RegionDoorOptions {
+export interface RegionListenerOptions {
   readonly region: string
   readonly replica: Replica
   readonly process: Process
-  readonly plan: DoorPlan
+  readonly plan: ListenerPlan
   readonly random: Prng
   /** Milliseconds since the start of the world. */
   readonly now: () => number
@@ -38,13 +38,13 @@ const READY_STEP_MS = 50
 /** Everybody may read and write. */
 const APPS: Bearer = { name: 'apps', scope: 'write' }
 
-export class RegionDoor {
-  readonly #options: RegionDoorOptions
+export class RegionListener {
+  readonly #options: RegionListenerOptions
   readonly #readiness: Readiness
   #listener: ClientListener | undefined
   #isClosing = false
 
-  constructor(options: RegionDoorOptions) {
+  constructor(options: RegionListenerOptions) {
     this.#options = options
     const { replica, process } = options
     this.#readiness = new Readiness({

@@ -1,9 +1,9 @@
 /** Bugs that are put into the client and the servers' doors on purpose: worlds with apps in them must notice each. */
-import { type Mutation, mutation as ofReplicas } from '../bugs/mutations.js'
+import { mutation as ofReplicas, type SeededBug } from '../bugs/mutations.js'
 
-const mutation = (...bug: Parameters<typeof ofReplicas>): Mutation => ({ ...ofReplicas(...bug), worlds: 'clients' })
+const mutation = (...bug: Parameters<typeof ofReplicas>): SeededBug => ({ ...ofReplicas(...bug), worlds: 'clients' })
 
-export const CLIENT_MUTATIONS: readonly Mutation[] = [
+export const CLIENT_MUTATIONS: readonly SeededBug[] = [
   mutation(
     'do-a-write-again',
     'a server repeats a write that is sent again',

@@ -13,7 +13,7 @@ import {
   type ClientFaultKind,
   type ClientFaultStep,
   type ClientsPlan,
-  type DoorPlan,
+  type ListenerPlan,
   MAX_CLOCK_ERROR_MS,
   type OperationKind,
   type OperationStep,
@@ -101,7 +101,7 @@ const drawApp = (random: Prng, regions: readonly string[], mayBeOld: boolean): A
   }
 }
 
-const drawDoor = (random: Prng, mayBeOld: boolean): DoorPlan => ({
+const drawDoor = (random: Prng, mayBeOld: boolean): ListenerPlan => ({
   limits: {
     // In some worlds, budgets are full most of the time, and requests are refused or answers forgotten.
     ...(random.chance(0.1) && { maxInFlight: random.int(1, 4) }),

@@ -13,7 +13,7 @@ import {
   visitRegion,
 } from '@sojourn/region'
 import { openReplica, type Replica } from '@sojourn/replica'
-import { placesIn } from '@sojourn/server/parts'
+import { dataPathsIn } from '@sojourn/server/parts'
 import type { LoginsResult } from '../logins/world.js'
 import { Prng } from '../machine/prng.js'
 import type { Violation } from '../world/history.js'
@@ -29,7 +29,7 @@ const WAYS = {
   app: (location: string, shards?: number) => openRegion({ ...REGION, location, shards }),
   command: (location: string) => visitRegion({ ...BASE, location }),
   server: (data: string, shards?: number) =>
-    hostRegion({ ...REGION, location: placesIn(data).store, shards }, { awaitsRestored: true }),
+    hostRegion({ ...REGION, location: dataPathsIn(data).store, shards }, { awaitsRestored: true }),
 }
 type Way = keyof typeof WAYS
 
@@ -163,7 +163,7 @@ class DirectoryWorld {
     const { rows, ids, shards } = this.#backup!
     const data = `restored-${++this.#restores}`
     mkdirSync(join(this.#root, data))
-    const { store, restored } = placesIn(join(this.#root, data))
+    const { store, restored } = dataPathsIn(join(this.#root, data))
     const chunks = async function* () {
       yield* rows
     }

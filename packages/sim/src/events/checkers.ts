@@ -21,7 +21,7 @@ export interface Received {
 }
 
 /** A call that may have made a transition. */
-export interface Attempt {
+export interface TransitionAttempt {
   readonly kind: string
   readonly region: string
   /** Unknown for a creation without an answer. */
@@ -32,7 +32,7 @@ export interface Attempt {
 }
 
 export interface EventHistory {
-  readonly attempts: readonly Attempt[]
+  readonly attempts: readonly TransitionAttempt[]
   readonly received: readonly Received[]
   /** The one region that may have lost its data. */
   readonly victim: string | undefined
@@ -52,7 +52,7 @@ const groupBy = <T>(items: readonly T[], nameOf: (item: T) => string): Map<strin
   return groups
 }
 
-const transition = ({ kind, handle }: Attempt | Received): string => `${kind} of ${handle}`
+const transition = ({ kind, handle }: TransitionAttempt | Received): string => `${kind} of ${handle}`
 const distinct = (events: readonly Received[] = []): number => new Set(events.map(({ id }) => id)).size
 const sharedIn = ({ received }: EventHistory): Received[] => received.filter(({ sink }) => sink === SHARED)
 const deadlineOf = ({ data }: Received): number => Date.parse(data.expiresAt ?? '')

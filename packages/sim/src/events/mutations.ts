@@ -1,12 +1,12 @@
 /** Bugs that are put into the outbox on purpose. */
-import { type Mutation, mutation } from '../bugs/mutations.js'
+import { mutation, type SeededBug } from '../bugs/mutations.js'
 
-const ofEvents = (...args: Parameters<typeof mutation>): Mutation => ({ ...mutation(...args), worlds: 'events' })
+const ofEvents = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'events' })
 
 const OUTBOX = 'replica/dist/outbox'
 
 /** One bug at a time, and a checker of the worlds of events must see each. */
-export const EVENT_MUTATIONS: readonly Mutation[] = [
+export const EVENT_MUTATIONS: readonly SeededBug[] = [
   ofEvents(
     'advance-before-the-sink-confirms',
     'the position of a sink moves before the sink has the batch',

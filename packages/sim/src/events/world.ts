@@ -7,7 +7,7 @@ import { waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { RegionWorld } from '../regions/world.js'
 import type { FaultKind, RegionOptions } from '../world/plan.js'
-import { type Attempt, judgeEvents, type Received, SHARED } from './checkers.js'
+import { judgeEvents, type Received, SHARED, type TransitionAttempt } from './checkers.js'
 
 const STEPS = 120
 const IDLE_MS = 25_000
@@ -29,7 +29,7 @@ class EventWorld {
   /** True if the victim loses nothing until the end, and then stops answering. */
   readonly #fallsSilent: boolean
   readonly #sessions: { id: string; readonly handle: string }[] = []
-  readonly #attempts: Attempt[] = []
+  readonly #attempts: TransitionAttempt[] = []
   readonly #received: Received[] = []
   /** The time until which each region cannot reach the shared sink. */
   readonly #deadUntil = new Map<string, number>()
@@ -174,7 +174,7 @@ class EventWorld {
     if (replica === undefined) return
     const kind = wanted ?? (this.#sessions.length === 0 ? 'created' : this.#random.pick(CALLS))
     const session = kind === 'created' ? undefined : this.#random.pick(this.#sessions.slice(-8))
-    const attempt: Attempt = { kind, region, handle: session?.handle, step, isAcknowledged: false }
+    const attempt: TransitionAttempt = { kind, region, handle: session?.handle, step, isAcknowledged: false }
     this.#attempts.push(attempt)
     try {
       attempt.isAcknowledged = await this.#make(replica, attempt, session)
@@ -186,7 +186,7 @@ class EventWorld {
   }
 
   /** Returns true if the call has certainly made a transition. */
-  async #make(replica: Replica, attempt: Attempt, session: { id: string } | undefined): Promise<boolean> {
+  async #make(replica: Replica, attempt: TransitionAttempt, session: { id: string } | undefined): Promise<boolean> {
     const { kind, step } = attempt
     if (session === undefined) {
       const { id, handle } = await replica.create({ step, secret: 'for no sink' }, { subject: 'ada' })

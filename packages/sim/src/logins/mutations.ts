@@ -1,10 +1,10 @@
 /** Bugs that are put into logins, secrets and cutoffs on purpose. */
-import { type Mutation, mutation } from '../bugs/mutations.js'
+import { mutation, type SeededBug } from '../bugs/mutations.js'
 
-const ofLogins = (...args: Parameters<typeof mutation>): Mutation => ({ ...mutation(...args), worlds: 'logins' })
+const ofLogins = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'logins' })
 
 /** One bug at a time, and a checker of the worlds of logins must see each. */
-export const LOGIN_MUTATIONS: readonly Mutation[] = [
+export const LOGIN_MUTATIONS: readonly SeededBug[] = [
   ofLogins(
     'open-after-the-grace',
     'a replaced secret opens the session after its grace period',

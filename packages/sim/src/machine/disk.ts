@@ -1,7 +1,7 @@
 /** A simulated disk with a journal and rows, and its faults. */
 import type { Journal, JournalEntry, Row, Rows, RowWrite, Storage, StorageEngine } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import type { Host } from './network.js'
+import type { Endpoint } from './network.js'
 import type { Prng } from './prng.js'
 import type { WorldTime } from './time.js'
 
@@ -33,7 +33,7 @@ export interface DiskSpeed {
 export type LostFrom = number | undefined
 
 /** The parts that can be full separately. */
-export type Part = 'journal' | 'rows'
+export type DiskPart = 'journal' | 'rows'
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
 const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
@@ -66,13 +66,13 @@ export class Disk {
   /** Writes in progress, oldest first. If the process dies, each may be applied or not. */
   #underWay: { readonly take: () => void }[] = []
   #readyAt = 0
-  #lockedBy: Host | undefined
+  #lockedBy: Endpoint | undefined
   /** The owner before another one appended; its next append must be refused. */
-  #intruded: Host | undefined
+  #intruded: Endpoint | undefined
   #copy: Readonly<{ rows: RowMap; journal: Appended[]; dropped: number; at: number }> | undefined
   readonly speed: DiskSpeed
   /** The parts that refuse writes. */
-  readonly full = new Set<Part>()
+  readonly full = new Set<DiskPart>()
   /** True if opening takes the store over from its owner, as in a shared database. Otherwise, it is refused. */
   isShared = false
   /** Writes wait until then, as on a disk that hangs. */
@@ -85,7 +85,7 @@ export class Disk {
     this.speed = speed
   }
 
-  engine(host: Host): StorageEngine {
+  engine(host: Endpoint): StorageEngine {
     return {
       open: async (location) => {
         if (this.#lockedBy && !this.isShared) throw new SojournError('STORE_LOCKED', location)
@@ -96,7 +96,7 @@ export class Disk {
     }
   }
 
-  #storage(host: Host): Storage {
+  #storage(host: Endpoint): Storage {
     return {
       place: 'the same disk',
       journal: this.#journalOf(host),
@@ -111,7 +111,7 @@ export class Disk {
     return this.#dropped + this.#journal.length
   }
 
-  #journalOf(host: Host): Journal {
+  #journalOf(host: Endpoint): Journal {
     const disk = this
     return {
       get head() {
@@ -139,7 +139,7 @@ export class Disk {
     }
   }
 
-  #append(host: Host, after: number, bytes: Uint8Array): Promise<void> | undefined {
+  #append(host: Endpoint, after: number, bytes: Uint8Array): Promise<void> | undefined {
     const take = () => {
       if (after !== this.#head)
         throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.#head}, not at ${after}`)
@@ -162,7 +162,7 @@ export class Disk {
   }
 
   /** Completes an operation later, in order. */
-  #later(host: Host, part: Part, takesMs: number, take: () => void): Promise<void> {
+  #later(host: Endpoint, part: DiskPart, takesMs: number, take: () => void): Promise<void> {
     if (!host.isAlive()) return new Promise(() => {})
     this.#underWay.push({ take })
     this.#readyAt = Math.max(this.#readyAt, this.#time.now, this.stalledUntil) + takesMs
@@ -181,7 +181,7 @@ export class Disk {
     })
   }
 
-  async *#read(host: Host, after: number): AsyncIterable<readonly JournalEntry[]> {
+  async *#read(host: Endpoint, after: number): AsyncIterable<readonly JournalEntry[]> {
     const entries = this.#journal
       .map(({ bytes }, index) => ({ number: this.#dropped + index + 1, bytes }))
       .filter(({ number }) => number > after)
@@ -191,11 +191,11 @@ export class Disk {
     }
   }
 
-  #moment(host: Host): Promise<void> {
+  #moment(host: Endpoint): Promise<void> {
     return new Promise((resolve) => this.#time.schedule(this.#random.between(0, 0.5), () => host.deliver(resolve)))
   }
 
-  #rowsOf(host: Host): Rows {
+  #rowsOf(host: Endpoint): Rows {
     return {
       get: (key) => this.#get(host, hex(key)),
       write: (writes, sync) => {
@@ -213,7 +213,7 @@ export class Disk {
     }
   }
 
-  #get(host: Host, key: string): Uint8Array | undefined | Promise<Uint8Array | undefined> {
+  #get(host: Endpoint, key: string): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const { readMs = 0 } = this.speed
     if (readMs === 0) return this.#rows.get(key)
     return new Promise((resolve) =>
@@ -237,7 +237,7 @@ export class Disk {
     this.#unsynced = []
   }
 
-  async *#scan(host: Host): AsyncIterable<readonly Row[]> {
+  async *#scan(host: Endpoint): AsyncIterable<readonly Row[]> {
     const rows: Row[] = [...this.#rows.keys()].sort().map((key) => [unhex(key), this.#rows.get(key)!])
     while (rows.length > 0) {
       yield rows.splice(0, this.#random.int(1, 64))
@@ -246,7 +246,7 @@ export class Disk {
   }
 
   /** The process died, so each write in progress is applied or not. */
-  crashed(host: Host): void {
+  crashed(host: Endpoint): void {
     if (this.#lockedBy !== host) return
     for (const { take } of this.#underWay) {
       if (this.full.size > 0 || this.#random.chance(0.5)) break

@@ -1,10 +1,10 @@
 /** A process that runs, pauses or dies, and uses the clock of its machine. */
 import type { Clock } from '@sojourn/core/internal'
-import type { Host, Network } from './network.js'
+import type { Endpoint, Network } from './network.js'
 import type { MachineClock, WorldTime } from './time.js'
 
 /** The machine, which survives its processes. */
-export interface Place {
+export interface HostMachine {
   readonly name: string
   readonly clock: MachineClock
   readonly time: WorldTime
@@ -17,17 +17,17 @@ const MIN_TIMER_MS = 0.001
 /** Thrown by a listener of the app, whose handler for uncaught errors lets the process go on. */
 export class ListenerError extends Error {}
 
-export class RunningHost implements Host {
+export class RunningHost implements Endpoint {
   readonly machine: string
   readonly clock: Clock
-  readonly #place: Place
+  readonly #place: HostMachine
   #alive = true
   #hasPower = true
   #paused = false
   /** Events that arrived during a pause. */
   #backlog: (() => void)[] = []
 
-  constructor(place: Place) {
+  constructor(place: HostMachine) {
     this.machine = place.name
     this.#place = place
     const { clock, time } = place

@@ -18,7 +18,7 @@ export interface Wire {
 }
 
 /** The process at one end of a connection. */
-export interface Host {
+export interface Endpoint {
   readonly machine: string
   /** Frames for a dead process cause a reset, unless its machine has no power. */
   isAlive(): boolean
@@ -37,7 +37,7 @@ export interface NetworkTotals {
 }
 
 interface Side {
-  readonly host: Host
+  readonly host: Endpoint
   handler: ConnectionHandler | undefined
   buffered: number
   /** The departure of the last byte and the arrival of the last frame. */
@@ -59,7 +59,7 @@ interface Pair {
 
 /** A dialed connection, with the process at its other end once there is one. */
 export interface Dialed extends Connection {
-  readonly far: Host | undefined
+  readonly far: Endpoint | undefined
 }
 
 /** Observes all frames, for the trace and for checkers. */
@@ -77,7 +77,7 @@ export class Network {
   /** Events that wait for a direction to be unblocked, in order. */
   readonly #held = new Map<string, (() => void)[]>()
   /** By machine and port. */
-  readonly #listeners = new Map<string, { host: Host; accept: (connection: Connection) => ConnectionHandler }>()
+  readonly #listeners = new Map<string, { host: Endpoint; accept: (connection: Connection) => ConnectionHandler }>()
   readonly #pairs = new Set<Pair>()
   readonly #tap: Tap
   readonly #isOrderly: boolean
@@ -161,7 +161,7 @@ export class Network {
   }
 
   /** Closes the sockets of a dead process, if its machine still has power. */
-  died(host: Host): void {
+  died(host: Endpoint): void {
     for (const [name, listener] of this.#listeners) if (listener.host === host) this.#listeners.delete(name)
     for (const pair of [...this.#pairs]) {
       const mine = pair.sides.findIndex((side) => side.host === host)
@@ -171,7 +171,7 @@ export class Network {
     }
   }
 
-  transport(host: Host): Transport {
+  transport(host: Endpoint): Transport {
     return {
       dial: (url, handler, { connectTimeoutMs }) => this.dial(host, url, handler, connectTimeoutMs),
       listen: async (at, accept) => {
@@ -213,7 +213,7 @@ export class Network {
   }
 
   /** @param url contains the machine and port */
-  dial(near: Host, url: string, handler: ConnectionHandler, connectTimeoutMs: number): Dialed {
+  dial(near: Endpoint, url: string, handler: ConnectionHandler, connectTimeoutMs: number): Dialed {
     const { hostname: target, host: address, pathname, search } = new URL(url)
     const dialer: Side = newSide(near, handler)
     const patience = this.#time.schedule(connectTimeoutMs, () => this.#report(dialer, 0, 'no answer', 'LINK_TIMEOUT'))
@@ -344,7 +344,7 @@ export const endsOf = (way: string): [string, string] => way.split('>') as [stri
 export const waysBetween = (some: readonly string[], others: readonly string[]): string[] =>
   some.flatMap((one) => others.flatMap((other) => (one === other ? [] : [`${one}>${other}`, `${other}>${one}`])))
 
-const newSide = (host: Host, handler: ConnectionHandler | undefined): Side => ({
+const newSide = (host: Endpoint, handler: ConnectionHandler | undefined): Side => ({
   host,
   handler,
   buffered: 0,

@@ -1,11 +1,11 @@
 /** A region's process, with the four ports of a replica. It can be made to die during a call. */
 import type { Clock, Journal, Random, StorageEngine, Transport } from '@sojourn/core/internal'
 import type { Disk } from './disk.js'
-import { type Place, RunningHost } from './host.js'
+import { type HostMachine, RunningHost } from './host.js'
 import type { Prng } from './prng.js'
 
 /** The machine of a region's process. */
-export interface Machine extends Place {
+export interface Machine extends HostMachine {
   readonly disk: Disk
 }
 

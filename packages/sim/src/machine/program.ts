@@ -1,8 +1,8 @@
 /** A replica or a region in a process of its own. After the process has ended, it can be started again. */
 import { isSojournError, type SessionApi } from '@sojourn/core/internal'
-import type { Door } from '../world/calls.js'
+import type { CallTarget } from '../world/calls.js'
 import type { World } from '../world/world.js'
-import type { Place, RunningHost } from './host.js'
+import type { HostMachine, RunningHost } from './host.js'
 
 /** The delay before a program that failed to open tries again, as under a supervisor. */
 export const REOPEN_MS = 1_000
@@ -16,7 +16,7 @@ interface Opened extends SessionApi {
 
 export abstract class Program<P extends RunningHost, T extends Opened> {
   readonly region: string
-  readonly place: Place
+  readonly place: HostMachine
   protected readonly world: World
   #running: P | undefined
   #opened: T | undefined
@@ -24,7 +24,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   #incarnation = 0
   #isUpgraded = false
 
-  constructor(region: string, place: Place, world: World) {
+  constructor(region: string, place: HostMachine, world: World) {
     this.region = region
     this.place = place
     this.world = world
@@ -40,7 +40,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   /** The regions that the process knows, including its own. */
   abstract readonly members: readonly string[]
   /** The lowest and the highest wall clock of the region. */
-  protected abstract readonly wall: Door['wall']
+  protected abstract readonly wall: CallTarget['wall']
   /** The number of the process in its region, if that has several. */
   protected readonly number: number | undefined
 
@@ -135,7 +135,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   }
 
   /** Makes a user's call in the process. Does nothing while the program accepts none. */
-  call(make: (door: Door) => void): void {
+  call(make: (door: CallTarget) => void): void {
     const { running, region, incarnation } = this
     if (!this.opened) return
     running!.deliver(() => {

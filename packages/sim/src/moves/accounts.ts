@@ -1,6 +1,6 @@
 /** Users who log in on several devices, carry positions from region to region, and end all their sessions. */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
-import type { Door } from '../world/calls.js'
+import type { CallTarget } from '../world/calls.js'
 import type { World } from '../world/world.js'
 import type { AccountCall, Device } from './history.js'
 import { ACCOUNT_MS, type AccountStep } from './plan.js'
@@ -33,7 +33,7 @@ export class Accounts {
     return [...this.#cookies.keys()].map((name) => JSON.parse(name))
   }
 
-  async perform(step: AccountStep, { api, wall }: Door): Promise<void> {
+  async perform(step: AccountStep, { api, wall }: CallTarget): Promise<void> {
     const { time, trace, complaints } = this.#world
     const name = JSON.stringify({ subject: step.subject, device: step.device })
     const hasSession = step.call === 'count' || step.call === 'read'

@@ -2,13 +2,13 @@
 
 import type { ProcessFaultStep } from '../processes/plan.js'
 import type { Plan, Step } from '../world/plan.js'
-import type { AccountStep, Moment, Placement } from './plan.js'
+import type { AccountStep, LocationPlan, Moment } from './plan.js'
 
 interface Aim {
   /** The start of each region's rollout. */
   readonly starts: { readonly [region: string]: number }
   readonly shards: number
-  readonly placement: Placement
+  readonly placement: LocationPlan
   readonly steps: readonly Step[]
 }
 

@@ -2,7 +2,7 @@
 import type { AccountStep, Rollout } from './plan.js'
 
 /** A replica has opened in a place, or the place has accepted an entry of a journal. */
-export interface Use {
+export interface LocationUse {
   readonly region: string
   readonly place: string
   readonly shard: number
@@ -53,9 +53,9 @@ export interface AccountCall {
 }
 
 export interface MovesHistory {
-  readonly runs: readonly Use[]
+  readonly runs: readonly LocationUse[]
   /** The last entry of each opening of a shard. */
-  readonly entries: readonly Use[]
+  readonly entries: readonly LocationUse[]
   readonly starts: readonly Start[]
   readonly accountCalls: readonly AccountCall[]
   /** Reads from then on were made after all had settled. */

@@ -1,7 +1,7 @@
 /** Adds outdated copies, and standbys that lag, to the plan of a world of moves. */
 
 import { Prng } from '../machine/prng.js'
-import { isGuest, type SitePlan } from '../processes/plan.js'
+import { isNonOwner, type SitePlan } from '../processes/plan.js'
 import type { Plan } from '../world/plan.js'
 import type { Mishap, Rollout } from './plan.js'
 
@@ -39,7 +39,7 @@ const kindsFor = (site: SitePlan, rollouts: readonly Rollout[], at: number): Mis
   const { location, movedFrom } = placement
   const isFirst = rollouts.findIndex((each) => each.placement.location === location) === at
   if (kind !== 'forward' || movedFrom === undefined || !isFirst) return []
-  const isApp = (number: number) => !isGuest(site.processes[number]!.role)
+  const isApp = (number: number) => !isNonOwner(site.processes[number]!.role)
   const isPossible: { readonly [kind in Mishap['kind']]: boolean } = {
     seeded: storageOf(site, location) === storageOf(site, movedFrom),
     rehearsed: true,

@@ -2,7 +2,7 @@
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import type { World } from '../world/world.js'
-import type { Places } from './places.js'
+import type { LocationWatcher } from './location-watcher.js'
 import type { Moment, Rollout } from './plan.js'
 import { Stranger } from './stranger.js'
 
@@ -17,7 +17,7 @@ type Restart = (process: RegionProcess, rollout: Rollout) => Promise<void>
 export class Mishaps {
   readonly #site: Site
   readonly #world: World
-  readonly #places: Places
+  readonly #places: LocationWatcher
   readonly #restart: Restart
   /** Resolves a wait for a step of the move. */
   #reached: ((moment: Moment) => void) | undefined
@@ -26,7 +26,7 @@ export class Mishaps {
   /** True from then until the region has recovered from the failover. */
   isLagging = false
 
-  constructor(site: Site, world: World, places: Places, restart: Restart) {
+  constructor(site: Site, world: World, places: LocationWatcher, restart: Restart) {
     this.#site = site
     this.#world = world
     this.#places = places

@@ -1,9 +1,9 @@
 /** Bugs that are put into moves and splits on purpose: worlds of moves must notice each. */
-import type { Edit, Mutation } from '../bugs/mutations.js'
+import type { SeededBug, SourceEdit } from '../bugs/mutations.js'
 
-const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace })
+const edit = (file: string, find: string, replace: string): SourceEdit => ({ file, find, replace })
 
-const bug = (name: string, what: string, within: number, ...edits: Edit[]): Mutation => ({
+const bug = (name: string, what: string, within: number, ...edits: SourceEdit[]): SeededBug => ({
   ...{ name, what, edits, within },
   worlds: 'moves',
 })
@@ -11,9 +11,9 @@ const bug = (name: string, what: string, within: number, ...edits: Edit[]): Muta
 const ATTEMPT = 'region/dist/moving/attempt.js'
 const STORE_COPY = 'store/dist/moving/store-copy.js'
 
-const IGNORE_THE_MARK = edit('store/dist/moving/move-mark.js', 'await move.checkStayed(mark.attempt);', ';')
+const IGNORE_THE_MARK = edit('store/dist/moving/move-marker.js', 'await move.checkStayed(mark.attempt);', ';')
 
-export const MOVE_MUTATIONS: readonly Mutation[] = [
+export const MOVE_MUTATIONS: readonly SeededBug[] = [
   bug(
     'write-after-the-last-copy',
     'a shard takes writes until it hears that the region has moved',

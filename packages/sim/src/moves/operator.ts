@@ -1,14 +1,14 @@
 /** Rolls new options out to the processes of a region, as docs/scaling.md tells operators to. */
 import { isSojournError } from '@sojourn/core/internal'
-import { hostRegion, type Region, releaseOldPlace } from '@sojourn/region'
+import { hostRegion, type Region, releaseOldLocation } from '@sojourn/region'
 import type { RunningHost } from '../machine/host.js'
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import type { World } from '../world/world.js'
 import type { Start } from './history.js'
+import type { LocationWatcher } from './location-watcher.js'
 import { Mishaps } from './mishaps.js'
-import type { Places } from './places.js'
-import type { Placement, Rollout } from './plan.js'
+import type { LocationPlan, Rollout } from './plan.js'
 
 const RELEASE_MS = 250
 /** A rollout goes on after this time, if a process does not stop or start. Milliseconds. */
@@ -19,13 +19,13 @@ export class Operator {
   readonly mishaps: Mishaps
   readonly #site: Site
   readonly #world: World
-  readonly #places: Places
+  readonly #places: LocationWatcher
   /** The rollout from which each process has its options. */
   readonly #given = new Map<RegionProcess, Pick<Rollout, 'placement' | 'kind'>>()
   #current: Pick<Rollout, 'placement' | 'kind'>
   #isOver = false
 
-  constructor(site: Site, world: World, places: Places) {
+  constructor(site: Site, world: World, places: LocationWatcher) {
     this.#site = site
     this.#world = world
     this.#places = places
@@ -77,7 +77,7 @@ export class Operator {
   /** Releases the old place as soon as a process reports that it is kept, unless a standby lags. */
   async #release(region: Region, running: RunningHost): Promise<void> {
     for (; running.isAlive(); await this.#world.time.pass(RELEASE_MS))
-      if (region.move?.keptUntil && !this.mishaps.isLagging) await releaseOldPlace(region.storage).catch(() => {})
+      if (region.move?.keptUntil && !this.mishaps.isLagging) await releaseOldLocation(region.storage).catch(() => {})
   }
 
   async run(rollouts: readonly Rollout[]): Promise<void> {
@@ -126,7 +126,7 @@ export class Operator {
     return this.#site.processes.map((process) => this.#lackingAt(process, placement)).find(Boolean)
   }
 
-  #lackingAt({ name, opened }: RegionProcess, { shards, location }: Placement): string | undefined {
+  #lackingAt({ name, opened }: RegionProcess, { shards, location }: LocationPlan): string | undefined {
     if (opened === undefined) return `${name} is not open`
     const { move, roster, place } = opened
     if (move && move.state !== 'done') return `the move at ${name} is ${move.state}: ${move.reasons.join('; ')}`

@@ -2,7 +2,7 @@
 import type { Level } from '@sojourn/core/internal'
 
 /** The options that say where a region is. Locations are given by their number. */
-export interface Placement {
+export interface LocationPlan {
   readonly shards: number
   readonly location: number
   readonly movedFrom?: number
@@ -14,7 +14,7 @@ export interface Placement {
 export interface Rollout {
   /** The earliest start, milliseconds. */
   readonly at: number
-  readonly placement: Placement
+  readonly placement: LocationPlan
   /** Their numbers, in the order of the restarts. */
   readonly processes: readonly number[]
   /** The pause before each restart, and the time for which the process is down. Milliseconds. */

@@ -1,6 +1,6 @@
 /** Draws the way of the regions of a world: their splits, their locations, and the rollouts that lead there. */
 import type { Prng } from '../machine/prng.js'
-import type { Placement, Rollout } from './plan.js'
+import type { LocationPlan, Rollout } from './plan.js'
 
 /** The time for each change of the placement. Milliseconds. */
 export const STAGE_MS = 9_000
@@ -26,8 +26,8 @@ const SHARDS = [
 export const drawShards = (random: Prng): readonly number[] => random.pick(SHARDS)
 
 /** The placements of one region, from its first. Linked regions have the same shards, but move by themselves. */
-export const drawWay = (random: Prng, shards: readonly number[]): Placement[] => {
-  const way: Placement[] = [{ shards: shards[0]!, location: 0 }]
+export const drawWay = (random: Prng, shards: readonly number[]): LocationPlan[] => {
+  const way: LocationPlan[] = [{ shards: shards[0]!, location: 0 }]
   for (const count of shards.slice(1)) {
     const last = way.at(-1)!
     const isSplit = count > last.shards
@@ -40,13 +40,13 @@ export const drawWay = (random: Prng, shards: readonly number[]): Placement[] =>
 }
 
 /** The options after a move is done. */
-const withoutOrigin = ({ shards, location }: Placement): Placement => ({ shards, location })
+const withoutOrigin = ({ shards, location }: LocationPlan): LocationPlan => ({ shards, location })
 
 /** @param count the number of processes */
-export const drawRollouts = (random: Prng, way: readonly Placement[], count: number): Rollout[] => {
+export const drawRollouts = (random: Prng, way: readonly LocationPlan[], count: number): Rollout[] => {
   const all = Array.from({ length: count }, (_, process) => process)
   const pauseMs = random.pick([0, 20, 300])
-  const rollout = (at: number, kind: Rollout['kind'], placement: Placement, processes = random.shuffled(all)) => ({
+  const rollout = (at: number, kind: Rollout['kind'], placement: LocationPlan, processes = random.shuffled(all)) => ({
     ...{ at, kind, placement, processes, pauseMs },
   })
   const rollouts = way.slice(1).flatMap((next, stage) => {

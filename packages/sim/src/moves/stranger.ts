@@ -4,7 +4,7 @@ import { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import { splitLocation } from '../processes/tables.js'
 import type { World } from '../world/world.js'
-import type { Placement } from './plan.js'
+import type { LocationPlan } from './plan.js'
 
 /** It shares the machine of the region's first process. */
 const PORT = 7_301
@@ -12,7 +12,7 @@ const PORT = 7_301
 export class Stranger extends RegionProcess {
   #isDismissed = false
 
-  constructor(site: Site, world: World, { shards, location, movedFrom }: Placement) {
+  constructor(site: Site, world: World, { shards, location, movedFrom }: LocationPlan) {
     super(0, 'app', site.processes[0]!.place, world, site)
     // It has no sinks, unlike the processes that a copied database still lists.
     for (const code of ['STORE_MOVED', 'INVALID_OPTION', 'OPTIONS_DIFFER']) this.expected.add(code)

@@ -6,7 +6,7 @@ import type { ProcessesPlan, ProcessFaultKind, ProcessFaultStep, SitePlan } from
 import { drawLevels, drawWeights, USUAL } from '../world/habits.js'
 import type { AmbushStep, OperationStep, Plan, Step } from '../world/plan.js'
 import { regionPlanOf } from '../world/swarm.js'
-import { ACCOUNT_MS, type AccountStep, MOMENTS, type Moment, type Placement } from './plan.js'
+import { ACCOUNT_MS, type AccountStep, type LocationPlan, MOMENTS, type Moment } from './plan.js'
 import { drawRollouts, drawShards, drawWay, FIRST_STAGE_MS, STAGE_MS } from './rollouts.js'
 
 /** Sessions that users share, and users with devices. */
@@ -47,7 +47,7 @@ export const movePlanOf = (seed: number): Plan => {
 }
 
 /** The processes of a directory share a machine, and so a clock. */
-const drawSite = (random: Prng, way: readonly Placement[], clock: number): SitePlan => {
+const drawSite = (random: Prng, way: readonly LocationPlan[], clock: number): SitePlan => {
   const drawStorage = () => random.pick(['directory', 'database'] as const)
   const [storage, ...later] = Array.from({ length: way.at(-1)!.location + 1 }, drawStorage)
   const isOneMachine = clock === 0 || [storage, ...later].includes('directory')
@@ -79,13 +79,13 @@ const FAULTS_OF = {
 class Steps {
   readonly #random: Prng
   readonly #sites: ProcessesPlan['sites']
-  readonly #ways: ReadonlyMap<string, readonly Placement[]>
+  readonly #ways: ReadonlyMap<string, readonly LocationPlan[]>
   readonly #regions: readonly string[]
   readonly #weights
   readonly #levels
   #n = 0
 
-  constructor(random: Prng, sites: ProcessesPlan['sites'], ways: ReadonlyMap<string, readonly Placement[]>) {
+  constructor(random: Prng, sites: ProcessesPlan['sites'], ways: ReadonlyMap<string, readonly LocationPlan[]>) {
     this.#random = random
     this.#sites = sites
     this.#ways = ways
@@ -136,7 +136,7 @@ class Steps {
   }
 
   /** Draws ambushes for each move of each region. */
-  #eachMove(draw: (region: string, ambush: Ambush, way: readonly [Placement, Placement]) => Step[]): Step[] {
+  #eachMove(draw: (region: string, ambush: Ambush, way: readonly [LocationPlan, LocationPlan]) => Step[]): Step[] {
     return [...this.#ways].flatMap(([region, way]) =>
       way.slice(1).flatMap((next, stage) => {
         const at = FIRST_STAGE_MS + stage * STAGE_MS
@@ -175,7 +175,7 @@ class Steps {
     })
   }
 
-  #fault(at: number, region: string, way: readonly Placement[]): ProcessFaultStep {
+  #fault(at: number, region: string, way: readonly LocationPlan[]): ProcessFaultStep {
     const random = this.#random
     const { storage, later } = this.#sites[region]!
     const { location } = random.pick(way)

@@ -10,8 +10,8 @@ import type { World } from '../world/world.js'
 import { Accounts } from './accounts.js'
 import type { MovesHistory } from './history.js'
 import { LinkPauses } from './link-pauses.js'
+import { LocationWatcher } from './location-watcher.js'
 import { Operator } from './operator.js'
-import { Places } from './places.js'
 import type { Moment, Rollout } from './plan.js'
 
 /** Processes hand their shards over at shorter intervals, until each has its share. Milliseconds. */
@@ -23,7 +23,7 @@ const READS_MS = 3_000
 const AFTER_FAULTS = ['STORE_MOVED', 'OPTIONS_DIFFER', 'SINK_FAILED']
 
 export class MoveWorld extends ProcessWorld {
-  readonly #places: Places[] = []
+  readonly #places: LocationWatcher[] = []
   readonly #operators = new Map<string, Operator>()
   readonly #accounts = new Accounts(this, () => Math.max(...[...this.sites.values()].map(({ wall }) => wall[1])))
   readonly #pauses = new LinkPauses([...this.sites.values()], this.time)
@@ -36,7 +36,7 @@ export class MoveWorld extends ProcessWorld {
   constructor(plan: Plan, processes: ProcessesPlan) {
     super(plan, processes)
     for (const site of this.sites.values()) {
-      const places = new Places(site, this, (moment, process) => this.#reached(moment, process))
+      const places = new LocationWatcher(site, this, (moment, process) => this.#reached(moment, process))
       this.#places.push(places)
       this.#operators.set(site.name, new Operator(site, this, places))
     }

@@ -1,18 +1,18 @@
 /** A simulated database that several processes share, as the storage of a region. */
 import type { Member, Roster, SharedEngine, SharedStorage, SharedStorageOptions, Storage } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import type { Host } from '../machine/network.js'
-import type { Database, Statement } from './database.js'
+import type { Endpoint } from '../machine/network.js'
+import type { SimulatedDatabase, SimulatedStatement } from './database.js'
 import { DatabaseLine, LineLost } from './database-line.js'
-import { hex, ShardStorage } from './shard-storage.js'
-import { bytesOf, headOf, newShard, notesBy, splitOf, type Tables } from './tables.js'
+import { hex, SimulatedShardStorage } from './shard-storage.js'
+import { bytesOf, headOf, newShard, notesBy, type SimulatedTables, splitOf } from './tables.js'
 
 const DEFAULT_SHARDS = 4
 
 export interface DatabaseEngineOptions {
-  readonly database: Database
+  readonly database: SimulatedDatabase
   /** The process that uses the engine. */
-  readonly host: Host
+  readonly host: Endpoint
   /** A statement without an answer after this time breaks the connection, milliseconds. */
   readonly timeoutMs: number
   readonly hasNotes?: boolean | undefined
@@ -35,7 +35,11 @@ export const databaseEngine = (options: DatabaseEngineOptions): SharedEngine => 
 })
 
 /** @throws STORE_FAILED */
-const askOn = async <T>(line: DatabaseLine, statement: Statement<T>, executed?: (value: T) => void): Promise<T> => {
+const askOn = async <T>(
+  line: DatabaseLine,
+  statement: SimulatedStatement<T>,
+  executed?: (value: T) => void,
+): Promise<T> => {
   try {
     return await line.ask(statement, executed)
   } catch (cause) {
@@ -51,7 +55,7 @@ class DatabaseStorage implements SharedStorage {
   readonly #shared: SharedStorageOptions
   #shards = 0
   /** If the answer to an opening is lost, nobody runs the shard, and its lease must expire. */
-  readonly #opened = new Map<number, ShardStorage>()
+  readonly #opened = new Map<number, SimulatedShardStorage>()
 
   constructor(line: DatabaseLine, options: DatabaseEngineOptions, shared: SharedStorageOptions) {
     this.#line = line
@@ -81,7 +85,7 @@ class DatabaseStorage implements SharedStorage {
     this.#shards = found.count
   }
 
-  #ask<T>(statement: Statement<T>, executed?: (value: T) => void): Promise<T> {
+  #ask<T>(statement: SimulatedStatement<T>, executed?: (value: T) => void): Promise<T> {
     return askOn(this.#line, statement, executed)
   }
 
@@ -102,7 +106,7 @@ class DatabaseStorage implements SharedStorage {
     const { clock, random, member, leaseMs } = this.#shared
     const claim = hex(random.bytes(8))
     let accepted = () => {}
-    const take: Statement<{ head: number; bytes: number; place: string } | undefined> = (tables, now) => {
+    const take: SimulatedStatement<{ head: number; bytes: number; place: string } | undefined> = (tables, now) => {
       const table = tables.shards[shard]!
       const { lease } = table
       const isFree = lease === undefined || !isValid(tables, lease, now)
@@ -115,7 +119,7 @@ class DatabaseStorage implements SharedStorage {
       if (value) accepted = this.#options.opened(shard)
     })
     if (taken === undefined) return undefined
-    const storage = new ShardStorage({
+    const storage = new SimulatedShardStorage({
       ...taken,
       line: this.#line,
       shard,
@@ -135,10 +139,13 @@ class DatabaseStorage implements SharedStorage {
   }
 }
 
-const isValid = ({ timeline }: Tables, lease: { readonly until: number; readonly timeline: number }, now: number) =>
-  lease.until > now && lease.timeline === timeline
+const isValid = (
+  { timeline }: SimulatedTables,
+  lease: { readonly until: number; readonly timeline: number },
+  now: number,
+) => lease.until > now && lease.timeline === timeline
 
-const rosterOf = (tables: Tables, now: number): Roster => ({
+const rosterOf = (tables: SimulatedTables, now: number): Roster => ({
   members: [...tables.members.values()].map(({ member }) => member).sort((a, b) => (a.id < b.id ? -1 : 1)),
   owners: tables.shards.map(({ lease }): Member | undefined =>
     lease && isValid(tables, lease, now) ? lease.owner : undefined,

@@ -1,7 +1,7 @@
 /** A process's connection to a simulated database. */
 import type { Clock } from '@sojourn/core/internal'
-import type { Host } from '../machine/network.js'
-import type { Database, Statement } from './database.js'
+import type { Endpoint } from '../machine/network.js'
+import type { SimulatedDatabase, SimulatedStatement } from './database.js'
 import { tablesOf } from './tables.js'
 
 /** The connection ended before the answer. The statement may have been executed, or may still be. */
@@ -28,8 +28,8 @@ interface Session {
 const RESET_MS = 30
 
 export class DatabaseLine {
-  readonly #database: Database
-  readonly #host: Host
+  readonly #database: SimulatedDatabase
+  readonly #host: Endpoint
   readonly #clock: Clock
   readonly #timeoutMs: number
   readonly #split: string | undefined
@@ -39,7 +39,7 @@ export class DatabaseLine {
    * @param timeoutMs a statement without an answer after this time breaks the connection
    * @param split selects the tables
    */
-  constructor(database: Database, host: Host, clock: Clock, timeoutMs: number, split?: string) {
+  constructor(database: SimulatedDatabase, host: Endpoint, clock: Clock, timeoutMs: number, split?: string) {
     this.#split = split
     this.#database = database
     this.#host = host
@@ -52,9 +52,9 @@ export class DatabaseLine {
    * @param executed called by the server at the time of the execution
    * @throws LineLost
    */
-  ask<T>(statement: Statement<T>, executed?: (value: T) => void): Promise<T> {
+  ask<T>(statement: SimulatedStatement<T>, executed?: (value: T) => void): Promise<T> {
     const session = this.#open()
-    const inTables: Statement<T> = (root, now) => statement(tablesOf(root, this.#split), now)
+    const inTables: SimulatedStatement<T> = (root, now) => statement(tablesOf(root, this.#split), now)
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(this.#timeoutMs, () => this.#break(session, 'no answer'))
       const done = (run: () => void) => {

@@ -2,13 +2,13 @@
 import type { Network } from '../machine/network.js'
 import type { Prng } from '../machine/prng.js'
 import type { MachineClock, WorldTime } from '../machine/time.js'
-import { copyOf, newTables, type Tables, tablesOf } from './tables.js'
+import { copyOf, newTables, type SimulatedTables, tablesOf } from './tables.js'
 
 /** Reads or changes the tables at once. The standby repeats it, so it depends on nothing but its arguments. */
-export type Statement<T> = (tables: Tables, now: number) => T
+export type SimulatedStatement<T> = (tables: SimulatedTables, now: number) => T
 
 interface Replayed {
-  readonly statement: Statement<unknown>
+  readonly statement: SimulatedStatement<unknown>
   /** The time of the database's clock at the first execution. */
   readonly now: number
   /** Simulated time. */
@@ -29,13 +29,13 @@ export interface DatabaseOptions {
 }
 
 /** An open connection. */
-export interface Connected {
+export interface DatabaseConnection {
   readonly machine: string
   reset(): void
 }
 
 /** Statements run one after the other. A connection is to one server, so a failover breaks all of them. */
-export class Database {
+export class SimulatedDatabase {
   readonly #options: DatabaseOptions
   #tables = newTables()
   #standby = newTables()
@@ -46,7 +46,7 @@ export class Database {
   #isBusy = false
   #hangsUntil = 0
   #server = 0
-  readonly #connected = new Set<Connected>()
+  readonly #connected = new Set<DatabaseConnection>()
   /** How much longer than usual statements take. */
   slowness = 1
   /** Connections are refused until then. */
@@ -96,11 +96,11 @@ export class Database {
     return tablesOf(this.#tables, split).shards.map(({ rows }) => [...rows.values()])
   }
 
-  notes(split?: string): Tables['notes'] {
+  notes(split?: string): SimulatedTables['notes'] {
     return tablesOf(this.#tables, split).notes
   }
 
-  connected(connection: Connected): void {
+  connected(connection: DatabaseConnection): void {
     this.#connected.add(connection)
   }
 
@@ -114,13 +114,13 @@ export class Database {
   }
 
   /** Runs a statement after all earlier ones. Calls back with the answer, or not at all if the server fails before. */
-  run<T>(statement: Statement<T>, answer: (value: T) => void): void {
+  run<T>(statement: SimulatedStatement<T>, answer: (value: T) => void): void {
     this.#queue.push(() => answer(this.#execute(statement)))
     this.#next()
   }
 
   /** Runs a statement at once. */
-  change(statement: Statement<void>): void {
+  change(statement: SimulatedStatement<void>): void {
     this.#execute(statement)
   }
 
@@ -144,7 +144,7 @@ export class Database {
     time.schedule(ms, () => this.#next())
   }
 
-  #execute<T>(statement: Statement<T>): T {
+  #execute<T>(statement: SimulatedStatement<T>): T {
     const { time, clock } = this.#options
     const now = clock.wall
     this.#behind.push({ statement, now, at: time.now })
@@ -185,7 +185,7 @@ export class Database {
   }
 
   /** Returns a function that replaces the tables by their present state, without members and leases. */
-  backUp(): (notes: Tables['notes']) => void {
+  backUp(): (notes: SimulatedTables['notes']) => void {
     const { shards, region } = copyOf(this.#tables)
     return (notes) => {
       const free = shards.map((shard) => ({ ...shard, lease: undefined }))
@@ -194,13 +194,13 @@ export class Database {
   }
 
   /** Replaces the tables by a dump of another database, or by none. The leases in a dump expire. */
-  replace(other: Database | undefined): void {
+  replace(other: SimulatedDatabase | undefined): void {
     this.#set(other ? other.#tables : newTables())
     // Statements on their way find no tables.
     this.#server++
   }
 
-  #set(tables: Tables): void {
+  #set(tables: SimulatedTables): void {
     const { timeline, promotedAt } = this.#tables
     this.#tables = copyOf({ ...tables, timeline, promotedAt })
     this.#standby = copyOf(this.#tables)

@@ -2,8 +2,8 @@
 import type { Member, OpenedStorage, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { Disk } from '../machine/disk.js'
-import type { Host } from '../machine/network.js'
-import { MarkDisk } from './mark-disk.js'
+import type { Endpoint } from '../machine/network.js'
+import { StampDisk } from './stamp-disk.js'
 import { notesBy } from './tables.js'
 
 /** The address of a process that only visits a place. */
@@ -14,12 +14,12 @@ export class Directory {
   readonly disks: readonly Disk[]
   region: string | undefined
   /** A process that moves the region may be connected several times. */
-  readonly members = new Map<Member, Host>()
+  readonly members = new Map<Member, Endpoint>()
   readonly notes = new Map<string, string>()
   readonly owners: (Member | undefined)[]
   /** The id of the process that has opened each shard, until it closes it. */
   readonly named = new Map<number, string>()
-  readonly marks = new MarkDisk()
+  readonly marks = new StampDisk()
 
   /** @param disks one for each shard */
   constructor(disks: readonly Disk[]) {
@@ -28,7 +28,7 @@ export class Directory {
   }
 
   /** Releases the locks of a process that has ended. */
-  ended(host: Host): void {
+  ended(host: Endpoint): void {
     for (const [member, its] of this.members) if (its === host) this.members.delete(member)
     for (const disk of this.disks) disk.crashed(host)
   }
@@ -37,7 +37,7 @@ export class Directory {
 export interface DirectoryEngineOptions {
   readonly directory: Directory
   /** The process that uses the engine. */
-  readonly host: Host
+  readonly host: Endpoint
   readonly hasNotes?: boolean | undefined
   /** Default: false, as in a version without marks. */
   readonly hasMarks?: boolean

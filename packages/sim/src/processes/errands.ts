@@ -1,7 +1,7 @@
 /** Makes the calls of errands, and records their answers. */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
-import type { Door } from '../world/calls.js'
-import type { Errand, Reply, SessionData } from '../world/history.js'
+import type { CallTarget } from '../world/calls.js'
+import type { Errand, ErrandReply, SessionData } from '../world/history.js'
 import type { World } from '../world/world.js'
 import type { ErrandCall, ErrandStep } from './plan.js'
 
@@ -50,7 +50,7 @@ export class Errands {
     this.#world = world
   }
 
-  async run(step: ErrandStep, { api, region }: Door, isAlive: () => boolean): Promise<void> {
+  async run(step: ErrandStep, { api, region }: CallTarget, isAlive: () => boolean): Promise<void> {
     const { time, trace } = this.#world
     const from = time.now
     const ids = step.calls.flatMap((call) =>
@@ -71,7 +71,7 @@ export class Errands {
     trace.report(region, `errand ${step.n} → ${JSON.stringify(replies)}, then ${JSON.stringify(afterwards)}`)
   }
 
-  #reply(call: Promise<Session | boolean | undefined>): Promise<Reply> {
+  #reply(call: Promise<Session | boolean | undefined>): Promise<ErrandReply> {
     return call.then(
       (made) => (typeof made === 'object' ? { data: made.data as SessionData } : { was: made === true }),
       (error: unknown) => {

@@ -7,7 +7,7 @@ import type { Trouble } from '../world/history.js'
 import type { World } from '../world/world.js'
 import { EVENTS } from './chores.js'
 import type { Location } from './location.js'
-import type { MarkFaultKind, ProcessFaultKind, ProcessFaultStep } from './plan.js'
+import type { ProcessFaultKind, ProcessFaultStep, StampFaultKind } from './plan.js'
 import type { RegionProcess } from './region-process.js'
 import type { Site } from './site.js'
 
@@ -130,7 +130,7 @@ export class ProcessFaults {
     }
   }
 
-  #spoilMarks(fault: MarkFaultKind, ms: number, { directories }: Location, process: RegionProcess): boolean {
+  #spoilMarks(fault: StampFaultKind, ms: number, { directories }: Location, process: RegionProcess): boolean {
     const marks = [...directories.values()].at(-1)?.marks
     if (marks === undefined) return false
     if (fault === 'marks-delete') marks.deleteAll()
@@ -162,6 +162,6 @@ export class ProcessFaults {
   }
 }
 
-const isOfMarks = (fault: ProcessFaultKind): fault is MarkFaultKind => fault.startsWith('marks-')
+const isOfMarks = (fault: ProcessFaultKind): fault is StampFaultKind => fault.startsWith('marks-')
 
 const names = (processes: readonly RegionProcess[]): string[] => processes.map(({ name }) => name)

@@ -4,7 +4,7 @@ import { Disk } from '../machine/disk.js'
 import type { RunningHost } from '../machine/host.js'
 import { MachineClock } from '../machine/time.js'
 import type { World } from '../world/world.js'
-import { Database } from './database.js'
+import { SimulatedDatabase } from './database.js'
 import { databaseEngine } from './database-engine.js'
 import { Directory, directoryEngine } from './directory-engine.js'
 import type { SitePlan } from './plan.js'
@@ -30,7 +30,7 @@ export const databaseOf = (location: string): string => `${location}-db`
 export class Location {
   readonly name: string
   /** Undefined for a directory. */
-  readonly database: Database | undefined
+  readonly database: SimulatedDatabase | undefined
   /** By the name of the place. Each is created by the first process that connects to it. */
   readonly directories = new Map<string, Directory>()
   readonly #region: string
@@ -45,7 +45,7 @@ export class Location {
     const { plan, time, network } = world
     const { statementMs, lagMs } = plan.processes!.sites[region]!
     const [clock, random] = [new MachineClock(time, 0), world.random.fork(`database ${name}`)]
-    this.database = new Database({ name: databaseOf(name), time, clock, network, random, statementMs, lagMs })
+    this.database = new SimulatedDatabase({ name: databaseOf(name), time, clock, network, random, statementMs, lagMs })
   }
 
   has(place: string): boolean {

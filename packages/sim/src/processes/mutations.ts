@@ -1,7 +1,7 @@
 /** Bugs that are put into regions of several processes on purpose: worlds with such regions must notice each. */
-import { type Mutation, mutation as ofReplicas } from '../bugs/mutations.js'
+import { mutation as ofReplicas, type SeededBug } from '../bugs/mutations.js'
 
-const mutation = (...bug: Parameters<typeof ofReplicas>): Mutation => ({ ...ofReplicas(...bug), worlds: 'processes' })
+const mutation = (...bug: Parameters<typeof ofReplicas>): SeededBug => ({ ...ofReplicas(...bug), worlds: 'processes' })
 
 /** A write that names no claim. */
 const UNFENCED = {
@@ -23,7 +23,7 @@ const UNFENCED_APPEND = [
   },
 ]
 
-export const PROCESS_MUTATIONS: readonly Mutation[] = [
+export const PROCESS_MUTATIONS: readonly SeededBug[] = [
   {
     name: 'take-over-without-an-epoch',
     what: 'a database accepts entries of a former owner until the next one has appended',
@@ -135,8 +135,8 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'keep-the-marks-of-a-dead-owner',
     'the next owner of a shard leaves the marks of a process that has died as they are',
-    'gateway/dist/marks.js',
-    'file.truncate(FIRST_MARK) &&',
+    'gateway/dist/version-stamps.js',
+    'file.truncate(FIRST_STAMP) &&',
     '',
     10,
   ),
@@ -144,14 +144,14 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
     'hand-over-without-new-marks',
     'a process gives a shard away, and copies of its sessions keep their marks',
     'region/dist/routing/grants.js',
-    'this.marks.changedAll();',
+    'this.versionStamps.changedAll();',
     ';',
     10,
   ),
   mutation(
     'trust-marks-beside-grants',
     'the next owner does not wait for the copy of a process that checks no marks',
-    'gateway/dist/marks.js',
+    'gateway/dist/version-stamps.js',
     '&& file.read(GRANTED_FLAG) === 0',
     '',
     20,
@@ -159,7 +159,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'trust-marks-that-were-deleted',
     'the next owner takes a missing file of marks for a sign that there are no copies',
-    'gateway/dist/marks.js',
+    'gateway/dist/version-stamps.js',
     'if (file === undefined)\n            return false;',
     'if (file === undefined) return true;',
     10,
@@ -167,7 +167,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'answer-without-a-mark',
     'a write is answered at once although its mark could not be written',
-    'gateway/dist/marks.js',
+    'gateway/dist/version-stamps.js',
     'this.#failed();',
     ';',
     5,
@@ -175,7 +175,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'renew-copies-without-a-lease',
     'a process whose lease has expired lets others keep their copies',
-    'gateway/dist/holder.js',
+    'gateway/dist/read-lease.js',
     'this.#mayHold = this.#mayGrant();',
     'this.#mayHold = true;',
     20,
@@ -207,7 +207,7 @@ export const PROCESS_MUTATIONS: readonly Mutation[] = [
   mutation(
     'let-guests-run-shards',
     'a command or script takes its share of the shards',
-    'region/dist/shards/setting-marks.js',
+    'region/dist/shards/fingerprints.js',
     'if (isCommand)',
     "return { role: 'app' }; if (isCommand)",
     30,

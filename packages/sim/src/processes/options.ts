@@ -3,7 +3,7 @@ import { type EventSink, insideOf, type Options } from '@sojourn/core/internal'
 import type { RegionOptions } from '@sojourn/region'
 import { REGION_OPTIONS } from '@sojourn/region/options'
 import type { Prng } from '../machine/prng.js'
-import { isGuest, type ProcessesPlan, type Role } from './plan.js'
+import { isNonOwner, type ProcessesPlan, type Role } from './plan.js'
 
 type Drawn = NonNullable<ProcessesPlan['options']>
 
@@ -55,7 +55,7 @@ export const withDrawn = (given: RegionOptions, drawn: Drawn, role: Role, sink: 
   }
   for (const [path, value] of Object.entries(values)) {
     const [group, name] = path.split('.') as [string, string?]
-    if (group === 'events' && isGuest(role)) continue
+    if (group === 'events' && isNonOwner(role)) continue
     options[group] = name === undefined ? value : { ...(options[group] as object), [name]: value }
   }
   return options as unknown as RegionOptions

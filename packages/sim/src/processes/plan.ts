@@ -16,7 +16,7 @@ export const PROCESS_FAULTS = [
   'storage-failover',
 ] as const
 /** Faults of the files of marks. `marks-crash` kills a process between a commit and its mark. */
-export type MarkFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
+export type StampFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** Faults that only worlds of moves draw. `region-power` and `storage-full` need a directory. */
 type MoveFaultKind = 'region-kill' | 'region-power' | 'storage-full' | 'sink-down'
 /** Calls of an app to the region as a whole. `peer-change` adds a peer, and removes it after its duration. */
@@ -25,7 +25,7 @@ export type ChoreKind = 'rekey' | 'peer-change' | 'listeners-throw' | 'event-mis
 export type ProcessFaultKind =
   | (typeof PROCESS_FAULTS)[number]
   | MoveFaultKind
-  | MarkFaultKind
+  | StampFaultKind
   | ChoreKind
   | 'region-backup'
   | 'region-restore'
@@ -69,7 +69,7 @@ export interface ErrandStep {
  */
 export type Role = 'app' | 'script' | 'command' | 'server'
 
-export const isGuest = (role: Role | undefined): boolean => role === 'script' || role === 'command'
+export const isNonOwner = (role: Role | undefined): boolean => role === 'script' || role === 'command'
 
 /** A region with several processes. */
 export interface SitePlan {

@@ -4,13 +4,13 @@ import { forgetRestored, hostRegion, isRestored, type Region, type RegionOptions
 import type { ReplicaStatus } from '@sojourn/replica'
 import { Readiness } from '@sojourn/server'
 import { simulatedSockets } from '../clients/sockets.js'
-import { type Place, RunningHost } from '../machine/host.js'
+import { type HostMachine, RunningHost } from '../machine/host.js'
 import { Program } from '../machine/program.js'
 import { linkOptions } from '../regions/region.js'
-import type { Door } from '../world/calls.js'
+import type { CallTarget } from '../world/calls.js'
 import type { World } from '../world/world.js'
 import { withDrawn } from './options.js'
-import { isGuest, type Role, type SitePlan } from './plan.js'
+import { isNonOwner, type Role, type SitePlan } from './plan.js'
 
 const PROCESS_PORT = 7_300
 const LOOPBACK = '//127.0.0.1:'
@@ -21,7 +21,7 @@ const READY_STEP_MS = 50
 export interface ProcessHost {
   readonly name: string
   /** The lowest and the highest of the wall clocks. */
-  readonly wall: Door['wall']
+  readonly wall: CallTarget['wall']
   /** A number for a new process, unique in the region. */
   nextIncarnation(): number
   engineFor(host: RunningHost, process: RegionProcess): SharedEngine
@@ -45,7 +45,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
   opener: typeof hostRegion = hostRegion
   readonly #host: ProcessHost
 
-  constructor(number: number, role: Role, place: Place, world: World, host: ProcessHost) {
+  constructor(number: number, role: Role, place: HostMachine, world: World, host: ProcessHost) {
     super(host.name, place, world)
     this.number = number
     this.role = role
@@ -56,7 +56,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
     const rolesIn = (site: SitePlan) => site.processes.map((each) => each.role)
     if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expected.add('OPTIONS_DIFFER')
     // A guest that stands in records no events, so the sink gets a gap.
-    if (rolesIn(sites[host.name]!).some(isGuest)) this.expected.add('SINK_FAILED')
+    if (rolesIn(sites[host.name]!).some(isNonOwner)) this.expected.add('SINK_FAILED')
   }
 
   protected override nextIncarnation(): number {
@@ -147,7 +147,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
     return this.world.plan.regions
   }
 
-  protected get wall(): Door['wall'] {
+  protected get wall(): CallTarget['wall'] {
     return this.#host.wall
   }
 

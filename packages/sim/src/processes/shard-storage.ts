@@ -1,7 +1,7 @@
 /** A shard in a simulated database, as the storage of a replica. */
 import type { Clock, Journal, JournalEntry, Random, Row, Rows, RowWrite, Storage } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import type { Statement } from './database.js'
+import type { SimulatedStatement } from './database.js'
 import { type DatabaseLine, LineLost } from './database-line.js'
 import { bytesOf, headOf, type ShardTable } from './tables.js'
 
@@ -36,7 +36,7 @@ const FENCED = Symbol('another owner')
  * A write whose answer was lost may have been kept, or may still arrive. So the process takes a new claim, which
  * refuses whatever was sent before, and repeats the write. An entry that is already there is recognized by its id.
  */
-export class ShardStorage implements Storage {
+export class SimulatedShardStorage implements Storage {
   readonly #options: ShardStorageOptions
   readonly journal: Journal
   readonly rows: Rows
@@ -175,7 +175,7 @@ export class ShardStorage implements Storage {
     if (this.#next !== undefined) await this.#reclaim()
     for (;;) {
       const claim = this.#claim
-      const statement: Statement<T | typeof FENCED> = ({ shards, timeline }) => {
+      const statement: SimulatedStatement<T | typeof FENCED> = ({ shards, timeline }) => {
         const table = shards[shard]!
         return isHeldBy(table, claim, timeline) ? change(table) : FENCED
       }
@@ -204,7 +204,7 @@ export class ShardStorage implements Storage {
     const former = this.#claim
     const next = this.#next ?? hex(random.bytes(8))
     this.#next = next
-    const replace: Statement<boolean> = ({ shards, timeline }) => {
+    const replace: SimulatedStatement<boolean> = ({ shards, timeline }) => {
       const table = shards[shard]!
       const { lease } = table
       if (lease === undefined || lease.timeline !== timeline) return false
@@ -240,7 +240,7 @@ export class ShardStorage implements Storage {
     const { line, shard } = this.#options
     const { claims } = this
     this.#isClosed = true
-    const release: Statement<void> = ({ shards }) => {
+    const release: SimulatedStatement<void> = ({ shards }) => {
       const table = shards[shard]!
       if (table.lease && claims.includes(table.lease.claim)) table.lease = undefined
     }

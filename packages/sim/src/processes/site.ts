@@ -6,7 +6,7 @@ import type { Prng } from '../machine/prng.js'
 import { REOPEN_MS } from '../machine/program.js'
 import { MachineClock } from '../machine/time.js'
 import { LINK_PORT } from '../regions/region.js'
-import type { Opening } from '../world/history.js'
+import type { ShardOpening } from '../world/history.js'
 import type { World } from '../world/world.js'
 import { Chores } from './chores.js'
 import { Location, locationsOf } from './location.js'
@@ -35,7 +35,7 @@ export class Site {
   readonly #world: World
   readonly #sites: ReadonlyMap<string, Site>
   readonly #balancer: Prng
-  readonly openings: Opening[] = []
+  readonly openings: ShardOpening[] = []
   /** The events that its sink has received, as `kind key`. */
   readonly events = new Set<string>()
   isSinkDown = false
@@ -118,10 +118,10 @@ export class Site {
     return true
   }
 
-  #opened(by: Pick<Opening, 'place' | 'shard' | 'incarnation' | 'role'>): () => void {
+  #opened(by: Pick<ShardOpening, 'place' | 'shard' | 'incarnation' | 'role'>): () => void {
     const { time, trace } = this.#world
     const { place, shard, incarnation } = by
-    const opening: Opening = { ...by, region: this.name, at: time.now, lastWriteAt: undefined }
+    const opening: ShardOpening = { ...by, region: this.name, at: time.now, lastWriteAt: undefined }
     this.openings.push(opening)
     trace.report(place, `shard ${shard} is opened by incarnation ${incarnation}`)
     return () => {

@@ -3,7 +3,6 @@ import { withArrays } from '../arrays/swarm.js'
 import { Prng } from '../machine/prng.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import { regionPlanOf } from '../world/swarm.js'
-import { withMarks } from './mark-swarm.js'
 import { withOptions } from './option-swarm.js'
 import {
   PROCESS_FAULTS,
@@ -12,6 +11,7 @@ import {
   type ProcessFaultStep,
   type SitePlan,
 } from './plan.js'
+import { withStamps } from './stamp-swarm.js'
 
 /** The wall clocks of processes of one region differ by less than this, milliseconds. */
 const CLOCK_ERROR_MS = 50
@@ -46,7 +46,7 @@ export const processPlanOf = (seed: number): Plan => {
   const interrupted = faults.flatMap((fault, index) => drawInterrupted(random, fault, index, sites))
   const steps = [...operations, ...echoes, ...rivals, ...interrupted, ...takeovers, ...faults]
   const plan = { ...base, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }
-  return withMarks(withArrays(withOptions(plan, processes)))
+  return withStamps(withArrays(withOptions(plan, processes)))
 }
 
 /** Handovers take seconds, so long worlds find no more than short ones. */

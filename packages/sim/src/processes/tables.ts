@@ -11,7 +11,7 @@ export interface Lease {
   readonly until: number
 }
 
-export interface Entry {
+export interface JournalRow {
   /** Random, so that a process recognizes an entry whose answer was lost. */
   readonly id: string
   readonly bytes: Uint8Array
@@ -21,26 +21,26 @@ export interface ShardTable {
   lease: Lease | undefined
   /** The first entry has the number `dropped + 1`. */
   dropped: number
-  readonly entries: Entry[]
+  readonly entries: JournalRow[]
   /** By key, in hexadecimal. */
   readonly rows: Map<string, Uint8Array>
 }
 
-export interface Tables {
+export interface SimulatedTables {
   /** Undefined until the first process connects. */
   region: string | undefined
   shards: ShardTable[]
   readonly members: Map<string, { readonly member: Member; readonly until: number }>
   readonly notes: Map<string, string>
   /** The tables of the region after a split, by the number of shards. */
-  readonly splits: Map<string, Tables>
+  readonly splits: Map<string, SimulatedTables>
   /** The number of failovers that may have lost the last statements. Leases of an earlier timeline are void. */
   timeline: number
   /** The time of the last one, by the database's clock. */
   promotedAt: number
 }
 
-export const newTables = (): Tables => ({
+export const newTables = (): SimulatedTables => ({
   region: undefined,
   shards: [],
   members: new Map(),
@@ -53,7 +53,7 @@ export const newTables = (): Tables => ({
 export const newShard = (): ShardTable => ({ lease: undefined, dropped: 0, entries: [], rows: new Map() })
 
 /** Values are never changed in place, so they are shared. */
-export const copyOf = ({ shards, members, notes, splits, ...rest }: Tables): Tables => ({
+export const copyOf = ({ shards, members, notes, splits, ...rest }: SimulatedTables): SimulatedTables => ({
   ...rest,
   members: new Map(members),
   notes: new Map(notes),
@@ -67,7 +67,7 @@ export const copyOf = ({ shards, members, notes, splits, ...rest }: Tables): Tab
 })
 
 /** The tables of a split, which are on the same server. @param split undefined for the first ones */
-export const tablesOf = (root: Tables, split: string | undefined): Tables => {
+export const tablesOf = (root: SimulatedTables, split: string | undefined): SimulatedTables => {
   if (split === undefined) return root
   const tables = root.splits.get(split) ?? root.splits.set(split, newTables()).get(split)!
   tables.timeline = root.timeline

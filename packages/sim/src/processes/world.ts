@@ -1,8 +1,8 @@
 /** A world whose regions have several processes each. */
 
 import type { Wire } from '../machine/network.js'
-import type { Door } from '../world/calls.js'
-import type { FinalState, History, Opening, OptionsHistory, Seen } from '../world/history.js'
+import type { CallTarget } from '../world/calls.js'
+import type { FinalState, History, Observation, OptionsHistory, ShardOpening } from '../world/history.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import type { RunResult } from '../world/result.js'
 import { differenceOf, World } from '../world/world.js'
@@ -10,7 +10,7 @@ import type { Chores } from './chores.js'
 import { CROWD, Errands } from './errands.js'
 import { ProcessFaults } from './faults.js'
 import { databaseOf, locationsOf } from './location.js'
-import { isGuest, type ProcessesPlan } from './plan.js'
+import { isNonOwner, type ProcessesPlan } from './plan.js'
 import type { RegionProcess } from './region-process.js'
 import { machineOf, type ShardSeen, Site } from './site.js'
 
@@ -43,7 +43,7 @@ export class ProcessWorld extends World {
     return `${regions.join(', ')}, ${shards} shards${options ? `, ${JSON.stringify(options)}` : ''}`
   }
 
-  get #openings(): Opening[] {
+  get #openings(): ShardOpening[] {
     return [...this.sites.values()].flatMap(({ openings }) => openings)
   }
 
@@ -65,7 +65,7 @@ export class ProcessWorld extends World {
 
   override start(): void {
     for (const program of this.programs)
-      if (isGuest(program.role)) this.time.schedule(GUESTS_AFTER_MS, () => program.start())
+      if (isNonOwner(program.role)) this.time.schedule(GUESTS_AFTER_MS, () => program.start())
       else program.start()
   }
 
@@ -75,7 +75,7 @@ export class ProcessWorld extends World {
     if (!options?.['session.maxPerSubject'] && !options?.['events.sinks']) return
     await this.time.advance(AFTERMATH_MS)
     for (const { name, processes } of this.sites.values()) {
-      const list = async (api: Door['api']) => {
+      const list = async (api: CallTarget['api']) => {
         const handles: string[] = []
         for await (const { handle } of api.sessionsOf(CROWD)) handles.push(handle)
         this.#crowd[name] = handles
@@ -99,7 +99,10 @@ export class ProcessWorld extends World {
   }
 
   /** If a process is down, a load balancer chooses the next one. */
-  protected call({ region, process }: Pick<OperationStep, 'region' | 'process'>, make: (door: Door) => void): void {
+  protected call(
+    { region, process }: Pick<OperationStep, 'region' | 'process'>,
+    make: (door: CallTarget) => void,
+  ): void {
     const site = this.sites.get(region)!
     const first = site.processes.indexOf(site.process(process))
     const inTurn = [...site.processes.slice(first), ...site.processes.slice(0, first)]
@@ -153,12 +156,12 @@ export class ProcessWorld extends World {
       const mine = looks.filter(({ client }) => client === clientOf(process))
       const failed = mine.find(({ outcome }) => outcome !== 'ok' && outcome !== 'absent')
       if (failed) this.complaints.push(`a read at ${process.name} came to ${failed.code ?? failed.outcome} at the end`)
-      const seen = mine.flatMap((op): [string, Seen][] => (op.seen ? [[op.session.name, op.seen]] : []))
+      const seen = mine.flatMap((op): [string, Observation][] => (op.seen ? [[op.session.name, op.seen]] : []))
       return this.#stateOf(process, new Map(seen))
     })
   }
 
-  #stateOf({ region, place }: RegionProcess, sessions: ReadonlyMap<string, Seen>): FinalState {
+  #stateOf({ region, place }: RegionProcess, sessions: ReadonlyMap<string, Observation>): FinalState {
     const { shards, wall } = this.sites.get(region)!
     const expired = [...sessions.values()].filter(({ expiresAt }) => expiresAt <= wall[1]).length
     const sum = (of: (seen: ShardSeen) => number) => shards.reduce((total, seen) => total + of(seen), 0)

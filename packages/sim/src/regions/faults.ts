@@ -4,7 +4,7 @@ import { FAULTS_BETWEEN, type FaultKind, type FaultStep } from '../world/plan.js
 import type { World } from '../world/world.js'
 import { isMachineFault, MachineFaults } from './machine-faults.js'
 import { isNetworkFault, NetworkFaults } from './network-faults.js'
-import type { Region } from './region.js'
+import type { SimulatedRegion } from './region.js'
 import { Remedies } from './remedies.js'
 import { WireFaults } from './wire-faults.js'
 
@@ -18,7 +18,7 @@ const STOPS: ReadonlySet<FaultKind> = new Set(['kill', 'restart', 'reconfigure',
 /** Causes and repairs faults. */
 export class Faults {
   readonly #world: World
-  readonly #regions: ReadonlyMap<string, Region>
+  readonly #regions: ReadonlyMap<string, SimulatedRegion>
   /** The current members of the store. */
   readonly #members: Set<string>
   readonly #remedies: Remedies
@@ -28,7 +28,7 @@ export class Faults {
   readonly injected = new Map<FaultKind, number>()
   readonly troubles: Trouble[] = []
 
-  constructor(world: World, regions: ReadonlyMap<string, Region>, members: Set<string>) {
+  constructor(world: World, regions: ReadonlyMap<string, SimulatedRegion>, members: Set<string>) {
     this.#world = world
     this.#regions = regions
     this.#members = members
@@ -96,7 +96,7 @@ export class Faults {
   }
 
   /** Returns false if the fault has nothing to affect. */
-  #apply(step: FaultStep, region: Region): boolean {
+  #apply(step: FaultStep, region: SimulatedRegion): boolean {
     const { fault, ms, amount = 0 } = step
     if (isNetworkFault(fault)) {
       this.#network.apply(fault, step)
@@ -150,7 +150,7 @@ export class Faults {
     }
   }
 
-  #restoreLater(region: Region, ms: number, downMs: number): void {
+  #restoreLater(region: SimulatedRegion, ms: number, downMs: number): void {
     const { disk } = region.machine
     disk.copy()
     this.#remedies.at(ms, () => {
@@ -161,7 +161,7 @@ export class Faults {
   }
 
   /** Copies the disk of a region after a clean stop, restarts the region, and restores the copy later. */
-  #snapshot(region: Region, ms: number, downMs: number): void {
+  #snapshot(region: SimulatedRegion, ms: number, downMs: number): void {
     this.#remedies.at(50, () => {
       if (region.state === 'closing') return this.#snapshot(region, ms, downMs)
       this.#restoreLater(region, ms, downMs)
@@ -169,12 +169,12 @@ export class Faults {
     })
   }
 
-  #down(region: Region, hasPower: boolean, ms: number): void {
+  #down(region: SimulatedRegion, hasPower: boolean, ms: number): void {
     region.kill(hasPower)
     this.#remedies.restart(region, ms)
   }
 
-  #reconfigure(region: Region, amount: number): void {
+  #reconfigure(region: SimulatedRegion, amount: number): void {
     const fsync = (['always', 'everysec', 'never'] as const)[amount % 3]!
     const limits = { ...region.options.limits, maxRecentCommits: 1 + (amount % 50), maxCacheEntries: 1 + (amount % 20) }
     region.options = { ...region.options, fsync, limits }
@@ -184,7 +184,7 @@ export class Faults {
    * Removes a region, and adds it again later with an empty disk.
    * @param whileRunning true if the others are notified, false if they are restarted without it
    */
-  #leave(region: Region, ms: number, whileRunning: boolean): boolean {
+  #leave(region: SimulatedRegion, ms: number, whileRunning: boolean): boolean {
     const members = this.#members
     if (members.size < 3 || !members.has(region.name)) return false
     members.delete(region.name)
@@ -202,7 +202,7 @@ export class Faults {
     return true
   }
 
-  #notifyOthers(about: Region, whileRunning: boolean): void {
+  #notifyOthers(about: SimulatedRegion, whileRunning: boolean): void {
     let at = 0
     for (const region of this.#regions.values()) {
       if (region === about) continue

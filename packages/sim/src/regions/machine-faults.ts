@@ -1,8 +1,8 @@
 /** Faults of the clock and the disk of a region's machine. */
-import type { Part } from '../machine/disk.js'
+import type { DiskPart } from '../machine/disk.js'
 import { FAULTS_OF_MACHINES, type FaultKind, type FaultStep, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
 import type { World } from '../world/world.js'
-import type { Region } from './region.js'
+import type { SimulatedRegion } from './region.js'
 import type { Remedies } from './remedies.js'
 
 export type MachineFaultKind = (typeof FAULTS_OF_MACHINES)[number]
@@ -11,7 +11,7 @@ export const isMachineFault = (fault: FaultKind): fault is MachineFaultKind =>
   (FAULTS_OF_MACHINES as readonly FaultKind[]).includes(fault)
 
 /** The parts of a disk that are full together. */
-const FULL: readonly (readonly Part[])[] = [['journal', 'rows'], ['journal'], ['rows']]
+const FULL: readonly (readonly DiskPart[])[] = [['journal', 'rows'], ['journal'], ['rows']]
 
 export class MachineFaults {
   readonly #world: World
@@ -24,7 +24,7 @@ export class MachineFaults {
   }
 
   /** Returns false if the fault has nothing to affect. */
-  apply(fault: MachineFaultKind, { ms, amount = 0 }: FaultStep, region: Region): boolean {
+  apply(fault: MachineFaultKind, { ms, amount = 0 }: FaultStep, region: SimulatedRegion): boolean {
     const world = this.#world
     const { disk, clock } = region.machine
     switch (fault) {
@@ -70,7 +70,7 @@ export class MachineFaults {
     }
   }
 
-  heal(region: Region): void {
+  heal(region: SimulatedRegion): void {
     const { disk, clock } = region.machine
     disk.full.clear()
     disk.stalledUntil = 0
@@ -79,13 +79,13 @@ export class MachineFaults {
   }
 
   /** Keeps a clock close to true time. */
-  bound(region: Region): void {
+  bound(region: SimulatedRegion): void {
     const { clock } = region.machine
     const { error } = clock
     if (Math.abs(error) > MAX_CLOCK_ERROR_MS) this.#step(region, Math.sign(error) * MAX_CLOCK_ERROR_MS * 0.5 - error)
   }
 
-  #step(region: Region, byMs: number): void {
+  #step(region: SimulatedRegion, byMs: number): void {
     this.#world.users.clockMoved(region.name)
     region.machine.clock.step(byMs)
     this.clocksStepped = true

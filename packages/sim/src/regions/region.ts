@@ -1,18 +1,18 @@
 /** A region of a simulated world that has one process. */
 import { isSojournError } from '@sojourn/core/internal'
 import { openReplica, type Replica } from '@sojourn/replica'
-import type { RegionDoor } from '../clients/listener.js'
+import type { RegionListener } from '../clients/listener.js'
 import { type Machine, Process } from '../machine/process.js'
 import { Program, REOPEN_MS } from '../machine/program.js'
-import type { Door } from '../world/calls.js'
+import type { CallTarget } from '../world/calls.js'
 import { MAX_CLOCK_SKEW_MS, type RegionOptions } from '../world/plan.js'
 import type { World } from '../world/world.js'
 
-export interface RegionHost {
+export interface SimulatedRegionHost {
   /** The current members of the store. */
   readonly members: ReadonlySet<string>
   /** Called when the region is open. Returns its client listener, if the world has apps. */
-  readonly openDoor: (region: Region, replica: Replica, process: Process) => RegionDoor | undefined
+  readonly openListener: (region: SimulatedRegion, replica: Replica, process: Process) => RegionListener | undefined
   /** Called when a link ended with an error. */
   readonly misunderstood: (between: string, why: string) => void
 }
@@ -28,24 +28,24 @@ export const linkOptions = (machine: string, regions: readonly string[], own = m
   maxClockSkew: MAX_CLOCK_SKEW_MS,
 })
 
-export class Region extends Program<Process, Replica> {
+export class SimulatedRegion extends Program<Process, Replica> {
   protected override readonly expected = new Set(['STORE_FAILED', 'STORE_CORRUPT', 'STORE_FENCED', 'SINK_FAILED'])
   readonly machine: Machine
-  readonly #host: RegionHost
+  readonly #host: SimulatedRegionHost
   options: RegionOptions
   /** The client listener, once the replica is open. */
-  door: RegionDoor | undefined
+  listener: RegionListener | undefined
   /** The members that the running process was given. */
   members: readonly string[] = []
 
-  constructor(machine: Machine, options: RegionOptions, world: World, host: RegionHost) {
+  constructor(machine: Machine, options: RegionOptions, world: World, host: SimulatedRegionHost) {
     super(machine.name, machine, world)
     this.machine = machine
     this.options = options
     this.#host = host
   }
 
-  protected get wall(): Door['wall'] {
+  protected get wall(): CallTarget['wall'] {
     const { wall } = this.machine.clock
     return [wall, wall]
   }
@@ -87,7 +87,7 @@ export class Region extends Program<Process, Replica> {
 
   protected override hasOpened(replica: Replica, process: Process): void {
     const { name, incarnation } = this
-    const { misunderstood, openDoor } = this.#host
+    const { misunderstood, openListener: openDoor } = this.#host
     replica.on('link', ({ region, state, code }) => {
       if (!process.isAlive()) return
       this.report(`link with ${region}: ${state}${code ? ` (${code})` : ''}`)
@@ -99,7 +99,7 @@ export class Region extends Program<Process, Replica> {
     const { replica: feed, head, sessions } = replica.status()
     this.world.incarnations.push({ region: name, at: this.place.time.now, incarnation, feed, head })
     this.report(`open, incarnation ${incarnation}, ${sessions} sessions`)
-    this.door = openDoor(this, replica, process)
+    this.listener = openDoor(this, replica, process)
   }
 
   /** Stops and starts the region, as a supervisor would. */
@@ -112,12 +112,12 @@ export class Region extends Program<Process, Replica> {
   }
 
   protected override async close(replica: Replica): Promise<void> {
-    await this.door?.close()
+    await this.listener?.close()
     await replica.close()
   }
 
   protected override hasEnded(): void {
-    this.door = undefined
+    this.listener = undefined
   }
 
   /** Notifies the running replica of the current members. */

@@ -3,17 +3,17 @@
 import { Clients } from '../clients/clients.js'
 import { Disk } from '../machine/disk.js'
 import { MachineClock } from '../machine/time.js'
-import type { Door } from '../world/calls.js'
-import type { FinalState, History, Seen, SessionData } from '../world/history.js'
+import type { CallTarget } from '../world/calls.js'
+import type { FinalState, History, Observation, SessionData } from '../world/history.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import type { RunResult } from '../world/result.js'
 import { keyOf } from '../world/users.js'
 import { differenceOf, World } from '../world/world.js'
 import { Faults } from './faults.js'
-import { Region, type RegionHost } from './region.js'
+import { SimulatedRegion, type SimulatedRegionHost } from './region.js'
 
 export class RegionWorld extends World {
-  readonly regions: ReadonlyMap<string, Region>
+  readonly regions: ReadonlyMap<string, SimulatedRegion>
   /** The current members of the store. */
   readonly members: Set<string>
   readonly faults: Faults
@@ -24,16 +24,16 @@ export class RegionWorld extends World {
     super(plan, 'world', plan.wires, plan.clients !== undefined)
     const { time, network, random } = this
     this.members = new Set(plan.regions)
-    const host: RegionHost = {
+    const host: SimulatedRegionHost = {
       members: this.members,
-      openDoor: (...opened) => this.clients?.openDoor(...opened),
+      openListener: (...opened) => this.clients?.openListener(...opened),
       misunderstood: (...sides) => this.clients?.misunderstood(...sides),
     }
     this.regions = new Map(
       plan.regions.map((name) => {
         const clock = new MachineClock(time, plan.clocks[name]!)
         const disk = new Disk(time, random.fork(`disk ${name}`), plan.disks[name]!)
-        return [name, new Region({ name, clock, disk, time, network }, plan.options[name]!, this, host)]
+        return [name, new SimulatedRegion({ name, clock, disk, time, network }, plan.options[name]!, this, host)]
       }),
     )
     this.faults = new Faults(this, this.regions, this.members)
@@ -44,11 +44,11 @@ export class RegionWorld extends World {
     return `${this.plan.regions.join(' ')}; faults: ${this.plan.faults.join(' ') || 'none'}`
   }
 
-  get programs(): Region[] {
+  get programs(): SimulatedRegion[] {
     return [...this.regions.values()]
   }
 
-  get open(): Region[] {
+  get open(): SimulatedRegion[] {
     return this.programs.filter(({ replica }) => replica !== undefined)
   }
 
@@ -63,14 +63,14 @@ export class RegionWorld extends World {
     else throw new Error('a region of this world has one process')
   }
 
-  protected call({ app, region }: OperationStep, make: (door: Door) => void): void {
+  protected call({ app, region }: OperationStep, make: (door: CallTarget) => void): void {
     if (app !== undefined) this.clients?.call(app, make)
     else if (this.members.has(region)) this.regions.get(region)!.call(make)
   }
 
   protected observe(): void {
     if (!this.plan.wildClocks) this.faults.disciplineClocks()
-    for (const { name: region, replica, incarnation, door, machine } of this.open)
+    for (const { name: region, replica, incarnation, listener: door, machine } of this.open)
       this.note(
         { region, status: replica!.status() },
         { incarnation, ...(door?.kept && { kept: door.kept }), diskRows: machine.disk.count() },
@@ -109,7 +109,7 @@ export class RegionWorld extends World {
     )
     const out: FinalState[] = []
     for (const region of this.open) {
-      const sessions = new Map<string, Seen>()
+      const sessions = new Map<string, Observation>()
       const unknownKeys: string[] = []
       const replica = region.replica!
       const scan = async () => {

@@ -5,10 +5,10 @@
 import type { Network } from '../machine/network.js'
 import type { WorldTime } from '../machine/time.js'
 import { byName, REGIONS, type RegionName } from './clicks.js'
-import { type Copy, Ledger, type ShopWrite } from './ledger.js'
+import { Ledger, type ReadResult, type ShopWrite } from './ledger.js'
 
 interface BlobVersion {
-  readonly copy: Copy
+  readonly copy: ReadResult
   readonly writer: ShopWrite
 }
 

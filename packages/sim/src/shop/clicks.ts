@@ -20,7 +20,7 @@ export type ShopAction = 'login' | Product | 'logout'
 export type Click = `${RegionName}.${ShopAction | 'stop' | 'start'}` | `${LinkName}.${'cut' | 'heal' | number}`
 
 /** Clicks, and pauses in whole milliseconds. */
-export type Script = readonly (Click | number)[]
+export type ClickScript = readonly (Click | number)[]
 
 export const regionsOf = (link: LinkName) => link.split('-') as [RegionName, RegionName]
 

@@ -11,15 +11,15 @@ export interface ShopWrite {
   readonly at: number
 }
 
-export interface Line {
+export interface CartLine {
   readonly order: number
   readonly product: Product
 }
 
 /** The result of reading a session. Undefined if it is not live. */
-export type Copy = readonly Line[] | undefined
+export type ReadResult = readonly CartLine[] | undefined
 
-export interface Fate {
+export interface WriteFate {
   /** The time at which each region first showed the write, or a logout that supersedes it. */
   readonly arrivals: { [region in RegionName]?: number }
   /** The region that acknowledged the write has stopped showing it, and no logout was the reason. */
@@ -32,9 +32,9 @@ export interface Fate {
 
 export class Ledger {
   /** The acknowledged writes. */
-  readonly fates = new Map<ShopWrite, Fate>()
+  readonly fates = new Map<ShopWrite, WriteFate>()
   readonly #bySession = new Map<number, ShopWrite[]>()
-  readonly #copies = byName(REGIONS, () => new Map<number, Copy>())
+  readonly #copies = byName(REGIONS, () => new Map<number, ReadResult>())
   readonly #latest = byName(REGIONS, () => 0)
   #lost = 0
 
@@ -43,7 +43,7 @@ export class Ledger {
   }
 
   /** The latest session that a region has heard of, which its shop shows. */
-  shownIn(region: RegionName): { readonly session: number; readonly cart: Copy } {
+  shownIn(region: RegionName): { readonly session: number; readonly cart: ReadResult } {
     const session = this.#latest[region]
     return { session, cart: this.#copies[region].get(session) }
   }
@@ -87,7 +87,7 @@ export class Ledger {
   }
 
   /** Judges the writes of a session by a read in a region. */
-  read(region: RegionName, session: number, copy: Copy, at: number, writer?: ShopWrite): void {
+  read(region: RegionName, session: number, copy: ReadResult, at: number, writer?: ShopWrite): void {
     this.#copies[region].set(session, copy)
     this.#latest[region] = Math.max(this.#latest[region], session)
     const writes = this.#bySession.get(session) ?? []

@@ -1,10 +1,10 @@
 /** The calls that a shop of the demo makes on its region, for one session. */
 import type { SessionApi } from '@sojourn/core'
-import type { Line } from './ledger.js'
+import type { CartLine } from './ledger.js'
 
 export const shop = (sessions: SessionApi, id: string) => ({
   logIn: () => sessions.create({}, { id }),
-  add: (line: Line) =>
+  add: (line: CartLine) =>
     sessions.update(
       id,
       (data) => {
@@ -13,6 +13,6 @@ export const shop = (sessions: SessionApi, id: string) => ({
       },
       { merge: ['/cart'] },
     ),
-  show: () => sessions.get<{ cart?: Line[] }>(id),
+  show: () => sessions.get<{ cart?: CartLine[] }>(id),
   logOut: () => sessions.end(id, { reason: 'logout' }),
 })

@@ -1,7 +1,7 @@
 /** A shop with a real replica, on a simulated machine. */
 import { openReplica, type Replica, sessionKey } from '@sojourn/replica'
 import { Disk } from '../machine/disk.js'
-import { type Place, RunningHost } from '../machine/host.js'
+import { type HostMachine, RunningHost } from '../machine/host.js'
 import type { Prng } from '../machine/prng.js'
 import { linkOptions } from '../regions/region.js'
 import { REGIONS, type RegionName } from './clicks.js'
@@ -20,7 +20,7 @@ export class Cookies {
 }
 
 export class ShopRegion {
-  readonly #place: Place & { readonly name: RegionName }
+  readonly #place: HostMachine & { readonly name: RegionName }
   readonly #random: Prng
   readonly #disk: Disk
   readonly #ledger: Ledger
@@ -31,7 +31,7 @@ export class ShopRegion {
   #writing: number | undefined
   #running: { readonly host: RunningHost; readonly replica: Replica } | undefined
 
-  constructor(place: Place & { readonly name: RegionName }, random: Prng, ledger: Ledger, cookies: Cookies) {
+  constructor(place: HostMachine & { readonly name: RegionName }, random: Prng, ledger: Ledger, cookies: Cookies) {
     this.#place = place
     this.#random = random
     this.#disk = new Disk(place.time, random.fork('disk'), { writeMs: 0, syncMs: 0, appendMs: 0 })

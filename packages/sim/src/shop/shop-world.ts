@@ -8,6 +8,7 @@ import { type Cargo, cargoIn } from './cargo.js'
 import {
   byName,
   type Click,
+  type ClickScript,
   LATENCY_MS,
   LINKS,
   type LinkName,
@@ -17,7 +18,6 @@ import {
   type RegionName,
   randomClick,
   regionsOf,
-  type Script,
   type ShopAction,
 } from './clicks.js'
 import { Ledger, type ShopWrite } from './ledger.js'
@@ -126,7 +126,7 @@ export class ShopWorld {
   }
 
   /** Skips clicks on disabled buttons. */
-  async play(script: Script): Promise<void> {
+  async play(script: ClickScript): Promise<void> {
     for (const step of script) {
       if (typeof step === 'number') await this.#pause(step)
       else if (this.allows(step)) await this.#click(step)

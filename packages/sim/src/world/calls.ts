@@ -14,7 +14,7 @@ export interface Answerer {
 }
 
 /** The state of a client, which selects its server itself. */
-export interface ClientDoor {
+export interface ClientState {
   readonly app: string
   /** The server that answers in the current event, if any. */
   readonly answerer: () => Answerer | undefined
@@ -33,7 +33,7 @@ export interface ClientDoor {
 }
 
 /** The destination of a user's call: a simulated replica, or a server over the network. */
-export interface Door {
+export interface CallTarget {
   readonly region: string
   /** The current process of the region. */
   readonly incarnation: number
@@ -49,7 +49,7 @@ export interface Door {
   /** True if a current answer is known to come from the process at which `op` started. */
   vouches(op: Operation): boolean
   /** Set if the call uses a client. Then the region is that of the answering server. */
-  readonly client?: ClientDoor
+  readonly client?: ClientState
 }
 
 /** The timeout of steps that do not give one, milliseconds. */

@@ -1,5 +1,5 @@
 /** The reference model of sessions. */
-import type { History, Loss, Operation, Seen, SessionData, SessionName, Violation } from './history.js'
+import type { History, Loss, Observation, Operation, SessionData, SessionName, Violation } from './history.js'
 import { keyOf, showData } from './users.js'
 
 /**
@@ -270,7 +270,7 @@ export const possibleBy = (deeds: Deeds, until = Number.POSITIVE_INFINITY): Oper
   deeds.writes.filter(({ invokedAt, outcome }) => invokedAt <= until && outcome !== 'absent' && outcome !== 'refused')
 
 /** Calls that returned session data. */
-export const looks = (history: History): { readonly op: Operation; readonly seen: Seen }[] =>
+export const looks = (history: History): { readonly op: Operation; readonly seen: Observation }[] =>
   history.operations.flatMap((op) =>
     op.seen && op.kind !== 'rotate' && op.returnedAt !== undefined ? [{ op, seen: op.seen }] : [],
   )
@@ -278,7 +278,7 @@ export const looks = (history: History): { readonly op: Operation; readonly seen
 /** Describes the writes that an answer should have included. */
 export const lackedBy = function* (
   history: History,
-  { op, seen }: { readonly op: Operation; readonly seen: Seen },
+  { op, seen }: { readonly op: Operation; readonly seen: Observation },
   isSeen: (history: History, observer: Observer, write: Operation) => boolean,
 ): Iterable<string> {
   const deeds = deedsOf(history, op.session)

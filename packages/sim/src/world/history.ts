@@ -19,7 +19,7 @@ export interface SessionName {
 }
 
 /** An element of the array `list`. Its id is unique. */
-export interface Element {
+export interface ListElement {
   readonly id: string
   readonly note?: string
   readonly count: number
@@ -31,7 +31,7 @@ export interface ArrayDeed {
   readonly inserted: readonly string[]
   readonly removed: readonly string[]
   /** The element of which a field was changed, as it was before. */
-  readonly changed?: Element | undefined
+  readonly changed?: ListElement | undefined
   /** True if `merge` named the array. Otherwise, a changed element is written whole. */
   readonly isDeclared?: boolean
 }
@@ -43,7 +43,7 @@ export interface ArrayDeed {
 export interface SessionData {
   readonly user?: { readonly [field: string]: string }
   readonly cart?: { readonly [item: string]: number }
-  readonly list?: readonly Element[]
+  readonly list?: readonly ListElement[]
   readonly n?: number
   readonly [register: string]: unknown
 }
@@ -51,7 +51,7 @@ export interface SessionData {
 /** The result of a call. `unmet`: applied in its region without reaching its quorum. `crashed`: unknown. */
 export type Outcome = 'pending' | 'ok' | 'absent' | 'unmet' | 'refused' | 'crashed'
 
-export interface Seen {
+export interface Observation {
   readonly data: SessionData
   readonly createdAt: number
   readonly expiresAt: number
@@ -106,7 +106,7 @@ export interface Operation {
   /** The previous value, or the presence of the item. */
   found: unknown
   /** The session that the call returned. */
-  seen: Seen | undefined
+  seen: Observation | undefined
   /** For `end`: true if the session was live. */
   wasAlive: boolean | undefined
   /** For `rotate`: the new session, if the id was chosen by a client. */
@@ -166,7 +166,7 @@ export interface AppState {
 }
 
 /** Memory that a server still uses after all clients have left. */
-export interface DoorState {
+export interface ListenerState {
   readonly region: string
   readonly left: { readonly [what: string]: number }
 }
@@ -180,7 +180,7 @@ export interface ClientHistory {
   /** The maximum age of each app's near-cache data, in simulated milliseconds. */
   readonly maxStaleMs: { readonly [app: string]: number }
   readonly settled: readonly AppState[]
-  readonly left: readonly DoorState[]
+  readonly left: readonly ListenerState[]
   /** Connections that one side closed because of the other's messages. */
   readonly misunderstandings: readonly string[]
   readonly speaksOld: boolean
@@ -189,7 +189,7 @@ export interface ClientHistory {
 }
 
 /** A process has opened a shard of its region. */
-export interface Opening {
+export interface ShardOpening {
   readonly region: string
   /** The location, or a split in it. */
   readonly place: string
@@ -202,16 +202,16 @@ export interface Opening {
 }
 
 /** The answer to a call of an errand: the data of a session, whether it was there, or the code of an error. */
-export type Reply = { readonly data: SessionData } | { readonly was: boolean } | { readonly code: string }
+export type ErrandReply = { readonly data: SessionData } | { readonly was: boolean } | { readonly code: string }
 
 /** An errand whose calls were all answered. */
 export interface Errand {
   readonly step: ErrandStep
   readonly from: number
   readonly until: number
-  readonly replies: readonly Reply[]
+  readonly replies: readonly ErrandReply[]
   /** Reads of its sessions, by their number, after all answers. */
-  readonly afterwards: readonly Reply[]
+  readonly afterwards: readonly ErrandReply[]
 }
 
 /** The records that worlds of processes keep about their options. */
@@ -261,7 +261,7 @@ export interface IncarnationSeen {
   readonly head: number
 }
 
-export interface Sample {
+export interface StateSample {
   readonly at: number
   readonly region: string
   readonly incarnation: number
@@ -286,7 +286,7 @@ export interface Sample {
 export interface FinalState {
   readonly region: string
   /** By session name. */
-  readonly sessions: ReadonlyMap<string, Seen>
+  readonly sessions: ReadonlyMap<string, Observation>
   /** Keys of sessions that no user created. */
   readonly unknownKeys: readonly string[]
   readonly status: {
@@ -320,13 +320,13 @@ export interface History {
   readonly losses: readonly Loss[]
   readonly troubles: readonly Trouble[]
   readonly incarnations: readonly IncarnationSeen[]
-  readonly samples: readonly Sample[]
+  readonly samples: readonly StateSample[]
   /** Automerge changes on the wire, without duplicates. */
   readonly changes: readonly Uint8Array[]
   /** For worlds with apps. */
   readonly clients?: ClientHistory | undefined
   /** For worlds in which regions have several processes, in the order of their times. */
-  readonly openings?: readonly Opening[] | undefined
+  readonly openings?: readonly ShardOpening[] | undefined
   readonly options?: OptionsHistory | undefined
   readonly chores?: ChoresHistory | undefined
   /** For worlds of moves. */

@@ -193,7 +193,7 @@ export interface AppPlan {
 }
 
 /** The server settings of a region. */
-export interface DoorPlan {
+export interface ListenerPlan {
   readonly limits: Partial<ClientLimits>
   /** The latest protocol version. */
   readonly maxVersion?: number
@@ -203,7 +203,7 @@ export interface DoorPlan {
 
 export interface ClientsPlan {
   readonly apps: { readonly [app: string]: AppPlan }
-  readonly doors: { readonly [region: string]: DoorPlan }
+  readonly doors: { readonly [region: string]: ListenerPlan }
   /** `from>to`, between apps and regions. */
   readonly wires: { readonly [way: string]: Wire }
   /** True if a client or server uses an older protocol version, which cannot mark objects as new. */

@@ -5,9 +5,9 @@ import { isSojournError } from '@sojourn/core/internal'
 import { elementsOf } from '../arrays/edits.js'
 import {
   type Answerer,
-  type ClientDoor,
+  type CallTarget,
+  type ClientState,
   create,
-  type Door,
   end,
   needOf,
   outcomeOf,
@@ -15,7 +15,7 @@ import {
   timeoutOf,
   use,
 } from './calls.js'
-import type { Element, Operation, Seen, SessionData, SessionName } from './history.js'
+import type { ListElement, Observation, Operation, SessionData, SessionName } from './history.js'
 import type { OperationStep } from './plan.js'
 
 export interface UsersOptions {
@@ -27,7 +27,7 @@ export interface UsersOptions {
 
 /** A call in progress. */
 interface Pending {
-  readonly door: Door
+  readonly door: CallTarget
   /** For calls through a client: the range of each region's wall clock, and the client's time at the start. */
   readonly walls: Map<string, [low: number, high: number]>
   readonly hits: number
@@ -62,7 +62,7 @@ export class Users {
   }
 
   /** Resolves when the call has ended; undefined if there is no session to call about. */
-  perform(step: OperationStep, door: Door): Promise<void> | undefined {
+  perform(step: OperationStep, door: CallTarget): Promise<void> | undefined {
     const now = this.#options.now()
     const slot = this.#slots.get(step.slot)
     if (step.do === 'create') {
@@ -106,7 +106,7 @@ export class Users {
   }
 
   /** Records where a draft function reads. */
-  #finding(op: Operation, { client }: Door): () => void {
+  #finding(op: Operation, { client }: CallTarget): () => void {
     const pending = this.#pending.get(op)!
     return () => {
       pending.foundIn = (client?.answerer() ?? client?.current())?.region
@@ -114,7 +114,7 @@ export class Users {
   }
 
   /** Reads a session under its current id. */
-  look(session: SessionName, step: OperationStep, door: Door): Promise<void> | undefined {
+  look(session: SessionName, step: OperationStep, door: CallTarget): Promise<void> | undefined {
     if (session.id === undefined) return undefined
     const op = this.#begin(step, door, session)
     return this.#follow(op, door, use(door.api, op, step, session.id, undefined), () => {})
@@ -131,7 +131,7 @@ export class Users {
     return session
   }
 
-  #begin(step: OperationStep, door: Door, session: SessionName): Operation {
+  #begin(step: OperationStep, door: CallTarget, session: SessionName): Operation {
     const base = this.#read.get(`${step.client} ${session.name}`)
     const kind = step.do === 'save' && !base ? 'get' : step.do
     const level: Level = (kind === 'get' ? step.read : step.write) ?? 'local'
@@ -174,7 +174,7 @@ export class Users {
     return op
   }
 
-  #follow<T>(op: Operation, door: Door, call: Promise<T>, done: (value: NonNullable<T>) => void): Promise<void> {
+  #follow<T>(op: Operation, door: CallTarget, call: Promise<T>, done: (value: NonNullable<T>) => void): Promise<void> {
     const { client } = door
     if (client && op.kind === 'get') op.isCached = client.hits() > this.#pending.get(op)!.hits
     const take = (value: unknown) => {
@@ -207,7 +207,7 @@ export class Users {
     )
   }
 
-  #settle(op: Operation, door: Door, outcome: Operation['outcome']): void {
+  #settle(op: Operation, door: CallTarget, outcome: Operation['outcome']): void {
     const pending = this.#pending.get(op)!
     this.#pending.delete(op)
     op.outcome = outcome
@@ -218,7 +218,7 @@ export class Users {
   }
 
   /** Records which server answered a client. */
-  #place(op: Operation, pending: Pending, client: ClientDoor): void {
+  #place(op: Operation, pending: Pending, client: ClientState): void {
     const by = op.isCached ? client.current() : client.answerer()
     op.dueAt! += client.pausedMs() - pending.pausedMs
     if (by === undefined) {
@@ -243,7 +243,7 @@ export class Users {
     }
   }
 
-  #sawClock(op: Operation, door: Door): void {
+  #sawClock(op: Operation, door: CallTarget): void {
     const [low, high] = door.wall
     op.wallLow = Math.min(op.wallLow, low)
     op.wallHigh = Math.max(op.wallHigh, high)
@@ -262,7 +262,7 @@ export class Users {
   }
 }
 
-const pendingAt = (door: Door): Pending => {
+const pendingAt = (door: CallTarget): Pending => {
   const { client } = door
   return {
     door,
@@ -312,7 +312,7 @@ const describe = (op: Operation): string => {
 /** Longest value in a transcript, characters. */
 const MAX_SHOWN = 24
 
-const showElement = ({ id, note, count }: Element): string => [id, note, count].filter(Boolean).join(':')
+const showElement = ({ id, note, count }: ListElement): string => [id, note, count].filter(Boolean).join(':')
 
 export const showData = (data: SessionData): string => {
   const parts = Object.entries(data).map(([name, value]) => {
@@ -323,7 +323,7 @@ export const showData = (data: SessionData): string => {
   return `{ ${parts.sort().join(', ')} }`
 }
 
-const showSeen = ({ data, expiresAt }: Seen, wall: number): string =>
+const showSeen = ({ data, expiresAt }: Observation, wall: number): string =>
   `${showData(data)}, ${((expiresAt - wall) / 1_000).toFixed(1)} s left`
 
 const resultOf = (op: Operation): string => {

@@ -3,8 +3,8 @@ import type { ReplicaStatus } from '@sojourn/replica'
 import { endsOf, Network, type Wire } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { WorldTime } from '../machine/time.js'
-import type { Door } from './calls.js'
-import type { FinalState, History, IncarnationSeen, Loss, Sample, Trouble } from './history.js'
+import type { CallTarget } from './calls.js'
+import type { FinalState, History, IncarnationSeen, Loss, StateSample, Trouble } from './history.js'
 import {
   MAX_CLOCK_ERROR_MS,
   type OperationStep,
@@ -36,7 +36,7 @@ export abstract class World {
   /** Unexpected faults. */
   readonly complaints: string[] = []
   readonly #losses: Loss[] = []
-  readonly #samples: Sample[] = []
+  readonly #samples: StateSample[] = []
   readonly #allNewAt: number[] = []
   /** The stores that have the new format in the current sample. */
   readonly #newStores = new Set<string>()
@@ -76,7 +76,7 @@ export abstract class World {
   abstract readonly totals: Pick<RunResult['totals'], 'faults' | 'clients'>
   protected abstract inject(fault: Exclude<Step, OperationStep | UpgradeStep>): void
   /** Finds a process for a user's call. */
-  protected abstract call(step: OperationStep, make: (door: Door) => void): void
+  protected abstract call(step: OperationStep, make: (door: CallTarget) => void): void
   /** Called regularly, to note the status of all replicas. */
   protected abstract observe(): void
   /** Repairs everything and stops further faults. */
@@ -175,7 +175,11 @@ export abstract class World {
     })
   }
 
-  protected note({ region, status }: Linked, more: Pick<Sample, 'incarnation' | 'kept' | 'diskRows'>, shard = 0): void {
+  protected note(
+    { region, status }: Linked,
+    more: Pick<StateSample, 'incarnation' | 'kept' | 'diskRows'>,
+    shard = 0,
+  ): void {
     const { replica: feed, head, vector, pending, recentBytes, cache, links, store } = status
     const format = status.format?.current
     if (format === 5) this.#newStores.add(`${region} ${shard}`)

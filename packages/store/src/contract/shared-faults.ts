@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import type { Storage } from '@sojourn/core/internal'
-import { isSojournError, nextTurn, SojournError, systemClock } from '@sojourn/core/internal'
+import { isSojournError, nextTick, SojournError, systemClock } from '@sojourn/core/internal'
 import { hasCode, put, shown } from './fixture.js'
 import { append, entriesOf, type SharedCases, until } from './shared-fixture.js'
 
 /** Lets the event loop turn, so that a fault meets calls at different moments. */
 const turns = async (count: number): Promise<void> => {
-  for (let turn = 0; turn < count; turn++) await nextTurn(systemClock)
+  for (let turn = 0; turn < count; turn++) await nextTick(systemClock)
 }
 
 const textOf = async ({ rows }: Storage, key: string): Promise<string> => shown(await rows.get(Buffer.from(key)))

@@ -1,7 +1,7 @@
 /** The tests that every engine for several processes must pass: `@sojourn/store/contract`. */
 import assert from 'node:assert/strict'
 import type { Storage } from '@sojourn/core/internal'
-import { isSojournError, nextTurn, systemClock } from '@sojourn/core/internal'
+import { isSojournError, nextTick, systemClock } from '@sojourn/core/internal'
 import { del, hasCode, put, shown } from './fixture.js'
 import { type ContractRunner, declareCase, needs } from './runner.js'
 import { SHARED_FAULTS } from './shared-faults.js'
@@ -150,7 +150,7 @@ const LEASES: SharedCases = {
     await process.open()
     // Longer than the lease, by any clock.
     const end = systemClock.monotonic() + 20
-    while (systemClock.monotonic() < end) await nextTurn(systemClock)
+    while (systemClock.monotonic() < end) await nextTick(systemClock)
     assert.equal((await process.owners())[0], undefined)
   },
 

@@ -1,6 +1,6 @@
 /** Copies a running store key by key, and fills a new store from a copy. */
 import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
-import { FORMATS, nextTurn, SojournError } from '@sojourn/core/internal'
+import { FORMATS, nextTick, SojournError } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
 import { isFlat, migratedRows } from '../migration/flat-rows.js'
 import { formatIn, formatRows, type StoreFormat } from '../opening/format.js'
@@ -41,7 +41,7 @@ export const snapshotRows = async function* (
     for (const keys of store.index.keys())
       for (let start = 0; start < keys.length; start += ROWS_A_CHUNK) {
         yield await rowsOf(store, keys.slice(start, start + ROWS_A_CHUNK), corrupt)
-        await nextTurn(clock)
+        await nextTick(clock)
       }
     for (;;) {
       const changed: SessionKey[] = []

@@ -16,7 +16,7 @@ const DIVIDED = ' (divided into shards, which only openRegion opens)'
  * @returns true if it already belonged to this region
  * @throws STORE_FOREIGN if it belongs to another region; STORE_FAILED
  */
-export const claimRegion = (directory: string, region: string): boolean => {
+export const assignRegion = (directory: string, region: string): boolean => {
   const path = join(directory, MARKER)
   const owner = read(path)
   if (owner === region) return true

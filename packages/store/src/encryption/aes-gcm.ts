@@ -13,14 +13,14 @@ const ALGORITHM = 'aes-256-gcm'
 const WHOLE_TAG = { authTagLength: TAG_BYTES }
 
 /** The overhead of encryption. */
-export const SEAL_BYTES = NONCE_BYTES + TAG_BYTES
+export const ENCRYPTION_OVERHEAD_BYTES = NONCE_BYTES + TAG_BYTES
 
 /**
  * Encrypts bytes. The result is the unencrypted prefix `before`, the nonce, the ciphertext and the tag.
  * @param nonce must never repeat under one key
  * @param place the position or key of the bytes; decryption succeeds only with the same one
  */
-export const sealBytes = (
+export const encryptBytes = (
   key: KeyObject,
   nonce: Uint8Array,
   place: Uint8Array,
@@ -30,7 +30,7 @@ export const sealBytes = (
   const cipher = createCipheriv(ALGORITHM, key, nonce)
   cipher.setAAD(place)
   const start = before?.length ?? 0
-  const out = Buffer.allocUnsafe(start + SEAL_BYTES + body.length)
+  const out = Buffer.allocUnsafe(start + ENCRYPTION_OVERHEAD_BYTES + body.length)
   if (before) out.set(before)
   out.set(nonce, start)
   out.set(cipher.update(body), start + NONCE_BYTES)
@@ -41,7 +41,7 @@ export const sealBytes = (
 
 /** Returns undefined if the bytes, the key or the place differ. */
 export const openBytes = (key: KeyObject, place: Uint8Array, sealed: Uint8Array): Buffer | undefined => {
-  if (sealed.length < SEAL_BYTES) return undefined
+  if (sealed.length < ENCRYPTION_OVERHEAD_BYTES) return undefined
   const end = sealed.length - TAG_BYTES
   const decipher = createDecipheriv(ALGORITHM, key, sealed.subarray(0, NONCE_BYTES), WHOLE_TAG)
   decipher.setAAD(place)

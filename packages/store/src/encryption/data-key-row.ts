@@ -1,14 +1,14 @@
 /** The row with a store's data keys, each wrapped by a key of the ring, whose id is not encrypted (SPEC.md). */
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { ByteReader, ByteWriter, type Random, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
-import { DATA_KEY_ROWS, seal, unseal } from '../records/row.js'
-import { KEY_BYTES, NONCE_BYTES, openBytes, SEAL_BYTES, sealBytes } from './aes-gcm.js'
+import { DATA_KEY_ROWS, verifyChecksum, withChecksum } from '../records/row.js'
+import { ENCRYPTION_OVERHEAD_BYTES, encryptBytes, KEY_BYTES, NONCE_BYTES, openBytes } from './aes-gcm.js'
 import { isKeyId, keyRefused, type Ring } from './key-ring.js'
 
 /** The version of all encrypted data. */
 const SEAL_FORMAT = 1
 
-const WRAPPED_BYTES = KEY_BYTES + SEAL_BYTES
+const WRAPPED_BYTES = KEY_BYTES + ENCRYPTION_OVERHEAD_BYTES
 const MAX_ID_BYTES = 64
 
 /** A data key as stored in the row. */
@@ -39,7 +39,7 @@ export const wrap = async (
   key: KeyObject,
 ): Promise<DataKey> => {
   const named = { ...about, ring: ring.active }
-  const wrapped = sealBytes(await ring.key(ring.active), random.bytes(NONCE_BYTES), placeOf(named), key.export())
+  const wrapped = encryptBytes(await ring.key(ring.active), random.bytes(NONCE_BYTES), placeOf(named), key.export())
   return { ...named, wrapped, key }
 }
 
@@ -82,7 +82,7 @@ export const readDataKeys = async (rows: Pick<Rows, 'get'>): Promise<readonly Wr
     const given = rows.get(key)
     const row = given instanceof Promise ? await given : given
     isThere ||= row !== undefined
-    const body = row && unseal(key, row)
+    const body = row && verifyChecksum(key, row)
     if (body) return decode(body)
   }
   if (!isThere) return undefined
@@ -95,5 +95,5 @@ export const readDataKeys = async (rows: Pick<Rows, 'get'>): Promise<readonly Wr
 /** The writes that store the data keys. */
 export const dataKeyWrites = (keys: readonly WrappedKey[]): RowWrite[] => {
   const body = encode(keys)
-  return DATA_KEY_ROWS.map((key) => ({ type: 'put', key, value: seal(key, body) }))
+  return DATA_KEY_ROWS.map((key) => ({ type: 'put', key, value: withChecksum(key, body) }))
 }

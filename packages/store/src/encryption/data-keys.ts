@@ -2,7 +2,7 @@
 import { createSecretKey } from 'node:crypto'
 import type { Random, Rows } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import { KEY_BYTES, NONCE_BYTES, openBytes, sealBytes } from './aes-gcm.js'
+import { encryptBytes, KEY_BYTES, NONCE_BYTES, openBytes } from './aes-gcm.js'
 import { type DataKey, dataKeyWrites, unwrap, type WrappedKey, wrap } from './data-key-row.js'
 import type { Ring } from './key-ring.js'
 
@@ -25,14 +25,14 @@ const NONCES_DRAWN = 256
 const NUMBER_BYTES = 4
 
 /** Limits for the use of data keys, which tests can lower. */
-export interface SealLimits {
+export interface KeyUseLimits {
   /** The number of rows and entries that one data key seals. Default: 2^31. */
-  readonly maxSeals?: number | undefined
+  readonly maxUses?: number | undefined
   /** The number of uses that are recorded at a time. Default: 2^22. */
-  readonly reservedSeals?: number | undefined
+  readonly reservedUses?: number | undefined
 }
 
-export interface DataKeysOptions extends SealLimits {
+export interface DataKeysOptions extends KeyUseLimits {
   readonly rows: Rows
   readonly random: Random
 }
@@ -68,7 +68,7 @@ export class DataKeys {
   #reserving: Promise<void> | undefined
 
   private constructor(ring: Ring, keys: readonly DataKey[], options: DataKeysOptions) {
-    const { rows, random, maxSeals = MAX_SEALS, reservedSeals = RESERVED_SEALS } = options
+    const { rows, random, maxUses: maxSeals = MAX_SEALS, reservedUses: reservedSeals = RESERVED_SEALS } = options
     this.#rows = rows
     this.#random = random
     this.#maxSeals = maxSeals
@@ -158,12 +158,12 @@ export class DataKeys {
   }
 
   /** Call {@link ready} first. */
-  seal(place: Uint8Array, body: Uint8Array): Buffer {
+  encrypt(place: Uint8Array, body: Uint8Array): Buffer {
     const last = this.#keys.at(-1)
     if (last === undefined || this.#left < 1)
       throw new SojournError('STORE_FAILED', 'the store could not record the use of its data key. Is its disk full?')
     this.#left--
-    return sealBytes(last.key, this.#nonce(), place, body, this.#prefix)
+    return encryptBytes(last.key, this.#nonce(), place, body, this.#prefix)
   }
 
   #nonce(): Uint8Array {

@@ -2,19 +2,19 @@
 import type { Random, StorageEngine } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage } from '../engines/complete.js'
 import { readDataKeys, type WrappedKey } from './data-key-row.js'
-import { DataKeys, type SealLimits } from './data-keys.js'
-import { SealedJournal } from './encrypted-journal.js'
-import { SealedRows } from './encrypted-rows.js'
+import { DataKeys, type KeyUseLimits } from './data-keys.js'
+import { EncryptedJournal } from './encrypted-journal.js'
+import { EncryptedRows } from './encrypted-rows.js'
 import { type Encryption, keyRefused, Ring } from './key-ring.js'
 
 /** The encryption of an open store, for changing its keys. */
-export interface StoreSeal {
+export interface StoreEncryption {
   readonly keys: DataKeys
-  readonly journal: SealedJournal
-  readonly rows: SealedRows
+  readonly journal: EncryptedJournal
+  readonly rows: EncryptedRows
 }
 
-export interface SealedEngineOptions extends SealLimits {
+export interface EncryptedEngineOptions extends KeyUseLimits {
   /** Undefined: the store is not encrypted. */
   readonly encryption: Encryption | undefined
   /** True to go on with the key that the store uses, instead of the ring's active one. Default: false. */
@@ -30,18 +30,18 @@ export interface SealedEngineOptions extends SealLimits {
  * const engine = new SealedEngine(levelEngine, { encryption: { keys: { '2026-11': key }, active: '2026-11' }, random: systemRandom })
  * const store = await engine.open('./sessions')
  */
-export class SealedEngine implements StorageEngine {
+export class EncryptedEngine implements StorageEngine {
   readonly #engine: StorageEngine
-  readonly #options: SealedEngineOptions
-  #seal: StoreSeal | undefined
+  readonly #options: EncryptedEngineOptions
+  #seal: StoreEncryption | undefined
 
-  constructor(engine: StorageEngine, options: SealedEngineOptions) {
+  constructor(engine: StorageEngine, options: EncryptedEngineOptions) {
     this.#engine = engine
     this.#options = options
   }
 
   /** For the store that was opened last; undefined if it is not encrypted. */
-  get seal(): StoreSeal | undefined {
+  get encryption(): StoreEncryption | undefined {
     return this.#seal
   }
 
@@ -69,8 +69,8 @@ export class SealedEngine implements StorageEngine {
     if (held === undefined) await refuseClear(storage)
     const ring = new Ring(encryption, this.#options.keepsKey ? held?.at(-1)?.ring : undefined)
     const keys = await DataKeys.open(ring, held ?? [], { ...this.#options, rows: storage.rows })
-    const rows = new SealedRows(storage.rows, keys)
-    const journal = new SealedJournal(storage.journal, keys)
+    const rows = new EncryptedRows(storage.rows, keys)
+    const journal = new EncryptedJournal(storage.journal, keys)
     this.#seal = { keys, journal, rows }
     return {
       journal,

@@ -15,7 +15,7 @@ const placeOf = (number: number): Uint8Array => {
   return place
 }
 
-export class SealedJournal implements Required<Journal> {
+export class EncryptedJournal implements Required<Journal> {
   readonly #journal: Required<Journal>
   readonly #keys: DataKeys
   /** The running append, if the engine has not accepted it yet. */
@@ -63,7 +63,7 @@ export class SealedJournal implements Required<Journal> {
 
   #append(after: number, bytes: Uint8Array): Promise<void> | undefined {
     const number = after + 1
-    const appending = this.#journal.append(after, this.#keys.seal(placeOf(number), bytes))
+    const appending = this.#journal.append(after, this.#keys.encrypt(placeOf(number), bytes))
     if (appending) return this.#taken(appending, number)
     this.#appended = number
     return undefined

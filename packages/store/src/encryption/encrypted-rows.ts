@@ -27,7 +27,7 @@ type Rows = CompleteStorage['rows']
  */
 const UNREADABLE = new Uint8Array(0)
 
-export class SealedRows implements Rows {
+export class EncryptedRows implements Rows {
   readonly #rows: Rows
   readonly #keys: DataKeys
   /** Resolves when all writes so far have ended. */
@@ -74,7 +74,7 @@ export class SealedRows implements Rows {
   #sealed(write: RowWrite): RowWrite {
     if (isDataKeyRow(write.key)) throw new SojournError('STORE_FAILED', 'the row of the data keys is not for others')
     if (write.type === 'del') return write
-    return { type: 'put', key: write.key, value: this.#keys.seal(placeOf(write.key), write.value) }
+    return { type: 'put', key: write.key, value: this.#keys.encrypt(placeOf(write.key), write.value) }
   }
 
   async *scan(): AsyncIterable<readonly Row[]> {

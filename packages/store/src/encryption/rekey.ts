@@ -1,18 +1,18 @@
 /** Replaces the keys of a running store: seals everything with a new data key under the ring's active key. */
 import type { Clock, SessionKey } from '@sojourn/core/internal'
-import { isSojournError, nextTurn, SojournError } from '@sojourn/core/internal'
+import { isSojournError, nextTick, SojournError } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
 import {
-  DOUBTS_KEY,
   ERASED_KEY,
   FORMAT_KEY,
   READERS_KEY,
   recordRowKey,
   STATE_KEY,
+  UNVERIFIED_KEY,
   WRITE_IDS_KEY,
 } from '../records/row.js'
 import type { KeysInUse } from './data-keys.js'
-import type { StoreSeal } from './encrypted-engine.js'
+import type { StoreEncryption } from './encrypted-engine.js'
 import { type Encryption, Ring } from './key-ring.js'
 
 /** The number of rows sealed per turn, about a millisecond of work. */
@@ -40,7 +40,7 @@ export interface EncryptionStatus extends KeysInUse {
  * await rekey.run({ keys: { '2026-11': before, '2026-12': key }, active: '2026-12' })
  */
 export class Rekey {
-  readonly #seal: StoreSeal
+  readonly #seal: StoreEncryption
   readonly #store: Rekeyed
   readonly #clock: Clock
   #running: Promise<void> | undefined
@@ -48,7 +48,7 @@ export class Rekey {
   #failure: string | undefined
   #closed = false
 
-  constructor(seal: StoreSeal, store: Rekeyed, clock: Clock) {
+  constructor(seal: StoreEncryption, store: Rekeyed, clock: Clock) {
     this.#seal = seal
     this.#store = store
     this.#clock = clock
@@ -94,7 +94,7 @@ export class Rekey {
     const { current } = keys
     await this.#passJournal()
     // All other kinds of rows: the checkpoint has dropped the copy of the index.
-    await rows.reseal([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, DOUBTS_KEY, WRITE_IDS_KEY])
+    await rows.reseal([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
     for (const some of this.#store.index.keys())
       for (let start = 0; start < some.length; start += ROWS_A_TURN)
         await this.#rows(some.slice(start, start + ROWS_A_TURN))
@@ -113,7 +113,7 @@ export class Rekey {
       this.#checkOpen()
       // Entries count as written only when they are as durable as configured.
       await journal.sync()
-      await nextTurn(this.#clock)
+      await nextTick(this.#clock)
       await this.#store.checkpoint()
     }
   }
@@ -123,7 +123,7 @@ export class Rekey {
     this.#checkOpen()
     await this.#seal.rows.reseal(some.map(recordRowKey))
     this.#done += some.length
-    await nextTurn(this.#clock)
+    await nextTick(this.#clock)
   }
 
   #checkOpen(): void {

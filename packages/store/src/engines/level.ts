@@ -5,7 +5,7 @@ import type { StorageEngine } from '@sojourn/core/internal'
 import { refuseDivided, refuseServerDirectory } from '../directory/layout.js'
 import { type DirectoryLock, lockDirectory } from '../directory/lock.js'
 import { makeFilesPrivate, makePrivateDirectory } from '../directory/private-directory.js'
-import { claimRegion } from '../directory/region-marker.js'
+import { assignRegion } from '../directory/region-marker.js'
 import { refuseRestored } from '../directory/restored-note.js'
 import { type Migration, migrateDirectory, warnOfMigration } from '../migration/flat-directory.js'
 import type { CompleteStorage } from './complete.js'
@@ -50,7 +50,7 @@ const open = async (
   try {
     await lock.secure()
     await migrateDirectory(lock.directory, migrating)
-    const isKnown = region !== undefined && claimRegion(lock.directory, region)
+    const isKnown = region !== undefined && assignRegion(lock.directory, region)
     return await openParts(lock, isKnown)
   } catch (error) {
     await lock.release()

@@ -1,6 +1,6 @@
 /** Stores the index at a clean close, so that the next opening need not read all records. */
 import type { Rows, RowWrite } from '@sojourn/core/internal'
-import { indexRowKey, seal, unseal } from '../records/row.js'
+import { indexRowKey, verifyChecksum, withChecksum } from '../records/row.js'
 import type { SessionIndex } from './session-index.js'
 
 /** Writes the copy, and returns its number of rows for the store's state. @throws STORE_FAILED */
@@ -8,7 +8,7 @@ export const writeIndexCopy = async (rows: Rows, index: SessionIndex): Promise<n
   let count = 0
   for (const part of index.dump()) {
     const key = indexRowKey(count++)
-    await rows.write([{ type: 'put', key, value: seal(key, part) }], false)
+    await rows.write([{ type: 'put', key, value: withChecksum(key, part) }], false)
   }
   return count
 }
@@ -19,7 +19,7 @@ export const readIndexCopy = async (rows: Rows, index: SessionIndex, count: numb
   for (let part = 0; part < count; part++) {
     const key = indexRowKey(part)
     const row = await rows.get(key)
-    const body = row && unseal(key, row)
+    const body = row && verifyChecksum(key, row)
     if (body === undefined) return false
     index.load(body, part === 0)
   }

@@ -1,9 +1,9 @@
 /** Writes changed records from the journal to the rows in the background, then drops that part of the journal. */
 import type { Clock, Journal, Limits, Rows, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
-import { isSojournError, nextTurn, SojournError } from '@sojourn/core/internal'
+import { isSojournError, nextTick, SojournError } from '@sojourn/core/internal'
 import { encodeState, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
-import type { Doubts } from '../records/unverified.js'
+import type { Unverified } from '../records/unverified.js'
 import type { JournalCommit } from './entry.js'
 import type { JournalReaders } from './readers.js'
 import type { JournalWriter } from './writer.js'
@@ -32,7 +32,7 @@ export interface CheckpointOptions {
   readonly limits: Pick<Limits, 'checkpointBytes' | 'checkpointRows' | 'maxUncheckpointedBytes'>
   readonly writer: Pick<JournalWriter<JournalCommit>, 'head' | 'fenced' | 'fence'>
   readonly readers: Pick<JournalReaders, 'isKeeping' | 'noted' | 'drop'>
-  readonly doubts: Pick<Doubts, 'save'>
+  readonly unverified: Pick<Unverified, 'save'>
   /** The state to store when the rows contain everything up to an entry. */
   readonly state: (checkpoint: number) => StoreState
   /** Other writes that belong to that state. */
@@ -55,7 +55,7 @@ export class Checkpoint {
   #timer: Timer | undefined
   #retryMs = MIN_RETRY_MS
   #isWaiting = false
-  /** Callers that wait for {@link room}. */
+  /** Callers that wait for {@link whenWritable}. */
   #roomless: (() => void)[] = []
   /** Entries after this one are still needed. */
   #through: number
@@ -110,7 +110,7 @@ export class Checkpoint {
   }
 
   /** Resolves when there is room for more changes, or after closing; undefined if there is room now. */
-  room(): Promise<void> | undefined {
+  whenWritable(): Promise<void> | undefined {
     if (this.#hasRoom || this.#closed) return undefined
     return new Promise((resolve) => this.#roomless.push(resolve))
   }
@@ -220,7 +220,7 @@ export class Checkpoint {
     for (let start = 0, rows = 0; start < keys.length; start += rows) {
       rows = this.#rowsABatch
       await this.#write(keys.slice(start, start + rows))
-      await nextTurn(clock)
+      await nextTick(clock)
     }
     if (through === this.#through && !readers.isKeeping) return
     // Synced first: after a power failure, the state must not claim commits that were lost.
@@ -240,7 +240,7 @@ export class Checkpoint {
   }
 
   async #write(keys: readonly SessionKey[]): Promise<void> {
-    const { journal, rows, doubts } = this.#options
+    const { journal, rows, unverified } = this.#options
     const taken = keys.flatMap((key) => {
       const unchecked = this.#unchecked.get(key)
       return unchecked ? [[key, unchecked] as const] : []
@@ -251,7 +251,7 @@ export class Checkpoint {
     })
     // After a power failure, a row must not contain commits that the journal has lost.
     await journal.sync()
-    const saving = doubts.save()
+    const saving = unverified.save()
     if (saving) await saving
     await rows.write(writes, false)
     this.totals.rows += writes.length

@@ -12,8 +12,8 @@ import {
 import type { Origin } from '../index/session-index.js'
 import { checkFormat } from '../opening/format.js'
 import {
+  type EventProgress,
   type Incarnation,
-  type Progress,
   readIncarnation,
   readProgress,
   writeIncarnation,
@@ -67,7 +67,7 @@ export interface EntryContent {
   /** The writes of other processes that these commits make: see `write-ids.ts`. */
   readonly writeIds?: readonly WriteId[] | undefined
   /** The store's progress after these commits. */
-  readonly progress: Progress | undefined
+  readonly progress: EventProgress | undefined
 }
 
 const PART = { incarnation: 1, item: 2, itemOfPeer: 3, purge: 4, progress: 5 } as const
@@ -115,7 +115,7 @@ export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array =>
   }
   if (writeIds) for (const id of writeIds) writeWriteId(writer, id)
   if (progress) writeProgress(writer.u8(PART.progress), progress)
-  return writer.borrow()
+  return writer.toPooledBytes()
 }
 
 /** The commits of an entry; undefined if it is corrupt. @throws STORE_FORMAT */
@@ -134,7 +134,7 @@ export const decodeEntry = (bytes: Uint8Array): EntryContent => {
   if (bytes[0] === WITH_NOTES) readNotes(from)
   const format = checkFormat(from.uint(), 'the journal')
   let incarnation: Incarnation | undefined
-  let progress: Progress | undefined
+  let progress: EventProgress | undefined
   const commits: JournalCommit[] = []
   let writeIds: WriteId[] | undefined
   let feed: string | undefined

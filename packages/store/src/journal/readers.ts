@@ -2,7 +2,7 @@
 import type { Clock, Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, SojournError, sleep } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
-import { READERS_KEY, seal, unseal } from '../records/row.js'
+import { READERS_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 import { commitsIn, type JournalCommit } from './entry.js'
 
 const MAX_READERS = 16
@@ -49,7 +49,7 @@ export const readerWrite = (positions: ReaderPositions): RowWrite => {
     out.text(name).uint(through).uint(bookmark.length)
     for (const number of bookmark) out.f64(number)
   }
-  return { type: 'put', key: READERS_KEY, value: seal(READERS_KEY, out.finish()) }
+  return { type: 'put', key: READERS_KEY, value: withChecksum(READERS_KEY, out.finish()) }
 }
 
 /** The position of a reader. */
@@ -101,7 +101,7 @@ export class JournalReaders {
 
   private constructor(options: JournalReadersOptions, row: Uint8Array | undefined) {
     this.#options = options
-    const body = row && unseal(READERS_KEY, row)
+    const body = row && verifyChecksum(READERS_KEY, row)
     this.#isLost = row !== undefined && body === undefined
     const from = new ByteReader(body ?? new Uint8Array(0), 'STORE_CORRUPT')
     const hasBookmarks = body?.[0] === WITH_BOOKMARKS

@@ -6,7 +6,7 @@
  */
 import type { Clock, RowWrite, WriteId } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, CALLER_BYTES, SojournError } from '@sojourn/core/internal'
-import { seal, unseal, WRITE_IDS_KEY } from '../records/row.js'
+import { verifyChecksum, WRITE_IDS_KEY, withChecksum } from '../records/row.js'
 import { MAX_UNSETTLED_WRITES } from './entry.js'
 
 /** Beyond it, the process that has not written for the longest time is forgotten. */
@@ -48,7 +48,7 @@ export class WriteIds {
   }
 
   /** Ids may be missing: the journal is damaged, or a version without write ids has made a checkpoint. */
-  doubt(): void {
+  markIncomplete(): void {
     this.#doubtUntil = this.#clock.monotonic() + DOUBT_MS
   }
 
@@ -87,19 +87,19 @@ export class WriteIds {
       out.hex(caller).uint(settled).uint(numbers.length)
       for (const [number] of numbers) out.uint(number)
     }
-    return { type: 'put', key: WRITE_IDS_KEY, value: seal(WRITE_IDS_KEY, out.finish()) }
+    return { type: 'put', key: WRITE_IDS_KEY, value: withChecksum(WRITE_IDS_KEY, out.finish()) }
   }
 
   /** Reads the row of {@link noted}. @param checkpoint the entry after which the journal is replayed */
   load(row: Uint8Array | undefined, checkpoint: number): void {
-    const body = row && unseal(WRITE_IDS_KEY, row)
+    const body = row && verifyChecksum(WRITE_IDS_KEY, row)
     if (body === undefined) {
-      if (checkpoint > 0) this.doubt()
+      if (checkpoint > 0) this.markIncomplete()
       return
     }
     const from = new ByteReader(body, 'STORE_CORRUPT')
     const [notedAt, wasInDoubt] = [from.uint(), from.flag()]
-    if (wasInDoubt || notedAt !== checkpoint) this.doubt()
+    if (wasInDoubt || notedAt !== checkpoint) this.markIncomplete()
     // A journal that has lost its end may lack the writes, too.
     while (from.left > 0 && notedAt <= checkpoint) {
       const writes = this.#writesOf(from.hex(CALLER_BYTES))

@@ -2,7 +2,7 @@
 import type { Clock, Journal, Timer, WriteId } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { StoreFormat } from '../opening/format.js'
-import type { Incarnation, Progress } from '../opening/state.js'
+import type { EventProgress, Incarnation } from '../opening/state.js'
 import { encodeEntry, type JournalCommit, type Notes } from './entry.js'
 import type { JournalNotes } from './notes.js'
 import type { WriteIds } from './write-ids.js'
@@ -23,7 +23,7 @@ export interface JournalWriterOptions<C> {
   readonly maxPending: number
   /** The limit of waiting items, in bytes. */
   readonly maxPendingBytes: number
-  readonly progress: () => Progress
+  readonly progress: () => EventProgress
   /** Called before the commits resolve, when they are as durable as `fsync` requires. */
   readonly appended: (commits: readonly C[]) => void
   /** Called for commits that the journal has refused. */
@@ -39,7 +39,7 @@ interface Batch<C> {
   readonly writeIds: WriteId[]
   /** Set when the batch is appended. */
   notes: Notes | undefined
-  progress: Progress | undefined
+  progress: EventProgress | undefined
   readonly done: Promise<void>
   readonly resolve: () => void
   readonly reject: (error: unknown) => void

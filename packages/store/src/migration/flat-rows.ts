@@ -14,7 +14,7 @@ import {
   SojournError,
 } from '@sojourn/core/internal'
 import { encodeState, readHeld, type StoreState } from '../opening/state.js'
-import { encodeRecordRow, isRecordRow, keyOfRecordRow, rowOf, STATE_KEY, unseal } from '../records/row.js'
+import { encodeRecordRow, isRecordRow, keyOfRecordRow, rowOf, STATE_KEY, verifyChecksum } from '../records/row.js'
 import { nestedDocument } from './flat-document.js'
 
 const FORMAT = 1
@@ -84,7 +84,7 @@ const CORRUPT_ROW = new Uint8Array(0)
 const CORRUPT: readonly ErrorCode[] = ['STORE_CORRUPT', 'RECORD_INVALID']
 
 const migratedRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number; row?: Uint8Array } => {
-  const body = unseal(rowKey, value)
+  const body = verifyChecksum(rowKey, value)
   if (body === undefined) return { sequence: 0 }
   try {
     const from = new ByteReader(body, 'STORE_CORRUPT')
@@ -122,7 +122,7 @@ const migratedState = (value: Uint8Array, head: number): Uint8Array => {
 }
 
 const readFlatState = (value: Uint8Array): StoreState | undefined => {
-  const body = unseal(FLAT_STATE_KEY, value)
+  const body = verifyChecksum(FLAT_STATE_KEY, value)
   if (body === undefined) return undefined
   const from = new ByteReader(body, 'STORE_FORMAT')
   const format = from.uint()

@@ -3,10 +3,10 @@ import {
   cutoffKey,
   decodeRecord,
   encodeRecord,
-  holderOf,
   joinRecords,
   OWN_LIMITS,
   providerSessionOf,
+  providerSubjectOf,
   type Row,
   type RowWrite,
   type SessionKey,
@@ -82,7 +82,7 @@ class Range {
     const shard = this.#options.shardOf(key)
     const row = decodeRecordRow(rowKey, value)
     const record = row && (row.isEnded || (row.subject && !this.#isJoined)) ? recordIn(row) : undefined
-    if (record && (row!.isCutoff || holderOf(record))) {
+    if (record && (row!.isCutoff || providerSubjectOf(record))) {
       this.#share(key, row!, record)
       return
     }

@@ -7,9 +7,9 @@
 import {
   type Clock,
   cutoffKey,
-  holderOf,
-  nextTurn,
+  nextTick,
   providerSessionOf,
+  providerSubjectOf,
   type SessionKey,
   type SessionRecord,
   SojournError,
@@ -19,7 +19,7 @@ import type { FeedCursor } from '../index/feed-order.js'
 import { type ReaderPositions, readerWrite } from '../journal/readers.js'
 import type { RecordStore } from '../record-store.js'
 import { rowOf, STATE_KEY } from '../records/row.js'
-import { markIn, markWrite, removeMark } from './move-mark.js'
+import { moveMarkerIn, moveMarkerWrite, removeMoveMarker } from './move-marker.js'
 import type { Successor } from './successor.js'
 
 /** A step ends at either limit, and its rows are in memory until then. */
@@ -74,7 +74,7 @@ export class StoreCopy {
     const { store, clock } = this.#options
     const untilBytes = this.#totals.bytes + BYTES_A_STEP
     for (let count = 0; count < ROWS_A_STEP && this.#totals.bytes < untilBytes; count++) {
-      if (count % ROWS_A_TURN === ROWS_A_TURN - 1) await nextTurn(clock)
+      if (count % ROWS_A_TURN === ROWS_A_TURN - 1) await nextTick(clock)
       store.readAhead(this.#cursor, count)
       const next = store.index.nextInFeed(this.#cursor)
       if (next === undefined) return this.#takeOverDue()
@@ -110,7 +110,7 @@ export class StoreCopy {
   #successorsOf(key: SessionKey, record: SessionRecord): Iterable<Successor> {
     const { store, successors, successorOf } = this.#options
     if (record.kind === 'ended' && record.cutoff) return successors
-    const subject = holderOf(record)
+    const subject = providerSubjectOf(record)
     if (subject === undefined) return [successorOf(key)]
     const withSessions = [key, ...store.index.keysOfSubject(subject)].map(successorOf)
     return new Set([...withSessions, ...successors.filter(({ index }) => index.has(key))])
@@ -158,7 +158,7 @@ export class StoreCopy {
       await Promise.all(successors.map((successor) => successor.flush()))
       state = store.stateAt(0)
     }
-    const doubted = [...store.doubts.keys()]
+    const doubted = [...store.unverified.keys()]
     await Promise.all(
       successors.map((successor) => {
         const beside = [...store.parts.beside(successor.journal.head), readerWrite(positionsIn(successor))]
@@ -169,17 +169,20 @@ export class StoreCopy {
   }
 
   /** From now on, the store opens only if the region has stayed in this attempt. @throws STORE_FAILED, STORE_FENCED */
-  async mark(attempt: string): Promise<void> {
+  async writeMoveMarker(attempt: string): Promise<void> {
     const { journal, rows } = this.#options.store.parts.gate.behind
     const row = await rows.get(STATE_KEY)
     await journal.sync()
-    await rows.write([markWrite({ attempt, stateRow: markIn(row) ? markIn(row)!.stateRow : row })], true)
+    await rows.write(
+      [moveMarkerWrite({ attempt, stateRow: moveMarkerIn(row) ? moveMarkerIn(row)!.stateRow : row })],
+      true,
+    )
   }
 
   /** Lets the store go on. A mark that cannot be removed does no harm, and goes with the next checkpoint. */
   async release(isMarked: boolean): Promise<void> {
     const { gate } = this.#options.store.parts
-    if (isMarked) await removeMark(gate.behind.rows).catch(() => {})
+    if (isMarked) await removeMoveMarker(gate.behind.rows).catch(() => {})
     gate.open()
   }
 

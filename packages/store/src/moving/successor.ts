@@ -1,14 +1,14 @@
 /** A shard of the place to which a region moves, while it is filled (ADR 53). */
 import { type Random, type RowWrite, type SessionKey, SojournError, type Storage } from '@sojourn/core/internal'
-import { SealedEngine } from '../encryption/encrypted-engine.js'
+import { EncryptedEngine } from '../encryption/encrypted-engine.js'
 import type { Encryption } from '../encryption/key-ring.js'
 import type { CompleteStorage } from '../engines/complete.js'
 import { SessionIndex } from '../index/session-index.js'
 import { encodeEntry, type JournalCommit, type Notes } from '../journal/entry.js'
 import { encodeState, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, indexChangeOf, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
-import { Doubts } from '../records/unverified.js'
-import { markIn, markWrite } from './move-mark.js'
+import { Unverified } from '../records/unverified.js'
+import { moveMarkerIn, moveMarkerWrite } from './move-marker.js'
 import { keysToWipe, wipe } from './wipe.js'
 
 /** Fails its checksum, so the successor asks its peers for the record. */
@@ -27,8 +27,8 @@ export interface SuccessorOptions {
 /** Opens the storage of a shard with the keys of the region. Closing is left to the caller. */
 const unsealed = async ({ journal, rows }: Storage, { encryption, random }: Omit<SuccessorOptions, 'check'>) => {
   const opened = { journal, rows, close: async () => {} }
-  const engine = new SealedEngine({ open: async () => opened }, { encryption, random })
-  return { storage: await engine.open(''), keys: engine.seal?.keys }
+  const engine = new EncryptedEngine({ open: async () => opened }, { encryption, random })
+  return { storage: await engine.open(''), keys: engine.encryption?.keys }
 }
 
 /** @example const successor = await Successor.begin(await target.open(3), { encryption, random, check }) */
@@ -47,7 +47,7 @@ export class Successor {
   static async reserve(opening: Storage, options: Omit<SuccessorOptions, 'check'>): Promise<void> {
     if (opening.journal.head > 0 || (await opening.rows.get(STATE_KEY))) return
     const { storage } = await unsealed(opening, options)
-    await storage.rows.write([markWrite({})], true)
+    await storage.rows.write([moveMarkerWrite({})], true)
   }
 
   /**
@@ -58,13 +58,13 @@ export class Successor {
     const { storage, keys: dataKeys } = await unsealed(opening, { encryption, random })
     const row = await storage.rows.get(STATE_KEY)
     const keys = await keysToWipe(storage, check)
-    const mark = markIn(row)
+    const mark = moveMarkerIn(row)
     const isUsed = row === undefined ? opening.journal.head > 0 || keys.length > 0 : !mark || mark.attempt !== undefined
     if (isUsed) throw new SojournError('STORE_FOREIGN', 'the new location has sessions of its own. Give an empty one')
     // An earlier copy may have used a key that has been replaced since.
     const stale = mark && dataKeys
     await stale?.renew()
-    await storage.rows.write([markWrite({})], true)
+    await storage.rows.write([moveMarkerWrite({})], true)
     if (mark) await wipe(storage, check, keys)
     await stale?.forgetBefore(stale.current)
     return new Successor(storage, random)
@@ -117,12 +117,12 @@ export class Successor {
   ): Promise<void> {
     const { journal, rows } = this.#storage
     if (doubted.length > 0) {
-      const doubts = await Doubts.open(rows)
-      for (const key of doubted) doubts.add(key)
-      await doubts.save()
+      const unverified = await Unverified.open(rows)
+      for (const key of doubted) unverified.add(key)
+      await unverified.save()
     }
     await journal.sync()
     const stateRow = encodeState({ ...state, checkpoint: journal.head })
-    await rows.write([...this.#writes.splice(0), ...beside, markWrite({ filledFor, stateRow })], true)
+    await rows.write([...this.#writes.splice(0), ...beside, moveMarkerWrite({ filledFor, stateRow })], true)
   }
 }

@@ -1,6 +1,6 @@
 /** The format of a store, which keeps versions away that cannot read its records (ADR 48). */
 import { FORMATS, type Row, type Rows, SojournError, VERSION } from '@sojourn/core/internal'
-import { FORMAT_KEY, seal, unseal } from '../records/row.js'
+import { FORMAT_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 
 /**
  * Format 3, without subjects, is read as it is. Format 1 is converted when a directory is opened (see `migration/`).
@@ -23,11 +23,11 @@ export const checkFormat = (format: number, what: string): number => {
  * versions refuse a copy with this row.
  */
 export const formatRows = (format: number): Row[] =>
-  format > FORMATS.first ? [[FORMAT_KEY, seal(FORMAT_KEY, Uint8Array.of(format))]] : []
+  format > FORMATS.first ? [[FORMAT_KEY, withChecksum(FORMAT_KEY, Uint8Array.of(format))]] : []
 
 /** @throws STORE_FORMAT */
 export const formatIn = (row: Uint8Array | undefined, what: string): number =>
-  checkFormat((row && unseal(FORMAT_KEY, row)?.[0]) ?? FORMATS.first, what)
+  checkFormat((row && verifyChecksum(FORMAT_KEY, row)?.[0]) ?? FORMATS.first, what)
 
 /** The state and every journal entry name the format, so it reaches the disk with the first record that needs it. */
 export class StoreFormat {

@@ -2,7 +2,7 @@
 import type { FeedId, RowWrite, Storage } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter } from '@sojourn/core/internal'
 import type { SessionIndex } from '../index/session-index.js'
-import { HANDOVER_KEY, seal, unseal } from '../records/row.js'
+import { HANDOVER_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 import type { Recovered } from './recovery.js'
 
 /**
@@ -35,7 +35,7 @@ export const handOver = (
     .bytes(endOf(storage, index, feed, head))
     .raw(bytes)
     .finish()
-  return [{ type: 'put', key: HANDOVER_KEY, value: seal(HANDOVER_KEY, body) }]
+  return [{ type: 'put', key: HANDOVER_KEY, value: withChecksum(HANDOVER_KEY, body) }]
 }
 
 /**
@@ -50,7 +50,7 @@ export const takeOver = async (
   const row = await storage.rows.get(HANDOVER_KEY)
   if (row === undefined) return undefined
   await storage.rows.write([{ type: 'del', key: HANDOVER_KEY }], true)
-  const body = unseal(HANDOVER_KEY, row)
+  const body = verifyChecksum(HANDOVER_KEY, row)
   if (body === undefined || incarnation === undefined || isStateLost || lostEntries + corrupt.length > 0)
     return undefined
   const from = new ByteReader(body, 'STORE_CORRUPT')

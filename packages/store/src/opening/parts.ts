@@ -1,13 +1,13 @@
 /** Creates the parts of an open store: engine, index and writers. */
 import type {
   Clock,
-  Held,
   Limits,
   Random,
   RowWrite,
   SessionKey,
   SojournError,
   StorageEngine,
+  VectorEntry,
 } from '@sojourn/core/internal'
 import { isSojournError, longestLifeMs } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage } from '../engines/complete.js'
@@ -20,15 +20,15 @@ import { JournalNotes } from '../journal/notes.js'
 import { JournalReaders } from '../journal/readers.js'
 import { WriteIds } from '../journal/write-ids.js'
 import { type Fsync, JournalWriter } from '../journal/writer.js'
-import { removeMark, type StoreMove, unmarked } from '../moving/move-mark.js'
+import { removeMoveMarker, type StoreMove, withoutMoveMarker } from '../moving/move-marker.js'
 import { WriteGate } from '../moving/write-gate.js'
 import { Erasure } from '../records/erasure.js'
 import { STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
-import { Doubts } from '../records/unverified.js'
+import { Unverified } from '../records/unverified.js'
 import { formatRows, StoreFormat } from './format.js'
 import { handOver, takeOver } from './handover.js'
 import { type Recovered, recover, stateIn } from './recovery.js'
-import { encodeState, type Incarnation, nextIncarnation, type Progress, type StoreState } from './state.js'
+import { type EventProgress, encodeState, type Incarnation, nextIncarnation, type StoreState } from './state.js'
 
 const ERASURE_INTERVAL_MS = 12 * 3_600_000
 
@@ -64,24 +64,24 @@ export interface RecordStoreOptions extends PartsOptions {
   /** Data for the next process, which receives it if it finds the store unchanged. */
   readonly handover?: () => Uint8Array | undefined
   /** The replica's part of the progress entries. */
-  readonly vector: () => readonly Held[]
+  readonly vector: () => readonly VectorEntry[]
 }
 
 /** The callbacks from the parts to their store. */
 export interface PartsOwner<C> {
   /** Undefined before the store exists. */
-  readonly progress: () => Progress | undefined
+  readonly progress: () => EventProgress | undefined
   readonly stateAt: (checkpoint: number) => StoreState
   readonly appended: (commits: readonly C[]) => void
   readonly failed: (commits: readonly C[], error: unknown) => void
 }
 
-export interface Parts<C extends JournalCommit> {
+export interface StoreParts<C extends JournalCommit> {
   readonly storage: CompleteStorage
   readonly gate: WriteGate
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
-  readonly doubts: Doubts
+  readonly unverified: Unverified
   readonly readers: JournalReaders
   readonly notes: JournalNotes<Annotator>
   readonly writeIds: WriteIds
@@ -100,7 +100,7 @@ export interface Parts<C extends JournalCommit> {
 export const openParts = async <C extends JournalCommit>(
   options: PartsOptions,
   owner: PartsOwner<C>,
-): Promise<Parts<C>> => {
+): Promise<StoreParts<C>> => {
   const storage = completeStorage(await options.engine.open(options.location, options.region))
   try {
     return await partsOf(new WriteGate(storage), options, owner)
@@ -117,12 +117,12 @@ const partsOf = async <C extends JournalCommit>(
   gate: WriteGate,
   options: PartsOptions,
   owner: PartsOwner<C>,
-): Promise<Parts<C>> => {
+): Promise<StoreParts<C>> => {
   const { clock, random, fsync, limits, maxLifetimeMs, isShard, failed, fenced } = options
   const { storage } = gate
   const { journal, rows } = storage
   rows.limitBuffer?.(limits.maxWriteBufferBytes)
-  const found = await unmarked(storage, options.move)
+  const found = await withoutMoveMarker(storage, options.move)
   const state = stateIn(found.stateRow, journal)
   const format = await StoreFormat.open(rows)
   format.raise(state?.format ?? 0)
@@ -148,16 +148,16 @@ const partsOf = async <C extends JournalCommit>(
   })
   const head = () => writer.head
   const readers = await JournalReaders.open({ storage, clock, head, maxBytes: limits.maxHeldJournalBytes })
-  const doubts = await Doubts.open(rows)
+  const unverified = await Unverified.open(rows)
   const checkpoint = new Checkpoint(
-    { journal, rows, clock, limits, writer, readers, doubts, state: owner.stateAt, beside, failed },
+    { journal, rows, clock, limits, writer, readers, unverified, state: owner.stateAt, beside, failed },
     state?.checkpoint ?? 0,
   )
   const now = clock.now()
   const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
   const known = { storage: found.storage, index, isIndexed: index === found.index, state, now, corruptDueAt }
-  const recovered = await recover({ ...known, checkpoint, doubts, writeIds, format })
-  if (found.isMarked) await removeMark(rows)
+  const recovered = await recover({ ...known, checkpoint, unverified, writeIds, format })
+  if (found.hadMarker) await removeMoveMarker(rows)
   const inherited = await takeOver(storage, index, recovered)
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
@@ -172,7 +172,7 @@ const partsOf = async <C extends JournalCommit>(
     failed,
   })
   await erasure.start()
-  const parts = { storage, index, checkpoint, doubts, readers, notes, writeIds, format, beside, erasure, writer }
+  const parts = { storage, index, checkpoint, unverified, readers, notes, writeIds, format, beside, erasure, writer }
   return { ...parts, gate, recovered, incarnation, inherited }
 }
 
@@ -182,7 +182,7 @@ const partsOf = async <C extends JournalCommit>(
  * @param handover data for the next process
  */
 export const closeParts = async <C extends JournalCommit>(
-  { storage, index, writer, checkpoint, doubts, beside, erasure, incarnation }: Parts<C>,
+  { storage, index, writer, checkpoint, unverified, beside, erasure, incarnation }: StoreParts<C>,
   stateAt: (checkpoint: number, indexRows: number) => StoreState,
   handover?: () => Uint8Array | undefined,
 ): Promise<void> => {
@@ -190,7 +190,7 @@ export const closeParts = async <C extends JournalCommit>(
   try {
     await writer.close()
     await checkpoint.close()
-    await doubts.save()
+    await unverified.save()
     const state = stateAt(writer.head, await writeIndexCopy(storage.rows, index))
     const left = handOver(storage, index, incarnation.actor, writer.head, handover?.())
     await storage.rows.write(

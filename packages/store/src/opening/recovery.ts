@@ -25,15 +25,15 @@ import {
   rowOf,
   STATE_KEY,
 } from '../records/row.js'
-import type { Doubts } from '../records/unverified.js'
+import type { Unverified } from '../records/unverified.js'
 import type { StoreFormat } from './format.js'
-import { decodeState, encodeState, type Incarnation, type Progress, type StoreState } from './state.js'
+import { decodeState, type EventProgress, encodeState, type Incarnation, type StoreState } from './state.js'
 
 /** The result of a recovery. */
 export interface Recovered {
   /** The last incarnation; undefined for a new store. */
   readonly incarnation: Incarnation | undefined
-  readonly progress: Progress
+  readonly progress: EventProgress
   /** The last assigned sequence, as far as it is known. */
   readonly head: number
   /**
@@ -102,7 +102,7 @@ interface RecoveryOptions {
   readonly checkpoint: Checkpoint
   readonly writeIds: WriteIds
   readonly format: StoreFormat
-  readonly doubts: Pick<Doubts, 'add'>
+  readonly unverified: Pick<Unverified, 'add'>
   readonly state: NotedState | undefined
   readonly now: number
   /** The time when an unreadable record is given up, milliseconds since the epoch. */
@@ -118,14 +118,14 @@ export const recover = async (options: RecoveryOptions): Promise<Recovered> => {
   await recovery.correctState()
   options.index.sortFeed()
   const { result } = recovery
-  if (result.isStateLost || result.lostEntries > 0) options.writeIds.doubt()
+  if (result.isStateLost || result.lostEntries > 0) options.writeIds.markIncomplete()
   return result
 }
 
 class Recovery {
   readonly #options: RecoveryOptions
   #incarnation: Incarnation | undefined
-  #progress: Progress
+  #progress: EventProgress
   #head: number
   /** Counts only the state and the journal, because a row may belong to a commit from a lost part of the journal. */
   #replayedThrough: number
@@ -182,7 +182,7 @@ class Recovery {
     if (isIndexed || (await readIndexCopy(storage.rows, index, state!.indexRows))) {
       for (const key of index.corruptKeys()) {
         this.#corrupt.add(key)
-        this.#options.doubts.add(key)
+        this.#options.unverified.add(key)
       }
       return
     }
@@ -210,8 +210,8 @@ class Recovery {
 
   /** An unreadable record is kept in the index, so that it is requested from peers, and finally removed. */
   #lose(key: SessionKey, sequence: number): void {
-    const { index, checkpoint, doubts, corruptDueAt } = this.#options
-    doubts.add(key)
+    const { index, checkpoint, unverified, corruptDueAt } = this.#options
+    unverified.add(key)
     this.#corrupt.add(key)
     index.putCorrupt(key, sequence, corruptDueAt)
     if (checkpoint.has(key)) checkpoint.put(key, undefined)

@@ -1,7 +1,7 @@
 /** The state of a store besides its records: its feed, its lineage, and its progress on other feeds. */
-import type { ActorId, Ancestor, FeedId, Held } from '@sojourn/core/internal'
+import type { ActorId, Ancestor, FeedId, VectorEntry } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, FORMATS, SojournError } from '@sojourn/core/internal'
-import { STATE_KEY, seal, unseal } from '../records/row.js'
+import { STATE_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 import { checkFormat } from './format.js'
 
 /** The limit of remembered incarnations. A peer that was offline for more of them receives the whole feed. */
@@ -16,15 +16,15 @@ export interface Incarnation {
 }
 
 /** The store's progress on external events. It is never ahead of the records. */
-export interface Progress {
+export interface EventProgress {
   /** The sequence of each other feed through which the store holds it. */
-  readonly vector: readonly Held[]
+  readonly vector: readonly VectorEntry[]
   /** Expiries up to this time have been reported, milliseconds since the epoch. */
   readonly expiredThrough: number
 }
 
 /** Written by a checkpoint, when the rows contain everything up to an entry. */
-export interface StoreState extends Incarnation, Progress {
+export interface StoreState extends Incarnation, EventProgress {
   /** Default: the first one that this version writes. */
   readonly format?: number
   /** The last assigned sequence. */
@@ -37,13 +37,13 @@ export interface StoreState extends Incarnation, Progress {
   readonly isIndexCurrent: boolean
 }
 
-const writeHeld = (out: ByteWriter, list: readonly Held[]): void => {
+const writeHeld = (out: ByteWriter, list: readonly VectorEntry[]): void => {
   out.uint(list.length)
   for (const { feed, through } of list) out.hex(feed).uint(through)
 }
 
-export const readHeld = (from: ByteReader): Held[] => {
-  const out: Held[] = []
+export const readHeld = (from: ByteReader): VectorEntry[] => {
+  const out: VectorEntry[] = []
   for (let count = from.uint(from.left); count > 0; count--) out.push({ feed: from.hex(16), through: from.uint() })
   return out
 }
@@ -52,9 +52,12 @@ export const writeIncarnation = (out: ByteWriter, { actor, lineage }: Incarnatio
   writeHeld(out.hex(actor), lineage)
 export const readIncarnation = (from: ByteReader): Incarnation => ({ actor: from.hex(16), lineage: readHeld(from) })
 
-export const writeProgress = (out: ByteWriter, { vector, expiredThrough }: Progress): void =>
+export const writeProgress = (out: ByteWriter, { vector, expiredThrough }: EventProgress): void =>
   writeHeld(out.uint(expiredThrough), vector)
-export const readProgress = (from: ByteReader): Progress => ({ expiredThrough: from.uint(), vector: readHeld(from) })
+export const readProgress = (from: ByteReader): EventProgress => ({
+  expiredThrough: from.uint(),
+  vector: readHeld(from),
+})
 
 /** Encodes the value of the state's row. */
 export const encodeState = (state: StoreState): Uint8Array => {
@@ -66,12 +69,12 @@ export const encodeState = (state: StoreState): Uint8Array => {
     .uint(state.indexRows)
   writeIncarnation(out, state)
   writeProgress(out, state)
-  return seal(STATE_KEY, out.finish())
+  return withChecksum(STATE_KEY, out.finish())
 }
 
 /** @throws STORE_CORRUPT, STORE_FORMAT */
 export const decodeState = (row: Uint8Array): StoreState => {
-  const body = unseal(STATE_KEY, row)
+  const body = verifyChecksum(STATE_KEY, row)
   if (body === undefined) throw new SojournError('STORE_CORRUPT', 'the state of the store fails its checksum')
   const from = new ByteReader(body, 'STORE_CORRUPT')
   const format = checkFormat(from.uint(), 'the directory')

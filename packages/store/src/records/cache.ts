@@ -1,7 +1,7 @@
 /** A map limited by count and by the stated sizes of its values, which drops entries that were not used recently. */
 
 /** The place of a key's value. It never serves another key, and is empty once the value is dropped. */
-export interface Slot<V> {
+export interface CacheSlot<V> {
   value: V | undefined
   /** The generation that holds it, or {@link NONE}. */
   generation: number
@@ -12,7 +12,7 @@ export interface Slot<V> {
  * processor's cache several times, which costs more than the rest of a read. Only the cache sets it.
  */
 export interface Bookmark<V> {
-  slot: Slot<V> | undefined
+  slot: CacheSlot<V> | undefined
 }
 
 const NONE = -1
@@ -25,8 +25,8 @@ export class Cache<V extends { readonly size: number }> {
    * old one is dropped. (A single map in order of use costs 50 µs per entry when full, because each search for the
    * oldest one passes all deleted ones.)
    */
-  #young = new Map<string, Slot<V>>()
-  #old = new Map<string, Slot<V>>()
+  #young = new Map<string, CacheSlot<V>>()
+  #old = new Map<string, CacheSlot<V>>()
   /** The number of the young generation. */
   #generation = 0
   #youngBytes = 0
@@ -58,7 +58,7 @@ export class Cache<V extends { readonly size: number }> {
     return old
   }
 
-  #youngSlot(key: string, bookmark: Bookmark<V> | undefined): Slot<V> | undefined {
+  #youngSlot(key: string, bookmark: Bookmark<V> | undefined): CacheSlot<V> | undefined {
     if (bookmark === undefined) return this.#young.get(key)
     if (bookmark.slot?.generation !== this.#generation) bookmark.slot = this.#young.get(key)
     return bookmark.slot

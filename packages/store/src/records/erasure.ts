@@ -3,7 +3,7 @@ import type { Clock, Timer } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, isSojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import type { JournalReaders } from '../journal/readers.js'
-import { ERASED_KEY, seal, unseal } from './row.js'
+import { ERASED_KEY, verifyChecksum, withChecksum } from './row.js'
 
 /** The shortest delay after opening, so that it does not slow down the start. Milliseconds. */
 const MIN_DELAY_MS = 60_000
@@ -85,7 +85,7 @@ export class Erasure {
       await checkpoint()
       await rows.compact()
       if (this.#closed) return intervalMs
-      const value = seal(ERASED_KEY, new ByteWriter().uint(startedAt).uint(through).finish())
+      const value = withChecksum(ERASED_KEY, new ByteWriter().uint(startedAt).uint(through).finish())
       await rows.write([{ type: 'put', key: ERASED_KEY, value }], false)
       this.#through = through
       this.#isDue ||= readers.isKeeping
@@ -108,7 +108,7 @@ export class Erasure {
  * The start of the last erasure, milliseconds since the epoch, and the end of the journal at that time; 0 if unknown.
  */
 const erasedIn = (row: Uint8Array | undefined): { readonly at: number; readonly through: number } => {
-  const from = new ByteReader((row && unseal(ERASED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
+  const from = new ByteReader((row && verifyChecksum(ERASED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
   const next = () => (from.left > 0 ? from.uint() : 0)
   return { at: next(), through: next() }
 }

@@ -20,7 +20,7 @@ const SPACE = {
   readers: 0x6a,
   record: 0x72,
   state: 0x73,
-  doubts: 0x75,
+  unverified: 0x75,
   writeIds: 0x77,
 } as const
 
@@ -38,7 +38,7 @@ export const FORMAT_KEY: Uint8Array = Uint8Array.of(SPACE.format)
 export const READERS_KEY: Uint8Array = Uint8Array.of(SPACE.readers)
 
 export const WRITE_IDS_KEY: Uint8Array = Uint8Array.of(SPACE.writeIds)
-export const DOUBTS_KEY: Uint8Array = Uint8Array.of(SPACE.doubts)
+export const UNVERIFIED_KEY: Uint8Array = Uint8Array.of(SPACE.unverified)
 
 export const HANDOVER_KEY: Uint8Array = Uint8Array.of(SPACE.handover)
 
@@ -73,21 +73,21 @@ const CHECKSUM_BYTES = 4
  * Adds a CRC-32 of key and value. It detects damage, not attacks: somebody who can write to the disk has the data
  * anyway.
  */
-export const seal = (key: Uint8Array, body: Uint8Array): Uint8Array => {
+export const withChecksum = (key: Uint8Array, body: Uint8Array): Uint8Array => {
   const row = Buffer.allocUnsafe(CHECKSUM_BYTES + body.length)
   row.set(body, CHECKSUM_BYTES)
-  return withChecksum(key, row)
+  return fillChecksum(key, row)
 }
 
 /** @param row has room for the checksum */
-const withChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
+const fillChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
   let checksum = crc32(row.subarray(CHECKSUM_BYTES), crc32(key))
   for (let at = 0; at < CHECKSUM_BYTES; at++, checksum >>>= 8) row[at] = checksum
   return row
 }
 
 /** Undefined if the checksum is wrong. */
-export const unseal = (key: Uint8Array, row: Uint8Array): Uint8Array | undefined => {
+export const verifyChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array | undefined => {
   if (row.length < CHECKSUM_BYTES) return undefined
   const body = row.subarray(CHECKSUM_BYTES)
   const stated = Buffer.from(row.buffer, row.byteOffset, CHECKSUM_BYTES).readUInt32LE()
@@ -157,12 +157,12 @@ export const encodeRecordRow = (rowKey: Uint8Array, row: RecordRow): Uint8Array 
   writer.u8((row.origin ? HAS.origin : 0) | (row.subject ? HAS.subject : 0) | (row.isCutoff ? HAS.cutoff : 0))
   if (row.origin) writer.hex(row.origin.feed).uint(row.origin.sequence)
   if (row.subject) writer.hex(row.subject)
-  return withChecksum(rowKey, writer.raw(row.encoded).borrow())
+  return withChecksum(rowKey, writer.raw(row.encoded).toPooledBytes())
 }
 
 /** Undefined for a corrupt row. The record's bytes are a view of the row. */
 export const decodeRecordRow = (rowKey: Uint8Array, row: Uint8Array): RecordRow | undefined => {
-  const body = unseal(rowKey, row)
+  const body = verifyChecksum(rowKey, row)
   if (body === undefined) return undefined
   const from = new ByteReader(body, 'STORE_CORRUPT')
   const sequence = from.uint()

@@ -3,12 +3,12 @@
  * before a checkpoint replaces their rows; until then, a recovery finds the corrupt rows again.
  */
 import { ByteReader, ByteWriter, KEY_BYTES, type Rows, type SessionKey } from '@sojourn/core/internal'
-import { DOUBTS_KEY, seal, unseal } from './row.js'
+import { UNVERIFIED_KEY, verifyChecksum, withChecksum } from './row.js'
 
 /** Further keys are forgotten when the store closes. */
 const MAX_NOTED_KEYS = 16_384
 
-export class Doubts {
+export class Unverified {
   readonly #rows: Rows
   /** Each finding has its own number, so that an answer from before a second one does not count. */
   readonly #findings = new Map<SessionKey, number>()
@@ -21,13 +21,13 @@ export class Doubts {
   }
 
   /** @throws STORE_FAILED */
-  static async open(rows: Rows): Promise<Doubts> {
-    const doubts = new Doubts(rows)
-    const row = await rows.get(DOUBTS_KEY)
-    const from = new ByteReader((row && unseal(DOUBTS_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
-    while (from.left > 0) doubts.add(from.hex(KEY_BYTES))
-    doubts.#savedChanges = doubts.#changes
-    return doubts
+  static async open(rows: Rows): Promise<Unverified> {
+    const unverified = new Unverified(rows)
+    const row = await rows.get(UNVERIFIED_KEY)
+    const from = new ByteReader((row && verifyChecksum(UNVERIFIED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
+    while (from.left > 0) unverified.add(from.hex(KEY_BYTES))
+    unverified.#savedChanges = unverified.#changes
+    return unverified
   }
 
   get size(): number {
@@ -61,9 +61,9 @@ export class Doubts {
     const changes = this.#changes
     const out = new ByteWriter()
     for (const key of [...this.keys()].slice(0, MAX_NOTED_KEYS)) out.hex(key)
-    const value = seal(DOUBTS_KEY, out.finish())
+    const value = withChecksum(UNVERIFIED_KEY, out.finish())
     await this.#rows.write(
-      [this.size > 0 ? { type: 'put', key: DOUBTS_KEY, value } : { type: 'del', key: DOUBTS_KEY }],
+      [this.size > 0 ? { type: 'put', key: UNVERIFIED_KEY, value } : { type: 'del', key: UNVERIFIED_KEY }],
       true,
     )
     this.#savedChanges = changes

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Storage, systemClock, systemRandom } from '@sojourn/core/internal'
-import { IN_MEMORY, levelEngine, SealedEngine } from '@sojourn/store'
+import { EncryptedEngine, IN_MEMORY, levelEngine } from '@sojourn/store'
 import { describeEngine, type EnginePlace } from '@sojourn/store/contract'
 import { describe, expect, test } from 'vitest'
 import { filesWith } from '../../../../test/support/stores/encrypted.js'
@@ -84,7 +84,7 @@ const encryption = { keys: { only: '5e'.repeat(32) }, active: 'only' }
 const sealed = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
   const { engine, ...more } = await place
   const limits = { maxSeals: 1_000, reservedSeals: 8 }
-  return { ...more, engine: new SealedEngine(engine, { encryption, random: systemRandom, ...limits }) }
+  return { ...more, engine: new EncryptedEngine(engine, { encryption, random: systemRandom, ...limits }) }
 }
 
 describe('[STORE-1] the contract of storage engines', () => {

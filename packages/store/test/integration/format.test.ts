@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { systemClock, systemRandom } from '@sojourn/core/internal'
 import { openRegion, visitRegion } from '@sojourn/region'
 import { decodeBackup } from '@sojourn/server/parts'
-import { copyOfRecords, fillStore, levelEngine, recordsIn, SealedEngine } from '@sojourn/store'
+import { copyOfRecords, EncryptedEngine, fillStore, levelEngine, recordsIn } from '@sojourn/store'
 import { afterEach, describe, expect, test } from 'vitest'
 import { closeOpened, open, refuses, temporary } from '../../../../test/support/regions/replica.js'
 import { until } from '../../../../test/support/until.js'
@@ -77,7 +77,7 @@ describe('the format of a store', () => {
     test('opens from a backup', async () => {
       const location = join(await temporary(), 'copy')
       const { rows } = await decodeBackup(createReadStream(join(fixture, `${name}.backup`)), encryption)
-      await fillStore(new SealedEngine(levelEngine, { encryption, random: systemRandom }), location, rows)
+      await fillStore(new EncryptedEngine(levelEngine, { encryption, random: systemRandom }), location, rows)
       await expectAll(location)
     })
   })

@@ -13,7 +13,7 @@ import { RunningHost } from '../../../sim/src/machine/host.js'
 import { Network } from '../../../sim/src/machine/network.js'
 import { Prng } from '../../../sim/src/machine/prng.js'
 import { MachineClock, WorldTime } from '../../../sim/src/machine/time.js'
-import { Database } from '../../../sim/src/processes/database.js'
+import { SimulatedDatabase } from '../../../sim/src/processes/database.js'
 import { databaseEngine } from '../../../sim/src/processes/database-engine.js'
 import { Directory, directoryEngine } from '../../../sim/src/processes/directory-engine.js'
 
@@ -28,7 +28,7 @@ class Site {
   readonly time = new WorldTime()
   readonly random: Prng
   readonly network: Network
-  readonly database: Database
+  readonly database: SimulatedDatabase
   readonly directory: Directory
   #isOver = false
   #passing: Promise<void> | undefined
@@ -40,7 +40,15 @@ class Site {
     for (const [from, to] of Object.values(ENDS))
       this.network.setWire(from, to, { latencyMs: 0.1, jitterMs: 0.1, bytesPerMs: 1e6, loss: 0, duplication: 0 })
     const clock = new MachineClock(time, 500)
-    this.database = new Database({ name: 'db', time, clock, network: this.network, random, statementMs: 0.1, lagMs })
+    this.database = new SimulatedDatabase({
+      name: 'db',
+      time,
+      clock,
+      network: this.network,
+      random,
+      statementMs: 0.1,
+      lagMs,
+    })
     this.directory = new Directory([new Disk(time, random, { writeMs: 0.1, syncMs: 1, appendMs: 0 })])
   }
 

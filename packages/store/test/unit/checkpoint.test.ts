@@ -35,7 +35,7 @@ const slow = () => {
       },
       limits: { ...DEFAULT_LIMITS, maxUncheckpointedBytes: MAX_BYTES },
       writer: { head: 1, fenced: undefined, fence: (error) => expect.unreachable(String(error)) },
-      doubts: { save: () => undefined },
+      unverified: { save: () => undefined },
       readers: { isKeeping: false, noted: () => [], drop: async () => {} },
       state: (through) => ({
         ...{ actor: '0'.repeat(32), lineage: [], vector: [], head: 0, expiredThrough: 0 },
@@ -66,7 +66,7 @@ it('[KEEP-1] no automatic checkpoint starts while a requested one is running', a
 it('[BOUND-2] changes made during a requested checkpoint are written afterwards, even though new writes are blocked', async () => {
   const { time, checkpoint, change } = slow()
   const asked = checkpoint.now()
-  for (let key = 0; checkpoint.room() === undefined; key++) change(key)
+  for (let key = 0; checkpoint.whenWritable() === undefined; key++) change(key)
   expect(() => checkpoint.admit()).toThrow()
   await time.advance(MINUTE)
   await asked

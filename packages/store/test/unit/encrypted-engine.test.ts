@@ -1,7 +1,7 @@
 /** Tests encryption at rest: the byte format, tamper detection, key rings and data keys. */
 import { createCipheriv, createDecipheriv } from 'node:crypto'
 import { isSojournError, type Storage, systemRandom } from '@sojourn/core/internal'
-import { levelEngine, SealedEngine } from '@sojourn/store'
+import { EncryptedEngine, levelEngine } from '@sojourn/store'
 import { describe, expect, test } from 'vitest'
 import {
   emptyPlace,
@@ -123,7 +123,7 @@ describe('[CRYPT-1] an encrypted store', () => {
 
   test('[CRYPT-1] detects every flipped bit and every truncation of a row', async () => {
     let inner: Storage | undefined
-    const engine = new SealedEngine(
+    const engine = new EncryptedEngine(
       {
         async open(location) {
           inner = await levelEngine.open(location)
@@ -323,7 +323,7 @@ describe('[CRYPT-4] re-encrypting a row', () => {
   test('[CRYPT-4] never overwrites a concurrent write or delete', async () => {
     const engine = sealedEngine(ringOf('a'))
     await within(engine, await emptyPlace(), async (storage) => {
-      const { keys, rows } = engine.seal!
+      const { keys, rows } = engine.encryption!
       const names = Array.from({ length: 50 }, (_, index) => `row ${index}`)
       const all = (value: string) => put(storage, Object.fromEntries(names.map((name) => [name, value])))
       await all('before')

@@ -2,7 +2,7 @@
 import { durationMs, refuseOption, shownValue } from '@sojourn/core/internal'
 
 /** An event by its journal entry, and its index in that entry. */
-export interface EventPlace {
+export interface EventOffset {
   readonly entry: number
   readonly index: number
 }
@@ -11,7 +11,7 @@ export interface EventPlace {
 export interface EventPosition {
   /** Milliseconds since the epoch. 0: the oldest event. Undefined: the present. */
   readonly time?: number | undefined
-  readonly places: { readonly [shard: number]: EventPlace }
+  readonly places: { readonly [shard: number]: EventOffset }
 }
 
 /** Many entries share a millisecond, and printing a time is slow. */

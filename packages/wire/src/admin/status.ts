@@ -324,7 +324,7 @@ export type SinkStatus = JsonOf<typeof sink>
 export type LinkStatus = JsonOf<typeof link>
 export type LinkFailure = JsonOf<typeof linkFailure>
 export type ClientsStatus = JsonOf<typeof clients>
-export type Member = JsonOf<typeof member>
+export type MemberStatus = JsonOf<typeof member>
 
 /** The clients of a server in all protocols; undefined if it takes none, or not yet. */
 export const connectionsOf = ({ clients, protocols }: AdminStatus): number | undefined =>

@@ -25,16 +25,16 @@ import { editedPart, type FieldEdit } from './field-edits.js'
 import type { ClientRequest, EditRequest } from './message.js'
 import { takeRead } from './reads.js'
 import {
-  type CreateChoices,
-  type EndReadChoices,
   MAX_ASSIGNED,
   MAX_ATOMIC,
   MAX_COUNTERS,
-  type ReadChoices,
-  type ReplaceChoices,
-  type RotateChoices,
-  type SubjectEndChoices,
-  type TurnChoices,
+  type WireCreateOptions,
+  type WireEndReadOptions,
+  type WireLockOptions,
+  type WireReadOptions,
+  type WireReplaceOptions,
+  type WireRotateOptions,
+  type WireSubjectEndOptions,
 } from './shapes.js'
 
 type RequestType = ClientRequest['type']
@@ -60,16 +60,16 @@ export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaratio
 export const UNNUMBERED = 0
 
 /** The choices of all requests. */
-export type Choices = ReadChoices &
-  CreateChoices &
-  ReplaceChoices &
-  RotateChoices &
-  SubjectEndChoices &
-  TurnChoices &
-  EndReadChoices
+export type WireOptions = WireReadOptions &
+  WireCreateOptions &
+  WireReplaceOptions &
+  WireRotateOptions &
+  WireSubjectEndOptions &
+  WireLockOptions &
+  WireEndReadOptions
 
 /** The choices of a request, if its type has any. */
-export const choicesIn = (request: ClientRequest): Choices => ('choices' in request ? request.choices : NOTHING)
+export const wireOptionsIn = (request: ClientRequest): WireOptions => ('choices' in request ? request.choices : NOTHING)
 
 /** The form of an option in a request, if it differs from the option itself. */
 interface Encoding {
@@ -85,7 +85,7 @@ const atMost = <T>(option: string, max: number, what: string, items: readonly T[
 const pointersIn = (option: string, max: number, given: readonly string[]): readonly string[] =>
   atMost(option, max, 'pointers', given)
 
-const authOf = (auth: CreateChoices['auth']) => {
+const authOf = (auth: WireCreateOptions['auth']) => {
   atMost('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
   return withLabels({ auth }).auth
 }
@@ -118,7 +118,7 @@ const ENCODINGS: { readonly [option: string]: Encoding } = {
   },
   within: {
     choice: 'within',
-    encode: (within: NonNullable<ReplaceChoices['within']>) => within.slice(0, MAX_ASSIGNED),
+    encode: (within: NonNullable<WireReplaceOptions['within']>) => within.slice(0, MAX_ASSIGNED),
   },
   // These have fields of their own.
   base: { choice: 'base', encode: () => undefined },
@@ -140,7 +140,7 @@ const INTERNAL: readonly (readonly [choice: string, option: symbol])[] = [
  * @param options have passed {@link checkCall}
  * @throws INVALID_OPTION for more than a request can hold
  */
-export const choicesOf = (options: object | undefined): Choices => {
+export const wireOptionsOf = (options: object | undefined): WireOptions => {
   if (options === undefined) return NOTHING
   const choices: { [name: string]: unknown } = {}
   for (const name in options) {
@@ -151,7 +151,7 @@ export const choicesOf = (options: object | undefined): Choices => {
     else choices[encoding.choice] = encoding.encode(given as never)
   }
   for (const [choice, symbol] of INTERNAL) if (symbol in options) choices[choice] = (options as Fields)[symbol]
-  return choices as Choices
+  return choices as WireOptions
 }
 
 /** A request, or options, by the names of their fields. */
@@ -180,7 +180,7 @@ export const requestOf = (
     request.base = base === undefined || base === null ? undefined : encodeData(base)
     request.counters = pointersIn('counters', MAX_COUNTERS, counters)
   }
-  request.choices = choicesOf(given)
+  request.choices = wireOptionsOf(given)
   return request as ClientRequest
 }
 
@@ -197,7 +197,7 @@ export const editRequestOf = (
   options: ReplaceOptions | undefined,
 ): EditRequest => {
   const counters = pointersIn('counters', MAX_COUNTERS, options?.counters ?? [])
-  let choices = choicesOf(options)
+  let choices = wireOptionsOf(options)
   if (choices.assigned || edits.some(({ path }) => path.length > 1)) {
     const within = tokensIn(base, editedPart(edits, 'was')).map(([path, object]) => ({ path, object }))
     choices = Object.assign({}, choices, { assigned: undefined, within })
@@ -224,10 +224,11 @@ export const callIn = (request: ClientRequest, caller: object | undefined): Call
       ? [request.id, editedPart(request.edits, 'is')]
       : takes.map((parameter) => (isData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter]))
   if (!('choices' in request)) return new Call(name, args)
-  const choices: Choices = request.choices
+  const choices: WireOptions = request.choices
   const options: Fields = {}
   for (const choice in choices)
-    if (choice !== 'within' && choice !== 'lists') options[OPTIONS[choice] ?? choice] = choices[choice as keyof Choices]
+    if (choice !== 'within' && choice !== 'lists')
+      options[OPTIONS[choice] ?? choice] = choices[choice as keyof WireOptions]
   if (caller !== undefined) options[CALLER] = caller
   if (request.type === 'elevate') options.subject = request.subject
   else if (request.type === 'replace' || request.type === 'edit') {

@@ -2,7 +2,7 @@
 import type { ByteWriter } from '@sojourn/core/internal'
 import { MAX_URL_CHARS } from '../admin/member-entry.js'
 import { messagesIn, writeMessage } from '../frame.js'
-import { agreement, type Dialect, type Speech, speech } from '../meeting.js'
+import { agreement, type Dialect, type ProtocolOffer, protocolOffer } from '../negotiation.js'
 import { MAX_REGION_BYTES } from '../region-name.js'
 import { flag, int, list, type MessageOf, optional, struct, text, uint, union } from '../shape.js'
 import { MAX_SHARDS } from '../shard-of.js'
@@ -90,8 +90,12 @@ export const GRANTS = 'grants'
 /** Another one: a write has an id that survives a takeover, and an end of many sessions names its shard. */
 export const ROUTING = 'routing'
 /** Another one, on a directory: the client checks its copies in the server's file of marks, and confirms no changes. */
-export const MARKS = 'marks'
-export type ClientCapability = keyof typeof CLIENT_DIALECT.capabilities | typeof GRANTS | typeof ROUTING | typeof MARKS
+export const VERSION_STAMPS = 'marks'
+export type ClientCapability =
+  | keyof typeof CLIENT_DIALECT.capabilities
+  | typeof GRANTS
+  | typeof ROUTING
+  | typeof VERSION_STAMPS
 
 /**
  * With {@link GRANTS}, a client uses a cached session for less than this time after it sent the last answered ping, and
@@ -100,9 +104,9 @@ export type ClientCapability = keyof typeof CLIENT_DIALECT.capabilities | typeof
 export const GRANT_MS = 500
 
 /** Adds the capabilities of processes to what a build speaks. */
-export const spokenInRegion = (speech: Speech, hasMarks: boolean): Speech => ({
-  ...speech,
-  capabilities: [...speech.capabilities, GRANTS, ROUTING, ...(hasMarks ? [MARKS] : [])],
+export const spokenInRegion = (protocolOffer: ProtocolOffer, hasMarks: boolean): ProtocolOffer => ({
+  ...protocolOffer,
+  capabilities: [...protocolOffer.capabilities, GRANTS, ROUTING, ...(hasMarks ? [VERSION_STAMPS] : [])],
 })
 
 /** The WebSocket subprotocol of clients. */
@@ -120,7 +124,7 @@ const fromClient = union({
     1,
     {
       magic: uint,
-      ...speech,
+      ...protocolOffer,
       /** 128 random bits, new for each client. With the token, they give access to this client's remembered answers. */
       client: instance,
       token: text(MAX_TOKEN_BYTES),
@@ -289,7 +293,7 @@ const fromServer = union({
   /** Replaces `foundWho` after an `edit`: the session, as its difference from the state at `at`. */
   revised: [16, { number, watched: flag, opensUntil: optional(uint), revision }],
 
-  /** With {@link MARKS}: another process has changed a session, whose copy may be at the position `from`. */
+  /** With {@link VERSION_STAMPS}: another process has changed a session, whose copy may be at the position `from`. */
   pushed: [17, { key, from: written, revision }],
 
   /** Answers `recentEnds`. */

@@ -1,7 +1,7 @@
 /** Says what a request needs of its server: capabilities, and room. */
 import { boundedId, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
 import { NOTHING } from '../shape.js'
-import type { Choices } from './calls.js'
+import type { WireOptions } from './calls.js'
 import { encodeData } from './data.js'
 import { editBytes, editedPart } from './field-edits.js'
 import type { ClientCapability, ClientRequest, EditRequest, FromClient } from './message.js'
@@ -18,7 +18,7 @@ const IDENTITY_REQUESTS: ReadonlySet<string> = new Set<ClientRequest['type']>([
 const IDENTITY_REASONS: ReadonlySet<unknown> = new Set(['displaced', 'reused'])
 
 /** The capability that a server must have to know a choice. */
-const CHOICES: { readonly [choice in keyof Choices]: ClientCapability } = {
+const CHOICES: { readonly [choice in keyof WireOptions]: ClientCapability } = {
   atomic: 'objects',
   assigned: 'objects',
   within: 'objects',
@@ -44,18 +44,19 @@ export const needs = (said: FromClient, capability: ClientCapability): boolean =
   if (said.type === 'recentEnds') return capability === 'recentEnds'
   if (said.type === 'edit' && capability === 'edits') return true
   if (!('choices' in said) || said.choices === NOTHING) return false
-  const choices: Choices = said.choices
+  const choices: WireOptions = said.choices
   if (capability === 'identity' && IDENTITY_REASONS.has(choices.reason)) return true
   if (capability === 'providerSessions' && choices.auth?.sid !== undefined) return true
   for (const name in choices)
-    if (CHOICES[name as keyof Choices] === capability && choices[name as keyof Choices] !== undefined) return true
+    if (CHOICES[name as keyof WireOptions] === capability && choices[name as keyof WireOptions] !== undefined)
+      return true
   return false
 }
 
 /** Removes the choices that need a capability, for a server without it. */
 export const without = (said: FromClient, capability: ClientCapability): FromClient => {
-  const { auth, ...others } = (said as { readonly choices: Choices }).choices
-  const choices = Object.entries(others).filter(([name]) => CHOICES[name as keyof Choices] !== capability)
+  const { auth, ...others } = (said as { readonly choices: WireOptions }).choices
+  const choices = Object.entries(others).filter(([name]) => CHOICES[name as keyof WireOptions] !== capability)
   const { sid, ...proof } = auth ?? {}
   const known = capability === 'providerSessions' ? proof : { ...proof, sid }
   return { ...said, choices: { ...Object.fromEntries(choices), ...(auth && { auth: known }) } } as FromClient
@@ -114,7 +115,7 @@ export const dataBytes = (request: ClientRequest): number => {
 const LISTED_TOKEN_BYTES = TOKEN_BYTES + 2
 const INDEX_BYTES = 3
 
-const listBytes = (lists: Choices['lists']): number =>
+const listBytes = (lists: WireOptions['lists']): number =>
   lists?.origins.reduce(
     (bytes, { path, from }) => bytes + Buffer.byteLength(path) + INDEX_BYTES * from.length,
     LISTED_TOKEN_BYTES * lists.tokens.length,

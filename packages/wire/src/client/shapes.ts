@@ -6,6 +6,7 @@ import {
   type ErrorCode,
   KEY_BYTES,
   type Level,
+  LOCK_STEPS,
   MAX_ACR_BYTES,
   MAX_AMR,
   MAX_AMR_BYTES,
@@ -17,7 +18,6 @@ import {
   MAX_SID_CHARS,
   MAX_SUBJECT_CHARS,
   TOKEN_BYTES,
-  TURN_STEPS,
 } from '@sojourn/core/internal'
 import { MAX_REGION_BYTES } from '../region-name.js'
 import {
@@ -157,22 +157,22 @@ export const subjectEnds = sparse({
   ifKnown: flag,
   shard: uint,
 })
-export const turns = sparse({ step: word(TURN_STEPS), ticket: instance, pollMs: uint, place: uint })
+export const turns = sparse({ step: word(LOCK_STEPS), ticket: instance, pollMs: uint, place: uint })
 export const positions = list(written, MAX_SHARDS)
 export const endedHandles = list(key, MAX_RECENT_ENDS)
 export const endReads = sparse({ since: positions })
-export type EndReadChoices = Of<typeof endReads>
-export type TurnChoices = Of<typeof turns>
-export type ReadChoices = Of<typeof reads>
-export type WriteChoices = Of<typeof writes>
-export type UpdateChoices = Of<typeof updates>
-export type PatchChoices = Of<typeof patches>
-export type ReplaceChoices = Of<typeof replacements>
-export type CreateChoices = Of<typeof creates>
-export type ElevateChoices = Of<typeof elevations>
-export type RotateChoices = Of<typeof rotations>
-export type EndChoices = Of<typeof ends>
-export type SubjectEndChoices = Of<typeof subjectEnds>
+export type WireEndReadOptions = Of<typeof endReads>
+export type WireLockOptions = Of<typeof turns>
+export type WireReadOptions = Of<typeof reads>
+export type WireWriteOptions = Of<typeof writes>
+export type WireUpdateOptions = Of<typeof updates>
+export type WirePatchOptions = Of<typeof patches>
+export type WireReplaceOptions = Of<typeof replacements>
+export type WireCreateOptions = Of<typeof creates>
+export type WireElevateOptions = Of<typeof elevations>
+export type WireRotateOptions = Of<typeof rotations>
+export type WireEndOptions = Of<typeof ends>
+export type WireSubjectEndOptions = Of<typeof subjectEnds>
 
 export const answered = { createdAt: uint, expiresAt: uint, data }
 /** `objects`: the identities of the objects and arrays in the data: see `tokensOf` of @sojourn/core. */

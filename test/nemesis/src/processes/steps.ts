@@ -54,7 +54,7 @@ export const watchSteps = async (reach: (step: Step) => Promise<void>): Promise<
   }
   after(ShardCopy.prototype, 'drain', () => reach('draining'))
   after(Successor.prototype, 'finish', () => reach('finishing'))
-  after(StoreCopy.prototype, 'mark', () => reach('marked'))
+  after(StoreCopy.prototype, 'writeMoveMarker', () => reach('marked'))
   await reach('starting')
   return (region) => {
     const notes = region.storage.notes as Notes

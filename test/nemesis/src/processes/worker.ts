@@ -1,6 +1,6 @@
 /** A process of a region, which makes the calls that its parent sends. */
 import { isSojournError } from '@sojourn/core/internal'
-import { type MoveStatus, openRegion, type RegionOptions, releaseOldPlace } from '@sojourn/region'
+import { type MoveStatus, openRegion, type RegionOptions, releaseOldLocation } from '@sojourn/region'
 import { type Step, watchSteps } from './steps.js'
 import { type Kind, timedCall } from './timed-calls.js'
 
@@ -98,7 +98,7 @@ const CALLS = {
   facts(): Facts {
     const { shards, move } = region.status()
     // The next question repeats it, if the database is away.
-    if (move?.keptUntil) releaseOldPlace(region.storage).catch(() => {})
+    if (move?.keptUntil) releaseOldLocation(region.storage).catch(() => {})
     const own = shards.flatMap(({ replica }) => replica ?? [])
     const isLinked = own.every(({ links }) => Object.values(links).every(({ state }) => state === 'live'))
     return { shards: shards.length, own: own.length, isMoving: (move?.state ?? 'done') !== 'done', isLinked }

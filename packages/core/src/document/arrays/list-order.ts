@@ -1,8 +1,8 @@
 /** Fits the edit of an array into its list, which others may have changed since the array was read. */
 import type { ElementEdit, ListEdit } from '../edit.js'
+import { wasRead } from '../field-slot.js'
 import { isContainer, itemIdOf, matchElements, NEW } from '../lineage.js'
 import { type Registers, scalarHash } from '../live.js'
-import { wasRead } from '../place.js'
 import type { Shown } from '../shown.js'
 import { asScalar, type Content, contentToValue, fromScalar } from '../value.js'
 import { valueIn } from '../view.js'
@@ -58,7 +58,7 @@ export const idsByValue = (lists: readonly Registers[]): ((value: Content) => st
 }
 
 /** An element of the list after the edit. */
-export type Slot =
+export type OrderedElement =
   | { readonly element: Element; readonly isMoved: boolean }
   | { readonly element: undefined; readonly value: Content }
 
@@ -72,13 +72,13 @@ export const arrange = (
   edits: readonly ElementEdit[],
   read: readonly (Element | undefined)[],
   others: readonly Element[],
-): Slot[] => {
+): OrderedElement[] => {
   const isStaying = longestRise(edits)
   const lastStaying = isStaying.lastIndexOf(true)
-  const slots: Slot[] = []
-  const last: Slot[] = []
+  const slots: OrderedElement[] = []
+  const last: OrderedElement[] = []
   /** By the index of the element with which they begin. */
-  const runs: (Slot[] | undefined)[] = new Array(read.length + others.length)
+  const runs: (OrderedElement[] | undefined)[] = new Array(read.length + others.length)
   for (const element of others) runs[element.index] = [{ element, isMoved: false }]
   let run = slots
   edits.forEach((edit, index) => {

@@ -5,10 +5,10 @@
 
 import type { Change, Op, OpId } from '../automerge/op.js'
 import { elementIdsOf } from '../identity.js'
-import { isMap, type LiveMap, type LiveOp, MARK, type Registers } from '../live.js'
+import { isMap, type LiveMap, type LiveOp, type Registers, TAG_KEY } from '../live.js'
 import { keysOf, type Pointer } from '../pointer.js'
 import { shownAt } from '../shown.js'
-import { type Content, contentOf, isContentMap, isPlainObject, lengthFault, listMark } from '../value.js'
+import { type Content, contentOf, isContentMap, isPlainObject, lengthFault, listTag } from '../value.js'
 import { converterOf } from './conversion.js'
 import { firstPosition } from './position.js'
 
@@ -34,7 +34,7 @@ export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
   }
   objects.forEach((registers, at) => {
     registers.forEach((register, id) => {
-      if (id === MARK || (at > 0 && objects.findIndex((other) => other.has(id)) < at)) return
+      if (id === TAG_KEY || (at > 0 && objects.findIndex((other) => other.has(id)) < at)) return
       const isAlone = objects.length === 1 && register.length === 1 && isMap(register[0]!)
       add(id, isAlone ? (register as readonly LiveMap[]) : shownAt(objects, id)?.maps)
     })
@@ -111,7 +111,7 @@ export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, 
     ops.push({ action: 'make', obj, key, pred: [] })
     for (const [name, value] of content) put(id, name, value)
   }
-  const list = new Map<string, Content>([[MARK, listMark('')]])
+  const list = new Map<string, Content>([[TAG_KEY, listTag('')]])
   for (const [index, value] of values.entries())
     list.set(firstId(index), elementContent(firstPosition(index), contentOfElement(value)))
   put(obj, key, list)

@@ -6,7 +6,7 @@ import { compareOpIds, isInteger } from '../automerge/op.js'
 import { MAX_COUNTER } from '../automerge/operation-columns.js'
 import { type Fold, type Head, MAX_MAP_DEPTH, type Seen } from '../fold.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from '../live.js'
-import { hasListMark, isMap, isOfMaking, liveOp, MARK, MapNode, NOTHING_LOST, nameOf } from '../live.js'
+import { hasListTag, isMap, isOfMaking, liveOp, MapNode, NOTHING_LOST, nameOf, TAG_KEY } from '../live.js'
 import { internSegment, segmentFault } from '../pointer.js'
 import { scalarFault } from '../value.js'
 import { DocumentCursor } from './cursor.js'
@@ -225,7 +225,7 @@ const readRegisters = (from: ByteReader, reading: DocumentReading, within: Withi
     if (!reading.sound && registers.has(key)) from.fail('a field appears twice')
     const staysBytes = reading.sound && (isList || key === VALUE)
     registers.set(key, readRegister(from, reading, within, staysBytes ? keyAt : undefined))
-    if (key === MARK) isList = hasListMark(registers)
+    if (key === TAG_KEY) isList = hasListTag(registers)
   }
   return registers
 }

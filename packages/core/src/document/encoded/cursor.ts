@@ -5,13 +5,13 @@ import { TAG_LIST, TAG_WHOLE } from '../value.js'
 import { LOST_BYTES, SCALAR, TIMED } from './layout.js'
 
 /** A map on the path to a field. */
-export interface MapPlace {
+export interface MapPosition {
   readonly counter: number
   /** The index of its actor in the table. */
   readonly actor: number
   /** The last operation of the change that made it. */
   readonly end: number
-  readonly parent: MapPlace | undefined
+  readonly parent: MapPosition | undefined
   /** The position and length of the key that holds it. */
   readonly keyAt: number
   readonly keyLength: number
@@ -23,8 +23,8 @@ export interface MapPlace {
 }
 
 /** The position of a map's fields. */
-export interface FieldsPlace {
-  readonly map: MapPlace | undefined
+export interface FieldsPosition {
+  readonly map: MapPosition | undefined
   /** The position of their count. */
   readonly countAt: number
   readonly count: number
@@ -33,7 +33,7 @@ export interface FieldsPlace {
 }
 
 /** The operations of a field, with details of the last one. */
-export interface FieldPlace {
+export interface FieldPosition {
   readonly keyAt: number
   readonly keyLength: number
   readonly count: number
@@ -46,10 +46,10 @@ export interface FieldPlace {
 
 export interface FieldVisitor {
   /** Returns true if the visitor needs this field. */
-  wants: (keyAt: number, keyLength: number, map: MapPlace | undefined) => boolean
-  field: (place: FieldPlace, map: MapPlace | undefined) => void
+  wants: (keyAt: number, keyLength: number, map: MapPosition | undefined) => boolean
+  field: (place: FieldPosition, map: MapPosition | undefined) => void
   /** Called after the last field of a map. */
-  fields: (place: FieldsPlace) => void
+  fields: (place: FieldsPosition) => void
 }
 
 /** The document must have been checked before. */
@@ -109,16 +109,16 @@ export class DocumentCursor {
   }
 
   /** Visits the fields of a map and of the maps in it, starting at their count. It skips the elements of lists. */
-  visit(visitor: FieldVisitor, map?: MapPlace): void {
+  walk(visitor: FieldVisitor, map?: MapPosition): void {
     const countAt = this.at
     const count = this.uint()
-    const fields: FieldsPlace = { map, countAt, count, firstAt: this.at, endAt: 0 }
+    const fields: FieldsPosition = { map, countAt, count, firstAt: this.at, endAt: 0 }
     for (let left = count; left > 0; left--) this.#visitField(visitor, map)
     fields.endAt = this.at
     visitor.fields(fields)
   }
 
-  #visitField(visitor: FieldVisitor, map: MapPlace | undefined): void {
+  #visitField(visitor: FieldVisitor, map: MapPosition | undefined): void {
     const keyLength = this.uint()
     const keyAt = this.at
     this.at += keyLength
@@ -141,7 +141,7 @@ export class DocumentCursor {
         const isAlone = count === 1 && map?.isAlone !== false
         const depth = (map?.depth ?? 0) + 1
         if (map?.isList) this.skipFields()
-        else this.visit(visitor, { counter, actor, end, parent: map, keyAt, keyLength, isAlone, depth, isList: false })
+        else this.walk(visitor, { counter, actor, end, parent: map, keyAt, keyLength, isAlone, depth, isList: false })
       }
     }
     if (visitor.wants(keyAt, keyLength, map))
@@ -183,7 +183,7 @@ export class DocumentCursor {
     }
   }
 
-  #skipTagged(map: MapPlace | undefined): void {
+  #skipTagged(map: MapPosition | undefined): void {
     const length = this.uint()
     const tag = this.bytes[this.at]
     if (tag === TAG_LIST && map) map.isList = true

@@ -15,14 +15,14 @@ import { writeScalar } from './codec.js'
 import { DocumentCursor } from './cursor.js'
 import { ACTOR_BYTES, HASH_BYTES, TIMED } from './layout.js'
 import {
-  type Counter,
   countAfter,
   counterAt,
+  type EncodedCounter,
+  type FieldTarget,
   findTargets,
   isAscii,
   isOnPath,
   pathOf,
-  type Target,
   targetOf,
   type UsualOp,
 } from './targets.js'
@@ -85,7 +85,11 @@ const maxOpOf = (actors: readonly ActorRow[]): number => {
 }
 
 /** The new visible value of each field; undefined if the change needs the general path. */
-const setsOf = ({ cursor }: Preamble, targets: readonly Target[], ops: readonly UsualOp[]): FieldSet[] | undefined => {
+const setsOf = (
+  { cursor }: Preamble,
+  targets: readonly FieldTarget[],
+  ops: readonly UsualOp[],
+): FieldSet[] | undefined => {
   const sets = new Array<FieldSet>(targets.length)
   for (let index = 0; index < targets.length; index++) {
     const { found, fields, key } = targets[index]!
@@ -121,7 +125,7 @@ export const spliceEdits = (
   if (edits.length === 0 || edits.length > MAX_USUAL_OPS) return undefined
   const preamble = preambleOf(document)
   const { cursor, actors, heads } = preamble
-  const targets = new Array<Target>(edits.length)
+  const targets = new Array<FieldTarget>(edits.length)
   for (let index = 0; index < edits.length; index++) {
     const edit = edits[index]!
     const isUsualEdit = edit.kind === 'set' ? !isContentMap(edit.value) : edit.kind === 'increment' && edit.by !== 0
@@ -155,7 +159,11 @@ export const spliceEdits = (
 }
 
 /** Undefined if the edit was made on an object that has been replaced since. */
-const opOf = ({ action, key, found, fields }: Target, edit: Edit, actors: readonly ActorRow[]): UsualOp | undefined => {
+const opOf = (
+  { action, key, found, fields }: FieldTarget,
+  edit: Edit,
+  actors: readonly ActorRow[],
+): UsualOp | undefined => {
   const map = fields!.map
   const obj = map && { counter: map.counter, actor: actors[map.actor]!.id }
   if (edit.within && !(obj && edit.within(obj))) return undefined
@@ -180,7 +188,7 @@ export const spliceChange = (
   const preamble = preambleOf(document)
   const { cursor, actors } = preamble
   if (!isNext(preamble, change, context)) return undefined
-  const targets: Target[] = []
+  const targets: FieldTarget[] = []
   for (const op of ops) {
     const { action, key, obj } = op
     if ((action !== 'set' && action !== 'inc') || !isAscii(key) || isStructural(op.value)) return undefined
@@ -217,7 +225,7 @@ interface Patch {
 }
 
 /** Builds the document after a change that sets the targets in order and has seen all heads. */
-const splice = (preamble: Preamble, targets: readonly Target[], change: Change, hash: ChangeHash): Uint8Array => {
+const splice = (preamble: Preamble, targets: readonly FieldTarget[], change: Change, hash: ChangeHash): Uint8Array => {
   // A failed encoding may have left a part of its output.
   out.clear()
   patch.clear()
@@ -246,7 +254,7 @@ const splice = (preamble: Preamble, targets: readonly Target[], change: Change, 
 /** In order of position. @param place the author's index in the table of actors */
 const patchesOf = (
   cursor: DocumentCursor,
-  targets: readonly Target[],
+  targets: readonly FieldTarget[],
   { startOp, time, ops }: Change,
   place: number,
 ): Patch[] => {
@@ -276,7 +284,7 @@ const patchesOf = (
 }
 
 /** Writes a counter's additions including a new one. Returns the position from which they replace the old ones. */
-const patchAdded = ({ added, addedAt }: Counter, place: number, by: number): number => {
+const patchAdded = ({ added, addedAt }: EncodedCounter, place: number, by: number): number => {
   added.set(place, (added.get(place) ?? 0) + by)
   patch.uint(added.size)
   for (const [actor, sum] of added) patch.uint(actor).int(sum)

@@ -1,22 +1,22 @@
 /** Finds the fields that a change sets or increments in an encoded document. */
 import type { Op } from '../automerge/op.js'
-import type { DocumentCursor, FieldPlace, FieldsPlace, FieldVisitor, MapPlace } from './cursor.js'
+import type { DocumentCursor, FieldPosition, FieldsPosition, FieldVisitor, MapPosition } from './cursor.js'
 import { SCALAR } from './layout.js'
 
 /** The operations that can be applied to an encoded document. */
 export type UsualOp = Op & { action: 'set' | 'inc' }
 
 /** A field to change. `found` has its position if it has a value; `fields` has the position of the map's fields. */
-export interface Target {
+export interface FieldTarget {
   readonly action: UsualOp['action']
   readonly key: string
   /** Returns true for the map that contains it. */
-  readonly isIn: (map: MapPlace | undefined) => boolean
-  found: FieldPlace | undefined
-  fields: FieldsPlace | undefined
+  readonly isIn: (map: MapPosition | undefined) => boolean
+  found: FieldPosition | undefined
+  fields: FieldsPosition | undefined
 }
 
-export const targetOf = (action: Target['action'], key: string, isIn: Target['isIn']): Target => ({
+export const targetOf = (action: FieldTarget['action'], key: string, isIn: FieldTarget['isIn']): FieldTarget => ({
   action,
   key,
   isIn,
@@ -27,24 +27,24 @@ export const targetOf = (action: Target['action'], key: string, isIn: Target['is
 /** Finds the fields of all targets in one pass. */
 class Finder implements FieldVisitor {
   readonly #bytes: Uint8Array
-  readonly #targets: readonly Target[]
+  readonly #targets: readonly FieldTarget[]
 
-  constructor(bytes: Uint8Array, targets: readonly Target[]) {
+  constructor(bytes: Uint8Array, targets: readonly FieldTarget[]) {
     this.#bytes = bytes
     this.#targets = targets
   }
 
-  wants(keyAt: number, keyLength: number, map: MapPlace | undefined): boolean {
+  wants(keyAt: number, keyLength: number, map: MapPosition | undefined): boolean {
     for (const { key, isIn } of this.#targets) if (isKey(this.#bytes, keyAt, keyLength, key) && isIn(map)) return true
     return false
   }
 
-  field(place: FieldPlace, map: MapPlace | undefined): void {
+  field(place: FieldPosition, map: MapPosition | undefined): void {
     for (const target of this.#targets)
       if (isKey(this.#bytes, place.keyAt, place.keyLength, target.key) && target.isIn(map)) target.found = place
   }
 
-  fields(place: FieldsPlace): void {
+  fields(place: FieldsPosition): void {
     for (const target of this.#targets) if (target.isIn(place.map)) target.fields = place
   }
 }
@@ -65,7 +65,7 @@ export const isAscii = (text: string): boolean => {
  * True if the field can be changed in place: it has at most one value, which is not a map, and setting it does not
  * affect the content that its map was created with. For an increment, it must be an integer.
  */
-const isUsual = (target: Target): boolean => {
+const isUsual = (target: FieldTarget): boolean => {
   const { action, found, fields } = target
   if (fields === undefined) return false
   const { map } = fields
@@ -79,18 +79,18 @@ const isUsual = (target: Target): boolean => {
 }
 
 /** At most one new field, so that the field count changes once. */
-const areUsual = (targets: readonly Target[]): boolean =>
+const areUsual = (targets: readonly FieldTarget[]): boolean =>
   targets.every(isUsual) &&
   (targets.length === 1 || (targets.filter(({ found }) => !found).length <= 1 && areDistinct(targets)))
 
 /** True if all targets are different fields, as in every valid change. */
-const areDistinct = (targets: readonly Target[]): boolean =>
+const areDistinct = (targets: readonly FieldTarget[]): boolean =>
   targets.every(({ key, fields }, index) =>
     targets.every((other, at) => at >= index || other.key !== key || other.fields !== fields),
   )
 
 /** An integer in an encoded document. */
-export interface Counter {
+export interface EncodedCounter {
   /** The value that was set. */
   readonly value: number
   /** The position of the additions. */
@@ -99,7 +99,7 @@ export interface Counter {
   readonly added: Map<number, number>
 }
 
-export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPlace): Counter => {
+export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): EncodedCounter => {
   cursor.at = opsAt
   // Actor and counter.
   cursor.uint()
@@ -113,7 +113,7 @@ export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPlace): Counte
 }
 
 /** The value of a counter after an addition; undefined if an intermediate sum may not be exact. */
-export const countAfter = ({ value, added }: Counter, by: number): number | undefined => {
+export const countAfter = ({ value, added }: EncodedCounter, by: number): number | undefined => {
   let [count, reach] = [value + by, Math.abs(value) + Math.abs(by)]
   for (const sum of added.values()) {
     count += sum
@@ -123,13 +123,13 @@ export const countAfter = ({ value, added }: Counter, by: number): number | unde
 }
 
 /** True if the map contains the field with this path. */
-export const isOnPath = (bytes: Uint8Array, map: MapPlace | undefined, path: readonly string[]): boolean => {
+export const isOnPath = (bytes: Uint8Array, map: MapPosition | undefined, path: readonly string[]): boolean => {
   if ((map?.depth ?? 0) !== path.length - 1) return false
   for (let at = map; at; at = at.parent) if (!isKey(bytes, at.keyAt, at.keyLength, path[at.depth - 1]!)) return false
   return true
 }
 
-export const pathOf = (bytes: Uint8Array, map: MapPlace | undefined): string[] => {
+export const pathOf = (bytes: Uint8Array, map: MapPosition | undefined): string[] => {
   const path: string[] = []
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   for (let at = map; at; at = at.parent) path.unshift(text.toString('utf8', at.keyAt, at.keyAt + at.keyLength))
@@ -137,7 +137,7 @@ export const pathOf = (bytes: Uint8Array, map: MapPlace | undefined): string[] =
 }
 
 /** Finds the fields of the targets. Returns true if all of them can be changed in place. */
-export const findTargets = (cursor: DocumentCursor, targets: readonly Target[]): boolean => {
-  cursor.visit(new Finder(cursor.bytes, targets))
+export const findTargets = (cursor: DocumentCursor, targets: readonly FieldTarget[]): boolean => {
+  cursor.walk(new Finder(cursor.bytes, targets))
   return !cursor.isWhole && areUsual(targets)
 }

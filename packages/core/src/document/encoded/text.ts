@@ -25,7 +25,7 @@ import {
 import type { Edit } from '../edit.js'
 import type { Writing } from '../mutate.js'
 import { keysOf } from '../pointer.js'
-import { DocumentCursor, type FieldPlace, type MapPlace } from './cursor.js'
+import { DocumentCursor, type FieldPosition, type MapPosition } from './cursor.js'
 import { ACTOR_BYTES, HASH_BYTES, SCALAR, TIMED } from './layout.js'
 import type { SplicedEdits } from './splice.js'
 import { findTargets, isAscii, targetOf } from './targets.js'
@@ -96,7 +96,7 @@ const sizeOf = (value: number, bound = 0x80): number => {
 /** The operation, and the positions in the document that it needs. */
 interface Assignment {
   readonly document: Uint8Array
-  readonly found: FieldPlace
+  readonly found: FieldPosition
   readonly text: string
   readonly size: number
   readonly actors: readonly ActorId[]
@@ -106,13 +106,13 @@ interface Assignment {
   readonly fieldsAt: number
   readonly actor: ActorId
   /** The author's index in the table; its length for a new actor. */
-  readonly place: number
+  readonly actorIndex: number
   readonly seq: number
   readonly counter: number
   readonly time: number
 }
 
-const isTop = (map: MapPlace | undefined): boolean => map === undefined
+const isTop = (map: MapPosition | undefined): boolean => map === undefined
 
 /** Like `spliceEdits`. Undefined unless the edit overwrites a top-level scalar with a text, after a single head. */
 export const spliceText = (
@@ -147,12 +147,12 @@ export const spliceText = (
   if (!findTargets(cursor, [target]) || target.found === undefined) return undefined
   const actor = actorFor(actors)
   const known = actors.indexOf(actor)
-  const place = known < 0 ? actors.length : known
-  cursor.at = rows[place]! + ACTOR_BYTES
+  const actorIndex = known < 0 ? actors.length : known
+  cursor.at = rows[actorIndex]! + ACTOR_BYTES
   const seq = known < 0 ? 1 : cursor.uint() + 1
   const time = timeAfter?.(cursor.latestTime) ?? NO_TIME
   const { found } = target
-  const assignment = { document, found, text, size, actors, rows, fieldsAt, actor, place, seq, counter, time }
+  const assignment = { document, found, text, size, actors, rows, fieldsAt, actor, actorIndex, seq, counter, time }
   reserve(needed)
   const { bytes, digest } = sealed(writeChange(assignment))
   return {
@@ -167,9 +167,9 @@ const CONTENT_AT = HEAD.length + 3
 
 /** Writes the content of the chunk as change.ts and operations.ts do, and returns its end. */
 const writeChange = (assignment: Assignment): number => {
-  const { document, found, text, size, rows, fieldsAt, actor, place, seq, counter, time } = assignment
+  const { document, found, text, size, rows, fieldsAt, actor, actorIndex, seq, counter, time } = assignment
   const out = block
-  const others = found.actor === place ? 0 : 1
+  const others = found.actor === actorIndex ? 0 : 1
   const meta = size * 16 + STR
   let at = putInteger(out, used + CONTENT_AT, 1)
   at = putPart(out, at, document, fieldsAt - HASH_BYTES, fieldsAt)
@@ -211,17 +211,17 @@ const sealed = (end: number): { readonly bytes: Uint8Array; readonly digest: str
 }
 
 const writeDocument = (assignment: Assignment, digest: string): Uint8Array => {
-  const { document, found, text, size, actors, rows, fieldsAt, actor, place, seq, counter, time } = assignment
+  const { document, found, text, size, actors, rows, fieldsAt, actor, actorIndex, seq, counter, time } = assignment
   const out = block
   const start = used
-  let at = putInteger(out, start, Math.max(actors.length, place + 1))
-  at = putHex(out, putPart(out, at, document, rows[0]!, rows[place]!), actor)
+  let at = putInteger(out, start, Math.max(actors.length, actorIndex + 1))
+  at = putHex(out, putPart(out, at, document, rows[0]!, rows[actorIndex]!), actor)
   at = putInteger(out, putInteger(out, at, seq), counter)
-  if (place < actors.length) at = putPart(out, at, document, rows[place + 1]!, rows[actors.length]!)
-  at = putInteger(out, putInteger(out, at, 1), place)
+  if (actorIndex < actors.length) at = putPart(out, at, document, rows[actorIndex + 1]!, rows[actors.length]!)
+  at = putInteger(out, putInteger(out, at, 1), actorIndex)
   at = putHex(out, putInteger(out, at, seq), digest)
   at = putPart(out, at, document, fieldsAt, found.opsAt)
-  at = putInteger(out, putInteger(out, at, place), counter)
+  at = putInteger(out, putInteger(out, at, actorIndex), counter)
   if (time > 0) {
     out[at] = TIMED
     at = putInteger(out, at + 1, time)

@@ -33,7 +33,7 @@ export const countEvents = (instruments: Instruments, replica: OwnShards) => {
 }
 
 /** Records, memory and queues. */
-export const readHoldings = (instruments: Instruments, replica: OwnShards): void => {
+export const readUsage = (instruments: Instruments, replica: OwnShards): void => {
   const status = () => replica.snapshot()
   instruments.gauge(
     'sojourn_shards',

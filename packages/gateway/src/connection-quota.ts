@@ -1,0 +1,186 @@
+/** Admits the calls of one connection, and accounts for the memory that it uses. */
+import type { CallDeclaration, CallOptions, Level } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
+import type { Budget } from './budget.js'
+import type { Budgets, Kept } from './budgets.js'
+import { type ClientLimits, WEIGHTS } from './limits.js'
+import { allows, type Bearer } from './tokens.js'
+
+/** An admitted request. */
+export interface Admitted {
+  readonly bytes: number
+  /** True if it may wait for other regions. */
+  readonly isQuorum: boolean
+}
+
+/** The levels of calls that name none. */
+export interface DefaultLevels {
+  readonly read: Level
+  readonly write: Level
+}
+
+/** The options of a call that decide if it waits for other regions. */
+type Levels = Pick<CallOptions, 'read' | 'write' | 'after'>
+
+interface HoldingsHost {
+  readonly budgets: Budgets
+  readonly limits: ClientLimits
+  readonly levels: DefaultLevels
+}
+
+export class ConnectionQuota {
+  readonly #host: HoldingsHost
+  readonly #budgets: Budgets
+  readonly #giveWay: (error: SojournError) => void
+  #frames: Budget
+  #answers: Budget
+  #requests: Budget | undefined
+  #quorums: Budget | undefined
+  #watches: Budget | undefined
+  #scans: Budget | undefined
+  #underWay = 0
+  #isClosed = false
+
+  /** @param giveWay closes the connection, when a budget is exceeded and this connection uses the most of it */
+  constructor(host: HoldingsHost, giveWay: (error: SojournError) => void) {
+    this.#host = host
+    this.#budgets = host.budgets
+    this.#giveWay = giveWay
+    this.#frames = this.#open('frames', undefined)
+    this.#answers = this.#open('answers', undefined)
+  }
+
+  #open(kind: 'frames' | 'answers', token: string | undefined): Budget {
+    return this.#budgets.open(kind, token, (over) => {
+      this.#budgets.exceeds(kind)
+      const what = kind === 'frames' ? 'frames are incomplete or unread' : 'answers are unread'
+      this.#giveWay(
+        new SojournError('OVERLOADED', `${over.max} bytes of ${what}, and most are of this client (${over.limit})`, {
+          limit: over.max,
+        }),
+      )
+    })
+  }
+
+  /** Admitted calls without an answer. */
+  get inFlight(): number {
+    return this.#underWay
+  }
+
+  /** The client has authenticated, so the budget of its token applies. */
+  join(token: string): void {
+    const { used } = this.#frames
+    this.#frames.close()
+    this.#answers.close()
+    this.#frames = this.#open('frames', token)
+    this.#answers = this.#open('answers', token)
+    this.#requests = this.#budgets.open('requests', token)
+    this.#quorums = this.#budgets.open('quorums', token)
+    this.#watches = this.#budgets.open('watches', token)
+    this.#scans = this.#budgets.open('scans', token)
+    this.#frames.set(used)
+  }
+
+  /** @param bytes of incomplete or unread frames. May close the connection */
+  receiving(bytes: number): void {
+    if (!this.#isClosed) this.#frames.set(bytes)
+  }
+
+  /** @param bytes of answers that the client has not read. May close the connection */
+  unread(bytes: number): void {
+    if (!this.#isClosed) this.#answers.set(bytes)
+  }
+
+  /**
+   * The admission of every call, over a socket or HTTP: the scope of its token, then the limits of the client.
+   * @param dataBytes the size of the call's data
+   * @throws SCOPE_REFUSED, OVERLOADED
+   */
+  admit({ scope }: Bearer, call: CallDeclaration, levels: Levels, dataBytes: number): Admitted {
+    if (!allows(scope, call.scope))
+      throw new SojournError('SCOPE_REFUSED', `${call.name} needs the scope ${call.scope}, and the token has ${scope}`)
+    const { maxInFlight } = this.#host.limits
+    if (this.#underWay >= maxInFlight)
+      throw new SojournError('OVERLOADED', `${maxInFlight} requests of this client are unanswered (maxInFlight)`, {
+        limit: maxInFlight,
+      })
+    const admitted = {
+      bytes: WEIGHTS.request + 2 * dataBytes,
+      isQuorum: waitsForOthers(call, levels, this.#host.levels),
+    }
+    if (admitted.isQuorum) this.#take('quorums', this.#quorums!, 1, 'requests wait for other regions')
+    try {
+      this.#take('requests', this.#requests!, admitted.bytes, 'bytes of requests are unanswered')
+    } catch (error) {
+      if (admitted.isQuorum) this.#quorums!.give(1)
+      throw error
+    }
+    this.#underWay++
+    return admitted
+  }
+
+  #take(kind: Kept, budget: Budget, amount: number, what: string): void {
+    const full = budget.take(amount)
+    if (full === undefined) return
+    this.#budgets.exceeds(kind)
+    const max = Math.floor(full.max)
+    throw new SojournError('OVERLOADED', `${max} ${what} (clients.limits: ${full.limit}); try again later`, {
+      limit: max,
+    })
+  }
+
+  answered({ bytes, isQuorum }: Admitted): void {
+    this.#requests!.give(bytes)
+    if (isQuorum) this.#quorums!.give(1)
+    this.#underWay--
+    if (this.#isClosed) this.#closeRequests()
+  }
+
+  /** Returns false if no more session can be watched. */
+  watch(): boolean {
+    const full = this.#watches!.take(WEIGHTS.watch)
+    if (full) this.#budgets.exceeds('watches')
+    return full === undefined
+  }
+
+  unwatch(): void {
+    this.#watches!.give(WEIGHTS.watch)
+  }
+
+  /** @throws OVERLOADED */
+  scan(): void {
+    const full = this.#scans!.take(WEIGHTS.scan)
+    if (full === undefined) return
+    this.#budgets.exceeds('scans')
+    const max = Math.floor(full.max / WEIGHTS.scan)
+    throw new SojournError('OVERLOADED', `${max} scans are running (clients.limits: ${full.limit})`, {
+      limit: max,
+    })
+  }
+
+  scanned(): void {
+    this.#scans!.give(WEIGHTS.scan)
+  }
+
+  /** The connection has ended. Its open requests are still being answered. */
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    for (const budget of [this.#frames, this.#answers, this.#watches, this.#scans]) budget?.close()
+    this.#closeRequests()
+  }
+
+  #closeRequests(): void {
+    if (this.#underWay > 0) return
+    this.#requests?.close()
+    this.#quorums?.close()
+  }
+}
+
+/** True if a call may wait for other regions. */
+const waitsForOthers = ({ waits }: CallDeclaration, { read, write, after }: Levels, levels: DefaultLevels): boolean => {
+  if (waits === 'none' || waits === 'any') return waits === 'any'
+  return after !== undefined || isAbove((waits === 'read' ? read : write) ?? levels[waits])
+}
+
+const isAbove = (level: Level): boolean => level !== 'local' && level !== 1

@@ -1,0 +1,72 @@
+/** The states of a request's session, and the write that each one makes of the request's data. */
+import type { MaybePromise, Session } from '@sojourn/core/internal'
+
+export type RequestSessionState =
+  /** Nothing is stored, because no cookie of the request opens a session. */
+  | { readonly name: 'guest' }
+  /** `stored` is the last state that the store has reported. */
+  | { readonly name: 'live'; readonly stored: Session }
+  /** The session has gone since it was read. It must not come back, and a login may have replaced its cookie. */
+  | { readonly name: 'displaced'; readonly id: string; readonly last?: Session }
+  /** The store could not be read. A logout or a login has to `find` the session. */
+  | { readonly name: 'away'; readonly find: () => MaybePromise<Session | undefined> }
+  /** The request has logged out, and nothing is stored since. */
+  | { readonly name: 'ended' }
+
+export const VISITOR: RequestSessionState = { name: 'guest' }
+export const ENDED: RequestSessionState = { name: 'ended' }
+
+/** The request's data, compared with what it had read. */
+export interface RequestChange {
+  readonly user: string | undefined
+  readonly previousUser: string | undefined
+  /** True if the user is the same, but has logged in again. */
+  readonly isReauthenticated: boolean
+  /** True if there is neither data nor an id that the app relies on. */
+  readonly isEmpty: boolean
+  /** True if the app has been told the next id, or if the store might refuse the data after it has changed the id. */
+  readonly needsNewSession: boolean
+  /** True if the headers have left, so that no new id can reach the browser. */
+  readonly isLate: boolean
+}
+
+export type SessionWrite =
+  | 'nothing'
+  | 'drop'
+  /** Drops a write that needs a new cookie. */
+  | 'too late'
+  | 'create'
+  /** Writes the differences. */
+  | 'change'
+  /** Gives the session a user and a new id, and then writes the differences. */
+  | 'elevate'
+  /** Creates a session, and only then ends the previous one. */
+  | 'succeed'
+  /** Ends the session, and keeps the remaining data as a guest's. */
+  | 'log out'
+
+export const writeFor = (state: RequestSessionState, change: RequestChange): SessionWrite => {
+  const write = timelyWrite(state, change)
+  if (!change.isLate || (write !== 'create' && write !== 'elevate' && write !== 'succeed')) return write
+  // The previous user leaves, although the next one cannot enter.
+  return state.name === 'live' && change.previousUser !== undefined ? 'log out' : 'too late'
+}
+
+const timelyWrite = (state: RequestSessionState, change: RequestChange): SessionWrite => {
+  const { user, previousUser, isEmpty, needsNewSession } = change
+  const isLogin = user !== undefined && user !== previousUser
+  switch (state.name) {
+    case 'guest':
+    case 'ended':
+      return isEmpty ? 'nothing' : 'create'
+    case 'displaced':
+      return isLogin ? 'create' : 'drop'
+    case 'away':
+      return isLogin ? 'succeed' : 'drop'
+    case 'live':
+      if (user === previousUser && (!change.isReauthenticated || change.isLate)) return 'change'
+      if (user === undefined) return 'log out'
+      // Another user inherits the data, but neither the handle nor the lifetime.
+      return needsNewSession || (previousUser ?? state.stored.subject ?? user) !== user ? 'succeed' : 'elevate'
+  }
+}

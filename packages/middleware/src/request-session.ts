@@ -1,0 +1,396 @@
+/** One request's use of its session: the object that the app has, the order of its saves, and its cookies. */
+import { types } from 'node:util'
+import type { Duration } from '@sojourn/core'
+import {
+  andThen,
+  attempt,
+  type Data,
+  headerOf,
+  LazySession,
+  type Lifetimes,
+  type MaybePromise,
+  parseDuration,
+  type Session,
+  SojournError,
+  sameValue,
+  thaw,
+} from '@sojourn/core/internal'
+import { type AppSession, appSession, type SessionClass, type SessionOwner } from './app-session.js'
+import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type SessionUse } from './browser-cookies.js'
+import { type Lockable, sessionEnded } from './lockable.js'
+import type { MiddlewareSettings } from './options.js'
+import type { IncomingRequest } from './other-sites.js'
+import { ReplacedSession } from './replaced-session.js'
+import { RequestLock } from './request-lock.js'
+import { ENDED, type RequestSessionState } from './request-session-state.js'
+import { type RequestEnd, Saver, type SaverContext } from './saver.js'
+import { getSession, type SessionCalls } from './sessions.js'
+import { deviceNamed } from './subject.js'
+import { endTracked, isSame, refreshed, reportDrop, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
+
+const NO_ENDS: readonly RequestEnd[] = []
+
+/** Bounds the objects that a socket leaves behind. Earlier ones still pass assignments on. */
+const MAX_REPLACED = 8
+
+/**
+ * Puts the session where the framework's users look for it, and again a new one after `destroy`. Without this function,
+ * `destroy` empties the same object: handlers that were called with it have no other place to look.
+ */
+export type Give = (session: AppSession) => void
+
+/** Receives `Set-Cookie` headers after each save, where a framework has no moment before the response. */
+export type SendCookies = (headers: readonly string[]) => void
+
+export interface RequestSessionOptions extends SentCookies {
+  /** Opens the sessions at the first use. */
+  readonly sessions: () => MaybePromise<SessionCalls>
+  readonly settings: MiddlewareSettings
+  readonly Session: SessionClass
+  readonly state: RequestSessionState
+  readonly give: Give | undefined
+  readonly send: SendCookies | undefined
+  /** With `lock`. */
+  readonly lock: RequestLock | undefined
+}
+
+export class RequestSession implements SessionOwner, SaverContext {
+  readonly sessions: () => MaybePromise<SessionCalls>
+  readonly settings: MiddlewareSettings
+  readonly request: IncomingRequest
+  readonly #options: RequestSessionOptions
+  readonly #browser: BrowserCookies
+  readonly #order: SaveOrder = { saving: undefined }
+  #saver: Saver
+  #session: AppSession
+  /** The session objects before `regenerate` and `destroy`. */
+  #replaced: readonly ReplacedSession[] | undefined
+  /** True after `regenerate`, which apps call to log in. */
+  #isRegenerated = false
+  /** The id before `destroy`. */
+  #endedId: string | undefined
+  /** The next save repeats them. There is at most one for each logout and login of the request. */
+  #failedEnds = NO_ENDS
+  /** True if each save makes its id first, for {@link closeAhead}. */
+  #isAhead = false
+  /** True once the response has its cookies. */
+  #isClosed = false
+  /** The turn of `withLock`, while it runs. */
+  #lent: RequestLock | undefined
+
+  constructor(options: RequestSessionOptions) {
+    const { sessions, settings, request, state, give } = options
+    const found = state.name === 'live' ? state.stored : undefined
+    this.sessions = sessions
+    this.settings = settings
+    this.request = request
+    this.#options = options
+    this.#browser = new BrowserCookies(settings, options, found)
+    this.#saver = new Saver(this, state)
+    const shown = state.name === 'displaced' ? state.last : found
+    this.#session = appSession(options.Session, this, shown ? this.#read(shown) : {})
+    give?.(this.#session)
+    // The session must outlast a slow request. The save before the response repeats a renewal that has failed.
+    const renewed = found && attempt(() => saveInOrder(this.#order, () => this.#saver.renew(false)))
+    if (types.isPromise(renewed)) renewed.catch(() => {})
+  }
+
+  /** Returns the request's own copy of the data, on which its next save builds. */
+  #read(found: Session): Record<string, unknown> {
+    const data = this.#options.Session.visible(found.data)
+    const sources = new Map<object, object>()
+    this.#saver.base = { data, sources }
+    return thaw(data as Record<string, unknown>, (copy, original) => sources.set(original, copy))
+  }
+
+  /** Begins a new session with some fields of the previous one. */
+  #restart(keep: readonly string[]): void {
+    const [{ Session, give }, previous] = [this.#options, this.#session]
+    const kept = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
+    this.#session = appSession(Session, this, kept, give ? undefined : previous)
+    if (!give) return
+    const saver = this.#saver
+    const user = saver.userIn(saver.base.data)
+    const replaced = new ReplacedSession(previous, {
+      session: () => (this.#isRegenerated ? this.#session : undefined),
+      isHarmless: (fields) => this.settings.subject !== undefined && (!user || saver.userIn(fields) !== user),
+      dropped: () => reportDrop('ended', this.settings.onDropped),
+    })
+    this.#replaced = [...(this.#replaced ?? []), replaced].slice(-MAX_REPLACED)
+    give(this.#session)
+  }
+
+  #settle(): void {
+    if (this.#replaced) for (const replaced of this.#replaced) replaced.settle()
+  }
+
+  get session(): AppSession {
+    return this.#session
+  }
+
+  get #stored(): Session | undefined {
+    const { state } = this.#saver
+    return state.name === 'live' ? state.stored : undefined
+  }
+
+  /** The id of the stored session. Undefined until it is stored. */
+  get id(): string | undefined {
+    return this.#stored?.id
+  }
+
+  get handle() {
+    return this.#stored?.handle
+  }
+
+  lastingId(): string {
+    this.#settle()
+    const saver = this.#saver
+    const { data } = saver.base
+    const isUnchanged = isSame(this.#session, data)
+    // A logger that reads the id after a logout begins no session.
+    if (this.#endedId && saver.state === ENDED && !saver.hasPromisedId && isUnchanged) return this.#endedId
+    return saver.idFor(isUnchanged ? data : snapshotOf(this.#session).data)
+  }
+
+  device(): string | undefined {
+    return deviceNamed(headerOf(this.request.headers, 'user-agent'))
+  }
+
+  /** Undefined while the sessions are being opened. */
+  get #lifetimes(): Lifetimes | undefined {
+    const sessions = this.sessions()
+    if (!types.isPromise(sessions)) return sessions.lifetimes?.()
+    // A save reports the failure.
+    sessions.catch(() => {})
+    return undefined
+  }
+
+  get idleTimeoutMs(): number | undefined {
+    const [{ idleTimeout }, stored] = [this.#saver, this.#stored]
+    if (typeof idleTimeout === 'number') return idleTimeout
+    const own = idleTimeout === undefined && stored instanceof LazySession ? stored.idleTimeoutMs : undefined
+    return own ?? this.#lifetimes?.idleTimeoutMs
+  }
+
+  remember(duration: Duration | 'default'): void {
+    this.#saver.idleTimeout = duration === 'default' ? duration : parseDuration(duration, 'idleTimeout')
+  }
+
+  /** Waits for the renewal at the start of the request, for frameworks that may never call {@link close}. */
+  async renew(): Promise<void> {
+    await this.#order.saving
+  }
+
+  async save(): Promise<void> {
+    try {
+      await this.#save(this.#session, this.#isClosed)
+    } catch (error) {
+      this.#options.send?.(this.failureCookies())
+      throw error
+    }
+    this.#options.lock?.pass()
+    this.#options.send?.(this.#cookies())
+  }
+
+  async reload(): Promise<void> {
+    await this.#order.saving
+    const [saver, { id }] = [this.#saver, this]
+    const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
+    if (found === undefined || saver !== this.#saver)
+      throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
+    saver.stored(found)
+    // The app may hold this object, as the handler of a socket does.
+    appSession(this.#options.Session, this, this.#read(found), this.#session)
+    this.#options.give?.(this.#session)
+  }
+
+  lockable(): Lockable {
+    const { lock: turn, send, Session } = this.#options
+    return {
+      request: this,
+      heldLock: turn,
+      newLock: async () => {
+        const { state } = this.#saver
+        if (state.name === 'displaced') throw sessionEnded()
+        return state.name === 'live'
+          ? new RequestLock(await this.sessions(), state.stored.handle, this.settings, {})
+          : undefined
+      },
+      saveIn: (lent) => {
+        this.#lent = lent
+      },
+      save: async () => {
+        const { id } = this
+        await this.#save(this.#session, this.#isClosed)
+        // A server component of Next.js may refresh a token, but cannot set a cookie.
+        if (id !== this.id) send?.(this.#cookies())
+      },
+      hasEnded: () => this.#saver.state.name === 'displaced',
+      refresh: () =>
+        saveInOrder(this.#order, async () => {
+          const [saver, { id }] = [this.#saver, this]
+          const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
+          if (found === undefined || saver !== this.#saver) throw sessionEnded()
+          saver.stored(found)
+          saver.base = refreshed(this.#session, saver.base, Session.visible(found.data))
+        }),
+    }
+  }
+
+  /** Takes effect at once, because apps answer without waiting for it. */
+  async destroy(keep?: readonly string[]): Promise<void> {
+    const ended = this.#saver
+    if (!keep) this.#options.lock?.destroyed()
+    this.#endedId = keep ? undefined : (this.id ?? this.#endedId ?? ended.idFor(ended.base.data))
+    this.#settle()
+    this.#isRegenerated = keep !== undefined
+    this.#restart(keep ?? [])
+    this.#saver = new Saver(this, ENDED)
+    if (keep) this.#saver.idleTimeout = ended.idleTimeout
+    this.#browser.loggedOut()
+    const ending = saveInOrder(this.#order, () => this.#endAll({ state: ended.state, reason: 'logout' }))
+    try {
+      this.#options.send?.(this.#cookies())
+    } finally {
+      await ending
+    }
+  }
+
+  async end(end: RequestEnd): Promise<void> {
+    const { state, reason } = end
+    try {
+      const found = state.name === 'away' ? await state.find() : state.name === 'live' ? state.stored : undefined
+      if (found) await endTracked(await this.sessions(), found.id, reason)
+    } catch (error) {
+      this.#failedEnds = [...this.#failedEnds, end]
+      throw error
+    }
+  }
+
+  /** Makes the ends that have failed, and further ones. */
+  #endAll(...more: RequestEnd[]): MaybePromise<void> {
+    const ends = [...this.#failedEnds, ...more]
+    if (ends.length === 0) return
+    this.#failedEnds = NO_ENDS
+    return Promise.all(ends.map((end) => this.end(end))).then(() => {})
+  }
+
+  /** @param isLate true if no further cookie can reach the browser */
+  #save(held: object, isLate: boolean): MaybePromise<void> {
+    this.#settle()
+    const saver = this.#saver
+    const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewed(saver))
+    const isIdle = this.#order.saving === undefined && this.#failedEnds.length === 0
+    if (isIdle && !saver.hasPromisedId && isSame(held, saver.base.data)) return saveInOrder(this.#order, renew)
+    const next = snapshotOf(held, undefined, saver.base)
+    if (this.#isAhead && Object.keys(next.data).length > 0) saver.idFor(next.data)
+    const id = saver.takeId(next.data)
+    const write = () =>
+      !id && (isLate || !isIdle) && isSame(next.data, saver.base.data)
+        ? renew()
+        : this.#inTurn(saver, () => saver.write(next, id, isLate))
+    return saveInOrder(this.#order, () => andThen(this.#endAll(), write))
+  }
+
+  #inTurn(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
+    const [{ Session }, { state }, turn] = [this.#options, saver, this.#lent ?? this.#options.lock]
+    if (!turn || state.name !== 'live' || state.stored.handle !== turn.handle) return write()
+    const isUnchanged = async () => {
+      const found = await getSession(await this.sessions(), state.stored.id)
+      return !found || sameValue(Session.visible(found.data), saver.base.data)
+    }
+    return turn.write(isUnchanged, write)
+  }
+
+  /** Lets the next request of the session have its turn. Never fails. */
+  leave(): Promise<void> | undefined {
+    return this.#options.lock?.leave()
+  }
+
+  /** Makes the save before the response, which ends the turn. */
+  #finish(held: object | null, isLate = false): MaybePromise<void> {
+    if (isLate) this.#options.lock?.outlast()
+    const saved = attempt(() => (held === null ? this.destroy() : this.#save(held, isLate)))
+    const finished = (isClosed: boolean) => {
+      this.#isClosed = isClosed
+      void this.leave()
+    }
+    this.#isClosed = true
+    // The answer to a failure brings the cookie of a save that an error handler makes.
+    if (types.isPromise(saved))
+      saved.then(
+        () => finished(true),
+        () => finished(isLate),
+      )
+    else finished(true)
+    return saved
+  }
+
+  /** A cookie is sent again only if its id still opens the session. Otherwise, it could replace that of a login. */
+  #renewed(saver: Saver): MaybePromise<void> {
+    const { state } = saver
+    return saver.renew(state.name === 'live' && this.#browser.isBehind(state.stored))
+  }
+
+  /**
+   * Saves what the request changed.
+   * @param held the object that the framework has now. Null ends the session, and another object replaces its data
+   * @param isLate true for a second call, at the end of a response whose headers have left
+   * @returns the `Set-Cookie` headers of the response
+   */
+  close(held: object | null = this.#session, isLate = false): MaybePromise<readonly string[]> {
+    return andThen(this.#finish(held, isLate), () => (isLate ? NO_COOKIES : this.#cookies()))
+  }
+
+  /** The cookies of a logout or a new id, after a failed save. A renewal is left out: its id may be dead by now. */
+  failureCookies(): readonly string[] {
+    const cookies = this.#cookies()
+    return isRenewal(cookies) ? NO_COOKIES : cookies
+  }
+
+  #cookies(): readonly string[] {
+    const { state, base, hasWritten } = this.#saver
+    // Most responses have none.
+    if (state.name === 'live' && !hasWritten && !this.#browser.isBehind(state.stored)) return NO_COOKIES
+    return this.#browser.due(state, this.#use(base.data))
+  }
+
+  #use(data: Data): SessionUse {
+    const saver = this.#saver
+    return { isLogin: this.#isRegenerated || saver.userIn(data) !== undefined, hasWritten: saver.hasWritten }
+  }
+
+  /** Makes `close` return the cookie of an unchanged session, too. */
+  resendCookie(): void {
+    this.#browser.forget()
+  }
+
+  /** The cookies again, for a session whose later responses may bring none: they last as long as it can. */
+  lastingCookies(): readonly string[] {
+    const stored = this.#stored
+    return stored ? this.#tellAhead(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : NO_COOKIES
+  }
+
+  /** Prepares for {@link closeAhead}. */
+  openAhead(): Promise<void> {
+    this.#isAhead = true
+    return this.renew()
+  }
+
+  /** Returns the cookies at once, for a response that cannot wait for its save. */
+  closeAhead(held: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
+    const saved = this.#finish(held)
+    if (!types.isPromise(saved) || held === null) return { cookies: this.#cookies(), saved }
+    const [saver, { data }] = [this.#saver, snapshotOf(held)]
+    const isStored = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
+    if (saver.hasPromisedId && (isStored || this.#stored))
+      return { cookies: this.#tellAhead(saver.idFor(data), this.idleTimeoutMs, data), saved }
+    if (this.#stored && saver.idleTimeout !== undefined)
+      return { cookies: this.#tellAhead(this.#stored.id, this.idleTimeoutMs, data), saved }
+    return { cookies: this.#cookies(), saved }
+  }
+
+  #tellAhead(id: string, lifeMs: number | undefined, data: Data): readonly string[] {
+    return this.#browser.tellAhead(id, lifeMs, this.#use(data))
+  }
+}

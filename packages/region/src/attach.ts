@@ -1,0 +1,109 @@
+/** Joins a region as a command: a guest while an app runs, and otherwise a stand-in that changes little (ADR 55). */
+import { refuseOption, type SharedStorage, systemClock, systemRandom } from '@sojourn/core/internal'
+import { type AppNotes, readAppNotes } from './app-notes.js'
+import { notesIn, regionInDirectory, splitDirectory } from './directory.js'
+import { databaseEngine } from './engines.js'
+import type { RegionHost } from './host.js'
+import { readDeparture } from './moving/move-notes.js'
+import { hostRegion } from './opening.js'
+import type { RegionOptions } from './options.generated.js'
+import type { Region } from './region.js'
+import { fingerprintOf } from './shards/fingerprints.js'
+
+type Location = RegionOptions['location']
+
+/** A mistyped address of a database. */
+const MAY_HAVE_PASSWORD = /:.*@|password=/i
+
+const PORTS = { clock: systemClock, random: systemRandom }
+/** For a connection that takes no lease. */
+const READER = { ...PORTS, member: { id: 'command', address: '' }, shards: undefined, leaseMs: 60_000 }
+
+/** A command neither erases files nor shortens the journal, which the sinks of the app may still need. */
+const NEVER_MS = 1e12
+const ALL_BYTES = 2 ** 46
+/** Longer than a command waits for an app that has left. */
+const CALL_TIMEOUT_MS = 15_000
+
+/**
+ * @internal The name of the region in a location; undefined if there is none. Creates nothing.
+ * @example await regionAt('./data/eu') // 'eu'
+ * @throws INVALID_OPTION, STORE_FAILED
+ */
+export const regionAt = async (location: Location): Promise<string | undefined> => {
+  const database = await databaseEngine(location)
+  return database ? database.regionAt?.(String(location), PORTS) : regionInDirectory(String(location))
+}
+
+/** Those of the place in which the region is now, or else of the last one that has any. */
+const notesAt = async (root: Location, region: string | undefined): Promise<AppNotes> => {
+  const database = await databaseEngine(root)
+  if (database && region === undefined) return {}
+  const split = database ? database.splitLocation : splitDirectory
+  const read = async (storage: Pick<SharedStorage, 'notes'>) => ({
+    notes: await readAppNotes(storage.notes),
+    departure: await readDeparture(storage),
+  })
+  const follow = async (location: string, shards: number): Promise<AppNotes> => {
+    const storage = await database?.connect(location, { ...READER, region: region! })
+    const { notes, departure } = await read(storage ?? { notes: notesIn(location) }).finally(() => storage?.close())
+    if (!split || !departure?.isSplit || departure.shards <= shards) return notes
+    const later = await follow(split(String(root), departure.shards), departure.shards)
+    return later.session ? later : notes
+  }
+  return follow(String(root), 0)
+}
+
+/**
+ * @internal The options of the app that has last run the region. Empty if there was none of this version.
+ * @example (await notedOptions('./data/eu')).session?.maxLifetime
+ * @throws STORE_FAILED
+ */
+export const notedOptions = async (location: Location): Promise<AppNotes> => notesAt(location, await regionAt(location))
+
+/**
+ * @internal @deprecated Use `notedOptions`.
+ * @example (await notedSession('./data/eu'))?.maxLifetime
+ */
+export const notedSession = async (location: Location) => (await notedOptions(location)).session
+
+/** The options with which the shards behave as the app's, as far as a command can know. */
+const optionsLike = ({ session, app }: AppNotes, secret: string | undefined): Partial<RegionOptions> => ({
+  session,
+  erasureInterval: NEVER_MS,
+  limits: { ...app?.limits, maxHeldJournalBytes: ALL_BYTES },
+  ...(app?.eventData && { events: { sinks: [], data: app.eventData, retainBytes: ALL_BYTES } }),
+  // Peers count in quorums and receipts, but no link is made, so any secret will do.
+  ...(app?.peers.length && {
+    peers: Object.fromEntries(app.peers.map((name) => [name, null])),
+    secret: secret ?? Buffer.from(systemRandom.bytes(16)).toString('hex'),
+  }),
+})
+
+/**
+ * @internal Like `openRegion`, for a command. Without `region`, the location must have one.
+ * @example const sessions = await visitRegion({ location: './data/eu' })
+ * @throws the errors of `openRegion`
+ */
+export const visitRegion = async (
+  options: Omit<RegionOptions, 'region'> & { readonly region?: string | undefined },
+  host: RegionHost = {},
+): Promise<Region> => {
+  const { location, secret, subjectKey = secret } = options
+  const isDatabase = (await databaseEngine(location)) !== undefined
+  const found = await regionAt(location)
+  const shown = MAY_HAVE_PASSWORD.test(`${location}`) ? 'it is taken for a directory, and' : JSON.stringify(location)
+  const place = isDatabase ? 'the database, with its schema and prefix,' : shown
+  const region = options.region ?? found ?? refuseOption('location', `${place} holds no region`)
+  if (isDatabase && secret === undefined)
+    refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
+  const notes = await notesAt(location, found)
+  const noted = notes.app?.subjectKey
+  const knowsSubjects = subjectKey !== undefined && (noted === undefined || noted === fingerprintOf(subjectKey))
+  const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
+  const processes = { timeout: CALL_TIMEOUT_MS, ...options.processes }
+  return hostRegion(
+    { ...optionsLike(notes, secret), ...given, location, region, processes },
+    { ...host, isCommand: true, visit: { knowsSubjects } },
+  )
+}

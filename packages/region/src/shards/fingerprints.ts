@@ -1,0 +1,115 @@
+/** Marks of the settings that all processes of a region must share. Each process shows its own in the roster. */
+import { hash } from 'node:crypto'
+import { defaultsOf, type Member } from '@sojourn/core/internal'
+import { SESSION_OPTIONS } from '@sojourn/replica/options'
+
+/** By the name of the option, for those that are set. */
+export type Fingerprints = { readonly [option: string]: string | undefined }
+
+/** Enough to notice a difference, and too few to confirm a guess of a secret. */
+const FINGERPRINT_DIGITS = 4
+
+export interface SharedSettings {
+  readonly secret: string | undefined
+  readonly acceptedSecret: string | undefined
+  readonly subjectKey: string | undefined
+  readonly encryption: unknown
+  /** With durations in milliseconds. */
+  readonly session: { readonly [option: string]: unknown }
+  /** The names of the sinks, including the archive. Undefined if no events are recorded. */
+  readonly sinks: readonly string[] | undefined
+}
+
+const textOf = (value: unknown): string | undefined => JSON.stringify(Array.isArray(value) ? value.toSorted() : value)
+
+/** The options of `session` that differ from their defaults. */
+export const changedIn = (session: SharedSettings['session']): SharedSettings['session'] => {
+  const defaults: SharedSettings['session'] = defaultsOf(SESSION_OPTIONS)
+  return Object.fromEntries(Object.entries(session).filter(([name, value]) => textOf(value) !== textOf(defaults[name])))
+}
+
+export const fingerprintOf = (value: unknown): string =>
+  hash('sha256', `setting ${textOf(value)}`).slice(0, FINGERPRINT_DIGITS)
+
+export const fingerprintsOf = (settings: SharedSettings, isCommand: boolean): Fingerprints => {
+  if (isCommand) return { role: 'command' }
+  const { secret, acceptedSecret, subjectKey = secret, encryption, session, sinks } = settings
+  const values = [
+    // The keys may differ, because they are replaced one process at a time.
+    ...Object.entries({ secret, acceptedSecret, subjectKey, encryption: encryption && true, events: sinks }),
+    ...Object.entries(changedIn(session)).map(([name, value]) => [`session.${name}`, value] as const),
+  ]
+  const marks = values.flatMap(([name, value]) => (value === undefined ? [] : [[name, fingerprintOf(value)]]))
+  return { role: 'app', ...Object.fromEntries(marks) }
+}
+
+/** The options that may move the region. */
+interface DesiredLayout {
+  /** 0 if the option is not set. */
+  readonly shards: number
+  /** True if this is the place of `movedFrom`. */
+  readonly isLeaving: boolean
+}
+
+const QUERY = '/?'
+const LEAVING = 'x'
+
+/**
+ * The marks are the query of the address, which every engine stores and earlier versions ignore.
+ * @param format the latest one that the process allows. It and the wish stand apart, because they make no process a guest
+ */
+export const withFingerprints = (
+  { id, address }: Member,
+  marks: Fingerprints,
+  format: number,
+  wish: DesiredLayout,
+): Member => ({
+  id,
+  address: [
+    address,
+    new URLSearchParams(marks as Record<string, string>),
+    format,
+    `${wish.shards}${wish.isLeaving ? LEAVING : ''}`,
+  ].join(QUERY),
+})
+
+/** Undefined for a process whose version cannot move a region. */
+export const desiredLayoutOf = ({ address }: Member): DesiredLayout | undefined => {
+  const text = address.split(QUERY)[3]
+  return text === undefined ? undefined : { shards: Number.parseInt(text, 10), isLeaving: text.endsWith(LEAVING) }
+}
+
+/** The latest format that a process allows. Undefined if its version reads none after 4. */
+export const formatOf = ({ address }: Member): number | undefined => Number(address.split(QUERY)[2]) || undefined
+
+export const withoutFingerprints = ({ id, address }: Member): Member => ({ id, address: address.split(QUERY)[0]! })
+
+/** Every roster has the same few queries, and parsing them was most of the work of reading it. */
+const parsed = new Map<string, Fingerprints>()
+const MAX_PARSED = 256
+
+/** Undefined for a process of an earlier version. */
+export const fingerprintsIn = ({ address }: Member): Fingerprints | undefined => {
+  const [, query] = address.split(QUERY)
+  if (query === undefined) return undefined
+  if (parsed.size > MAX_PARSED) parsed.clear()
+  if (!parsed.has(query)) parsed.set(query, Object.fromEntries(new URLSearchParams(query)))
+  return parsed.get(query)
+}
+
+/** The options for which two processes would run a shard differently. */
+export const differences = (a: Fingerprints, b: Fingerprints): string[] =>
+  Object.keys({ ...a, ...b }).filter((name) => name !== 'acceptedSecret' && a[name] !== b[name])
+
+const accepts = ({ secret, acceptedSecret }: Fingerprints, other: Fingerprints): boolean =>
+  other.secret === secret || other.secret === acceptedSecret
+
+/**
+ * The option that keeps two processes from being one region, if there is one.
+ * @param needsSecret true if the processes recognise each other by their secret
+ */
+export const conflictOf = (a: Fingerprints, b: Fingerprints, needsSecret: boolean) => {
+  if (needsSecret && !(accepts(a, b) && accepts(b, a))) return 'secret'
+  if (a.subjectKey && b.subjectKey && a.subjectKey !== b.subjectKey) return 'subjectKey'
+  return a.encryption === b.encryption ? undefined : 'encryption'
+}

@@ -1,0 +1,138 @@
+/** The admin API of a region that a command has joined, instead of asking a server (ADR 55). */
+import { isSojournError, refuseOption, SojournError, systemClock } from '@sojourn/core/internal'
+import type { HttpAnswer } from '@sojourn/net'
+import { type Region, visitRegion } from '@sojourn/region'
+import { AppProcess, regionStatus, WholeRegion } from '@sojourn/region/admin'
+import { ADMIN_ROUTES, type AdminCall, type AdminRoute, type AdminStatus, checkJson } from '@sojourn/wire'
+import { ActivityHistory } from '../activity/history.js'
+import { type AdminHandlers, answerCall } from '../admin/calls.js'
+import type { AskedRegion } from '../admin/compare.js'
+import { adminHandlers } from '../admin/routes.js'
+import type { ServerCalls } from '../shards/server-calls.js'
+
+export interface AttachedRegionOptions {
+  readonly visit: Parameters<typeof visitRegion>[0]
+  /** The fields that `inspect` shows. */
+  readonly showData: readonly string[]
+  /** The other regions that the command has joined. */
+  readonly others: () => readonly AttachedRegion[]
+  /** Called with unexpected errors. */
+  readonly failed: (error: unknown) => void
+}
+
+/** How long a receipt waits for linked regions. */
+const RECEIPT_MS = 2_000
+
+const onlyServers = (): never =>
+  refuseOption('location', 'only a server takes this call. In an app, change the options of openRegion')
+
+/** @internal @example const guest = await Guest.join({ visit: { location: './data/eu' }, ...options }) */
+export class AttachedRegion {
+  readonly handlers: AdminHandlers
+  readonly #region: Region
+  readonly #options: AttachedRegionOptions
+  readonly #closed = new AbortController()
+  readonly #caller = { token: undefined, lastEventId: undefined, signal: this.#closed.signal }
+  /** The other regions, by the last status. */
+  #members: AdminStatus['members'] = []
+
+  private constructor(region: Region, options: AttachedRegionOptions) {
+    this.#region = region
+    this.#options = options
+    const { whole } = AppProcess.of(region, 'command')
+    const servers = new WholeRegion<Pick<ServerCalls, 'history'>>(region, {})
+    this.handlers = adminHandlers(
+      {
+        region: region.region,
+        whole,
+        sessions: region,
+        clock: systemClock,
+        showData: options.showData,
+        receiptWaitMs: RECEIPT_MS,
+        readKeys: () => options.visit.encryption,
+        others: () => this.#members.map(({ region: name }) => this.#other(name)),
+        log: { info() {} },
+      },
+      {
+        status: () => this.#status(),
+        async history() {
+          const history = new ActivityHistory()
+          history.add([...(await servers.onProcesses('history')).values()].flat())
+          return history.lastDay(systemClock.now())
+        },
+        livez: onlyServers,
+        readyz: onlyServers,
+        metrics: onlyServers,
+        rekey: onlyServers,
+        members: onlyServers,
+      },
+    )
+  }
+
+  /**
+   * Joins the region in a location. It creates none.
+   * @throws the errors of `openRegion`; TOKEN_REFUSED for a wrong secret
+   */
+  static async join(options: AttachedRegionOptions): Promise<AttachedRegion> {
+    let region: Region | undefined
+    region = await visitRegion(options.visit, {
+      awaitsRestored: true,
+      answer(request) {
+        if (region === undefined) throw new SojournError('UNAVAILABLE', 'the command is starting')
+        return AppProcess.of(region, 'command').answer(request)
+      },
+    })
+    const guest = new AttachedRegion(region, options)
+    try {
+      // Only this way, a wrong secret is told from a process that does not answer.
+      await AppProcess.of(region).whole.onShards('status', [], [0])
+    } catch (error) {
+      // An app of an earlier version still takes the calls about sessions.
+      if (isSojournError(error, 'LINK_VERSION')) return guest
+      await guest.close()
+      throw error
+    }
+    return guest
+  }
+
+  get region(): string {
+    return this.#region.region
+  }
+
+  /** Answers as the admin listener of a server does. @throws the error of the call */
+  async answer(name: AdminCall, request: unknown): Promise<HttpAnswer> {
+    const route: AdminRoute = ADMIN_ROUTES[name]
+    const asked = checkJson(route.request, JSON.parse(JSON.stringify(request)), 'INVALID_OPTION', 'the request')
+    const answer = await this.handlers[name](asked as never, this.#caller)
+    return answerCall(route, answer, { clock: systemClock, check() {}, failed: this.#options.failed })
+  }
+
+  /** Waits for shards that move, because a command has no figures of its own to show. */
+  async #status(): Promise<AdminStatus> {
+    const { whole } = AppProcess.of(this.#region)
+    let reports = await whole.onProcesses('report')
+    if (new Set([...reports.values()].flatMap(({ shards }) => shards)).size < whole.count) {
+      await whole.onShards('status', [])
+      reports = await whole.onProcesses('report')
+    }
+    const all = [...reports.values()].map(({ status }) => status).sort((a, b) => b.uptimeSeconds - a.uptimeSeconds)
+    if (all.length === 0) throw new SojournError('UNAVAILABLE', 'the processes of the region have left. Try again')
+    const reasons = [...new Set(all.flatMap((status) => status.reasons))]
+    this.#members = all[0]!.members
+    return regionStatus({ ...all[0]!, ready: reasons.length === 0, reasons }, reports, whole.count)
+  }
+
+  #other(region: string): AskedRegion {
+    const guest = this.#options.others().find((each) => each.region === region)
+    const ask: AskedRegion['client']['ask'] = async (name, request) => {
+      if (guest === undefined) throw new SojournError('UNAVAILABLE', 'the command was not given its --location')
+      return guest.handlers[name](request, this.#caller) as never
+    }
+    return { region, client: { ask } }
+  }
+
+  async close(): Promise<void> {
+    this.#closed.abort()
+    await this.#region.close()
+  }
+}

@@ -1,0 +1,59 @@
+/** The console of a command: on the loopback address, for the browser that opens its link first. */
+import { pageAnswer } from '@sojourn/console'
+import { defaultsOf, systemClock, systemRandom } from '@sojourn/core/internal'
+import { TlsFiles } from '@sojourn/net'
+import { parseTokens, Tokens } from '@sojourn/region/clients'
+import { TLS_OPTIONS } from '@sojourn/replica/options'
+import { refusal } from '../admin/answers.js'
+import { AdminCalls } from '../admin/calls.js'
+import { consoleRoutes, pageOr404 } from '../admin/console.js'
+import { ADMIN_LIMITS, CONSOLE_OPTIONS } from '../admin/options.js'
+import { SignIns } from '../admin/sign-ins.js'
+import { listenForHttp } from '../http-listener.js'
+import type { AttachedRegion } from './attached-region.js'
+
+const HOST = '127.0.0.1'
+/** A second sign-in needs a new start of the command. */
+const SIGN_IN_MS = 12 * 3_600_000
+
+const newToken = (): string => Buffer.from(systemRandom.bytes(32)).toString('base64url')
+
+/**
+ * @internal Serves the console, without the admin API for programs.
+ * @example const { link } = await serveConsole(() => Guest.join(options), 0, console.error)
+ * @param join called when the pages are read, because it may give up the right to do so
+ * @returns a link that signs in once. Its code is in the fragment, which a browser sends to nobody
+ * @throws INVALID_OPTION if the port cannot be listened on, and the errors of `join`
+ */
+export const serveConsole = async (
+  join: () => Promise<AttachedRegion>,
+  port: number,
+  failed: (error: unknown) => void,
+): Promise<{ readonly link: string; close(): Promise<void> }> => {
+  for (const page of ['/console/', '/demo/']) pageAnswer(page)
+  const { region, handlers } = await join()
+  const [code, token] = [newToken(), newToken()]
+  const tokens = new Tokens(parseTokens(`operator:admin:${token}`))
+  let codes: Tokens | undefined = new Tokens(parseTokens(`link:admin:${code}`))
+  const redeem = (shown: string) => {
+    if (codes?.check(shown) === undefined) return undefined
+    codes = undefined
+    return token
+  }
+  const clock = systemClock
+  const limits = defaultsOf(ADMIN_LIMITS)
+  const called = () => {}
+  const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, called, failed })
+  const signIns = new SignIns({ ...defaultsOf(CONSOLE_OPTIONS), signInLifetime: SIGN_IN_MS }, clock, systemRandom)
+  const { address, close } = await listenForHttp({
+    name: 'console',
+    createServer: new TlsFiles('console', defaultsOf(TLS_OPTIONS)).createServer,
+    host: HOST,
+    port,
+    limits,
+    routes: new Map(consoleRoutes(calls, { region, handlers, tokens, signIns, called, redeem })),
+    missed: (_, request) => pageOr404(request),
+    refused: (error) => refusal(error, failed),
+  })
+  return { link: `http://${HOST}:${address.port}/console/#sign-in=${code}`, close }
+}

@@ -1,0 +1,183 @@
+/** Watches what the processes of a region do to its places: the steps of moves, and the replicas that run there. */
+import type { OpenedStorage, RowWrite, SharedEngine, SharedStorage } from '@sojourn/core/internal'
+import type { ShardHost } from '@sojourn/replica'
+import type { RunningHost } from '../machine/host.js'
+import type { Prng } from '../machine/prng.js'
+import type { Location } from '../processes/location.js'
+import type { RegionProcess } from '../processes/region-process.js'
+import type { Site } from '../processes/site.js'
+import { splitLocation } from '../processes/tables.js'
+import type { World } from '../world/world.js'
+import type { LocationUse } from './history.js'
+import type { Moment } from './plan.js'
+
+/** The average time of reading or writing a note, in which a process may die. Milliseconds. */
+const NOTE_MS = 0.3
+
+const NOTED: { readonly [note: string]: Moment } = {
+  arrival: 'reserve',
+  moved: 'depart',
+  arrived: 'arrive',
+  cleared: 'clear',
+}
+
+const momentOfNote = (name: string, text: string): Moment | undefined =>
+  name.startsWith('outcome-') ? (text === 'stayed' ? 'stay' : 'decide') : NOTED[name]
+
+/** A connection of a process to a place. */
+interface Visit {
+  readonly process: RegionProcess
+  readonly incarnation: number
+  readonly running: RunningHost
+  readonly location: Location
+  readonly place: string
+  /** When it last asked for each shard. */
+  readonly askedAt: Map<number, number>
+}
+
+export class LocationWatcher {
+  readonly runs: LocationUse[] = []
+  /** The last entry of each opening. */
+  readonly entries = new Map<OpenedStorage, LocationUse>()
+  readonly #site: Site
+  readonly #world: World
+  readonly #random: Prng
+  readonly #reached: (moment: Moment, process: RegionProcess) => void
+  readonly #visits = new WeakMap<SharedStorage, Visit>()
+  /** Processes that have completed a successor, and mark its predecessor next. */
+  readonly #marking = new WeakSet<RunningHost>()
+  #undos = 0
+
+  constructor(site: Site, world: World, reached: (moment: Moment, process: RegionProcess) => void) {
+    this.#site = site
+    this.#world = world
+    this.#random = world.random.fork(`places ${site.name}`)
+    this.#reached = reached
+  }
+
+  /** A location with splits, for the process that is starting. */
+  engineFor(process: RegionProcess, number: number): SharedEngine {
+    const { incarnation } = process
+    const running = process.running!
+    const engine = this.#site.engineFor(running, process, number)
+    const location = this.#site.locations[number]!
+    return {
+      ...engine,
+      splitLocation,
+      connect: async (place, options) => {
+        await this.#delay(running)
+        const storage = await engine.connect(place, options)
+        return this.#watched(storage, { process, incarnation, running, location, place, askedAt: new Map() })
+      },
+    }
+  }
+
+  /** Writes the notes of `sojourn move undo`. The target was emptied, and no process runs. */
+  undoMove(target: Location): void {
+    const { homes, locations } = this.#site
+    if (target.has(homes.at(-1)!)) homes.pop()
+    this.#undos++
+    const place = homes.at(-1)!
+    const location = locations.find((each) => each.has(place))!
+    location.changeNotes(place, (notes) => {
+      for (const name of notes.keys()) if (name.startsWith('outcome-')) notes.set(name, 'stayed')
+      notes.delete('moved')
+    })
+  }
+
+  /** See `RegionHost`. */
+  readonly shardHost = (shard: number, storage: SharedStorage): ShardHost => {
+    const visit = this.#visits.get(storage)!
+    const from = visit.askedAt.get(shard)!
+    const opened = () => {
+      const { homes } = this.#site
+      this.runs.push(this.#useOf(visit, shard, from))
+      if (homes.includes(visit.place)) return
+      homes.push(visit.place)
+      visit.process.report(`the region runs in ${visit.place}`)
+      this.#reached('run', visit.process)
+    }
+    return { opened, missed() {} }
+  }
+
+  #useOf({ place, incarnation }: Visit, shard: number, from: number): LocationUse {
+    return { region: this.#site.name, undos: this.#undos, place, shard, incarnation, from, until: this.#world.time.now }
+  }
+
+  /** It never ends in a process that has died. */
+  #delay({ clock }: RunningHost): Promise<void> {
+    return new Promise((resolve) => clock.after(this.#random.exponential(NOTE_MS), resolve))
+  }
+
+  #watched(storage: SharedStorage, visit: Visit): SharedStorage {
+    const { shards, leaseMs, marks } = storage
+    const watched: SharedStorage = {
+      ...{ shards, leaseMs, marks, notes: this.#notesOf(storage.notes!, visit) },
+      renew: () => storage.renew(),
+      close: () => storage.close(),
+      open: async (shard) => {
+        await this.#delay(visit.running)
+        visit.askedAt.set(shard, this.#world.time.now)
+        const opening = await storage.open(shard)
+        return opening && this.#watchedShard(opening, shard, visit)
+      },
+    }
+    this.#visits.set(watched, visit)
+    return watched
+  }
+
+  #notesOf(notes: NonNullable<SharedStorage['notes']>, visit: Visit): SharedStorage['notes'] {
+    const { running, location, place } = visit
+    return {
+      read: (name) => this.#delay(running).then(() => notes.read(name)),
+      write: async (name, text) => {
+        await this.#delay(running)
+        if (text !== undefined) location.checkSpace()
+        await notes.write(name, text)
+      },
+      claim: (name, text) =>
+        this.#during(momentOfNote(name, text), visit, async () => {
+          await this.#delay(running)
+          if (!location.directories.get(place)?.notes.has(name)) location.checkSpace()
+          return notes.claim!(name, text)
+        }),
+    }
+  }
+
+  #watchedShard(opening: OpenedStorage, shard: number, visit: Visit): OpenedStorage {
+    const { journal, rows, place, isReleased, formerOwner } = opening
+    const append = (after: number, bytes: Uint8Array) => {
+      const from = this.#world.time.now
+      const accepted = () => void this.entries.set(opening, this.#useOf(visit, shard, from))
+      return journal.append(after, bytes)?.then(accepted) ?? accepted()
+    }
+    const write: typeof rows.write = (writes, sync) =>
+      this.#during(this.#momentOfRows(visit, writes, sync), visit, () => rows.write(writes, sync))
+    return {
+      ...{ place, formerOwner, ...(isReleased && { isReleased }) },
+      journal: Object.create(journal, { append: { value: append } }),
+      rows: { ...rows, write },
+      close: () => opening.close(),
+    }
+  }
+
+  #momentOfRows({ place, running }: Visit, writes: readonly RowWrite[], sync: boolean): Moment | undefined {
+    const { homes } = this.#site
+    if (place === homes.at(-1)) return sync && this.#marking.delete(running) ? 'mark' : undefined
+    if (homes.includes(place)) return 'erase'
+    if (!sync || writes.length <= 1) return 'copy'
+    this.#marking.add(running)
+    return 'finish'
+  }
+
+  /** Reports a moment before an operation, and after it. */
+  #during<T>(moment: Moment | undefined, { process, running }: Visit, operate: () => Promise<T>): Promise<T> {
+    if (moment === undefined) return operate()
+    this.#reached(moment, process)
+    return operate().then(async (result) => {
+      this.#reached(moment, process)
+      await this.#delay(running)
+      return result
+    })
+  }
+}

@@ -1,0 +1,118 @@
+/** Gives the processes of a directory marks, and draws the situations in which their copies could outlive a change. */
+
+import { Prng } from '../machine/prng.js'
+import type { OperationStep, Plan, Step } from '../world/plan.js'
+import type { ProcessFaultKind, ProcessFaultStep, SitePlan } from './plan.js'
+
+type Mishap = readonly ProcessFaultKind[]
+
+/** Faults of the owner of a shard while a process with a copy hears nothing. */
+const MISHAPS: readonly Mishap[] = [
+  [],
+  ['process-kill'],
+  ['process-close'],
+  ['marks-delete', 'process-kill'],
+  ['marks-full'],
+  ['marks-broken'],
+  ['marks-broken', 'process-close'],
+]
+/** Only marks hide the state before a commit whose owner has died without an answer (ADR 26). */
+const CRASH: Mishap = ['marks-crash']
+
+/** The time of one episode, and that of its faults. Milliseconds. */
+const EPISODE_MS = 3_000
+const FAULT_MS = 1_000
+/** Their calls have numbers from here on, and their sessions these slots. */
+const FIRST_CALL = 50_001
+const FIRST_SLOT = 300
+
+/** In some directories, some or all processes are of a version without marks. */
+export const withStamps = (plan: Plan): Plan => {
+  const random = new Prng(`marks of processes ${plan.seed}`)
+  const sites = { ...plan.processes!.sites }
+  const steps = [...plan.steps]
+  for (const [index, [region, site]] of Object.entries(sites).entries()) {
+    if (site.storage !== 'directory') continue
+    const share = random.pick([1, 1, 0.7, 0.5, 0])
+    const processes = site.processes.map((process) => ({ ...process, hasMarks: random.chance(share) }))
+    sites[region] = { ...site, processes }
+    const mishaps = share === 1 && random.chance(0.4) ? [CRASH, CRASH] : [random.pick(MISHAPS), random.pick(MISHAPS)]
+    const at = random.between(1_500, Math.max(1_500, plan.endsAt - 2 * EPISODE_MS))
+    steps.push(...drawEpisodes(random, { region, site, at, first: 2 * index }, mishaps))
+  }
+  return { ...plan, processes: { ...plan.processes!, sites }, steps: steps.sort((a, b) => a.at - b.at) }
+}
+
+interface Stage {
+  readonly region: string
+  readonly site: SitePlan
+  readonly at: number
+  /** The number of the first episode in the world. */
+  readonly first: number
+}
+
+/** All processes read a session. Then one hears nothing and goes on reading, while the others change the session. */
+const drawEpisodes = (random: Prng, { region, site, at: start, first }: Stage, mishaps: readonly Mishap[]): Step[] =>
+  mishaps.flatMap((mishap, index) => {
+    const [at, number] = [start + index * EPISODE_MS, first + index]
+    const all = site.processes.map((_, process) => process)
+    const reader = random.pick(all)
+    const writers = all.filter((process) => process !== reader)
+    let n = FIRST_CALL + 100 * number
+    const call = (kind: OperationStep['do'], afterMs: number, process: number): OperationStep => ({
+      ...{ do: kind, at: at + afterMs, n: n++, client: `m${process}`, region, slot: FIRST_SLOT + number, process },
+      ...{ read: 'local', write: 'local', ...(kind === 'increment' && { by: 1 }) },
+    })
+    const fault = (kind: ProcessFaultKind, process?: number): ProcessFaultStep => ({
+      ...{ do: 'process-fault', at, fault: kind, region, process, ms: FAULT_MS, reset: false },
+    })
+    const writes = Array.from({ length: 8 }, () => random.between(1, 400))
+    return [
+      call('create', -700, random.pick(all)),
+      // The first read connects, and the second one gets a copy.
+      ...all.flatMap((process) => [call('get', -500, process), call('get', -300, process)]),
+      // These are pushed to the copies.
+      call('add', -250, random.pick(writers)),
+      call('increment', -200, random.pick(writers)),
+      call('get', -150, reader),
+      fault('process-apart', reader),
+      ...mishap.map((kind) => fault(kind)),
+      ...writes.map((ms) => call('increment', ms, random.pick(writers))),
+      ...writes.flatMap((ms) => [call('get', ms + random.exponential(5), reader), call('get', ms + 60, reader)]),
+      ...writes.map((ms) => call('get', ms + 30, random.pick(writers))),
+    ]
+  })
+
+/** The mishap that a seeded bug needs, and the number of processes without marks. */
+const AIMS: { readonly [bug: string]: readonly [mishap: Mishap, earlier: number] } = {
+  'mark-after-the-answer': [[], 0],
+  'keep-the-marks-of-a-dead-owner': [CRASH, 0],
+  'hand-over-without-new-marks': [['process-close'], 0],
+  'trust-marks-beside-grants': [['process-kill'], 1],
+  'trust-marks-that-were-deleted': [['marks-delete', 'process-kill'], 0],
+  'answer-without-a-mark': [['marks-broken'], 0],
+  'forget-copies-of-the-former-owner': [['process-kill'], 4],
+}
+
+export const AIMED_AT_STAMPS: readonly string[] = Object.keys(AIMS)
+
+/** A world of directories with four processes, in which only the episodes happen that a bug needs. */
+export const aimedAtStamps = (bug: string, plan: Plan): Plan => {
+  const random = new Prng(`aim at marks ${plan.seed}`)
+  const [mishap, earlier] = AIMS[bug]!
+  const { sites: drawn, leaseMs } = plan.processes!
+  const sites = Object.entries(drawn).map(([region, site]): [string, SitePlan] => {
+    const { clock, drift } = site.processes[0]!
+    const processes = [3, 2, 1, 0].map((rank) => ({ clock, drift, hasMarks: rank >= earlier }))
+    return [region, { ...site, storage: 'directory', processes }]
+  })
+  const steps = sites.flatMap(([region, site], index) =>
+    drawEpisodes(random, { region, site, at: 2_000, first: 4 * index }, [mishap, mishap, mishap, mishap]),
+  )
+  return {
+    ...plan,
+    processes: { sites: Object.fromEntries(sites), shards: 1, leaseMs, nearMs: 0.1, expires: false },
+    steps: steps.sort((a, b) => a.at - b.at),
+    endsAt: 2_000 + 4 * EPISODE_MS,
+  }
+}

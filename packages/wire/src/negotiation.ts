@@ -1,0 +1,64 @@
+/** Negotiates the protocol version and capabilities between two builds. */
+import { SojournError } from '@sojourn/core/internal'
+import { list, text, uint } from './shape.js'
+
+/** The versions and capabilities that a side offers. */
+export interface ProtocolOffer {
+  /** The oldest supported version. */
+  readonly min: number
+  /** The newest supported version. */
+  readonly max: number
+  /** Capabilities beyond the oldest version, by name. */
+  readonly capabilities: readonly string[]
+}
+
+/** The version and capabilities that both sides use. */
+export interface Agreement {
+  readonly version: number
+  /** Capabilities of both sides. No others may be used. */
+  readonly capabilities: readonly string[]
+}
+
+const capabilities = list(text(32), 16)
+
+/** The fields of a {@link ProtocolOffer} in a greeting. Their form is the same in all versions. */
+export const protocolOffer = { min: uint, max: uint, capabilities }
+
+/** The fields of an {@link Agreement} in the answer. */
+export const agreement = { version: uint, capabilities }
+
+/** A protocol's supported versions, and the version that introduced each capability. */
+export interface Dialect<C extends string> {
+  readonly oldest: number
+  readonly newest: number
+  readonly capabilities: { readonly [name in C]: number }
+}
+
+/** @param maxVersion imitates an older build, without later capabilities */
+export const protocolOfferOf = <C extends string>(dialect: Dialect<C>, maxVersion = dialect.newest): ProtocolOffer => ({
+  min: dialect.oldest,
+  max: Math.min(dialect.newest, maxVersion),
+  capabilities: Object.entries<number>(dialect.capabilities).flatMap(([name, since]) =>
+    since <= maxVersion ? name : [],
+  ),
+})
+
+const rangeOf = ({ min, max }: ProtocolOffer): string => (min === max ? `version ${min}` : `versions ${min} to ${max}`)
+
+/** Chooses the newest common version and the common capabilities. @throws LINK_VERSION */
+export const negotiate = (ours: ProtocolOffer, theirs: ProtocolOffer): Agreement => {
+  const version = Math.min(ours.max, theirs.max)
+  if (version < Math.max(ours.min, theirs.min))
+    throw new SojournError('LINK_VERSION', `the other side speaks ${rangeOf(theirs)}, this side ${rangeOf(ours)}`)
+  return { version, capabilities: ours.capabilities.filter((name) => theirs.capabilities.includes(name)) }
+}
+
+/** Checks that the other side chose from the offer. @throws LINK_VERSION */
+export const checkAgreement = (ours: ProtocolOffer, { version, capabilities }: Agreement): void => {
+  if (version < ours.min || version > ours.max)
+    throw new SojournError('LINK_VERSION', `the other side chose version ${version}, this side speaks ${rangeOf(ours)}`)
+  const stray = capabilities.some(
+    (name, place) => !ours.capabilities.includes(name) || capabilities.indexOf(name) < place,
+  )
+  if (stray) throw new SojournError('LINK_VERSION', 'the other side chose capabilities that this side did not name')
+}
