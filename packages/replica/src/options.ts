@@ -180,6 +180,8 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
   for (const use of ['read', 'write'] as const) regionsNeeded(consistency[use], peers.size + 1, `consistency.${use}`)
   if (tls && ports.transport) refuseOption('tls', 'the transport in ports.transport does not use it. Give one of them')
   const { clock = systemClock, random = systemRandom, storage } = ports
+  const voters = { isPeer: (name: string) => peers.has(name), peerCount: () => peers.size }
+  const encrypting = { encryption: others.encryption, random, keepsKey: !!host?.visit }
   const certificates = tls && certificatesOf(tls, region, peers.keys())
   return {
     region,
@@ -223,18 +225,9 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
     ...{ isOwner, isCutOff, copiesEnded, formatHost, host, move },
     limits,
     ports: {
-      clock: new TrustedClock({
-        clock,
-        maxSkewMs: maxClockSkew,
-        isPeer: (name) => peers.has(name),
-        peerCount: () => peers.size,
-      }),
+      clock: new TrustedClock({ clock, maxSkewMs: maxClockSkew, ...voters }),
       random,
-      storage: new EncryptedEngine(engineOf(storage), {
-        encryption: others.encryption,
-        random,
-        keepsKey: !!host?.visit,
-      }),
+      storage: new EncryptedEngine(engineOf(storage), encrypting),
       transport: ports.transport ?? webSocketTransport(clock, certificates?.transport),
     },
   }
