@@ -1,5 +1,6 @@
 /** A function from Request to Response in one region. Bun.serve and Deno.serve take the same function. */
 import cluster from 'node:cluster'
+import net from 'node:net'
 import { serve } from '@hono/node-server'
 import { openRegion } from 'sojourn'
 import { sessionHandler } from 'sojourn/fetch'
@@ -31,6 +32,11 @@ const server = serve({ fetch, port: Number(PORT) }, ({ port }) => console.log(`e
 const stop = () => {
   // Proxies keep using their connections until a response closes them.
   server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
-  server.close(() => sessions.close().then(() => cluster.worker?.disconnect())) // process.exit() could lose a request
+  // On Node.js 26, server.close() also drops connections whose first request is on its way. Give those a second.
+  setTimeout(() => server.closeIdleConnections(), 1000).unref()
+  net.Server.prototype.close.call(server, async () => {
+    await sessions.close()
+    cluster.worker?.disconnect() // process.exit() could lose a request
+  })
 }
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, stop)

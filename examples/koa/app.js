@@ -1,5 +1,6 @@
 /** A Koa app in one region. */
 import cluster from 'node:cluster'
+import net from 'node:net'
 import Koa from 'koa'
 import { openRegion } from 'sojourn'
 import { session } from 'sojourn/koa'
@@ -33,6 +34,11 @@ const server = app.listen(PORT, () => console.log(`eu http://localhost:${server.
 const stop = () => {
   // Proxies keep using their connections until a response closes them.
   server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
-  server.close(() => sessions.close().then(() => cluster.worker?.disconnect())) // process.exit() could lose a request
+  // On Node.js 26, server.close() also drops connections whose first request is on its way. Give those a second.
+  setTimeout(() => server.closeIdleConnections(), 1000).unref()
+  net.Server.prototype.close.call(server, async () => {
+    await sessions.close()
+    cluster.worker?.disconnect() // process.exit() could lose a request
+  })
 }
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, stop)

@@ -1,5 +1,6 @@
 /** An app whose users log in at an OpenID provider. A logout there ends the session of that device, and its socket. */
 import cluster from 'node:cluster'
+import net from 'node:net'
 import { fileURLToPath } from 'node:url'
 import express from 'express'
 import * as oidc from 'openid-client'
@@ -133,6 +134,11 @@ const stop = () => {
   for (const socket of sockets.clients) socket.close(1001)
   // Proxies keep using their connections until a response closes them.
   server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
-  server.close(() => sessions.close().then(() => cluster.worker?.disconnect()))
+  // On Node.js 26, server.close() also drops connections whose first request is on its way. Give those a second.
+  setTimeout(() => server.closeIdleConnections(), 1000).unref()
+  net.Server.prototype.close.call(server, async () => {
+    await sessions.close()
+    cluster.worker?.disconnect() // process.exit() could lose a request
+  })
 }
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, stop)
