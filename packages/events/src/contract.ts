@@ -1,4 +1,7 @@
-/** The tests that every sink must pass, for any test runner. */
+/**
+ * The contract tests that every event sink must pass. They are published for authors of sinks, and work with any test
+ * runner.
+ */
 import assert from 'node:assert/strict'
 import {
   type CloudEvent,
@@ -9,10 +12,10 @@ import {
   systemClock,
 } from '@sojourn/core/internal'
 
-/** A sink that is not open yet, and its empty destination. */
+/** A test fixture: a sink that is not open yet, and its empty destination. */
 export interface SinkPlace {
   readonly sink: EventSink
-  /** All events that the destination has stored, in its order. */
+  /** Returns all events that the destination has stored, in its order. */
   received(): Promise<readonly CloudEvent[]>
   /** Makes the destination fail, and returns the function that repairs it. */
   interrupt(): Promise<() => Promise<unknown>>
@@ -25,7 +28,7 @@ const MANY_EVENTS = 500
 const CONTEXT = { region: 'eu', clock: systemClock }
 
 /**
- * An event for tests. Each number gives another id.
+ * Creates an event for tests. Each number gives a different id.
  * @example await sink.send([sampleEvent(1), sampleEvent(2, { data: { subject: 'ada' } })])
  */
 export const sampleEvent = (number: number, fields: Partial<CloudEvent> = {}): CloudEvent => ({
@@ -49,14 +52,14 @@ const deliver = async (sink: EventSink, events: readonly CloudEvent[]): Promise<
     assert.deepEqual((await sink.send(events.slice(at, at + size))) ?? [], [])
 }
 
-/** The view of a consumer that drops duplicates: the first copy of each event, in the order within its session. */
+/** Returns what a deduplicating consumer sees: the first copy of each event, in order within each session. */
 const bySession = (events: readonly CloudEvent[]): CloudEvent[] =>
   [...new Map(events.map((event) => [event.id, event])).values()].sort((a, b) =>
     `${a.subject}`.localeCompare(`${b.subject}`),
   )
 
 /** Each case gets an open sink, and returns the events that must be delivered next and found afterwards. */
-const CASES: { readonly [name: string]: (place: SinkPlace) => Promise<readonly CloudEvent[]> } = {
+const CASES: { readonly [name: string]: (fixture: SinkPlace) => Promise<readonly CloudEvent[]> } = {
   'stores events before it resolves, in order for each session': async () => samples(MANY_EVENTS),
   'takes every type, and a gap without a subject': async () =>
     EVENT_KINDS.map((kind, at) => {
@@ -84,28 +87,28 @@ const CASES: { readonly [name: string]: (place: SinkPlace) => Promise<readonly C
     await sink.open(CONTEXT)
     return samples(3)
   },
-  async 'fails while the destination does, and delivers afterwards'(place) {
-    const { sink } = place
+  async 'fails while the destination does, and delivers afterwards'(fixture) {
+    const { sink } = fixture
     await deliver(sink, samples(3))
-    const repair = await place.interrupt()
+    const repair = await fixture.interrupt()
     await assert.rejects(deliver(sink, samples(3, 3))).finally(() => sink.close().finally(repair))
     await sink.open(CONTEXT)
     await deliver(sink, samples(3, 3))
-    assert.deepEqual(bySession(await place.received()), bySession(samples(6)))
+    assert.deepEqual(bySession(await fixture.received()), bySession(samples(6)))
     return samples(9)
   },
 }
 
 /**
  * Declares the tests of a sink.
- * @param newPlace called once for each test
+ * @param newFixture called once for each test
  * @example
  * import { describe, test } from 'node:test'
  * describeSink('my sink', async () => ({ sink: mySink(), received, interrupt }), { describe, test })
  */
 export const describeSink = (
   name: string,
-  newPlace: () => Promise<SinkPlace>,
+  newFixture: () => Promise<SinkPlace>,
   runner: {
     readonly describe: (name: string, body: () => void) => void
     readonly test: (name: string, body: () => Promise<void>) => void
@@ -114,15 +117,15 @@ export const describeSink = (
   runner.describe(name, () => {
     for (const [title, prepare] of Object.entries(CASES))
       runner.test(title, async () => {
-        const place = await newPlace()
+        const fixture = await newFixture()
         try {
-          await place.sink.open(CONTEXT)
-          const events = await prepare(place)
-          await deliver(place.sink, events)
-          assert.deepEqual(bySession(await place.received()), bySession(events))
+          await fixture.sink.open(CONTEXT)
+          const events = await prepare(fixture)
+          await deliver(fixture.sink, events)
+          assert.deepEqual(bySession(await fixture.received()), bySession(events))
         } finally {
-          await place.sink.close()
-          await place.dispose?.()
+          await fixture.sink.close()
+          await fixture.dispose?.()
         }
       })
   })

@@ -1,4 +1,7 @@
-/** Opens an archive for queries and erasure. */
+/**
+ * Queries and erasure for the archive, the long-term record of ended sessions. Apps and the CLI open it with
+ * `openArchive`; `sink.ts` fills it.
+ */
 import { hash } from 'node:crypto'
 import { resolve } from 'node:path'
 import { ARCHIVE_OPTIONS, type Clock, checkOption, settingsReader, systemClock } from '@sojourn/core/internal'
@@ -11,11 +14,12 @@ import { mongodbStore } from './mongodb.js'
 import { postgresStore } from './postgres.js'
 import { type ArchiveEntry, type ArchiveStore, storable } from './store.js'
 
+/** A connection to an archive. */
 export interface Archive {
-  /** The latest entries first. */
+  /** Returns the matching entries, latest first. */
   find(options?: FindOptions): Promise<ArchiveEntry[]>
   /**
-   * Deletes the entries of a subject, and keeps out those of its earlier logins that arrive later.
+   * Deletes the entries of a subject. Entries of its earlier logins that arrive later are dropped.
    * @returns the number of deleted entries
    */
   forget(subject: string): Promise<number>
@@ -53,7 +57,7 @@ export const openArchive = async (to: ArchiveOptions['to'], clock: Clock = syste
   return {
     async find(options = {}) {
       const query = settingsReader(FIND_OPTIONS, 'find')(options)
-      // A user that is undefined by mistake must not find everybody's sessions.
+      // A subject that is undefined by mistake must not match the sessions of all users.
       if ('subject' in options) checkOption(options.subject, 'subject', FIND_OPTIONS.subject)
       return destination.run(() => store.find({ ...query, subject: query.subject && storable(query.subject) }))
     },

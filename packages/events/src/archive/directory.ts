@@ -1,4 +1,7 @@
-/** The archive in a directory: an NDJSON file for each day. Several processes of a machine can share it without locks. */
+/**
+ * Stores the archive in a directory, with one NDJSON file for each day. Several processes on one machine can share it
+ * without locks.
+ */
 import { access, type FileHandle, readdir, readFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { jsonIn } from '@sojourn/net'
@@ -8,7 +11,7 @@ import type { ArchiveEntry, ArchiveQuery, ArchiveStore, ErasureRecord } from './
 const DAY_FILE = /^\d{4}-\d\d-\d\d\.ndjson$/
 const fileOf = (time: Date | string): string => `${new Date(time).toISOString().slice(0, 10)}.ndjson`
 
-/** Yields the lines that contain a text, with their offsets. Most lines are never parsed. */
+/** Yields the lines that contain `text`, with their offsets. Searching the bytes avoids parsing most lines. */
 const linesWith = async function* (file: FileHandle, text: string): AsyncGenerator<[line: Buffer, offset: number]> {
   const needle = Buffer.from(text)
   let rest = Buffer.alloc(0)
@@ -25,7 +28,7 @@ const linesWith = async function* (file: FileHandle, text: string): AsyncGenerat
   if (rest.includes(needle)) yield [rest, offset]
 }
 
-/** Undefined for an erased or torn line. */
+/** Parses a line. Returns undefined if it was erased or is incomplete. */
 const entryIn = (line: Buffer) => jsonIn(line.toString()) as ArchiveEntry | undefined
 
 const subjectField = (subject: string): string => `"subject":${JSON.stringify(subject)}`
@@ -36,7 +39,7 @@ const matches = (entry: ArchiveEntry, { subject, handle, since, until }: Archive
   (since === undefined || new Date(entry.time) >= since) &&
   (until === undefined || new Date(entry.time) < until)
 
-/** Also drops the copies that a repeated batch has left. */
+/** Returns the latest `limit` entries, without the duplicates that a retried batch leaves. */
 const latest = (entries: readonly ArchiveEntry[], limit: number): ArchiveEntry[] =>
   [...new Map(entries.map((entry) => [entry.id, entry])).values()]
     .sort((a, b) => Date.parse(b.time) - Date.parse(a.time))
@@ -44,7 +47,7 @@ const latest = (entries: readonly ArchiveEntry[], limit: number): ArchiveEntry[]
 
 export class DirectoryStore implements ArchiveStore {
   readonly #directory: string
-  /** Has a file for each erased subject, named by its hash. */
+  /** A directory with one file for each erased subject, named after the subject's hash. */
   readonly #erasures: string
 
   constructor(directory: string) {
@@ -103,7 +106,8 @@ export class DirectoryStore implements ArchiveStore {
   }
 
   noteErasure({ hash, time }: ErasureRecord): Promise<void> {
-    // The command may run as another user than the server. The directory keeps others out.
+    // The file is world-readable because the CLI may run as a different user than the server. The mode of the directory
+    // keeps other users out.
     return appendLines(join(this.#erasures, hash), [time], 0o644)
   }
 
@@ -122,7 +126,7 @@ export class DirectoryStore implements ArchiveStore {
     return false
   }
 
-  /** The latest first. */
+  /** Lists the day files, latest first. */
   async #days(): Promise<string[]> {
     return (await readdir(this.#directory))
       .filter((name) => DAY_FILE.test(name))

@@ -1,4 +1,4 @@
-/** The archive in MongoDB. docs/events.md describes its collections. */
+/** Stores the archive in MongoDB. docs/events.md describes the collections. */
 import { SojournError } from '@sojourn/core/internal'
 import type * as Mongo from 'mongodb'
 import { type Destination, loadPackage } from '../sinks/destination.js'
@@ -13,12 +13,12 @@ interface Dated {
   readonly time: Date
 }
 
-/** Converts objects to maps, because the driver takes an object with a field `_bsontype` for one of its classes. */
-const inert = (value: unknown): unknown => {
+/** Converts objects to maps, because the driver mistakes an object with a `_bsontype` field for one of its classes. */
+const toMaps = (value: unknown): unknown => {
   if (typeof value !== 'object' || value === null) return value
   return Array.isArray(value)
-    ? value.map(inert)
-    : new Map(Object.entries(value).map(([name, each]) => [name, inert(each)]))
+    ? value.map(toMaps)
+    : new Map(Object.entries(value).map(([name, each]) => [name, toMaps(each)]))
 }
 
 const documentOf = ({ id, ...entry }: ArchiveEntry) => ({
@@ -26,7 +26,7 @@ const documentOf = ({ id, ...entry }: ArchiveEntry) => ({
   ...entry,
   time: new Date(entry.time),
   createdAt: entry.createdAt && new Date(entry.createdAt),
-  data: inert(entry.data),
+  data: toMaps(entry.data),
 })
 
 const hasOnlyDuplicates = ({ writeErrors = [], result }: Mongo.MongoBulkWriteError): boolean => {

@@ -1,11 +1,11 @@
-/** The archive in PostgreSQL. docs/events.md describes its tables. */
+/** Stores the archive in PostgreSQL. docs/events.md describes the tables. */
 import type { Destination } from '../sinks/destination.js'
 import { type ArchiveStore, type ErasureRecord, entryOfRow, PRUNE_ENTRIES } from './store.js'
 
 const COLUMNS = 'id, subject, handle, type, reason, time, created_at, region, device, auth, data'
 
-/** The lock is for processes that start together: `if not exists` alone fails for all but one of them. */
-const tablesOf = (table: string, erasures: string, prefix: string): string => `
+/** The advisory lock serializes processes that start together, because concurrent `if not exists` statements fail. */
+const schemaSql = (table: string, erasures: string, prefix: string): string => `
   select pg_advisory_xact_lock(hashtext('sojourn archive'));
   create table if not exists ${table} (
     id text primary key, subject text, handle text not null, type text not null, reason text,
@@ -24,7 +24,7 @@ const CONDITIONS = [
 
 export const postgresStore = async (url: string, destination: Destination): Promise<ArchiveStore> => {
   const { openPostgres } = await import('@sojourn/engines/postgres')
-  const connection = destination.own(await openPostgres(url, destination.clock), (it) => it.close())
+  const connection = destination.own(await openPostgres(url, destination.clock), (opened) => opened.close())
   const { prefix, query, execute } = connection
   const [table, erasures] = [connection.table('archive'), connection.table('archive_erasures')]
   const deleteSome = async (condition: string, value: unknown): Promise<number> => {
@@ -32,8 +32,8 @@ export const postgresStore = async (url: string, destination: Destination): Prom
     return (await query(`delete from ${table} where id = any(array(${some})) returning 1`, [value])).length
   }
   /**
-   * An earlier insert may be visible although no synchronous standby has it. Locking a row makes this commit wait for
-   * the standby, too, but needs the right to update.
+   * Waits until a synchronous standby has an existing row, which can be visible before the standby has it. Locking the
+   * row makes this transaction wait for the standby, but requires the update privilege.
    */
   const awaitStandby = async (id: string): Promise<void> => {
     const rights = await query("select where has_table_privilege($1, 'update')", [table])
@@ -41,14 +41,14 @@ export const postgresStore = async (url: string, destination: Destination): Prom
   }
   return {
     async create() {
-      // A user who may only read and write existing tables must not run DDL at all.
+      // Skip the DDL if the tables exist, because the user may lack the right to run it.
       const missing = await query('select where to_regclass($1) is null', [erasures])
-      if (missing.length > 0) await execute(tablesOf(table, erasures, prefix), [table, erasures])
+      if (missing.length > 0) await execute(schemaSql(table, erasures, prefix), [table, erasures])
     },
     check: () => execute(`select from ${table} limit 0`),
     async insert(entries) {
       const rows = JSON.stringify(entries.map((entry) => ({ ...entry, created_at: entry.createdAt })))
-      // Ordered, because two regions that insert the same entries could otherwise deadlock.
+      // Insert in id order, because two regions that insert the same entries could otherwise deadlock.
       const given = `select ${COLUMNS} from jsonb_populate_recordset(null::${table}, $1) order by id`
       const added = await query(`insert into ${table} (${COLUMNS}) ${given} on conflict do nothing returning 1`, [rows])
       if (added.length === 0) await awaitStandby(entries[0]!.id)

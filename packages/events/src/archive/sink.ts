@@ -1,4 +1,4 @@
-/** The sink that fills the archive, and deletes entries that are older than `keep`. */
+/** The event sink that writes ended sessions to the archive, and deletes entries that are older than `keep`. */
 import { ARCHIVE_OPTIONS, ARCHIVED_TYPES, type EventSink, settingsReader, type Timer } from '@sojourn/core/internal'
 import { type Destination, sinkOf } from '../sinks/destination.js'
 import type { ArchiveOptions } from '../sinks/options.generated.js'
@@ -7,7 +7,7 @@ import { type ArchiveEntry, type ArchiveStore, entriesOf } from './store.js'
 
 const PRUNE_INTERVAL_MS = 60_000
 
-/** The entries whose subject was erased after it had logged in. */
+/** Returns the entries whose subject was erased after the session logged in. */
 const erasedAmong = async (entries: readonly ArchiveEntry[], store: ArchiveStore): Promise<ArchiveEntry[]> => {
   const personal = entries.filter(({ subject }) => subject !== undefined)
   if (personal.length === 0) return []
@@ -24,12 +24,13 @@ export const writeEntries = async (entries: readonly ArchiveEntry[], store: Arch
   const kept = entries.filter((entry) => !erased.has(entry))
   if (kept.length === 0) return
   await store.insert(kept)
-  // An erasure is noted before it deletes. So one that ran meanwhile has either seen these entries, or is seen here.
+  // `forget` records an erasure before it deletes. A concurrent erasure has therefore either deleted these entries
+  // already, or is visible to this second check.
   for (const subject of new Set((await erasedAmong(kept, store)).map((entry) => entry.subject!)))
     await store.erase(subject)
 }
 
-/** Prunes once, and then in the background, also while no session ends. */
+/** Deletes old entries now, and then periodically in the background, even while no session ends. */
 const startPruning = async (store: ArchiveStore, keepMs: number, destination: Destination): Promise<void> => {
   const { clock } = destination
   let timer: Timer | undefined
@@ -37,14 +38,15 @@ const startPruning = async (store: ArchiveStore, keepMs: number, destination: De
   const prune = async (): Promise<void> => {
     const hasMore = await store.prune(new Date(clock.now() - keepMs))
     destination.checkOpen()
-    // After a failure, the next batch makes the outbox open the sink again, which reports the cause if it lasts.
+    // A failure closes the connection. The next batch then reopens the sink, which reports a lasting cause.
     timer = clock.after(hasMore ? 1 : PRUNE_INTERVAL_MS, () => prune().catch(() => destination.close()))
   }
   await prune()
 }
 
 /**
- * The sink behind the option `archive` of a region. Among `events`, it fills an archive for which no purge waits.
+ * Creates the sink that implements the `archive` option of a region. If you list it in `events` instead, it fills the
+ * archive without delaying purges.
  * @example archiveSink({ to: 'postgres://audit@db.example.net/shop', keep: '90d', data: ['/user'] })
  * @throws INVALID_OPTION
  */

@@ -1,4 +1,4 @@
-/** The entries of the archive, and the operations that each kind of database provides. */
+/** The entries of the archive, and the interface that each backend (directory, PostgreSQL, MongoDB) implements. */
 import {
   ARCHIVED_TYPES,
   type CloudEvent,
@@ -9,13 +9,13 @@ import {
   type SessionKey,
 } from '@sojourn/core/internal'
 
-/** The end of a session. Entries are never changed, so their order and repetition do not matter. Times are RFC 3339. */
+/** The end of a session. Entries are immutable, so they may arrive twice or out of order. Times are in RFC 3339. */
 export interface ArchiveEntry {
   /** The id of the event. */
   readonly id: string
   readonly subject?: string
   readonly handle: SessionKey
-  /** `revived` takes back an earlier `expired`. */
+  /** `revived` cancels an earlier `expired`. */
   readonly type: 'ended' | 'expired' | 'revived'
   readonly reason?: string
   readonly time: string
@@ -45,42 +45,45 @@ export interface ErasureRecord {
 export interface ArchiveStore {
   /** Creates tables and indexes that are missing. */
   create(): Promise<void>
-  /** Rejects if they were never created. */
+  /** Rejects if the archive was never created. */
   check(): Promise<unknown>
-  /** Resolves when the entries are durable. An id that exists is no error. */
+  /** Resolves when the entries are durable. Entries whose id already exists are ignored. */
   insert(entries: readonly ArchiveEntry[]): Promise<void>
-  /** The latest first. */
+  /** Returns the matching entries, latest first. */
   find(query: ArchiveQuery): Promise<ArchiveEntry[]>
   /** Deletes the entries of a subject, and returns their number. */
   erase(subject: string): Promise<number>
   noteErasure(erasure: ErasureRecord): Promise<void>
   erasures(hashes: readonly string[]): Promise<readonly ErasureRecord[]>
-  /** Deletes entries from before a time. @returns true if there may be more */
+  /** Deletes some of the entries that are older than `before`. @returns true if there may be more */
   prune(before: Date): Promise<boolean>
 }
 
-/** Entries that one statement deletes, so that inserts do not wait long. */
+/** The most entries that one statement deletes, so that it does not block inserts for long. */
 export const PRUNE_ENTRIES = 5_000
 
-/** Escapes in JSON. The first group matches NUL and lone surrogates, which `JSON.stringify` always escapes. */
+/** Matches JSON escapes. The first group captures NUL and lone surrogates, which `JSON.stringify` always escapes. */
 const ESCAPES = /\\(?:(u0000|ud[89a-f]..)|.)/g
 
-/** A copy as JSON, with U+FFFD for the characters that databases refuse. One such entry would block all others. */
+/**
+ * Copies a JSON value, replacing the characters that databases reject with U+FFFD. Otherwise, one such entry would
+ * block all later ones.
+ */
 export const storable = <T>(value: T): T =>
   JSON.parse(JSON.stringify(value).replace(ESCAPES, (text, refused) => (refused ? '\ufffd' : text)))
 
-/** The entry for an event, if it has one. After a gap, `state` events stand in for the missed transitions. */
+/** Converts an event to zero or one entries. After a gap, `state` events stand in for the missed transitions. */
 export const entriesOf = (event: CloudEvent): ArchiveEntry[] => {
   const { subject: handle, region } = event
   const { state = eventKind(event), subject, reason, createdAt, device, auth, session: data } = event.data
   const type = ARCHIVED_TYPES.find((each) => each === state)
   if (type === undefined) return []
-  // The state of an ended session has no details either.
+  // An entry without details gets a different id, so that it cannot displace a complete one from another region.
   const id = createdAt === undefined && !event.id.endsWith(PARTIAL_SUFFIX) ? event.id + PARTIAL_SUFFIX : event.id
   const time = new Date(event.time).toISOString()
   return [storable({ id, subject, handle, type, reason, time, createdAt, region, device, auth, data } as ArchiveEntry)]
 }
 
-/** Converts a row of a database, which has dates, and null for missing fields. */
+/** Converts a database row to an entry: dates become strings, and null fields are omitted. */
 export const entryOfRow = (row: object): ArchiveEntry =>
   JSON.parse(JSON.stringify(Object.fromEntries(Object.entries(row).filter(([, value]) => value !== null))))

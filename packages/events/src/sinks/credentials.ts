@@ -1,4 +1,7 @@
-/** Reads passwords and certificates for each connection, so that a sink picks up rotated ones. */
+/**
+ * Reads the passwords and certificates of broker sinks. Files are read for each connection, so that a sink picks up
+ * rotated credentials.
+ */
 import type { SettingsOf } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import type { BROKER_OPTIONS } from './options.js'

@@ -1,4 +1,7 @@
-/** The life of one connection to a broker, endpoint or database: its driver, its errors, and its end. */
+/**
+ * The connection handling that all sinks share. A `Destination` is one connection to a broker, endpoint or database: it
+ * owns the driver's resources, bounds the time of each call, and strips credentials from errors.
+ */
 import {
   type Clock,
   type EventSink,
@@ -8,13 +11,13 @@ import {
   SojournError,
 } from '@sojourn/core/internal'
 
-/** A server that does not answer must not delay a shutdown. */
+/** The longest wait for a close, so that an unresponsive server cannot delay a shutdown. */
 const CLOSE_MS = 2_000
-/** The last resort for callers without a timeout, such as commands. */
+/** The longest wait for a call. It only matters for callers without their own timeout, such as CLI commands. */
 const CALL_MS = 10 * 60_000
 const MAX_CAUSES = 8
 
-/** Drivers are optional peers, which bundlers must not look for. @throws INVALID_OPTION if it is not installed */
+/** Imports an optional driver in a way that bundlers do not follow. @throws INVALID_OPTION if it is not installed */
 export const loadPackage = async <T>(name: string, install = name): Promise<T> => {
   try {
     return await import(/* webpackIgnore: true */ /* @vite-ignore */ name)
@@ -23,7 +26,7 @@ export const loadPackage = async <T>(name: string, install = name): Promise<T> =
   }
 }
 
-/** Drivers put the useful message into nested errors. */
+/** Collects the messages of an error and its causes, because drivers nest the useful one. */
 const reasonsOf = (error: unknown, depth = 0): string[] => {
   if (isSojournError(error)) return [messageOf(error)]
   if (!(error instanceof Error) || depth === MAX_CAUSES) return []
@@ -38,13 +41,16 @@ export class Destination {
   readonly #pending = new Set<(error: Error) => void>()
   #isClosed = false
 
-  /** @param name for errors, without credentials */
+  /** @param name identifies the destination in errors, and must not contain credentials */
   constructor(name: string, clock: Clock) {
     this.#name = name
     this.clock = clock
   }
 
-  /** Releases a resource at the close. @throws SINK_FAILED if that has happened while the resource was opened */
+  /**
+   * Registers a resource to be released on close.
+   * @throws SINK_FAILED if the destination was closed while the resource was being opened
+   */
   own<T>(resource: T, release: (resource: T) => unknown): T {
     this.#releases.push(() => release(resource))
     if (this.#isClosed) void this.close()
@@ -52,19 +58,22 @@ export class Destination {
     return resource
   }
 
-  /** @throws SINK_FAILED after the close, which stops work that nobody awaits any more */
+  /** Stops abandoned work. @throws SINK_FAILED if the destination is closed */
   checkOpen(): void {
     if (this.#isClosed) throw new SojournError('SINK_FAILED', 'the connection is closed')
   }
 
-  /** Keeps the process alive until the work is done. @throws SINK_FAILED or INVALID_OPTION, at once at the close */
+  /**
+   * Runs a call, and keeps the process alive until it is done.
+   * @throws SINK_FAILED or INVALID_OPTION. Closing the destination fails the call immediately
+   */
   async run<T>(work: () => Promise<T>): Promise<T> {
     try {
       this.checkOpen()
       return await this.#within(CALL_MS, work())
     } catch (cause) {
       const code = isSojournError(cause, 'INVALID_OPTION') ? cause.code : 'SINK_FAILED'
-      // The driver's error is left out, because it may hold credentials and events.
+      // The driver's error is not attached as the cause, because it may contain credentials and events.
       throw new SojournError(code, [this.#name, ...new Set(reasonsOf(cause).slice(-2))].join(': '))
     }
   }

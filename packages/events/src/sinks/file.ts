@@ -1,4 +1,4 @@
-/** Appends events to an NDJSON file, and rotates it by size. */
+/** The sink that appends events to an NDJSON file, and rotates the file by size. */
 import { readdir, rename, rm, stat } from 'node:fs/promises'
 import { join, parse, resolve } from 'node:path'
 import { type EventSink, settingsReader } from '@sojourn/core/internal'
@@ -7,11 +7,11 @@ import { appendLines, makeDirectory, unlessMissing } from './json-lines.js'
 import type { FileOptions } from './options.generated.js'
 import { FILE_OPTIONS } from './options.js'
 
-/** The time and the process, in the name of a rotated file. */
+/** Matches the timestamp and process id in the name of a rotated file. */
 const ROTATED = /\.\d{8}T\d{9}Z-\d+/
 
 /**
- * Appends one event a line. A full `events.ndjson` is renamed to `events.<time>-<pid>.ndjson`.
+ * Appends one event per line. A full `events.ndjson` is renamed to `events.<time>-<pid>.ndjson`.
  * @example fileSink({ path: './events/events.ndjson', maxFiles: 10 })
  * @throws INVALID_OPTION
  */

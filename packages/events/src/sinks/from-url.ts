@@ -1,4 +1,4 @@
-/** Chooses a sink by the scheme of a URL. */
+/** Creates a sink from a URL, so that sinks can be configured with a single string. */
 import { type EventSink, refuseOption, SINK_OPTIONS } from '@sojourn/core/internal'
 import { fileSink } from './file.js'
 import { kafkaSink } from './kafka.js'
@@ -10,7 +10,7 @@ import { stdoutSink } from './stdout.js'
 import { optionsIn, pathOfUrl, splitAt } from './url.js'
 import { webhookSink } from './webhook.js'
 
-/** Each kind of sink refuses the options of the others. */
+/** The options of all kinds of sinks. Each kind rejects the options of the others. */
 export type AnySinkOptions = Omit<
   FileOptions & KafkaOptions & NatsOptions & RabbitmqOptions & WebhookOptions,
   'url' | 'path'
@@ -23,13 +23,13 @@ export type AnySinkOptions = Omit<
  */
 export const sinkFromUrl = (given: string, options: AnySinkOptions = {}): EventSink => {
   const url = String(given).trim()
-  const [place, query] = splitAt(url, '?')
+  const [base, query] = splitAt(url, '?')
   if (/^kafka:/i.test(url)) return kafkaSink({ ...options, url })
   if (/^nats:/i.test(url)) return natsSink({ ...options, url })
   if (/^amqps?:/i.test(url)) return rabbitmqSink({ ...options, url })
   if (/^https?:/i.test(url)) return webhookSink({ ...options, url })
-  if (/^file:/i.test(url)) return fileSink({ ...optionsIn(query, FILE_OPTIONS), ...options, path: pathOfUrl(place) })
-  if (/^(stdout(:(\/\/)?)?|-)$/i.test(place)) return stdoutSink({ ...optionsIn(query, SINK_OPTIONS), ...options })
+  if (/^file:/i.test(url)) return fileSink({ ...optionsIn(query, FILE_OPTIONS), ...options, path: pathOfUrl(base) })
+  if (/^(stdout(:(\/\/)?)?|-)$/i.test(base)) return stdoutSink({ ...optionsIn(query, SINK_OPTIONS), ...options })
   return refuseOption(
     'url',
     'must begin with kafka://, nats://, amqp://, amqps://, https://, http:// or file:, or be stdout',

@@ -1,18 +1,21 @@
-/** Files with one JSON value a line, to which several processes of a machine may append. */
+/**
+ * Helpers for NDJSON files (one JSON value per line) that several processes on one machine may append to. The file sink
+ * and the directory archive use them.
+ */
 import { type FileHandle, mkdir, open } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { SojournError } from '@sojourn/core/internal'
 
 export const NEWLINE = 0x0a
 
-/** `JSON.stringify` leaves these, with which a user's text could control a terminal, or reorder a line. */
+/** Characters that `JSON.stringify` does not escape, but that can control a terminal or reorder a line. */
 const CONTROLS = /[\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g
 const escaped = (control: string): string => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`
 
 export const jsonLines = (values: readonly object[]): string =>
   values.map((value) => `${JSON.stringify(value).replace(CONTROLS, escaped)}\n`).join('')
 
-/** For `catch`: another process may have rotated or deleted a file. */
+/** A `catch` handler that ignores ENOENT, because another process may have rotated or deleted the file. */
 export const unlessMissing = (error: NodeJS.ErrnoException): undefined => {
   if (error.code !== 'ENOENT') throw error
 }
@@ -33,14 +36,14 @@ export const withFile = async <T>(
 
 export const makeDirectory = (path: string) => mkdir(path, { recursive: true, mode: 0o700 })
 
-/** Appends with one write, which those of other processes cannot split, and waits for the disk. */
+/** Appends the values in a single write, so that other processes cannot interleave, and syncs the file. */
 export const appendLines = (path: string, values: readonly object[], mode = 0o600): Promise<void> =>
   withFile(
     path,
     'a+',
     async (file) => {
       const { size } = await file.stat()
-      // A crash or a full disk may have left half a line, which must not swallow the next one.
+      // A crash or a full disk may have left a partial line. Terminate it, so that it does not corrupt the next one.
       const isTorn = size > 0 && (await file.read(Buffer.alloc(1), 0, 1, size - 1)).buffer[0] !== NEWLINE
       const bytes = Buffer.from(`${isTorn ? '\n' : ''}${jsonLines(values)}`)
       if ((await file.write(bytes)).bytesWritten < bytes.length)

@@ -1,4 +1,4 @@
-/** Reads a Kafka topic from its beginning to its present end. */
+/** Reads a Kafka topic from its beginning to its current end. `sojourn restore` rebuilds a store from it. */
 import type * as Kafka from '@platformatic/kafka'
 import { type CloudEvent, SojournError, systemClock } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
@@ -8,7 +8,7 @@ import { kafkaTopic, loadKafka } from './kafka-topic.js'
 
 const FETCH_BYTES = 4 * 1024 * 1024
 const NO_EPOCH = -1
-/** The attribute of a batch that holds markers of transactions. */
+/** The attribute bit of a control batch, which contains transaction markers instead of messages. */
 const CONTROL = 0x20
 
 const eventsIn = ({ attributes, firstOffset, records }: Kafka.RecordsBatch, from: bigint, partition: number) =>
@@ -30,7 +30,7 @@ export const readKafka = async function* (url: string): AsyncGenerator<readonly 
   const { Consumer, ListOffsetTimestamps, compressionsAlgorithms } = await loadKafka()
   readFramedSnappy(compressionsAlgorithms.snappy)
   const source = new Destination(where, systemClock)
-  const consumer = source.own(new Consumer({ ...client(), groupId: 'sojourn' }), (it) => it.close())
+  const consumer = source.own(new Consumer({ ...client(), groupId: 'sojourn' }), (opened) => opened.close())
   const offsetsAt = (timestamp: bigint) =>
     source.run(async () => (await consumer.listOffsets({ topics: [topic], timestamp })).get(topic)!)
   const batchesAt = async (partition: number, fetchOffset: bigint): Promise<Kafka.RecordsBatch[]> => {
@@ -47,7 +47,7 @@ export const readKafka = async function* (url: string): AsyncGenerator<readonly 
       topics: [{ topicId: id, partitions: [wanted] }],
     })
     const batches = responses[0]?.partitions[0]?.records
-    // Stopping here could miss the end of a session.
+    // Treating this as the end of the partition could miss a logout.
     if (!batches?.length)
       throw new SojournError('SINK_FAILED', `partition ${partition} has nothing at offset ${fetchOffset}. Try again`)
     return batches

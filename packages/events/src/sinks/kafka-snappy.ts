@@ -1,7 +1,10 @@
-/** Reads Snappy in the frames of Java, which the driver does not know. A broker writes them when it compacts a topic. */
+/**
+ * Adds the snappy-java framing to the Kafka driver's Snappy codec. Brokers write this format when they compact a topic,
+ * and the driver cannot read it.
+ */
 import type * as Kafka from '@platformatic/kafka'
 
-/** Begins the format of snappy-java. Two version numbers follow, and then blocks, each after its length. */
+/** The format starts with these bytes and two version numbers. Length-prefixed blocks follow. */
 const MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1')
 const HEADER_BYTES = MAGIC.length + 8
 const LENGTH_BYTES = 4
@@ -10,7 +13,7 @@ type Codec = (typeof Kafka.compressionsAlgorithms)['snappy']
 
 const extended = new WeakSet<Codec>()
 
-/** Extends the driver's codec, which has no option for it. Other input is read as before. */
+/** Patches the driver's codec, which has no option for this. Unframed input is decompressed as before. */
 export const readFramedSnappy = (codec: Codec): void => {
   if (extended.has(codec)) return
   extended.add(codec)

@@ -1,4 +1,4 @@
-/** A Kafka topic: its address, and the options of its clients. */
+/** Turns the URL and options of a Kafka topic into client options, for both the sink and the reader. */
 import type * as Kafka from '@platformatic/kafka'
 import { refuseOption } from '@sojourn/core/internal'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
@@ -8,12 +8,12 @@ import { KAFKA_OPTIONS } from './options.js'
 import { parseBrokerUrl, settingsWithUrl } from './url.js'
 
 const STANDARD_PORT = 9092
-/** The driver's retries cover the election of a leader. The outbox handles longer failures. */
-const PATIENCE = { timeout: 20_000, connectTimeout: 20_000, retries: 8, retryDelay: 250 }
+/** The driver's retries are long enough for a leader election. The outbox retries longer failures. */
+const RETRY_OPTIONS = { timeout: 20_000, connectTimeout: 20_000, retries: 8, retryDelay: 250 }
 
 export const loadKafka = () => loadPackage<typeof Kafka>('@platformatic/kafka', '@platformatic/kafka@1')
 
-/** @throws INVALID_OPTION */
+/** Validates the options, and returns the topic with a factory for client options. @throws INVALID_OPTION */
 export const kafkaTopic = (options: KafkaOptions) => {
   const settings = settingsWithUrl(KAFKA_OPTIONS, 'kafkaSink', options, '?')
   const url = parseBrokerUrl(settings.url, STANDARD_PORT)
@@ -22,11 +22,11 @@ export const kafkaTopic = (options: KafkaOptions) => {
   const client = (): Kafka.BaseOptions => ({
     clientId: 'sojourn',
     bootstrapBrokers: url.hosts,
-    ...PATIENCE,
+    ...RETRY_OPTIONS,
     ...(url.user && {
       sasl: { mechanism: settings.sasl, username: url.user, password: passwordOf(url, settings) ?? '' },
     }),
-    // Hosted brokers are routed by their name in the handshake, where an IP address is not allowed.
+    // Hosted brokers route by the TLS server name (SNI), which must not be an IP address.
     ...(usesTls(settings) && { tls: certificatesOf(settings), tlsServerName: !/^[\d.]+$|:/.test(url.hosts[0]!.host) }),
   })
   return { topic: url.path, where: `Kafka at ${url.servers}`, settings, client }

@@ -1,4 +1,4 @@
-/** Produces events to a Kafka topic. */
+/** The sink that produces events to a Kafka topic. */
 import type * as Kafka from '@platformatic/kafka'
 import { type CloudEvent, type EventSink, KEY_BYTES, type RejectedEvent, SojournError } from '@sojourn/core/internal'
 import { sinkOf } from './destination.js'
@@ -9,14 +9,15 @@ import { CONTENT_TYPE } from './session-queues.js'
 type Message = Kafka.MessageToProduce<Buffer, Buffer, Buffer, Buffer>
 
 const HEADERS = new Map([[Buffer.from('content-type'), Buffer.from(CONTENT_TYPE)]])
-/** More than the keys, headers and framing of one event. */
+/** An upper bound for the keys, headers and framing of one event. */
 const OVERHEAD_BYTES = 320
 const BROKER_DEFAULT = -1
 const TOO_LARGE = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']
 
 /**
- * Compaction keeps the last message of a key, which may come from a snapshot or a region that had not seen the end yet.
- * So the record of an end has a key that nothing overwrites. The message without a value deletes the session's data.
+ * Converts an event to messages. Compaction keeps the last message of each key, which may come from a snapshot or from
+ * a region that had not seen the logout yet. The record of an ended session therefore gets a unique key that nothing
+ * overwrites, and a second message without a value deletes the session's data.
  */
 const messagesOf = ({ id, subject = id, data }: CloudEvent, value: Buffer, topic: string): Message[] => {
   const key = Buffer.from(subject)
@@ -43,11 +44,12 @@ const ensureTopic = async (admin: Kafka.Admin, { topic, settings }: ReturnType<t
 }
 
 /**
- * Sends a batch in requests, one at a time: with several in flight, the driver's sequence numbers get out of order.
+ * Returns a function that splits a batch into requests and sends them one at a time. With several requests in flight,
+ * the driver's sequence numbers get out of order.
  * @param produce returns false if the request is too large for the topic
  */
 const senderOf = (produce: (messages: Message[]) => Promise<boolean>, topic: string, maxBytes: number) => {
-  /** Halved after each refusal. A larger event goes alone. */
+  /** The size limit of a request, halved whenever the broker rejects one. A larger event is sent alone. */
   let requestBytes = maxBytes
   return async (events: readonly CloudEvent[]): Promise<RejectedEvent[]> => {
     const rejected: RejectedEvent[] = []
@@ -89,7 +91,7 @@ export const kafkaSink = (options: KafkaOptions): EventSink => {
         idempotent: true,
         acks: ProduceAcks.ALL,
         compression: settings.compression,
-        // The partition that Java's client chooses for the handle.
+        // Use the partition that Java's client would choose for the handle, ignoring any suffix of the key.
         partitioner: (message) => compatibilityPartitioner(message, (message.key as Buffer).subarray(0, 2 * KEY_BYTES)),
       })
     let producer = newProducer()
@@ -100,7 +102,7 @@ export const kafkaSink = (options: KafkaOptions): EventSink => {
         return true
       } catch (error) {
         if (!TOO_LARGE.some((code) => (error as Kafka.GenericError).findBy?.('apiId', code))) throw error
-        // Other partitions may have taken their messages, which leaves the sequence numbers of this producer in doubt.
+        // Other partitions may have accepted their messages, so this producer's sequence numbers are unreliable.
         await producer.close()
         destination.checkOpen()
         producer = newProducer()

@@ -1,4 +1,4 @@
-/** Publishes events to a NATS JetStream stream. */
+/** The sink that publishes events to a NATS JetStream stream. */
 import type * as JetStream from '@nats-io/jetstream'
 import type * as Nats from '@nats-io/transport-node'
 import { EVENT_TYPE_PREFIX, type EventSink, eventKind, refuseOption, type SettingsOf } from '@sojourn/core/internal'
@@ -15,7 +15,7 @@ type NatsSettings = SettingsOf<typeof NATS_OPTIONS>
 const STANDARD_PORT = 4222
 const PACKAGES = '@nats-io/transport-node @nats-io/jetstream'
 const ANSWER_MS = 20_000
-/** The server counts headers as payload. */
+/** Reserved for headers, which the server counts toward `max_payload`. */
 const HEADER_BYTES = 256
 /** JetStream's code for a message above the stream's `max_msg_size`. */
 const TOO_LARGE = 10_054
@@ -30,7 +30,10 @@ const loginOf = (nats: typeof Nats, url: BrokerUrl, settings: NatsSettings): Nat
   return token ? { token } : {}
 }
 
-/** The driver does not tell Node.js the IP address of a server, so Node.js 20 asks about the name "localhost". */
+/**
+ * Builds the TLS options. The driver does not pass a server's IP address to Node.js, so Node.js 20 would verify the
+ * certificate against "localhost"; verify it against the configured hosts instead.
+ */
 const tlsOf = ({ hosts }: BrokerUrl, settings: NatsSettings) => {
   const listed = hosts.map(({ host }) => host)
   const checkServerIdentity: ReturnType<typeof checkIdentityOr> = (host, certificate) =>

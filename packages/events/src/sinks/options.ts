@@ -1,4 +1,7 @@
-/** The options of each kind of sink, and of queries of the archive. */
+/**
+ * The option tables of all sinks and of archive queries. Validation, the option types and the reference documentation
+ * are derived from them.
+ */
 import {
   ARCHIVE_OPTIONS,
   choiceRule,
@@ -19,7 +22,7 @@ import {
   wholeRule,
 } from '@sojourn/core/internal'
 
-/** Public in this package. Core declares them, because replicas check them, too. */
+/** These tables are declared in core, because replicas validate them too. */
 export { ARCHIVE_OPTIONS, SINK_OPTIONS }
 
 const FILE = textRule('the path of a file')
@@ -139,7 +142,7 @@ export const FIND_OPTIONS = {
   limit: limit(100, 'The most entries to return', 100_000),
 }
 
-/** The tables by the name of their generated type. */
+/** The tables, keyed by the name of the type that is generated from each. */
 export const SINK_TABLES = {
   SinkOptions: SINK_OPTIONS,
   KafkaOptions: KAFKA_OPTIONS,

@@ -1,4 +1,4 @@
-/** Publishes events to a RabbitMQ exchange, with publisher confirms. */
+/** The sink that publishes events to a RabbitMQ exchange, with publisher confirms. */
 import { type EventSink, SojournError } from '@sojourn/core/internal'
 import type * as Amqp from 'amqplib'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
@@ -13,10 +13,10 @@ const CONNECT_MS = 20_000
 const GOODBYE_MS = 1_000
 
 const publisher = (channel: Amqp.ConfirmChannel, exchange: string, unroutable: 'retry' | 'reject'): Deliver => {
-  // The server confirms a message that no queue takes, but returns it first.
+  // The server confirms even an unroutable message, but returns it to the publisher first.
   const returned = new Set<unknown>()
   channel.on('return', ({ properties }) => returned.add(properties.messageId))
-  // Pending confirms fail with "channel closed". This has the cause.
+  // Pending confirms only fail with "channel closed", so remember the real cause.
   let fault: Error | undefined
   channel.on('error', (error) => {
     fault = error
@@ -51,7 +51,7 @@ export const rabbitmqSink = (options: RabbitmqOptions): EventSink => {
     const { host: hostname, port } = url.hosts[connections++ % url.hosts.length]!
     const login = url.user && { username: url.user, password: passwordOf(url, settings) ?? '' }
     let connection: Amqp.ChannelModel | undefined
-    // The driver's close waits for an answer, so a silent server would keep the socket open.
+    // The driver's close waits for a response, so abort the socket if the server stays silent.
     const { signal } = destination.own(new AbortController(), (socket) => {
       destination.clock.after(GOODBYE_MS, () => socket.abort())
       return connection?.close()
@@ -62,7 +62,7 @@ export const rabbitmqSink = (options: RabbitmqOptions): EventSink => {
       noDelay: true,
       signal,
     } as Amqp.SocketOptions)
-    // Without a listener, a lost connection would end the process. The next call reports it.
+    // Without a listener, a lost connection would crash the process. The next call reports the error.
     connection.on('error', () => {})
     const channel = await connection.createConfirmChannel()
     const deliver = publisher(channel, exchange, settings.unroutable)

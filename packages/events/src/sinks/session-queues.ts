@@ -1,19 +1,22 @@
-/** Delivers a batch to a destination that confirms each event separately. */
+/**
+ * Delivers a batch to a destination that confirms each event separately (NATS, RabbitMQ, webhooks). A *lane* is the
+ * events of one session within a batch.
+ */
 import type { CloudEvent, RejectedEvent } from '@sojourn/core/internal'
 import type { Destination } from './destination.js'
 
 /** The media type of an event in the structured mode of CloudEvents. */
 export const CONTENT_TYPE = 'application/cloudevents+json'
 
-/** Resolves when the event is stored, or with the reason why it never will be. */
+/** Resolves with undefined when the event is stored, or with a reason if it is permanently rejected. */
 export type Deliver = (event: CloudEvent) => Promise<string | undefined>
 
 /**
- * Sends the events of one session one after the other, so that none overtakes a failed one, and different sessions side
- * by side. When a failed batch is repeated, it skips the settled events, so every attempt makes progress.
+ * Sends each lane sequentially, so that no event overtakes a failed one, and different lanes concurrently. A retry of a
+ * failed batch skips the events that are already settled, so every attempt makes progress.
  */
 export class SessionQueues {
-  /** The outcomes in unfinished batches. There can be several, because shards take turns. */
+  /** The outcomes of events in unfinished batches. Shards share a sink, so several batches can be unfinished. */
   readonly #settled = new WeakMap<CloudEvent, string | undefined>()
 
   async send(

@@ -1,18 +1,18 @@
-/** Writes events to standard output. */
+/** The sink that writes events to standard output. */
 import { type EventSink, SINK_OPTIONS, SojournError, settingsReader } from '@sojourn/core/internal'
 import { sinkOf } from './destination.js'
 import { jsonLines } from './json-lines.js'
 import type { SinkOptions } from './options.generated.js'
 
 /**
- * Writes one event a line, for a log collector. An event counts as delivered when the operating system has taken it.
+ * Writes one event per line, for a log collector. An event counts as delivered once the operating system accepts it.
  * @example stdoutSink({ types: ['ended'] })
  * @throws INVALID_OPTION
  */
 export const stdoutSink = (options: SinkOptions = {}): EventSink =>
   sinkOf('stdout', 'standard output', settingsReader(SINK_OPTIONS, 'stdoutSink')(options), async (destination) => {
     const { stdout } = process
-    // Without a listener, a closed pipe would end the process. The write reports it.
+    // Without a listener, a closed pipe would crash the process. The write reports the error.
     const ignore = (): void => {}
     destination.own(stdout.on('error', ignore), () => stdout.off('error', ignore))
     return async (events) => {

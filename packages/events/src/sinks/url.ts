@@ -1,4 +1,4 @@
-/** Parses the URLs of sinks. Errors never show a URL, because it may contain a password. */
+/** Parses the URLs of sinks, and the options in them. Errors never include a URL, because it may contain a password. */
 import {
   type GivenOf,
   type Option,
@@ -22,7 +22,7 @@ export const splitAt = (text: string, separator: string): [before: string, after
   return at < 0 ? [text] : [text.slice(0, at), text.slice(at + 1)]
 }
 
-/** Invalid text is returned unchanged, for the option's rule to refuse. */
+/** Converts the text of an option to its type. Invalid text is returned unchanged, so that validation rejects it. */
 const fromText = (text: string, option: Option | undefined): unknown => {
   const word = option?.words?.find((each) => each.toLowerCase() === text.toLowerCase())
   if (word !== undefined) return word
@@ -31,7 +31,7 @@ const fromText = (text: string, option: Option | undefined): unknown => {
   return option?.kind !== undefined && /^\d+$/.test(text) ? Number(text) : text
 }
 
-/** Reads `types=ended,expired&tls`. Unlike in a form, `+` is not a space, because secrets in Base64 contain it. */
+/** Parses a query such as `types=ended,expired&tls`. `+` is not a space, because Base64 secrets contain it. */
 export const optionsIn = (query: string | undefined, table: Options): object =>
   Object.fromEntries(
     (query ? query.split('&') : []).map((pair) => {
@@ -44,7 +44,7 @@ const IN_URL = Object.fromEntries(
   ['brokers', 'servers', 'topic', 'subject', 'user', 'username'].map((name) => [name, 'It is a part of url']),
 )
 
-/** Checks options, together with those that follow the separator in their `url`. @throws INVALID_OPTION */
+/** Validates the options, merged with those that follow `separator` in their `url`. @throws INVALID_OPTION */
 export const settingsWithUrl = <T extends Options>(
   table: T,
   owner: string,
@@ -54,7 +54,7 @@ export const settingsWithUrl = <T extends Options>(
   const read = settingsReader(table, owner, IN_URL)
   read(given)
   const [url, query] = splitAt(given.url.trim(), separator)
-  // The rest of such a password would be shown as the name of an unknown option.
+  // If a password contains the separator, its remainder would appear in an error as an unknown option.
   if (query?.includes('@')) refuseOption('url', `has "@" after "${separator}". ${ENCODE}`)
   return read({ ...optionsIn(query, table), ...given, url })
 }
@@ -63,15 +63,15 @@ const ENCODE = 'Encode "/", "?", "#" and "@" in passwords and options as %2F, %3
 
 export interface BrokerUrl {
   readonly hosts: { readonly host: string; readonly port: number }[]
-  /** The same as `host:port`. */
+  /** The same hosts as `host:port` strings. */
   readonly servers: string[]
   readonly user: string | undefined
   readonly password: string | undefined
-  /** Without the first slash. */
+  /** The path without its leading slash. */
   readonly path: string
 }
 
-/** Parses `scheme://user:password@host:port,host/path`, which `URL` refuses. @throws INVALID_OPTION */
+/** Parses `scheme://user:password@host:port,host/path`. `URL` rejects several hosts. @throws INVALID_OPTION */
 export const parseBrokerUrl = (url: string, standardPort: number): BrokerUrl => {
   const [, login, authority = '', path = ''] = /^\w+:\/\/(?:([^/]*)@)?([^/]*)(?:\/([^@]*))?$/.exec(url) ?? []
   const named = authority.split(',').map((each) => {

@@ -1,4 +1,4 @@
-/** Posts each event to an HTTP endpoint, signed as Standard Webhooks specifies. */
+/** The sink that posts each event to an HTTP endpoint, signed according to the Standard Webhooks specification. */
 import { createHmac } from 'node:crypto'
 import {
   type CloudEvent,
@@ -16,12 +16,12 @@ import { WEBHOOK_OPTIONS } from './options.js'
 import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
 import { settingsWithUrl } from './url.js'
 
-/** Statuses that blame the event. 400 is not among them, because many endpoints answer a wrong signature with it. */
+/** Statuses that reject an event for good. 400 is excluded, because many endpoints use it for a wrong signature. */
 const REJECTING = [413, 422]
-/** Statuses that say nothing about the event: the endpoint is overloaded or away. */
+/** Statuses that mean the endpoint is overloaded or down, and so do not count as an attempt. */
 const UNAVAILABLE = [429, 502, 503, 504]
 const MAX_RETRY_AFTER_MS = 5 * 60_000
-/** Small batches let a slow endpoint finish one before the outbox gives up waiting. */
+/** Keeps batches small, so that a slow endpoint finishes one before the outbox times out. */
 const EVENTS_PER_CONNECTION = 16
 
 const keysOf = ({ secret, secretFile }: Pick<WebhookOptions, 'secret' | 'secretFile'>): Buffer[] => {
@@ -47,7 +47,7 @@ const headersOf = ({ id }: CloudEvent, body: string, keys: readonly Buffer[], no
   }
 }
 
-/** @param header seconds or a date */
+/** Parses a Retry-After header, which is either a number of seconds or a date. @param header seconds or a date */
 const retryAfterMs = (header: string, now: number): number =>
   Math.min(MAX_RETRY_AFTER_MS, (/^\d+$/.test(header) ? Number(header) * 1_000 : Date.parse(header) - now) || 0)
 
