@@ -383,9 +383,14 @@ export class RecordStore {
     return snapshotRows(this, this.#options.clock, () => this.#admit({ isAdmitted: true }))
   }
 
-  /** Brings the whole journal to the rows and drops it, also if readers still need it. @throws REPLICA_CLOSED, STORE_FAILED, STORE_CORRUPT */
+  /**
+   * Writes the whole journal to the rows and drops it, even if readers still need it.
+   * @throws REPLICA_CLOSED, STORE_FAILED, STORE_FENCED, STORE_CORRUPT
+   */
   async checkpoint(): Promise<void> {
     const { readers, writer, checkpoint } = this.#parts
+    // An append that timed out may be in the journal, or still arrive. Only a successful append rules that out.
+    await writer.write()
     await readers.release(writer.head)
     await checkpoint.now()
   }

@@ -18,25 +18,10 @@ const placeOf = (number: number): Uint8Array => {
 export class EncryptedJournal implements Required<Journal> {
   readonly #journal: Required<Journal>
   readonly #keys: DataKeys
-  /** The running append, if the engine has not accepted it yet. */
-  #appending: Promise<void> | undefined
-  #appended: number
-  #dropped = 0
 
   constructor(journal: Required<Journal>, keys: DataKeys) {
     this.#journal = journal
     this.#keys = keys
-    this.#appended = journal.head
-  }
-
-  /** The last entry that was read or appended here. Another owner's entries do not count. */
-  get appended(): number {
-    return this.#appended
-  }
-
-  /** Entries up to here are no longer needed. */
-  get dropped(): number {
-    return this.#dropped
   }
 
   get head(): number {
@@ -51,27 +36,11 @@ export class EncryptedJournal implements Required<Journal> {
     // The engine refuses it, so sealing it is unnecessary.
     if (after !== this.#journal.head) return this.#journal.append(after, bytes)
     const unready = this.#keys.ready(1)
-    const appending = unready ? this.#late(unready, after, bytes) : this.#append(after, bytes)
-    this.#appending = appending
-    return appending
-  }
-
-  /** Resolves when the running append has ended. */
-  async idle(): Promise<void> {
-    await this.#appending?.catch(() => {})
+    return unready ? this.#late(unready, after, bytes) : this.#append(after, bytes)
   }
 
   #append(after: number, bytes: Uint8Array): Promise<void> | undefined {
-    const number = after + 1
-    const appending = this.#journal.append(after, this.#keys.encrypt(placeOf(number), bytes))
-    if (appending) return this.#taken(appending, number)
-    this.#appended = number
-    return undefined
-  }
-
-  async #taken(appending: Promise<void>, number: number): Promise<void> {
-    await appending
-    this.#appended = number
+    return this.#journal.append(after, this.#keys.encrypt(placeOf(after + 1), bytes))
   }
 
   async #late(unready: Promise<void>, after: number, bytes: Uint8Array): Promise<void> {
@@ -93,8 +62,6 @@ export class EncryptedJournal implements Required<Journal> {
   }
 
   drop(through: number): Promise<void> {
-    // Set even if the engine fails to remove them, because they are no longer needed.
-    this.#dropped = Math.max(this.#dropped, through)
     return this.#journal.drop(through)
   }
 }

@@ -92,7 +92,8 @@ export class Rekey {
     this.#checkOpen()
     await keys.renew(ring)
     const { current } = keys
-    await this.#passJournal()
+    this.#checkOpen()
+    await this.#store.checkpoint()
     // All other kinds of rows: the checkpoint has dropped the copy of the index.
     await rows.reseal([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
     for (const some of this.#store.index.keys())
@@ -102,20 +103,6 @@ export class Rekey {
     // Otherwise, somebody with the old ring key could decrypt replaced rows as long as they are in the files.
     this.#checkOpen()
     await rows.compact()
-  }
-
-  /** Moves entries that older keys have sealed from the journal to the rows. */
-  async #passJournal(): Promise<void> {
-    const { journal } = this.#seal
-    await journal.idle()
-    const { appended } = journal
-    while (journal.dropped < appended) {
-      this.#checkOpen()
-      // Entries count as written only when they are as durable as configured.
-      await journal.sync()
-      await nextTick(this.#clock)
-      await this.#store.checkpoint()
-    }
   }
 
   /** Records that are added or changed meanwhile use the new key already. */

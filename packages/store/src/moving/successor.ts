@@ -1,5 +1,13 @@
 /** A shard of the place to which a region moves, while it is filled (ADR 53). */
-import { type Random, type RowWrite, type SessionKey, SojournError, type Storage } from '@sojourn/core/internal'
+import {
+  isSojournError,
+  type Random,
+  type RowWrite,
+  type SessionKey,
+  SojournError,
+  type Storage,
+} from '@sojourn/core/internal'
+import { dataKeyWrites, readDataKeys } from '../encryption/data-key-row.js'
 import { EncryptedEngine } from '../encryption/encrypted-engine.js'
 import type { Encryption } from '../encryption/key-ring.js'
 import type { CompleteStorage } from '../engines/complete.js'
@@ -24,11 +32,19 @@ export interface SuccessorOptions {
   readonly check: () => void
 }
 
-/** Opens the storage of a shard with the keys of the region. Closing is left to the caller. */
+/**
+ * Opens the storage of a successor with the region's key ring. The caller closes it. If an earlier copy was encrypted
+ * with a key that has left the ring, its data keys are deleted, because that copy is about to be replaced.
+ */
 const unsealed = async ({ journal, rows }: Storage, { encryption, random }: Omit<SuccessorOptions, 'check'>) => {
   const opened = { journal, rows, close: async () => {} }
   const engine = new EncryptedEngine({ open: async () => opened }, { encryption, random })
-  return { storage: await engine.open(''), keys: engine.encryption?.keys }
+  const storage = await engine.open('').catch(async (error: unknown) => {
+    if (!encryption || !isSojournError(error, 'ENCRYPTION_KEY') || !(await readDataKeys(rows))) throw error
+    await rows.write(dataKeyWrites([]), true)
+    return engine.open('')
+  })
+  return { storage, keys: engine.encryption?.keys }
 }
 
 /** @example const successor = await Successor.begin(await target.open(3), { encryption, random, check }) */
@@ -55,10 +71,11 @@ export class Successor {
    * @throws STORE_FOREIGN if the shard is or was in use; ENCRYPTION_KEY, STORE_FAILED, STORE_FENCED
    */
   static async begin(opening: Storage, { encryption, random, check }: SuccessorOptions): Promise<Successor> {
+    const keys = await keysToWipe(opening, check)
     const { storage, keys: dataKeys } = await unsealed(opening, { encryption, random })
     const row = await storage.rows.get(STATE_KEY)
-    const keys = await keysToWipe(storage, check)
-    const mark = moveMarkerIn(row)
+    // A row is empty if its data key was deleted.
+    const mark = row?.length === 0 ? {} : moveMarkerIn(row)
     const isUsed = row === undefined ? opening.journal.head > 0 || keys.length > 0 : !mark || mark.attempt !== undefined
     if (isUsed) throw new SojournError('STORE_FOREIGN', 'the new location has sessions of its own. Give an empty one')
     // An earlier copy may have used a key that has been replaced since.

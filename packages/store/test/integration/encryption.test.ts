@@ -2,7 +2,9 @@
 import { randomBytes } from 'node:crypto'
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
+import { SojournError, type StorageEngine } from '@sojourn/core/internal'
 import { type Encryption, openReplica, type Replica } from '@sojourn/replica'
+import { completeStorage, levelEngine } from '@sojourn/store'
 import { describe, expect, test } from 'vitest'
 import { openRegions } from '../../../../test/support/regions/region.js'
 import { refuses } from '../../../../test/support/regions/replica.js'
@@ -28,6 +30,32 @@ describe('[CRYPT-4] an encrypted region', () => {
     const numbers = [...(await raw(location, rowsOf))].filter(([key]) => !key.startsWith('d'))
     expect(new Set(numbers.map(([, value]) => value.readUInt32BE()))).toEqual(new Set([2]))
     expect(numbers.length).toBeGreaterThan(300)
+  })
+
+  test('[CRYPT-4] keeps the data key of an append that timed out, and was stored nevertheless', async () => {
+    const location = await emptyPlace()
+    const ring = ringOf('old', 'new')
+    let timesOut = false
+    const storage: StorageEngine = {
+      async open(...where) {
+        const opened = completeStorage(await levelEngine.open(...where))
+        const append = opened.journal.append.bind(opened.journal)
+        opened.journal.append = async (after, bytes) => {
+          await append(after, bytes)
+          if (timesOut) throw new SojournError('STORE_FAILED', 'no answer', { mayHaveApplied: true })
+        }
+        return opened
+      },
+    }
+    const replica = await openReplica({ region: 'a', location, encryption: only(ring, 'old'), ports: { storage } })
+    const { id } = await replica.create({ n: 1 })
+    timesOut = true
+    await expect(replica.end(id)).rejects.toMatchObject({ mayHaveApplied: true })
+    timesOut = false
+    await expect(replica.rekey(ring)).rejects.toMatchObject({ code: 'STORE_FENCED' })
+    await replica.close().catch(() => {})
+    await using reopened = await open(location, ring)
+    expect([reopened.status().losses, await reopened.get(id)]).toEqual([undefined, undefined])
   })
 
   test('[CRYPT-4] ends with the last requested key ring after concurrent rekeys', async () => {
