@@ -5,12 +5,11 @@
  * marks, a cookie without a record is from another store.
  */
 import { quoted, type SharedStorage, sessionKey, sleep } from '@sojourn/core/internal'
+import { NOTE } from './moving/move-notes.js'
 import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
 import type { Region } from './region.js'
 
-/** The time of the first start, milliseconds since the epoch. */
-const NOTE = 'new'
 const DAY_MS = 86_400_000
 /** The note may be missing for this long after a start, because another process writes it. */
 const NOTED_MS = 5_000
@@ -52,7 +51,7 @@ export class EmptyStart {
     this.#notice(
       `the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : place.location}`,
     )
-    await notes?.write(NOTE, String(clock.now()))
+    await notes?.write(NOTE.createdEmpty, String(clock.now()))
   }
 
   watch(region: Region): void {
@@ -66,8 +65,8 @@ export class EmptyStart {
   async #end(): Promise<boolean> {
     const notes = this.#region?.off('expired', this.#expired).storage.notes
     this.#region = undefined
-    if ((await notes?.read(NOTE)) === undefined) return false
-    await notes!.write(NOTE, undefined)
+    if ((await notes?.read(NOTE.createdEmpty)) === undefined) return false
+    await notes!.write(NOTE.createdEmpty, undefined)
     return true
   }
 
@@ -89,7 +88,7 @@ export class EmptyStart {
   /** @param handle of an id that the app may be about to use */
   async #check(region: Region, handle: string | undefined): Promise<void> {
     const { clock, lifetimes } = this.#settings
-    const note = await region.storage.notes?.read(NOTE)
+    const note = await region.storage.notes?.read(NOTE.createdEmpty)
     if (note === undefined && clock.monotonic() < this.#openedAt + NOTED_MS) return
     const isYoung = clock.now() - Number(note) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
     const isAlone = Object.keys(region.peers).length === 0

@@ -23,7 +23,7 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
   region = await Region.open(settings, {
     around: (engine) => (hasOwnPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.wrote)),
     async *answer(request) {
-      if (region === undefined) throw new SojournError('UNAVAILABLE', 'the process is starting')
+      if (region === undefined) throw new SojournError('SHARD_MOVED', 'the process is starting')
       if (!('server' in (request as object))) return yield* new WholeRegion(region, {}).answer(request)
       // Most apps are never asked about themselves.
       const { AppProcess } = await import('./admin/app-process.js')

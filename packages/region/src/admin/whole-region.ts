@@ -1,5 +1,5 @@
 /** Takes the calls of operators to the shards and processes of the region, and answers those of other processes. */
-import { isSojournError, type Member, messageOf, type Row, SojournError } from '@sojourn/core/internal'
+import { isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { endsCopy } from '@sojourn/store'
 import type { Region } from '../region.js'
@@ -12,8 +12,6 @@ import { SHARD_CALLS } from './shard-calls.js'
 const MOVE_MS = 10_000
 /** Attempts to copy a shard that moves each time. */
 const MAX_COPIES = 5
-/** An app of an earlier version answers every request so. Only the text tells it from a process that is starting. */
-const NO_ANSWERS = 'this process of the region answers no requests'
 
 /** Calls by their names. Arguments and results are sent as JSON. */
 interface Calls {
@@ -151,7 +149,8 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     try {
       yield* this.#region.ask(member, request)
     } catch (error) {
-      if ('server' in request || !isSojournError(error, 'UNAVAILABLE') || messageOf(error) !== NO_ANSWERS) throw error
+      // Only earlier versions refuse a request about a shard with this code. A starting process uses SHARD_MOVED.
+      if ('server' in request || !isSojournError(error, 'UNAVAILABLE')) throw error
       const why = 'an app runs the region with an earlier version of Sojourn, which does not answer operators'
       throw new SojournError('LINK_VERSION', `${why}. Upgrade the app, or stop it`)
     }

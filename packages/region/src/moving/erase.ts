@@ -1,5 +1,5 @@
 /** Deletes the sessions in places that a region has left, and in copies that it has given up. */
-import { type OpenedStorage, type SharedStorage, SojournError } from '@sojourn/core/internal'
+import { type OpenedStorage, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { proveOwnership } from '@sojourn/replica'
 import { wipe } from '@sojourn/store'
 import type { Membership } from '../membership.js'
@@ -79,6 +79,12 @@ export const eraseFormers = async (settings: RegionSettings, root: StorageLocati
     }
     await withStorage(settings, place, (storage) => putIfAbsent(storage, NOTE.cleared))
   }
+  const isOriginLeftOver = stops[0]!.arrived && !stops[0]!.isCleared && !stops.some(({ isReleased }) => isReleased)
+  if (isOriginLeftOver && root === settings.place && !settings.movedFrom)
+    refuseOption(
+      'movedFrom',
+      'was removed before the move was done. Set it again, or delete the old location and run `sojourn move release`',
+    )
   return true
 }
 

@@ -46,7 +46,7 @@ export const settleMove = async (
   if (last?.departure && !last.departure.isSplit) throw movedAway(last.departure)
   if (choice === 'release') {
     if (!last?.arrived || last.departure) return refuseOption('location', 'no move has arrived there yet')
-    return last.isCleared ? undefined : withStorage(settings, last.place, releaseOldLocation)
+    return withStorage(settings, last.place, releaseOldLocation)
   }
   const { place, departure } =
     [...(await stopsFrom(settings, await settings.movedFrom?.())), ...stops].findLast((stop) => stop.departure) ??

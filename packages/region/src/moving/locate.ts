@@ -37,7 +37,7 @@ export interface Stop extends MoveNotes {
 
 /** Nothing listens there. */
 const NO_ADDRESS = 'ws://127.0.0.1:0'
-/** After this time, an old place that does not answer counts as gone. Milliseconds. */
+/** How long a starting process waits for the old location, once the region has left it. Milliseconds. */
 const ORIGIN_MS = 5_000
 
 /** Renews the leases of a storage that runs no shards, until the task is closed. A lost one shows at the next write. */
@@ -97,10 +97,10 @@ const arrive = (settings: RegionSettings, place: StorageLocation, departure: Dep
   })
 
 /** @throws STORE_MOVED if the region has left the location */
-const lastOf = (stops: readonly Stop[], knowsOrigin: boolean): FoundLocation => {
+const lastOf = (stops: readonly Stop[], includesOrigin: boolean): FoundLocation => {
   const { place, arrival, arrived, isCleared, departure } = stops.at(-1)!
   if (departure) throw movedAway(departure)
-  const mustErase = stops.some((stop, at) => stop.arrived && !stop.isCleared && (at > 0 || knowsOrigin))
+  const mustErase = stops.some((stop, at) => stop.arrived && !stop.isCleared && (at > 0 || includesOrigin))
   return { place, arrival, arrived: isCleared ? undefined : arrived, mustErase }
 }
 
@@ -114,7 +114,7 @@ export const locate = async (settings: RegionSettings): Promise<FoundLocation> =
       'STORE_MOVED',
       `a region is being moved to ${place.placeName}, and has not arrived yet. Set movedFrom to its present location. If the move was given up, give that as location. If it had arrived, this location has lost the switch. ${UNDO}`,
     )
-  return lastOf(stops, false)
+  return lastOf(stops, !stops.some(({ isReleased }) => isReleased))
 }
 
 const locateMoving = async (
@@ -132,7 +132,7 @@ const locateMoving = async (
   }
   if (there?.at(-1)?.departure) return lastOf(there, true)
   if (there?.[0]?.arrived) {
-    await checkOrigin(settings, there[0].arrived)
+    await checkOrigin(settings, there[0])
     return lastOf(there, true)
   }
   const origin = await movedFrom()
@@ -161,24 +161,33 @@ const isSame = (settings: RegionSettings, one: StorageLocation, other: StorageLo
     return found.finally(() => notes?.write(name, undefined))
   })
 
-/** The old place decides: a location is not served while `movedFrom` has a region that has not left for it. */
-const checkOrigin = async (settings: RegionSettings, arrived: Departure): Promise<void> => {
-  const findRival = async (origin: StorageLocation) => {
-    if (!(await origin.exists())) return undefined
+/**
+ * Refuses the location while `movedFrom` holds a region that has not left for it. An old location may be shut down after
+ * a move, so it need not answer, but only if the location was filled from that very address.
+ * @throws INVALID_OPTION, STORE_FAILED
+ */
+const checkOrigin = async (settings: RegionSettings, { arrived, arrival }: Stop): Promise<void> => {
+  // Its driver may have been uninstalled.
+  const origin = await settings.movedFrom!().catch(() => undefined)
+  if (origin === undefined) return
+  const hasRival = async () => {
+    if (!(await origin.exists())) return false
     const { place } = (await stopsIn(settings, origin)).at(-1)!
-    if (await withStorage(settings, place, (storage) => hasLeftBy(storage, arrived))) return undefined
-    return (await isSame(settings, origin, settings.place)) ? undefined : origin
+    const hasLeft = await withStorage(settings, place, (storage) => hasLeftBy(storage, arrived!))
+    return !hasLeft && !(await isSame(settings, origin, settings.place))
   }
-  const late = pause(settings.clock, ORIGIN_MS)
-  // It may have been deleted, and its driver uninstalled.
-  const finding = settings.movedFrom!()
-    .then(findRival)
-    .catch(() => undefined)
-  const rival = await Promise.race([finding, late.over]).finally(late.end)
-  if (rival)
+  const timeout = pause(settings.clock, ORIGIN_MS)
+  const asking = hasRival().catch((error: unknown) => (isSojournError(error, 'STORE_FAILED') ? undefined : false))
+  const answer = await Promise.race([asking, timeout.over]).finally(timeout.end)
+  if (answer === undefined && arrival?.source !== undefined && arrival.source !== origin.identity())
+    throw new SojournError(
+      'STORE_FAILED',
+      `movedFrom: ${origin.placeName} does not answer, and location was filled from another address, as after a rehearsal. If location has the present sessions, remove movedFrom`,
+    )
+  if (answer)
     refuseOption(
       'movedFrom',
-      `the region in ${rival.placeName} has not moved to this location, which holds another copy, as after a rehearsal. To move it, give an empty location. If location has the present sessions, remove movedFrom`,
+      `the region in ${origin.placeName} has not moved to this location, which holds another copy, as after a rehearsal. To move it, give an empty location. If location has the present sessions, remove movedFrom`,
     )
 }
 

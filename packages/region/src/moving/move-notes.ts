@@ -43,6 +43,8 @@ export const NOTE = {
   released: 'released',
   /** In the new place: the old one has no sessions any more. */
   cleared: 'cleared',
+  /** The time at which a region was created empty, in milliseconds since 1970. See `empty-start.ts`. */
+  createdEmpty: 'new',
 } as const
 
 const STAYED = 'stayed'
@@ -79,19 +81,21 @@ export interface MoveNotes {
   readonly arrival: Arrival | undefined
   /** The departure that led here, once it is decided. */
   readonly arrived: Departure | undefined
+  readonly isReleased: boolean
   readonly isCleared: boolean
 }
 
 export const readMoveNotes = async (storage: Noted): Promise<MoveNotes> => {
-  const [id, isLeaving, departure, arrival, arrived, isCleared] = await Promise.all([
+  const [id, isLeaving, departure, arrival, arrived, isReleased, isCleared] = await Promise.all([
     storage.notes?.read(NOTE.id),
     hasNote(storage, NOTE.leaving),
     readDeparture(storage),
     readArrival(storage),
     storage.notes?.read(NOTE.arrived),
+    hasNote(storage, NOTE.released),
     hasNote(storage, NOTE.cleared),
   ])
-  return { id, isLeaving, departure, arrival, arrived: parsed<Departure>(arrived, 'to'), isCleared }
+  return { id, isLeaving, departure, arrival, arrived: parsed<Departure>(arrived, 'to'), isReleased, isCleared }
 }
 
 export const ensureId = (storage: Noted, random: Random): Promise<string> =>
@@ -135,6 +139,8 @@ export const undoMove = async (storage: Noted, departure: Departure): Promise<bo
   // Earlier versions erase without deciding.
   if (departure.keptUntil === undefined || (await hasNote(storage, 'erased-0'))) return false
   if (!(await decideFate(storage, departure, 'undone'))) return false
+  // Sessions that were created since the switch are unknown here, which is no sign of a wrong location.
+  await storage.notes!.write(NOTE.createdEmpty, undefined)
   await storage.notes!.write(outcomeNote(departure.attempt), STAYED)
   await storage.notes!.write(NOTE.departure, undefined)
   return true

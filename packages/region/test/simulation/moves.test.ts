@@ -9,7 +9,7 @@ import { MovingWorld, type Running } from '../../../../test/support/simulation/m
 import type { SimulatedDatabase } from '../../../sim/src/processes/database.js'
 import type { Directory } from '../../../sim/src/processes/directory-engine.js'
 import { notesBy } from '../../../sim/src/processes/tables.js'
-import { readDeparture, undoMove } from '../../src/moving/move-notes.js'
+import { readDeparture, releaseOldLocation, undoMove } from '../../src/moving/move-notes.js'
 
 type Options = Partial<RegionOptions>
 
@@ -188,6 +188,67 @@ describe('a region that serves', () => {
   })
 })
 
+describe('a move with an unusual history', () => {
+  const ringOf = (...ids: string[]) => ({
+    active: ids.at(-1)!,
+    keys: Object.fromEntries(ids.map((id) => [id, new Uint8Array(32).fill(id.length)])),
+  })
+
+  it('[MOVE-6] [PROC-7] replaces a cancelled copy whose key has been removed', async () => {
+    const { world, load } = start('removed key')
+    const moving = { location: 'db', movedFrom: 'dir', shards: 2 }
+    const old = await world.open('eu-1', { location: 'dir', encryption: ringOf('former') })
+    await load.fill(old.region, 5)
+    world.stepping = ({ what }) => (what.startsWith('claim outcome') ? 'refused' : undefined)
+    const cancelled = await replace(world, old, moving)
+    await world.until(() => world.recordsIn('db') === 5)
+    world.kill(cancelled.host)
+    world.stepping = () => undefined
+    const back = await world.open('eu-2', { location: 'dir', encryption: ringOf('former', 'new') })
+    await back.region.rekey()
+    await back.region.end(load.sessions[0]!.id)
+    load.sessions[0]!.state = 'ended'
+    const next = await replace(world, back, { ...moving, encryption: ringOf('new') })
+    await world.moved(2)
+    expect(next.faults).toEqual([])
+    await load.check(next.region)
+  })
+
+  it('[MOVE-10] accepts a silent movedFrom only if the location was filled from it', async () => {
+    const { world, load } = start('silent')
+    await world.stop(await world.open('eu-1', { location: 'db-real', shards: 1 }))
+    const old = await world.open('eu-2', { location: 'db-rehearsal', shards: 1 })
+    await load.fill(old.region, 5)
+    const rehearsed = await replace(world, old, { location: 'dir', movedFrom: 'db-rehearsal' })
+    await world.moved(1)
+    await world.stop(rehearsed)
+    for (const name of ['db-real', 'db-rehearsal']) (world.places.get(name) as Database).hang(60_000)
+    await expect(world.open('eu-3', { location: 'dir', movedFrom: 'db-real' })).rejects.toThrow(
+      'was filled from another address',
+    )
+    await load.check((await world.open('eu-4', rehearsed.options)).region)
+  })
+
+  it.each(['set again', 'released'])(
+    '[MOVE-4] names a movedFrom that was removed early, until it is %s',
+    async (remedy) => {
+      const { world, load } = start(remedy)
+      const old = await world.open('eu-1', { location: 'dir', erasureInterval: '30s' })
+      await load.fill(old.region, 5)
+      const moved = await replace(world, old, { location: 'db', movedFrom: 'dir' })
+      await world.until(() => moved.region.move?.keptUntil !== undefined)
+      const early = await world.restart(moved, { location: 'db' })
+      await world.until(() => reasonsAt(early).includes('movedFrom: was removed before the move was done'))
+      if (remedy === 'released') await releaseOldLocation(early.region.storage)
+      else await world.restart(early, moved.options)
+      await world.moved(1)
+      expect(world.recordsIn('dir')).toBe(remedy === 'released' ? 5 : 0)
+      const last = await world.restart([...world.running][0]!, { location: 'db' })
+      expect(last.region.move).toBeUndefined()
+    },
+  )
+})
+
 describe('a new database that loses writes', () => {
   const moved = { location: 'db', movedFrom: 'dir', shards: 2 }
   const LOSS = 'has lost the state of the switch'
@@ -252,7 +313,9 @@ describe('a new database that loses writes', () => {
 
       const directory = { notes: notesBy(async (statement) => statement((world.places.get('dir') as Directory).notes)) }
       const undo = async () => undoMove(directory, (await readDeparture(directory))!)
+      await directory.notes.write('new', `${world.time.now}`)
       expect(await undo()).toBe(true)
+      expect(await directory.notes.read('new'), 'the region no longer counts as new').toBeUndefined()
       await expect(world.open('eu-4', moved)).rejects.toThrow('give an empty location')
       world.kill(world.lastHost)
       const last = await world.open('eu-5', { ...moved, location: 'db2' })

@@ -78,7 +78,7 @@ export class AttachedRegion {
     region = await visitRegion(options.visit, {
       awaitsRestored: true,
       answer(request) {
-        if (region === undefined) throw new SojournError('UNAVAILABLE', 'the command is starting')
+        if (region === undefined) throw new SojournError('SHARD_MOVED', 'the command is starting')
         return AppProcess.of(region, 'command').answer(request)
       },
     })

@@ -81,7 +81,7 @@ export const openServedRegion = async ({
       leaving,
       changed,
       answer(request) {
-        if (whole === undefined) throw new SojournError('UNAVAILABLE', 'the server is starting')
+        if (whole === undefined) throw new SojournError('SHARD_MOVED', 'the server is starting')
         return whole.answer(request)
       },
     },
