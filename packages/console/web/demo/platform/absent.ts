@@ -18,7 +18,7 @@ export class Outbox {
 }
 
 /** Without keys, the real one only opens the storage. */
-export class SealedEngine {
+export class EncryptedEngine {
   readonly open: StorageEngine['open']
 
   constructor(engine: StorageEngine) {
