@@ -68,7 +68,7 @@ export const STORE_OPTIONS = {
 export const LOCK_OPTIONS = {
   when: optional(
     typedOption<(request: AnyData) => boolean>('(request: AnyData) => boolean', FUNCTION_RULE),
-    'Returns true for the requests that take turns',
+    'Returns true for the requests that lock their session',
     'all',
   ),
   timeout: LOCK_TIMEOUT,

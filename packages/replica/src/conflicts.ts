@@ -39,7 +39,7 @@ const warn = ({ pointer, kind }: Conflict, format: number, isMerged: () => boole
     isMerged()
       ? 'It already merges, which cannot keep two values of one field. To add up changes of a number, declare it in `counters`.'
       : 'To keep both edits, declare an array in `merge`, or a number in `counters`.',
-    'If fields depend on each other, declare their object in `atomic`, or let requests take turns with `lock`.',
+    'If fields depend on each other, declare their object in `atomic`, or run requests one at a time with `lock`.',
     format < FORMATS.newest && `No array merges while the store has format ${format}; its status says why.`,
     warned.size === MAX_WARNINGS && 'Further fields are reported only by the event `conflict` and the status.',
   ]

@@ -48,25 +48,42 @@ const markdown = (head: readonly string[], rows: readonly (readonly string[])[])
   return [line(head), `|${'---|'.repeat(head.length)}`, ...rows.map(line)].join('\n')
 }
 
-/** Ports for tests, which docs/options.md describes once. */
-const PORTS = ['`clock`', '`random`', '`ports.clock`', '`ports.random`']
+/** Ports, which docs/options.md describes once. */
+const isPort = ([name]: Row): boolean => /^`(?:clock`|random`|ports\.)/.test(name)
 
-const tableOf = (options: Options): string =>
+const tableOfRows = (rows: readonly Row[]): string =>
   markdown(
     ['option', 'default', ''],
-    rowsOf(options).filter(([name]) => !PORTS.includes(name)),
+    rows.filter((row) => !isPort(row)),
   )
+
+const tableOf = (options: Options): string => tableOfRows(rowsOf(options))
 
 /** The options that differ from those of another table. */
 const differencesOf = (options: Options, others: Options): string => {
   const shared = new Set(rowsOf(others).map((row) => row.join()))
-  return markdown(
-    ['option', 'default', ''],
-    rowsOf(options).filter((row) => !PORTS.includes(row[0]) && !shared.has(row.join())),
-  )
+  return tableOfRows(rowsOf(options).filter((row) => !shared.has(row.join())))
 }
 
-const { limits: _, ...WITHOUT_LIMITS } = REPLICA_OPTIONS
+/** The options of `openRegion` that most apps need, in the order in which they come to need them. */
+const MAIN = [
+  'region',
+  'location',
+  'secret',
+  'session.idleTimeout',
+  'session.maxLifetime',
+  'processes.host',
+  'listen',
+  'peers',
+  'tls',
+  'consistency.write',
+  'shards',
+  'movedFrom',
+]
+
+const { limits: _, ...WITHOUT_LIMITS } = REGION_OPTIONS
+const regionRows = rowsOf(WITHOUT_LIMITS)
+const mainRows = MAIN.map((path) => regionRows.find(([name]) => name.startsWith(`\`${path}\``))!)
 
 /** The options of each call of the session API. */
 const CALLS: { readonly [call: string]: Options } = {
@@ -133,12 +150,12 @@ const serverTable = (): string => {
 
 /** The tables that can be used in pages between `<!-- options: NAME -->` and `<!-- /options -->`. */
 export const TABLES: { readonly [name: string]: () => string } = {
-  region: () => differencesOf(REGION_OPTIONS, REPLICA_OPTIONS),
-  replica: () => tableOf(WITHOUT_LIMITS),
+  region: () => tableOfRows(mainRows),
+  'region in depth': () => tableOfRows(regionRows.filter((row) => !mainRows.includes(row))),
   events: () => tableOf(insideOf(REPLICA_OPTIONS.events)!),
   limits: () => tableOf(LIMITS),
   client: () => tableOf(CLIENT_OPTIONS.ClientOptions),
-  'client over fetch': () => differencesOf(CLIENT_OPTIONS.FetchOptions, CLIENT_OPTIONS.ClientOptions),
+  'client over fetch': () => tableOf({ limits: CLIENT_OPTIONS.FetchOptions.limits }),
   'near cache': () => tableOf(CLIENT_OPTIONS.NearCacheOptions),
   postgres: () => tableOf(POSTGRES_OPTIONS),
   middleware: () => tableOf(MIDDLEWARE_OPTIONS),
@@ -154,7 +171,7 @@ export const TABLES: { readonly [name: string]: () => string } = {
   kafka: () => differencesOf(SINK_TABLES.KafkaOptions, BROKER_OPTIONS),
   nats: () => differencesOf(SINK_TABLES.NatsOptions, BROKER_OPTIONS),
   rabbitmq: () => differencesOf(SINK_TABLES.RabbitmqOptions, BROKER_OPTIONS),
-  webhook: () => differencesOf(SINK_TABLES.WebhookOptions, SINK_TABLES.SinkOptions),
+  webhook: () => differencesOf(SINK_TABLES.WebhookOptions, BROKER_OPTIONS),
   file: () => differencesOf(SINK_TABLES.FileOptions, SINK_TABLES.SinkOptions),
   calls: callsTable,
   server: serverTable,

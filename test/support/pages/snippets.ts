@@ -9,9 +9,10 @@ import { withoutNotice } from '../processes/child-output.js'
 import { filesBelow, ROOT } from '../sources.js'
 import { until } from '../until.js'
 
-/** README.md and the pages of docs/, except the decisions (docs/adr) and the generated API (docs/api). */
+/** The READMEs of the project and the demo, and the pages of docs/, without its subfolders. */
 export const PAGES: readonly string[] = [
   'README.md',
+  'demo/README.md',
   ...filesBelow('docs', '.md').filter((path) => path.split('/').length === 2),
 ]
 

@@ -1,4 +1,4 @@
-/** Commands for the old place of a move. */
+/** Commands for the old location of a move. */
 import { refuseOption } from '@sojourn/core/internal'
 import { dataPathsIn, loadPart } from '@sojourn/server/parts'
 import { actAsOwner } from '../admin/directory-owner.js'
@@ -34,19 +34,21 @@ const settle = async ({ flags, env }: Invocation<typeof PLACE_FLAGS>, choice: 'r
 
 const release = command({
   name: 'release',
-  about: 'Let a region erase its old place now, instead of an hour after the switch',
+  about: 'Let a region erase its old location now, instead of an hour after the switch',
   flags: PLACE_FLAGS,
   example: { line: 'sojourn move release --location-file new.url', does: 'The move is done, and cannot be undone' },
   async run(call) {
     await settle(call, 'release')
-    call.out.text('The old place is released. The processes of the region erase it, and then report the move as done')
+    call.out.text(
+      'The old location is released. The processes of the region erase it, and then report the move as done',
+    )
     return EXIT.ok
   },
 })
 
 const undo = command({
   name: 'undo',
-  about: 'Return a stopped region to its old place, if the new one has lost the sessions',
+  about: 'Return a stopped region to its old location, if the new one has lost the sessions',
   flags: {
     ...PLACE_FLAGS,
     ...ORIGIN_FLAGS,
@@ -63,13 +65,13 @@ const undo = command({
         'is required, because sessions that ended since the switch are live again. Stop all processes of the region first',
       )
     await settle(call, 'undo')
-    call.out.text('The region is in its old place again. Start it there, or move it to an empty location')
+    call.out.text('The region is in its old location again. Start it there, or move it to an empty location')
     return EXIT.ok
   },
 })
 
 export const move: Group = {
   name: 'move',
-  about: 'Release the old place of a move, or return to it',
+  about: 'Release the old location of a move, or return to it',
   commands: [release, undo],
 }

@@ -38,8 +38,8 @@ export const LIMITS = {
     8 * MB,
     'Encoded bytes of sessions whose writes wait for other regions. Beyond it: `OVERLOADED`',
   ),
-  maxTurns: limit(20_000, 'Requests that have or await a turn (`lock`). Beyond it: `OVERLOADED`'),
-  maxTurnsPerSession: limit(256, 'Requests of one session that await their turn. Beyond it: `OVERLOADED`', 4_096),
+  maxTurns: limit(20_000, 'Requests that hold or await a lock. Beyond it: `OVERLOADED`'),
+  maxTurnsPerSession: limit(256, 'Requests of one session that await its lock. Beyond it: `OVERLOADED`', 4_096),
   maxTimeoutMs: limit(60_000, 'Milliseconds: the longest `timeout` that a call may give'),
   maxPendingFrames: limit(1_024, 'Received frames of one link that are not yet committed'),
   maxRecentCommits: limit(

@@ -338,9 +338,9 @@ it('[KEYS-6] commands are counted in the metrics, and the manual lists every com
   const metrics = await (await server.ask('/metrics')).text()
   expect(metrics).toContain('sojourn_protocol_commands_total{listener="redis",command="unknown",region="eu"} 1')
   expect(metrics).toContain('sojourn_protocol_connections{listener="redis",region="eu"} 1')
-  const page = await readFile(join(ROOT, 'docs/languages.md'), 'utf8')
+  const page = await readFile(join(ROOT, 'packages/protocols/README.md'), 'utf8')
   const cells = page
-    .slice(page.indexOf('## Commands'), page.indexOf('## Limits'))
+    .slice(page.indexOf('## Commands'))
     .match(/^\|[^|]*/gm)!
     .join()
   const listed = [...cells.matchAll(/`(\w+)`/g)].map(([, name]) => name)
