@@ -1,4 +1,4 @@
-/** The certificate files of a server's listeners, and the host names that peers' certificates must have. */
+/** Loads the TLS certificates of a server's listeners from its settings, and logs their problems. */
 import { type HostOf, TlsFiles } from '@sojourn/net'
 import { hostOfRegion } from '@sojourn/wire'
 import type { ServerSettings } from './config/schema.js'
@@ -9,31 +9,25 @@ const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'
 export type ListenerName = (typeof LISTENERS)[number]
 
 /**
- * The host name that each region's certificate must have; undefined if any valid certificate may speak for every
- * region.
+ * Returns the function that maps a region to the host name its certificate must have. Undefined without
+ * `links.tls.bindRegion`, in which case any valid certificate is accepted for any region.
  */
 export const hostsOf = ({ links }: ServerSettings): HostOf | undefined => {
   const { bindRegion } = links.tls
   return bindRegion === undefined ? undefined : (region) => hostOfRegion(bindRegion, region)
 }
 
-/**
- * The certificate files of one listener, from the settings.
- * @throws INVALID_OPTION
- */
+/** Loads the certificate files of one listener. @throws INVALID_OPTION */
 export const certificatesOf = (settings: ServerSettings, listener: ListenerName): TlsFiles => {
   const ownHost = listener === 'links' ? hostsOf(settings)?.(settings.region) : undefined
   return new TlsFiles(`${listener}.tls`, settings[listener].tls, ownHost, listener === 'links')
 }
 
-/** @throws INVALID_OPTION */
+/** Loads the certificate files of all listeners. @throws INVALID_OPTION */
 export const allCertificatesOf = (settings: ServerSettings) =>
   Object.fromEntries(LISTENERS.map((name) => [name, certificatesOf(settings, name)])) as Record<ListenerName, TlsFiles>
 
-/**
- * Logs problems with certificates, and the reasons of failed handshakes: the refused side often sees only a reset.
- * @param log limits repeated lines
- */
+/** Logs certificate warnings, and the reasons for failed handshakes, since the other side often sees only a reset. */
 export const logCertificates = (tls: { readonly [name in ListenerName]: TlsFiles }, log: LogThrottle): void => {
   for (const [listener, files] of Object.entries(tls)) {
     const { warning } = files

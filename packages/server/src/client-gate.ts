@@ -1,4 +1,7 @@
-/** Opens the client listener once the replica is ready. Earlier, clients would miss existing sessions. */
+/**
+ * The part of a server that opens the client listener, but only once the replica is ready. A client that connected
+ * earlier would miss sessions that have not been replicated yet. On shutdown it drains the clients.
+ */
 
 import type { Clock } from '@sojourn/core/internal'
 import { Task } from '@sojourn/core/internal'
@@ -6,17 +9,17 @@ import type { ClientListener, TokenBook } from '@sojourn/region/clients'
 import type { ServerSettings } from './config/schema.js'
 import type { Part } from './part.js'
 
-/** How often the readiness is checked. */
-const READY_STEP_MS = 20
+/** How often readiness is polled. */
+const POLL_MS = 20
 
 /** The share of the shutdown time that is reserved for sending the last commits and closing the store. */
 const CLOSING_SHARE = 0.3
 
-/** How long clients may take to leave. */
+/** Returns how long clients may take to finish their requests during a shutdown. */
 export const drainMsOf = ({ shutdownTimeout }: ServerSettings): number =>
   Math.round(shutdownTimeout * (1 - CLOSING_SHARE))
 
-/** The tokens that a listener for clients accepts. */
+/** Returns the tokens that a listener accepts. With `dangerouslyAllowAnyone`, unknown callers get write access. */
 export const tokensFor = (listener: { readonly dangerouslyAllowAnyone: boolean }, tokens: TokenBook): TokenBook =>
   listener.dangerouslyAllowAnyone
     ? { check: (presented) => tokens.check(presented) ?? { name: 'anyone', scope: 'write' } }
@@ -26,14 +29,15 @@ export interface ClientGateOptions {
   readonly clock: Clock
   /** Returns true if clients can be accepted. */
   readonly mayOpen: () => boolean
-  /** Starts to listen. Resolves to undefined if the server takes no clients. */
+  /** Starts listening. Resolves to undefined if the server has no client listener. */
   readonly open: () => Promise<ClientListener | undefined>
+  /** Called once clients can connect. */
   readonly opened: () => void
-  /** The listeners of other protocols, whose clients leave at the same time. */
+  /** The Redis and Memcached listeners, which are drained at the same time. */
   readonly others?: Pick<Part, 'stop'>
-  /** Listening failed. */
+  /** Called if listening fails. */
   readonly failed: (error: unknown) => void
-  /** How long clients may take to leave, in milliseconds. */
+  /** How long clients may take to finish their requests during a shutdown. */
   readonly drainMs: number
 }
 
@@ -57,7 +61,7 @@ export class ClientGate implements Part {
   start(): void {
     const { mayOpen, failed } = this.#options
     if (mayOpen()) this.#task.track(this.#open()).catch(failed)
-    else this.#task.after(READY_STEP_MS, () => this.start())
+    else this.#task.after(POLL_MS, () => this.start())
   }
 
   async #open(): Promise<void> {

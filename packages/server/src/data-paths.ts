@@ -1,4 +1,4 @@
-/** The layout of a server's data directory. */
+/** The layout of a server's data directory: where it keeps the store, the member list and its other files. */
 import { join } from 'node:path'
 import { holdsSessions, IN_MEMORY } from '@sojourn/store'
 import { isThere } from './files.js'
@@ -7,11 +7,11 @@ import { isThere } from './files.js'
 export interface DataPaths {
   /** The replica's store. */
   readonly store: string
-  /** Regions added and removed at run time; undefined if they are not stored. */
+  /** The file of regions added and removed at run time. Like the following, it is undefined for `:memory:`. */
   readonly members: string | undefined
-  /** Exists while a restored store has not caught up yet. */
+  /** A marker file that exists while a restored store has not caught up yet. */
   readonly restored: string | undefined
-  /** Session figures of the last eight days. */
+  /** The file with the session figures of the last eight days. */
   readonly history: string | undefined
 }
 
@@ -21,10 +21,10 @@ export interface DataPaths {
  */
 export const dataPathsIn = (data: string): DataPaths => {
   if (data === IN_MEMORY) return { store: IN_MEMORY, members: undefined, restored: undefined, history: undefined }
-  const below = join(data, 'store')
-  const isApp = !isThere(below) && holdsSessions(data)
+  const subdirectory = join(data, 'store')
+  const isAppDirectory = !isThere(subdirectory) && holdsSessions(data)
   return {
-    store: isApp ? data : below,
+    store: isAppDirectory ? data : subdirectory,
     members: join(data, 'members.json'),
     restored: join(data, 'restored.json'),
     history: join(data, 'history.json'),

@@ -1,4 +1,6 @@
-/** Former names in metrics and answers, for existing dashboards and scripts. */
+/**
+ * Keeps renamed metrics and response fields available under their former names, for existing dashboards and scripts.
+ */
 import type { Notice } from '@sojourn/wire'
 
 const FORMER_METRICS = {
@@ -17,7 +19,7 @@ export const withFormerMetrics = (text: string): string => {
   return `${text.trimEnd()}\n${repeated.map((line) => `${line}\n`).join('')}`
 }
 
-/** The former field `told` of `/members`. */
+/** Builds the deprecated field `told` of the `/members` response from its replacement, `notified`. */
 export const toldOf = (notified: { readonly [region: string]: Notice }) =>
   Object.fromEntries(
     Object.entries(notified).map(([region, notice]) => [region, notice === 'notified' ? 'told' : notice]),

@@ -1,4 +1,4 @@
-/** Checks and writes files. */
+/** File helpers of the server: existence checks, the permission check for files of secrets, and atomic writes. */
 import { accessSync, constants, existsSync, type Stats, statSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -10,8 +10,10 @@ export const isThere = (...paths: readonly string[]): boolean => paths.some((pat
 export const OTHERS = { all: 0o007, groupToo: 0o077 } as const
 
 /**
- * Checks the access to a file of secrets. `mounted`: others have access, but `chmod` cannot change it, because the file
- * system is read-only or the file belongs to another user, as with secrets in Kubernetes and Docker.
+ * Classifies the permissions of a file of secrets. `open`: others have access, and `chmod` would fix it. `mounted`:
+ * others have access, but the file system is read-only or the file belongs to another user, as with secrets in
+ * Kubernetes and Docker.
+ * @param others the mode bits that count as access, from {@link OTHERS}
  * @throws the system's error
  */
 export const exposureOf = (path: string, others: number): 'private' | 'open' | 'mounted' => {
@@ -32,7 +34,7 @@ const isReadOnly = (path: string): boolean => {
   }
 }
 
-/** Replaces a file without blocking the process. A power failure may lose it. @throws the system's error */
+/** Replaces a file atomically, without fsync, so a power failure may lose the write. @throws the system's error */
 export const writeUnsynced = async (path: string, text: string): Promise<void> => {
   await writeFile(`${path}.new`, text, { mode: 0o600 })
   await rename(`${path}.new`, path)

@@ -1,4 +1,4 @@
-/** The limits that all HTTP listeners share. */
+/** The connection limits and timeouts that the admin and identity listeners share, as settings. */
 import { limit, type SettingsOf } from '@sojourn/core/internal'
 
 export const HTTP_LIMITS = {

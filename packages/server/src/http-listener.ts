@@ -1,4 +1,8 @@
-/** Serves routes over HTTP, with limits on connections and on the time that each request may take. */
+/**
+ * The HTTP server behind the admin and identity listeners. It routes requests by path, enforces timeouts, and rejects
+ * requests from web pages. Authenticated and unauthenticated connections have separate limits, so strangers cannot lock
+ * out callers that have a token.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { SojournError } from '@sojourn/core/internal'
@@ -20,8 +24,9 @@ export interface HttpRoute {
   /** Accepts requests from web pages, so it must check their origin itself. */
   readonly isForPages?: boolean
   /**
-   * @param authenticated call it when the caller has presented a valid token; throws OVERLOADED
-   * @param closed returns a signal for the end of the response or its connection; call it before any `await`
+   * Handles a request.
+   * @param authenticated call it once the caller has presented a valid token; it may throw OVERLOADED
+   * @param closed returns a signal that aborts when the response or its connection ends; call it before any `await`
    */
   answer(request: IncomingMessage, url: URL, authenticated: () => void, closed: () => AbortSignal): Promise<HttpAnswer>
 }
@@ -33,9 +38,9 @@ export interface HttpListenerOptions<R extends HttpRoute> {
   readonly port: number
   readonly createServer: CreateServer
   readonly limits: HttpLimits
-  /** By path. */
+  /** The routes, by path. */
   readonly routes: ReadonlyMap<string, R>
-  /** Answers a request with an unknown path, or with another method than its route has. */
+  /** Answers a request with an unknown path (`route` is undefined) or the wrong method. */
   readonly missed: (route: R | undefined, request: IncomingMessage) => HttpAnswer
   /** Answers a request that failed. */
   readonly refused: (error: unknown, route: R | undefined) => HttpAnswer
@@ -47,7 +52,7 @@ export interface HttpListener {
   readonly unauthenticated: UnauthenticatedStatus
   /** Refuses new requests and aborts those in progress. */
   close(): Promise<void>
-  /** Refuses new requests and answers complete ones. */
+  /** Refuses new requests, and lets those in progress finish. */
   drain(): Promise<void>
 }
 
@@ -59,7 +64,7 @@ export const listenForHttp = async <R extends HttpRoute>(options: HttpListenerOp
   const { name, createServer, host, port, limits } = options
   const { maxHeadersMs, maxRequestMs, maxIdleMs, maxUnauthenticated, maxUnauthenticatedPerAddress } = limits
   const budget = new ConnectionBudget({ max: maxUnauthenticated, maxPerAddress: maxUnauthenticatedPerAddress })
-  /** Requests on one connection are answered one after the other. */
+  /** The responses in progress, with their connections. A connection without one is idle. */
   const unanswered = new Map<ServerResponse, Socket>()
   const isIdle = (socket: Socket) => ![...unanswered.values()].includes(socket)
   const admitted = new AdmittedConnections(budget, limits.maxConnections, `${name}.limits.maxConnections`, isIdle)
@@ -74,10 +79,10 @@ export const listenForHttp = async <R extends HttpRoute>(options: HttpListenerOp
     (request, response) => {
       unanswered.set(response, request.socket)
       response.once('close', () => unanswered.delete(response))
-      if (isDraining) endWith(response)
-      respond(options, admitted, request, () => closingOf(response))
+      if (isDraining) closeAfter(response)
+      respond(options, admitted, request, () => closeSignal(response))
         .then((answer) => answerHttp(response, answer, request.method === 'HEAD'))
-        // The caller has disconnected, or a stream failed midway, and a partial answer must not look complete.
+        // The caller has disconnected, or a stream failed midway. A partial response must not look complete.
         .catch(() => response.destroy())
     },
   )
@@ -97,7 +102,7 @@ export const listenForHttp = async <R extends HttpRoute>(options: HttpListenerOp
     drain() {
       isDraining = true
       const closing = closed()
-      for (const response of unanswered.keys()) endWith(response)
+      for (const response of unanswered.keys()) closeAfter(response)
       server.closeIdleConnections()
       return closing
     },
@@ -114,9 +119,9 @@ const respond = async <R extends HttpRoute>(
   try {
     const url = parseTarget(request.url)
     route = routes.get(url.pathname)
-    if (route === undefined || !takes(route, request.method)) return missed(route, request)
-    // Web pages can send requests to everything that the browser reaches, and browsers then add an Origin. Services and
-    // the command line do not.
+    if (route === undefined || !acceptsMethod(route, request.method)) return missed(route, request)
+    // A web page can send requests to any address that the browser reaches. Browsers add an Origin header to those,
+    // while services and the command line do not.
     if (request.headers.origin !== undefined && !route.isForPages)
       throw new SojournError('SCOPE_REFUSED', `the ${name} listener refuses requests from web pages`)
     return await route.answer(request, url, () => admitted.add(request.socket), closed)
@@ -125,7 +130,7 @@ const respond = async <R extends HttpRoute>(
   }
 }
 
-const closingOf = (response: ServerResponse): AbortSignal => {
+const closeSignal = (response: ServerResponse): AbortSignal => {
   const controller = new AbortController()
   const { socket } = response.req
   const close = () => {
@@ -133,22 +138,22 @@ const closingOf = (response: ServerResponse): AbortSignal => {
     controller.abort()
   }
   response.once('close', close)
-  // A response that waits behind another one on its connection is not told when that closes.
+  // A pipelined response that waits behind another one gets no event when the connection closes.
   socket.once('close', close)
   return controller.signal
 }
 
-const takes = ({ method, isProbed }: HttpRoute, asked: string | undefined): boolean =>
-  asked === method || (method === 'GET' && (asked === 'HEAD' || (isProbed === true && asked === 'OPTIONS')))
+const acceptsMethod = ({ method, isProbed }: HttpRoute, requested: string | undefined): boolean =>
+  requested === method || (method === 'GET' && (requested === 'HEAD' || (isProbed === true && requested === 'OPTIONS')))
 
 /** Closes the connection after this response. */
-const endWith = (response: ServerResponse): void => {
+const closeAfter = (response: ServerResponse): void => {
   if (!response.headersSent) response.setHeader('connection', 'close')
 }
 
 const BASE = 'http://listener'
 
-/** @throws FRAME_INVALID for a target that is not a path of this listener */
+/** Parses the target of a request. @throws FRAME_INVALID if it is not a path on this listener */
 const parseTarget = (target = ''): URL => {
   const url = target.startsWith('/') && URL.canParse(target, BASE) ? new URL(target, BASE) : undefined
   // `//name/path` would name another host.

@@ -1,6 +1,5 @@
-/** The entry point of `@sojourn/server`. */
+/** The entry point of `@sojourn/server`, which runs a region as a standalone process with listeners for clients. */
 /// <reference types="node" preserve="true" />
-/** The entry point of `@sojourn/server`: a replica as a process, with a listener for clients. */
 
 export {
   allows,

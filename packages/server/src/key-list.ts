@@ -1,4 +1,4 @@
-/** Parses the encryption keys of a file or variable. */
+/** Parses the text form of an encryption key ring, as `sojourn keygen` writes it and a file or variable holds it. */
 import { SojournError } from '@sojourn/core/internal'
 import { isKeyId, KEY_IDS, type KeyRing, ringKeyBytes } from '@sojourn/store/keys'
 
@@ -22,10 +22,10 @@ export const parseKeys = (text: string, active?: string, option = 'encryptionKey
     .split(/[\s,]+/)
     .filter((entry) => entry !== '')
   for (const [index, entry] of entries.entries()) {
-    const at = entry.indexOf('=')
-    const id = entry.slice(0, Math.max(0, at))
-    const bytes = ringKeyBytes(entry.slice(at + 1))
-    if (at < 0 || !isKeyId(id)) fail(`entry ${index + 1} is not ${KEY_LIST}. Ids are ${KEY_IDS}`)
+    const separator = entry.indexOf('=')
+    const id = entry.slice(0, Math.max(0, separator))
+    const bytes = ringKeyBytes(entry.slice(separator + 1))
+    if (separator < 0 || !isKeyId(id)) fail(`entry ${index + 1} is not ${KEY_LIST}. Ids are ${KEY_IDS}`)
     if (bytes === undefined) fail(`entry ${index + 1}, of key ${id}, is not 32 bytes in base64url or hex`)
     if (keys.has(id)) fail(`entry ${index + 1} has the id of another entry, ${id}`)
     keys.set(id, bytes!)

@@ -1,4 +1,7 @@
-/** The transport of a server's links, whose port also answers requests about the members. */
+/**
+ * Creates the WebSocket transport for the links between regions. The same port also serves the HTTP requests with which
+ * regions exchange their member lists.
+ */
 import type { Clock, Transport } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { webSocketTransport } from '@sojourn/replica'

@@ -1,18 +1,24 @@
-/** Limits repeated log lines. */
+/**
+ * Rate-limits log lines, so that a persistent fault cannot flood the log. A refused peer keeps dialing, for example,
+ * and a full disk fails every write. Lines are grouped by name, and the next written line counts the suppressed ones.
+ */
 import type { Clock, Timer } from '@sojourn/core/internal'
 import type { Logger } from './log.js'
 
-/** The interval for repeated lines. A refused peer keeps dialing, and a full disk fails every write. */
-const QUIET_MS = 60_000
-/** A suppressed state that lasts so long is logged. */
+/** The window in which lines with the same name are limited. */
+const WINDOW_MS = 60_000
+/** A suppressed state change is logged after all if the state lasts this long. */
 const STEADY_MS = 1_000
-/** The limit of remembered names. There are few, because they consist of members, codes and places in the program. */
+/** The limit of tracked names. It is rarely reached: names consist of regions, error codes and source locations. */
 const MAX_NAMES = 1_024
 
 type Level = 'info' | 'warn' | 'error'
 
-interface Recent {
+/** The throttling state of one name. */
+interface Bucket {
+  /** The start of the current window, on the monotonic clock. */
   since: number
+  /** The lines written in the current window. */
   lines: number
   suppressed: number
   /** Writes the newest suppressed line. */
@@ -36,72 +42,71 @@ export interface LogLine {
 export class LogThrottle {
   readonly #log: Logger
   readonly #clock: Clock
-  readonly #recent = new Map<string, Recent>()
+  readonly #buckets = new Map<string, Bucket>()
 
   constructor(log: Logger, clock: Clock) {
     this.#log = log
     this.#clock = clock
   }
 
-  /** Reports an error that is a bug. */
+  /** Logs an unexpected error, which indicates a bug. */
   unexpected(error: unknown): void {
-    this.write({ name: placeOf(error), level: 'error', body: { err: error }, message: 'unexpected' })
+    this.write({ name: errorSignature(error), level: 'error', body: { err: error }, message: 'unexpected' })
   }
 
   /** Writes the first line of each minute. The next written line has the number of suppressed ones. */
   write(line: LogLine): void {
-    const recent = this.#at(line.name)
-    if (recent.lines > 0) {
-      recent.suppressed++
+    const bucket = this.#bucketOf(line.name)
+    if (bucket.lines > 0) {
+      bucket.suppressed++
       return
     }
-    recent.lines++
-    this.#write(line, recent.suppressed)
-    recent.suppressed = 0
+    bucket.lines++
+    this.#write(line, bucket.suppressed)
+    bucket.suppressed = 0
   }
 
   /**
-   * For changing states: writes the first lines of each minute. A later one is written when its state has lasted a
-   * second, so that the log ends with the current state.
-   * @param burst the number of lines per minute
+   * Logs a change of state. The first `burst` changes of each minute are written immediately. A later one is written
+   * once its state has lasted a second, so that the log always ends with the current state.
    */
   writeState(line: LogLine, burst: number): void {
-    const recent = this.#at(line.name)
-    recent.suppressed++
-    recent.last = (suppressed) => this.#write(line, suppressed - 1)
-    recent.timer?.cancel()
-    if (recent.lines < burst) {
-      recent.lines++
-      this.#settle(recent)
-    } else recent.timer = this.#clock.after(STEADY_MS, () => this.#settle(recent))
+    const bucket = this.#bucketOf(line.name)
+    bucket.suppressed++
+    bucket.last = (suppressed) => this.#write(line, suppressed - 1)
+    bucket.timer?.cancel()
+    if (bucket.lines < burst) {
+      bucket.lines++
+      this.#flush(bucket)
+    } else bucket.timer = this.#clock.after(STEADY_MS, () => this.#flush(bucket))
   }
 
-  /** Writes suppressed lines, and clears the state. */
+  /** Writes the pending state changes, and resets all counters. */
   close(): void {
-    for (const recent of this.#recent.values()) this.#settle(recent)
-    this.#recent.clear()
+    for (const bucket of this.#buckets.values()) this.#flush(bucket)
+    this.#buckets.clear()
   }
 
-  #settle(recent: Recent): void {
-    recent.timer?.cancel()
-    recent.timer = undefined
-    recent.last?.(recent.suppressed)
-    if (recent.last) recent.suppressed = 0
-    recent.last = undefined
+  #flush(bucket: Bucket): void {
+    bucket.timer?.cancel()
+    bucket.timer = undefined
+    bucket.last?.(bucket.suppressed)
+    if (bucket.last) bucket.suppressed = 0
+    bucket.last = undefined
   }
 
-  #at(name: string): Recent {
+  #bucketOf(name: string): Bucket {
     const now = this.#clock.monotonic()
-    let recent = this.#recent.get(name)
-    if (recent === undefined) {
-      if (this.#recent.size >= MAX_NAMES) this.close()
-      recent = { since: now, lines: 0, suppressed: 0, last: undefined, timer: undefined }
-      this.#recent.set(name, recent)
-    } else if (now - recent.since >= QUIET_MS) {
-      recent.since = now
-      recent.lines = 0
+    let bucket = this.#buckets.get(name)
+    if (bucket === undefined) {
+      if (this.#buckets.size >= MAX_NAMES) this.close()
+      bucket = { since: now, lines: 0, suppressed: 0, last: undefined, timer: undefined }
+      this.#buckets.set(name, bucket)
+    } else if (now - bucket.since >= WINDOW_MS) {
+      bucket.since = now
+      bucket.lines = 0
     }
-    return recent
+    return bucket
   }
 
   #write({ level, body, message }: LogLine, suppressed: number): void {
@@ -109,6 +114,6 @@ export class LogThrottle {
   }
 }
 
-/** The name and place of an unexpected error, so that repeated ones are recognised. */
-const placeOf = (error: unknown): string =>
+/** Identifies an unexpected error by its type and top stack frame, so that repeats share a name. */
+const errorSignature = (error: unknown): string =>
   error instanceof Error ? `bug ${error.name} ${error.stack?.split('\n    at ')[1]}` : 'bug'

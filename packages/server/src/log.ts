@@ -1,4 +1,4 @@
-/** The log of a server, in JSON lines. */
+/** The server's logger. It writes JSON lines, and implements the small part of pino's interface that Sojourn uses. */
 import { format } from 'node:util'
 import { systemClock } from '@sojourn/core/internal'
 
@@ -6,8 +6,8 @@ const LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const
 type Level = (typeof LEVELS)[number]
 
 /**
- * Our messages are constant, with variable parts in fields, so that lines can be counted. Other programs may use
- * placeholders, as in `util.format`.
+ * Writes one line. Sojourn's own messages are constant, with the variable parts in fields, so that lines can be
+ * counted. Other programs may use placeholders, as in `util.format`.
  */
 interface Write {
   (fields: object, message?: string, ...values: unknown[]): void
@@ -21,33 +21,33 @@ export type Logger = { readonly [level in Level]: Write } & {
   child(fields: object): Logger
 }
 
-/** Makes errors printable, because JSON omits their fields or uses only their `toJSON`. */
+/** A JSON replacer for errors and bigints. By default, JSON omits an error's fields or uses only its `toJSON`. */
 function printable(this: { readonly [name: string]: unknown }, name: string, value: unknown): unknown {
-  const held = this[name]
-  if (typeof held === 'bigint') return String(held)
-  if (!(held instanceof Error)) return value
-  const { name: type, message, stack, cause, errors } = held as AggregateError
-  const shown: Record<string, unknown> = { type, message, stack, cause, errors }
+  const original = this[name]
+  if (typeof original === 'bigint') return String(original)
+  if (!(original instanceof Error)) return value
+  const { name: type, message, stack, cause, errors } = original as AggregateError
+  const fields: Record<string, unknown> = { type, message, stack, cause, errors }
   // Includes inherited fields, such as the code of a SojournError.
-  for (const field in held) shown[field] = held[field as keyof Error]
-  return shown
+  for (const field in original) fields[field] = original[field as keyof Error]
+  return fields
 }
 
-const lineOf = (known: object, fields: object, message: object): string => {
+const lineOf = (base: object, fields: object, message: object): string => {
   try {
-    return JSON.stringify({ ...known, ...fields, ...message }, printable)
+    return JSON.stringify({ ...base, ...fields, ...message }, printable)
   } catch {
     // The fields are cyclic. Only stacks are shown, because other values could be secret.
-    const shown = Object.entries(fields).map(([name, value]) => [name, value instanceof Error ? value.stack : '…'])
-    return JSON.stringify({ ...known, ...Object.fromEntries(shown), ...message })
+    const safeFields = Object.entries(fields).map(([name, value]) => [name, value instanceof Error ? value.stack : '…'])
+    return JSON.stringify({ ...base, ...Object.fromEntries(safeFields), ...message })
   }
 }
 
-/** The fields and the formatted text of a line. An error alone provides its own text. */
+/** Splits the arguments of a log call into fields and message. A lone error supplies its own message. */
 const partsOf = (
   given: object | string,
   texts: readonly unknown[],
-): readonly [fields: object, said: readonly unknown[]] => {
+): readonly [fields: object, message: readonly unknown[]] => {
   if (typeof given === 'string') return [{}, [given, ...texts]]
   if (!(given instanceof Error)) return [given, texts]
   return [{ err: given }, texts.length > 0 ? texts : [given.message]]
@@ -65,17 +65,17 @@ export const openLog = (
   region: string,
   to: { write(line: string): unknown } = process.stdout,
 ): Logger => {
-  const loggerOf = (base: object, least: string): Logger => {
+  const loggerOf = (base: object, minLevel: string): Logger => {
     const write = (name: Level, given: object | string, ...texts: readonly unknown[]): void => {
       if (logger.level === 'silent' || LEVELS.indexOf(name) < LEVELS.indexOf(logger.level as Level)) return
-      const known = { level: name, time: new Date(systemClock.now()).toISOString(), ...base }
-      const [fields, said] = partsOf(given, texts)
-      to.write(`${lineOf(known, fields, said[0] === undefined ? {} : { msg: format(...said) })}\n`)
+      const common = { level: name, time: new Date(systemClock.now()).toISOString(), ...base }
+      const [fields, message] = partsOf(given, texts)
+      to.write(`${lineOf(common, fields, message[0] === undefined ? {} : { msg: format(...message) })}\n`)
     }
     const logger: Logger = {
       ...(Object.fromEntries(LEVELS.map((name) => [name, write.bind(undefined, name)])) as Record<Level, Write>),
-      level: least,
-      child: (fields) => loggerOf({ ...base, ...fields }, logger.level ?? least),
+      level: minLevel,
+      child: (fields) => loggerOf({ ...base, ...fields }, logger.level ?? minLevel),
     }
     return logger
   }

@@ -1,4 +1,7 @@
-/** Estimates the memory that a server may need if all limits are reached at once. */
+/**
+ * Estimates how much memory a server needs if all its limits are reached at once. The server logs the estimate at
+ * startup, and warns if the container or the V8 heap is smaller.
+ */
 import type { Limits } from '@sojourn/core/internal'
 import { type ClientLimits, WEIGHTS } from '@sojourn/region/clients'
 import type { ServerSettings } from './config/schema.js'
@@ -13,9 +16,9 @@ const WEIGHT = {
   /** LevelDB: a block cache of 8 MB, and file indexes. */
   engine: 48 * MB,
   /**
-   * The overhead of a cached record, plus a multiple of its encoded size (`recordBytes`). Measured for documents in
-   * maps, as during a change: 4.2 kB for a session of 300 bytes, 368 kB for 42 kB in 1,000 fields. Unchanged records
-   * need less (bench/README.md), so this is an upper bound.
+   * A cached record takes `record` bytes, plus `recordBytes` times its encoded size. This was measured for documents
+   * that are expanded into maps, as during a change: 4.2 kB for a session of 300 bytes, 368 kB for 42 kB in 1,000
+   * fields. Unchanged records need less (bench/README.md), so this is an upper bound.
    */
   record: 1_600,
   recordBytes: 9,
@@ -27,10 +30,10 @@ const WEIGHT = {
   handshake: 16 * KB,
 } as const
 
-/** Garbage before it is collected, as a share of the heap. */
+/** The allowance for uncollected garbage, as a share of the heap. */
 const GARBAGE_SHARE = 0.25
 
-/** Data kept as objects instead of buffers. */
+/** The parts that are stored as objects on the V8 heap, rather than in buffers. */
 const ON_HEAP: readonly Part[] = ['cache', 'commits', 'quorums', 'requests', 'watches', 'protocols']
 
 type Part =
@@ -53,7 +56,7 @@ type Part =
   | 'garbage'
 
 export interface MemoryNeed {
-  /** Bytes. */
+  /** The sum of all parts, in bytes. */
   readonly total: number
   /** Bytes by purpose, with the names of docs/server.md. */
   readonly parts: { readonly [part in Part]: number }
@@ -70,23 +73,23 @@ export interface MemoryNeedOptions {
   readonly peers: number
 }
 
-const records = (count: number, bytes: number): number => count * WEIGHT.record + bytes * WEIGHT.recordBytes
+const recordMemory = (count: number, bytes: number): number => count * WEIGHT.record + bytes * WEIGHT.recordBytes
 
 /** The buffers of one peer: an incoming frame, data for the socket, and unacknowledged data in both directions. */
 const linkBytes = ({ maxFrameBytes, maxBufferedBytes, maxUnackedBytes }: Limits): number =>
   maxFrameBytes + maxBufferedBytes + 2 * maxUnackedBytes
 
-/** See docs/server.md, "Memory". The sessions of a store in memory need additional space. */
+/** Computes the estimate (docs/server.md, "Memory"). An in-memory store needs space for its sessions on top. */
 export const memoryNeed = ({ limits, clients, protocols, peers }: MemoryNeedOptions): MemoryNeed => {
   const kept = {
     process: WEIGHT.process,
     // A second buffer fills while the first one is written.
     engine: WEIGHT.engine + 2 * limits.maxWriteBufferBytes,
-    cache: records(limits.maxCacheEntries, limits.maxCacheBytes),
+    cache: recordMemory(limits.maxCacheEntries, limits.maxCacheBytes),
     recent: limits.maxRecentCommits * WEIGHT.recent + limits.maxRecentBytes,
     uncheckpointed: limits.maxUncheckpointedBytes,
-    commits: records(limits.maxPendingCommits, limits.maxPendingBytes),
-    quorums: limits.maxPendingQuorums * WEIGHT.quorum + records(0, limits.maxPendingQuorumBytes),
+    commits: recordMemory(limits.maxPendingCommits, limits.maxPendingBytes),
+    quorums: limits.maxPendingQuorums * WEIGHT.quorum + recordMemory(0, limits.maxPendingQuorumBytes),
     links: peers * linkBytes(limits) + (peers > 0 ? limits.maxHandshakes * WEIGHT.handshake : 0),
     ...(clients ? clientParts(clients) : NO_CLIENTS),
     protocols: protocols ? protocolBytes(protocols) : 0,
@@ -100,7 +103,7 @@ export const memoryNeed = ({ limits, clients, protocols, peers }: MemoryNeedOpti
 const clientParts = (limits: ClientLimits) => ({
   connections: limits.maxConnections * (WEIGHTS.connection + WEIGHTS.client) + limits.maxAwayClients * WEIGHTS.client,
   requests: limits.maxInFlightBytesInAll,
-  // A complete incoming frame exists once more before it is counted.
+  // A complete incoming frame is copied once before it counts against the limit.
   frames: limits.maxFrameBytesInAll + limits.maxFrameBytes,
   answers: limits.maxBufferedBytesInAll,
   replies: limits.maxRememberedBytesInAll,
@@ -121,7 +124,7 @@ const NO_CLIENTS = { connections: 0, requests: 0, frames: 0, answers: 0, replies
 
 const megabytes = (bytes: number): number => Math.ceil(bytes / MB)
 
-/** In whole megabytes (2^20 bytes), for the log. */
+/** Converts the estimate to whole megabytes (2^20 bytes), for the log. */
 export const describeMemory = ({ total, parts, heap }: MemoryNeed) => ({
   needMb: megabytes(total),
   heapMb: megabytes(heap),
@@ -129,7 +132,7 @@ export const describeMemory = ({ total, parts, heap }: MemoryNeed) => ({
 })
 
 /**
- * Describes what is too small for the limits; empty if there is enough memory.
+ * Returns a warning for the memory and for the heap, if either is smaller than the estimate.
  * @param given the memory of the machine or container (undefined if unknown) and V8's heap limit, in bytes
  */
 export const memoryShortages = (

@@ -1,11 +1,13 @@
-/** The metrics of a server: those of its region, of its listeners, and of the process. */
+/**
+ * The Prometheus registry of a server. It combines the metrics of the region, the listeners and the Node.js process.
+ */
 import { isSojournError } from '@sojourn/core/internal'
 import { Instruments, type Meter, showMetrics } from '@sojourn/region/admin'
 import type { ClientsStatus } from '@sojourn/wire'
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import { readClients } from './metrics/clients.js'
 
-/** Failures; successful results depend on the endpoint. */
+/** The failure outcomes that start at 0. Successful outcomes differ by endpoint. */
 const IDENTITY_OUTCOMES = ['INVALID_OPTION', 'FRAME_INVALID', 'TOKEN_REFUSED', 'SCOPE_REFUSED', 'OVERLOADED', 'BUG']
 const RELOADED_FILES = [
   'links',
@@ -22,7 +24,7 @@ const RELOADED_FILES = [
 /** All metrics of `/metrics`. Labels never contain ids, keys, or text chosen by callers. */
 export class Metrics {
   readonly registry = new Registry()
-  /** For the metrics that only servers have. */
+  /** The metrics that servers have and embedded regions do not. */
   readonly instruments = new Instruments()
   readonly #reloads = this.instruments.counter(
     'sojourn_reloads_total',
@@ -41,16 +43,17 @@ export class Metrics {
     readClients(this.instruments, clients)
   }
 
+  /** Counts the reload of a file, or its failure. */
   reloaded(file: string, error?: unknown): void {
     this.#reloads.inc({ file, outcome: error === undefined ? 'ok' : isSojournError(error) ? error.code : 'BUG' })
   }
 
-  /** @param outcome from a fixed list */
+  /** Counts a request to the identity listener. `outcome` must come from a fixed list, because it is a label. */
   askedOfTokens(endpoint: string, outcome: string): void {
     this.#identity.inc({ endpoint, outcome })
   }
 
-  /** Call it when the region is open. */
+  /** Registers all metrics. Call it once the region is open. */
   show({ region, instruments }: Meter): void {
     showMetrics(this.registry, region.region, [...instruments.all, ...this.instruments.all])
   }

@@ -1,7 +1,10 @@
-/** Starts the parts of a process in order, and stops them in reverse order. */
+/**
+ * The lifecycle of a server's components, called parts. They start in order and stop in reverse order, so each part can
+ * rely on the earlier ones for as long as it runs.
+ */
 
 export interface Part {
-  /** The name for errors. */
+  /** The name of the part in error messages. */
   readonly name: string
   start(): Promise<void> | void
   /** Called once, and only after `start` has succeeded. */
@@ -11,16 +14,16 @@ export interface Part {
 export interface StartedParts {
   /**
    * Stops all parts in reverse order, even if one of them fails.
-   * @param over when it resolves, parts that are still stopping are abandoned
+   * @param deadline once it resolves, parts that are still stopping are abandoned, and the result is `cut`
    * @throws the first error
    */
-  stop(over: Promise<void>): Promise<'done' | 'cut'>
+  stop(deadline: Promise<void>): Promise<'done' | 'cut'>
 }
 
-const stopAll = async (parts: readonly Part[], over: Promise<void>): Promise<'done' | 'cut'> => {
+const stopAll = async (parts: readonly Part[], deadline: Promise<void>): Promise<'done' | 'cut'> => {
   const errors: unknown[] = []
   let outcome: 'done' | 'cut' = 'done'
-  const cut = over.then(() => 'cut' as const)
+  const cut = deadline.then(() => 'cut' as const)
   for (const part of parts.toReversed()) {
     const stopping = Promise.resolve()
       .then(() => part.stop())
@@ -57,7 +60,7 @@ export const startParts = async (parts: readonly Part[]): Promise<StartedParts> 
     }
     started.push(part)
   }
-  return { stop: (over) => stopAll(started, over) }
+  return { stop: (deadline) => stopAll(started, deadline) }
 }
 
 const NEVER = new Promise<void>(() => {})

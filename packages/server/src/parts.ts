@@ -1,4 +1,7 @@
-/** The exports for commands that do not run a server: admin calls, settings, backups and data directories. */
+/**
+ * The entry point `@sojourn/server/parts`, for CLI commands that run no server and should not load one: the admin
+ * client, settings, backups and the layout of data directories.
+ */
 import { VERSION as BUILD } from '@sojourn/core/internal'
 
 export { fillRegion } from '@sojourn/region'

@@ -1,4 +1,7 @@
-/** Decides if a server should receive requests. */
+/**
+ * Decides whether a server should receive requests. `/readyz` reports the result, and the client listener waits for it
+ * before it opens.
+ */
 import type { Clock, ErrorCode } from '@sojourn/core/internal'
 import type { LinkStatus, ReplicaStatus } from '@sojourn/replica'
 
@@ -11,16 +14,17 @@ export interface ReadinessOptions {
   readonly peerWaitMs: number
   /** True for a restored store, which must wait until every peer has reported the ends since the backup. */
   readonly awaitsAll: boolean
+  /** Returns true if this region has been removed from the member list. */
   readonly isRemoved: () => boolean
-  /** False if the server has lost its place in the region, because the storage does not answer. Default: true. */
+  /** Returns false if the server has dropped out of its region because the storage does not answer. Default: true. */
   readonly isMember?: () => boolean
-  /** For a server that runs no shard: why those that do are not ready. Undefined for others. */
+  /** On a server that runs no shard, returns why the shards' owners are not ready. Otherwise it returns undefined. */
   readonly owners?: () => readonly string[] | undefined
 }
 
 /**
- * With these errors, the peer is reachable, and one side is misconfigured. If they occur with all peers, it is this
- * side.
+ * Link errors that mean the peer is reachable but one side is misconfigured. If all peers fail with them, the problem
+ * is on this side.
  */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   'LINK_VERSION',
@@ -36,18 +40,18 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   'CHANGE_INVALID',
 ])
 
-/** For a restored region without peers, whose operator must decide. */
+/** The reason for a restored region without peers, where the operator must decide. */
 export const NOBODY_KNOWS =
   'restored from a backup, and no peer can report what ended since. Run `sojourn end --all` to log everybody out, or accept ended sessions; ' +
   'then restart with restoredDangerouslyServeAtOnce'
 
 /**
- * A replica is ready once it has caught up with the peers that it could reach at the start. Later, offline peers do not
- * make it unready: after a long partition, all regions would become unready together. Its own faults do: an untrusted
- * clock, another process with its name, or refusal by all of several peers.
+ * A replica is ready once it has caught up with the peers that it could reach at startup. Peers that go offline later
+ * do not make it unready, because after a long partition all regions would become unready together. Only its own faults
+ * do: an untrusted clock, another process with its name, or being refused by all of several peers.
  *
- * A replica's `isCaughtUp` cannot take its place: it gives up on a peer after `links.timeout`, while a server waits for
- * `readyPeerWait`, and a restored one without limit.
+ * The replica's `isCaughtUp` is not enough here. It gives up on a peer after `links.timeout`, while a server waits for
+ * `readyPeerWait`, and a restored one waits without limit.
  * @example
  * const readiness = new Readiness({ replica, clock })
  * if (!readiness.isCaughtUp) answer(503)
@@ -56,8 +60,8 @@ export class Readiness {
   readonly #options: ReadinessOptions
   readonly #startedAt: number
   /** The links that have caught up since the start, by shard and peer. */
-  readonly #met = new Set<string>()
-  /** The sequence to reach for each link: the end of the peer's feed when it was first heard. */
+  readonly #caughtUpLinks = new Set<string>()
+  /** The sequence that each link must reach: the end of the peer's feed when the peer first reported it. */
   readonly #goals = new Map<string, number>()
   #caughtUp = false
   /** True if another process runs as this region and holds the links. */
@@ -70,16 +74,16 @@ export class Readiness {
   }
 
   get isCaughtUp(): boolean {
-    this.#caughtUp ||= this.#missing().length === 0
+    this.#caughtUp ||= this.#waitingFor().length === 0
     return this.#caughtUp
   }
 
-  /** The reasons why the server is not ready; empty if it is. */
+  /** Returns the reasons why the server is not ready, or an empty list if it is. */
   reasons(): string[] {
     if (this.#stopping) return ['the server is stopping']
     if (this.#options.isRemoved()) return ['this region was removed from the others']
     if (this.#options.isMember?.() === false) return ['the storage of the region does not answer']
-    return [...this.#faults(), ...(this.isCaughtUp ? [] : this.#missing())]
+    return [...this.#faults(), ...(this.isCaughtUp ? [] : this.#waitingFor())]
   }
 
   /** True if the client listener may open for the first time. */
@@ -87,7 +91,7 @@ export class Readiness {
     return !this.#options.isRemoved() && this.isCaughtUp && this.#takenBy().length === 0
   }
 
-  /** Faults of this replica, independent of its links. */
+  /** Returns this replica's own faults, which make it unready even after it has caught up. */
   #faults(): string[] {
     const { clock } = this.#options.replica()
     const taken = this.#takenBy()
@@ -101,8 +105,9 @@ export class Readiness {
   }
 
   /**
-   * Peers that are linked with another process of the same region, if no peer is linked with this one. The state
-   * remains until all peers accept this process, so that two processes with some peers each do not both become unready.
+   * Returns the peers that are linked with another process of this region, if no peer is linked with this one. The
+   * state lasts until all peers accept this process, so that two processes with some peers each do not both become
+   * unready.
    */
   #takenBy(): readonly string[] {
     const { links, takenAt } = this.#options.replica()
@@ -111,7 +116,7 @@ export class Readiness {
     return this.#isTaken ? takenAt : []
   }
 
-  /** The reasons why there is no link, if every peer refuses and none is offline. */
+  /** Returns each peer's error if all of them refuse the link, and an empty list otherwise. */
   #refusals(): readonly string[] {
     const links = Object.entries(this.#options.replica().links)
     const refusals = links.flatMap(([region, { state, lastError }]) =>
@@ -124,43 +129,46 @@ export class Readiness {
     this.#stopping = true
   }
 
-  #missing(): string[] {
+  /** Describes what the server is still waiting for before it has caught up. */
+  #waitingFor(): string[] {
     const { clock, replica, shards = () => [replica()], peerWaitMs, awaitsAll, owners } = this.#options
     const others = owners?.()
     if (others) return [...others]
-    const waits = awaitsAll || clock.monotonic() - this.#startedAt < peerWaitMs
+    const waitsForOfflinePeers = awaitsAll || clock.monotonic() - this.#startedAt < peerWaitMs
     const all = shards()
     const peers = [...new Set(all.flatMap(({ links }) => Object.keys(links)))]
     if (awaitsAll && peers.length === 0) return [NOBODY_KNOWS]
     return peers.flatMap((region) => {
       const name = JSON.stringify(region)
-      const behind = all.flatMap(({ links }, shard) => this.#behind(`${shard} ${region}`, links[region]))
+      const behind = all.flatMap(({ links }, shard) => this.#backlogOf(`${shard} ${region}`, links[region]))
       if (behind.length === 0) return []
       const commits = behind.reduce((sum, { commits }) => sum + commits, 0)
       if (!behind.some(({ isDown }) => isDown))
         return `catching up with ${name}${commits ? `, ${commits} commits to come` : ''}`
-      if (!waits) return []
+      if (!waitsForOfflinePeers) return []
       return awaitsAll
         ? `restored from a backup, and ${name} has not reported what ended since`
         : `no link to ${name} yet`
     })
   }
 
-  /** Empty once the link has caught up. Each shard has its own goal, because a busy one must not hide one that hangs. */
-  #behind(name: string, link: LinkStatus | undefined): { readonly isDown: boolean; readonly commits: number }[] {
+  /**
+   * Returns a link's backlog, or nothing once it has caught up. Shards count separately, so none hides a stalled one.
+   */
+  #backlogOf(name: string, link: LinkStatus | undefined): { readonly isDown: boolean; readonly commits: number }[] {
     const isDown = link === undefined || link.state === 'down'
     const commits = isDown ? undefined : this.#toGoal(name, link.toReceive, link.held)
-    if (commits === 0) this.#met.add(name)
-    return this.#met.has(name) ? [] : [{ isDown, commits: commits ?? 0 }]
+    if (commits === 0) this.#caughtUpLinks.add(name)
+    return this.#caughtUpLinks.has(name) ? [] : [{ isDown, commits: commits ?? 0 }]
   }
 
   /**
-   * The number of commits to receive until the goal of a peer; undefined before the peer was heard. The goal is fixed,
-   * because with continuous writes there are always commits on their way.
+   * Returns the number of commits left until the link's goal, or undefined if the peer has not reported yet. The goal
+   * is fixed, because under continuous writes there are always commits in flight.
    */
   #toGoal(name: string, toReceive: number | undefined, held = 0): number | undefined {
     if (toReceive === undefined) return undefined
-    // The goal is lower if the peer has lost its store and started anew.
+    // The goal drops if the peer has lost its store and started again.
     const goal = Math.min(this.#goals.get(name) ?? Number.POSITIVE_INFINITY, held + toReceive)
     this.#goals.set(name, goal)
     return Math.max(0, goal - held)

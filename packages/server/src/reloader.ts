@@ -1,4 +1,7 @@
-/** Reloads changed certificates, tokens and keys, periodically and on request. */
+/**
+ * The part of a server that reloads certificates, tokens and keys when their files change, so that they can be rotated
+ * without a restart. It checks every `reloadInterval`, and on SIGHUP.
+ */
 import { type Clock, isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import type { Tokens } from '@sojourn/region/clients'
@@ -12,7 +15,7 @@ export interface ReloaderOptions {
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
-  /** By listener. */
+  /** The certificate files, by listener. */
   readonly tls: { readonly [listener: string]: TlsFiles }
   readonly tokens: Tokens
   /** Key files by the name of their setting. `reload` returns true if the content has changed. */
@@ -24,6 +27,7 @@ export interface ReloaderOptions {
 export class Reloader implements Part {
   readonly name = 'reload'
   readonly #options: ReloaderOptions
+  /** The current tokens as JSON, to detect changes. */
   #tokenText: string
   readonly #task: Task
 
@@ -41,7 +45,7 @@ export class Reloader implements Part {
     this.#task.close()
   }
 
-  /** If a changed file is invalid, the server logs an error and keeps the previous one. */
+  /** Checks all files now. If a changed file is invalid, it logs an error and keeps the previous content. */
   reload(): void {
     for (const [listener, files] of Object.entries(this.#options.tls))
       this.#attempt(listener, () => this.#reloadCertificates(listener, files))
@@ -69,7 +73,7 @@ export class Reloader implements Part {
     const entries = config.readTokens()
     const text = JSON.stringify(entries)
     if (text === this.#tokenText) return
-    // Some editors truncate a file before writing it.
+    // Some editors truncate a file before writing it, and an empty list would lock everybody out.
     if (entries.length === 0)
       throw new SojournError(
         'INVALID_OPTION',

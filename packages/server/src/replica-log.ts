@@ -1,4 +1,4 @@
-/** Logs the links and faults of a replica. */
+/** Writes a replica's events to the server's log: link states, faults, moves and store conversions. */
 import type { Clock, ErrorCode, StorageEngine } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import type { OwnShards } from '@sojourn/region/admin'
@@ -7,22 +7,23 @@ import { type MoveStatus, moveText } from '@sojourn/wire'
 import type { Logger } from './log.js'
 import { LogThrottle } from './log-throttle.js'
 
-/** The limit of logged changes per link and minute. A start causes four or five. */
-const LINK_CHANGES_A_MINUTE = 10
-/** A busy link alternates between `live` and `lagging`, which must leave lines for `down` and `up`. */
-const PACE_CHANGES_A_MINUTE = 6
+/** The limit of logged changes per link and minute. A normal startup causes four or five. */
+const LINK_CHANGES_PER_MINUTE = 10
+/** A lower limit for a busy link that alternates between `live` and `lagging`, to save lines for `down` and `up`. */
+const LAG_CHANGES_PER_MINUTE = 6
 
-/** An error, because two processes that run as one region need an operator. */
-const levelOf = (code: string | undefined): 'warn' | 'error' => (code === 'LINK_REGION_TAKEN' ? 'error' : 'warn')
+/** A refusal is a warning, unless two processes run as one region, which needs an operator. */
+const levelOfRefusal = (code: string | undefined): 'warn' | 'error' => (code === 'LINK_REGION_TAKEN' ? 'error' : 'warn')
 
-/** Regions with different options continue to work. */
+/** A fault is an error, except for differing options, with which regions continue to work. */
 const levelOfFault = (code: ErrorCode): 'warn' | 'error' => (code === 'OPTIONS_DIFFER' ? 'warn' : 'error')
 
-/** `update` logs the links that are up, for changes without an event: at the start, and after a shard has left. */
+/** `update` logs the links that are up. Call it after changes that emit no event: startup, and losing a shard. */
 export type ReplicaLog = LogThrottle & { readonly update: () => void }
 
 /**
- * Logs until the replica closes. Unknown callers are only counted, because they could fill the disk.
+ * Logs link changes and faults until the replica closes. Refusals of unknown callers are not logged, because they could
+ * fill the disk.
  * @example
  * const throttle = logReplica(replica, openLog('info', 'eu'), systemClock)
  */
@@ -35,16 +36,16 @@ export const logReplica = (
   /** The last logged state of each link. */
   const logged = new Map<string, string>()
   const write = (peer: string, state: string, failure?: object): void => {
-    const isPace = state === 'live' || state === 'lagging'
+    const isLagState = state === 'live' || state === 'lagging'
     const last = logged.get(peer)
     if (state === last) return
-    if (isPace && (last ?? 'down') === 'down') write(peer, 'up')
+    if (isLagState && (last ?? 'down') === 'down') write(peer, 'up')
     logged.set(peer, state)
     const line = { name: `link ${peer}`, body: { peer, ...failure }, message: `link ${state}` }
     const level = state === 'down' ? 'warn' : 'info'
-    throttle.writeState({ ...line, level }, isPace ? PACE_CHANGES_A_MINUTE : LINK_CHANGES_A_MINUTE)
+    throttle.writeState({ ...line, level }, isLagState ? LAG_CHANGES_PER_MINUTE : LINK_CHANGES_PER_MINUTE)
   }
-  /** Each shard has a link with a peer, and the worst one counts. */
+  /** Each shard has its own link to a peer, so log the combined status, which has the worst state. */
   const update = (): void => {
     for (const [peer, { state }] of Object.entries(replica.status().links)) if (state !== 'down') write(peer, state)
   }
@@ -53,9 +54,9 @@ export const logReplica = (
     if (state === 'unreachable')
       throttle.write({ name: `unreachable ${peer} ${reason}`, level: 'warn', body, message: 'peer unreachable' })
     else if (state === 'refused') {
-      // The name comes from an unauthenticated caller.
+      // The name comes from an unauthenticated caller, so only known peers are logged.
       if (!Object.hasOwn(replica.status().links, peer)) return
-      throttle.write({ name: `refused ${peer} ${code}`, level: levelOf(code), body, message: 'link refused' })
+      throttle.write({ name: `refused ${peer} ${code}`, level: levelOfRefusal(code), body, message: 'link refused' })
     } else if (state === 'down') write(peer, state, body)
     else if (replica.shards === undefined || replica.shards === 1) write(peer, state)
     else update()
@@ -66,17 +67,17 @@ export const logReplica = (
   return Object.assign(throttle, { update })
 }
 
-/** Logs each state of a move, each reason why it waits, and each tenth of its copy. */
+/** Logs each state of a move, each reason why it waits, and its progress in steps of ten percent. */
 export const logMoves = (region: Region, log: Logger): void => {
   const write = (move: MoveStatus) => log[move.reasons.length > 0 ? 'warn' : 'info']({ move }, moveText(move))
   if (region.move) write(region.move)
   region.on('move', write)
 }
 
-/** The interval of progress lines, because converting a large store takes time. Milliseconds. */
+/** The interval of progress lines while a store is converted, which takes long for a large one. */
 const MIGRATION_PAUSE_MS = 5_000
 
-/** The default engine, with log lines about the conversion of a directory of version 0.1.0. */
+/** Returns the default storage engine, which here logs its conversion of a version 0.1.0 directory. */
 export const loggedEngine = (log: Logger, clock: Clock): StorageEngine => {
   let loggedAt = Number.NEGATIVE_INFINITY
   return reportingLevelEngine(({ state, ...body }) => {

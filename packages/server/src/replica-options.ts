@@ -1,13 +1,13 @@
-/** Converts a server's settings to the options of its replica. */
+/** Converts a server's settings to the options with which it opens its region. */
 import type { Config } from './config/load.js'
 import { eventOptions } from './config/sinks.js'
 
-/** All options except directory, peers and ports. @throws INVALID_OPTION if the key ring cannot be read */
+/** Returns all options except location, peers and ports. @throws INVALID_OPTION if the key ring cannot be read */
 export const replicaOptions = ({ settings, from, secret, acceptedSecret, subjectKey, readKeys }: Config) => {
   const encryption = readKeys()
   const { region, links, reuse, consistency, fsync, erasureInterval, maxClockSkew, purgeGrace, limits } = settings
   const { heartbeat, timeout, maxReconnectDelay, digestInterval, maxVersion } = links
-  // The timeouts of the profile are already among the other settings.
+  // The config loader has already applied the profile's timeouts.
   const { profile: _, ...session } = settings.session
   return {
     region,

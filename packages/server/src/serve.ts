@@ -1,4 +1,7 @@
-/** Runs a replica as a server process. */
+/**
+ * Runs a region as a server, for `sojourn serve`. This is the composition root: it creates the server's parts (the
+ * region, membership, the listeners, the reloader and the logs), connects them, and defines their start order.
+ */
 import { type Clock, sleep, systemClock, VERSION } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { forgetRestored, isRestored } from '@sojourn/region'
@@ -42,16 +45,13 @@ export interface ServeOptions {
 
 export interface Running {
   status(): AdminStatus
-  /**
-   * Reloads certificate and token files. If a changed file is invalid, the server logs an error and keeps the previous
-   * one.
-   */
+  /** Reloads certificate, token and key files. If one is invalid, the server logs an error and keeps the old one. */
   reload(): void
-  /** @internal For `sojourn dev`: closes and refuses the links of the shards that run here now, or allows them again. */
+  /** @internal For `sojourn dev`: cuts the links of the shards that currently run here, or restores them. */
   isolate(isCutOff: boolean): void
   /**
-   * Refuses new requests, answers pending ones, sends the last commits to the peers, and closes. `cut`: shutdownTimeout
-   * was too short.
+   * Refuses new requests, answers pending ones, sends the last commits to the peers, and closes. Resolves to `cut` if
+   * that took longer than `shutdownTimeout`.
    */
   stop(): Promise<'done' | 'cut'>
 }
@@ -76,8 +76,8 @@ export const serve = async ({
   const parts = await startParts(server.parts())
   const stop = async (): Promise<'done' | 'cut'> => {
     log.info('stopping')
-    const over = sleep(clock, config.settings.shutdownTimeout)
-    const outcome = await parts.stop(over)
+    const deadline = sleep(clock, config.settings.shutdownTimeout)
+    const outcome = await parts.stop(deadline)
     log.info({ outcome }, 'stopped')
     return outcome
   }
@@ -93,7 +93,7 @@ export const serve = async ({
   }
 }
 
-/** The parts that exist once the store is open. */
+/** The state that exists only once the store is open. */
 interface Opened extends OpenedRegion {
   readonly readiness: Readiness
   readonly addresses: OwnerAddresses
@@ -117,7 +117,7 @@ class Server {
   readonly #door: ClientGate
   readonly #identity: IdentityPart
   readonly #reloader: Reloader
-  readonly #states: StateLog
+  readonly #stateLog: StateLog
   #open: Opened | undefined
   #replicaLog: ReplicaLog | undefined
   #admin: HttpListener | undefined
@@ -150,7 +150,7 @@ class Server {
     })
     this.#metrics = new Metrics(settings.region, () => this.#door.listener?.status())
     this.#activity = this.#makeActivity()
-    this.#states = this.#makeStateLog()
+    this.#stateLog = this.#makeStateLog()
     const shared = { clock, tokens: this.#tokens, metrics: this.#metrics, throttle: this.#throttle }
     this.#protocols = new ProtocolListeners({ ...shared, settings, tls: this.#tls })
     this.#door = new ClientGate({
@@ -186,11 +186,11 @@ class Server {
     })
   }
 
-  /** In the order of starting. They stop in reverse order. */
+  /** Returns the parts in start order. They stop in reverse order. */
   parts(): readonly Part[] {
     return [
       { name: 'log', start: () => {}, stop: () => this.#throttle.close() },
-      // Stops late, so that probes and metrics are answered until the end. It also keeps the process alive until then.
+      // Closes the admin listener late, so that probes and metrics work until the end and the process stays alive.
       { name: 'probes', start: () => {}, stop: () => this.#admin?.close() },
       this.#replicaPart(),
       this.#regions,
@@ -199,7 +199,7 @@ class Server {
       this.#identity,
       this.#door,
       this.#reloader,
-      this.#states,
+      this.#stateLog,
       // Stops first, so that load balancers send requests elsewhere.
       { name: 'readiness', start: () => {}, stop: () => this.#opened.readiness.stop() },
     ]
@@ -218,7 +218,7 @@ class Server {
   status(): AdminStatus {
     const { region, meter, readiness } = this.#opened
     const reasons = readiness.reasons()
-    this.#states.updateReadiness(reasons)
+    this.#stateLog.updateReadiness(reasons)
     const listener = this.#door.listener
     return {
       region: region.region,
@@ -244,7 +244,7 @@ class Server {
     }
   }
 
-  /** Used only by parts that start after the store was opened. */
+  /** The open region. Only parts that start after the store has been opened may use it. */
   get #opened(): Opened {
     return this.#open!
   }
@@ -282,7 +282,7 @@ class Server {
       leaving: () => this.#door.listener?.takeCopiesBack(),
       changed: () => {
         this.#open?.addresses.update()
-        this.#states.updateShards()
+        this.#stateLog.updateShards()
       },
       calls: (region) => ({
         ...this.#activity.calls,
@@ -296,13 +296,14 @@ class Server {
       }),
     })
     const owners = new OwnerReadiness(opened.region, opened.whole, clock)
-    const all = (await isRestored(opened.region.storage)) ? await WholeStatus.of(opened.whole, clock) : undefined
-    if (all) warnOfRestored(this.#config, this.#log)
-    this.#isRestored = all !== undefined
+    // A restored region must wait for all its shards to catch up, including those on other servers.
+    const allShards = (await isRestored(opened.region.storage)) ? await WholeStatus.of(opened.whole, clock) : undefined
+    if (allShards) warnOfRestored(this.#config, this.#log)
+    this.#isRestored = allShards !== undefined
     const readiness = new Readiness({
       clock,
       replica: () => opened.meter.own.snapshot(),
-      shards: all && (() => all.ofShards),
+      shards: allShards && (() => allShards.ofShards),
       peerWaitMs: settings.readyPeerWait,
       awaitsAll: this.#isRestored && !settings.restoredDangerouslyServeAtOnce,
       isRemoved: () => members.isRemoved,

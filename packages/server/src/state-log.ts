@@ -1,22 +1,25 @@
-/** Logs when a server takes a shard over or gives one up, and when its readiness changes. */
+/**
+ * The part of a server that logs its own state changes: taking over or giving up a shard, and becoming ready or
+ * unready.
+ */
 import { type Clock, Task } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import type { LogLine, LogThrottle } from './log-throttle.js'
 import type { Part } from './part.js'
 
-/** How often the readiness is read, because its reasons have no events. */
+/** How often readiness is polled, because it emits no events. */
 const POLL_MS = 250
-const CHANGES_A_MINUTE = 10
+const CHANGES_PER_MINUTE = 10
 
 export interface StateLogOptions {
   readonly clock: Clock
   readonly throttle: LogThrottle
   readonly region: () => Pick<Region, 'replicas' | 'roster' | 'member'>
-  /** Empty if the server is ready. */
+  /** Returns the reasons why the server is not ready, or an empty list. */
   readonly reasons: () => readonly string[]
-  /** Called after a shard has left. */
+  /** Called after this server has given up a shard. */
   readonly gaveUp: () => void
-  /** True once the line `ready` was logged. */
+  /** Returns true once the server has logged `ready` for the first time. */
   readonly hasOpened: () => boolean
 }
 
@@ -24,12 +27,12 @@ export class StateLog implements Part {
   readonly name = 'state log'
   readonly #options: StateLogOptions
   readonly #task: Task
-  #own = new Set<number>()
+  #ownShards = new Set<number>()
   /** The other process that was last seen to run each shard. */
-  readonly #former = new Map<number, string>()
-  /** The last reasons, without their figures. */
+  readonly #formerOwners = new Map<number, string>()
+  /** The last logged reasons, without their numbers, which change all the time. */
   #reasons = ''
-  /** As of the last poll. The end of the first wait has its own line. */
+  /** The result of `hasOpened` at the last poll. Becoming ready for the first time is logged elsewhere. */
   #isOpen = false
 
   constructor(options: StateLogOptions) {
@@ -38,7 +41,7 @@ export class StateLog implements Part {
   }
 
   start(): void {
-    this.#own = new Set(this.#options.region().replicas.keys())
+    this.#ownShards = new Set(this.#options.region().replicas.keys())
     this.#task.every(POLL_MS, () => this.updateReadiness())
     this.updateShards()
     this.updateReadiness()
@@ -48,35 +51,35 @@ export class StateLog implements Part {
     this.#task.close()
   }
 
-  /** Call it when the roster or a shard has changed. Does nothing before the start and after the stop. */
+  /** Call it when the region's processes or shard owners change. It does nothing before `start` and after `stop`. */
   updateShards(): void {
     if (this.#task.timer === undefined) return
     const { replicas, roster, member } = this.#options.region()
-    const lost = [...this.#own].filter((shard) => !replicas.has(shard))
-    const taken = [...replicas.keys()].filter((shard) => !this.#own.has(shard))
-    this.#own = new Set(replicas.keys())
+    const lost = [...this.#ownShards].filter((shard) => !replicas.has(shard))
+    const taken = [...replicas.keys()].filter((shard) => !this.#ownShards.has(shard))
+    this.#ownShards = new Set(replicas.keys())
     for (const shard of lost) this.#write(`shard ${shard}`, 'info', { shard }, 'shard given up')
     if (lost.length > 0) this.#options.gaveUp()
     for (const shard of taken)
-      this.#write(`shard ${shard}`, 'info', { shard, from: this.#former.get(shard) }, 'shard taken over')
+      this.#write(`shard ${shard}`, 'info', { shard, from: this.#formerOwners.get(shard) }, 'shard taken over')
     for (const [shard, owner] of roster.owners.entries())
-      if (replicas.has(shard)) this.#former.delete(shard)
-      else if (owner && owner.id !== member.id) this.#former.set(shard, owner.id)
+      if (replicas.has(shard)) this.#formerOwners.delete(shard)
+      else if (owner && owner.id !== member.id) this.#formerOwners.set(shard, owner.id)
   }
 
-  /** Call it with the reasons of every answer, so that the log lacks none that a probe has seen. */
+  /** Call it whenever readiness is reported, so that the log has every reason that a probe has seen. */
   updateReadiness(reasons = this.#options.reasons()): void {
     if (this.#task.timer === undefined) return
     const wasOpen = this.#isOpen
     this.#isOpen = this.#options.hasOpened()
-    const news = reasons.join().replace(/\d+ (s|commits)\b/g, '')
-    if (news === this.#reasons) return
-    this.#reasons = news
+    const summary = reasons.join().replace(/\d+ (s|commits)\b/g, '')
+    if (summary === this.#reasons) return
+    this.#reasons = summary
     if (reasons.length > 0) this.#write('readiness', this.#isOpen ? 'warn' : 'info', { reasons }, 'not ready')
     else if (wasOpen) this.#write('readiness', 'info', {}, 'ready again')
   }
 
   #write(name: string, level: LogLine['level'], body: object, message: string): void {
-    this.#options.throttle.writeState({ name, level, body, message }, CHANGES_A_MINUTE)
+    this.#options.throttle.writeState({ name, level, body, message }, CHANGES_PER_MINUTE)
   }
 }

@@ -1,4 +1,4 @@
-/** Warnings about the settings when a server starts. */
+/** The warnings that a server logs at startup about risky settings, a restored store and too little memory. */
 import { readText } from '@sojourn/net'
 import { givenMemory } from '@sojourn/region/admin'
 import { isLoopback } from './admin/hosts.js'
@@ -9,6 +9,7 @@ import type { Logger } from './log.js'
 import { describeMemory, memoryNeed, memoryShortages } from './memory.js'
 import { NOBODY_KNOWS } from './readiness.js'
 
+/** Logs the settings that are valid but risky or have no effect. `sojourn config check` prints the same. */
 export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
   const { settings } = config
   const { links, clients, admin, identity, redis, memcached, restoredDangerouslyServeAtOnce } = settings
@@ -35,7 +36,7 @@ export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void
   if (restoredDangerouslyServeAtOnce) log.warn('serves a restored backup at once, so ended sessions may show again')
 }
 
-/** The store comes from a backup and has not served anybody yet. */
+/** Explains why a store that was just restored from a backup accepts no clients yet. */
 export const warnOfRestored = ({ settings }: Config, log: Pick<Logger, 'warn'>): void => {
   const peers = Object.keys(settings.peers)
   if (settings.restoredDangerouslyServeAtOnce) return
@@ -47,7 +48,7 @@ export const warnOfRestored = ({ settings }: Config, log: Pick<Logger, 'warn'>):
   )
 }
 
-/** Key files that other users can read, because they are mounted and `chmod` cannot change them. */
+/** Returns the settings whose key files other users can read. They are allowed if `chmod` cannot change them. */
 const openKeyFiles = ({ encryptionKeysFile, identity }: Config['settings']): string[] => {
   const { keysFile, limits } = identity
   const isOpen = (path: string | undefined, others: number) =>
@@ -58,7 +59,7 @@ const openKeyFiles = ({ encryptionKeysFile, identity }: Config['settings']): str
   return open
 }
 
-/** An unreadable file is reported where its keys are loaded. */
+/** Returns false for an unreadable file, which is reported when its keys are loaded. */
 const holdsPrivateKey = (path: string, maxBytes: number): boolean => {
   try {
     return /"[dk]"\s*:/.test(readText(path, 'identity.keysFile', maxBytes))

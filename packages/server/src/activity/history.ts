@@ -1,25 +1,33 @@
-/** Keeps eight days of session figures, to compare the last day with the same day a week earlier. */
+/**
+ * The history behind the console's session charts: how many sessions were live, created, ended and expired in each
+ * five-minute step. It keeps eight days, so that the last day can be compared with the same day a week earlier.
+ */
 import { type AdminAnswer, type SessionFigures, sessionFigures } from '@sojourn/wire'
 
 export const STEP_MS = 300_000
 const DAY_MS = 86_400_000
 const WEEK_MS = 7 * DAY_MS
-/** Last week's range covers this much on each side of the same time. */
-const AROUND_MS = 1_800_000
-const MAX_STEPS = (WEEK_MS + DAY_MS + AROUND_MS) / STEP_MS + 1
+/** Last week's low and high are taken from this window on each side of the same time of day. */
+const WINDOW_MS = 1_800_000
+const MAX_STEPS = (WEEK_MS + DAY_MS + WINDOW_MS) / STEP_MS + 1
 
 /** The end of a step, in milliseconds since the epoch, and its figures. */
 export type HistoryEntry = readonly [at: number, figures: SessionFigures]
 
-/** The end of the last complete step. */
+/** Returns the end of the last step that is complete at `time`. */
 export const stepBefore = (time: number): number => time - (time % STEP_MS)
 
 const stepsBetween = (first: number, last: number): number[] =>
   Array.from({ length: (last - first) / STEP_MS + 1 }, (_, index) => first + index * STEP_MS)
 
-const extreme = (all: readonly SessionFigures[], pick: typeof Math.min): SessionFigures => {
-  const of = (name: keyof SessionFigures) => pick(...all.map((each) => each[name]))
-  return { live: of('live'), created: of('created'), ended: of('ended'), expired: of('expired') }
+const combine = (all: readonly SessionFigures[], pick: typeof Math.min): SessionFigures => {
+  const pickField = (name: keyof SessionFigures) => pick(...all.map((each) => each[name]))
+  return {
+    live: pickField('live'),
+    created: pickField('created'),
+    ended: pickField('ended'),
+    expired: pickField('expired'),
+  }
 }
 
 const isEntry = (value: unknown): value is HistoryEntry =>
@@ -32,19 +40,22 @@ export class ActivityHistory {
     return [...this.#steps]
   }
 
-  /** Ignores invalid entries: a damaged history must not keep a server from starting. */
+  /** Merges entries and drops the oldest. Invalid ones are ignored: a damaged file must not stop a server starting. */
   add(entries: unknown): void {
     const all = new Map([...this.#steps, ...(Array.isArray(entries) ? entries.filter(isEntry) : [])])
     this.#steps = new Map([...all].sort(([a], [b]) => a - b).slice(-MAX_STEPS))
   }
 
+  /** Returns the steps of the last 24 hours, each with last week's range where there is data for it. */
   lastDay(now: number): AdminAnswer<'history'> {
     const last = stepBefore(now)
     const steps = stepsBetween(last - DAY_MS + STEP_MS, last).map((at) => {
-      const then = at - WEEK_MS
-      const around = stepsBetween(then - AROUND_MS, then + AROUND_MS).flatMap((each) => this.#steps.get(each) ?? [])
+      const weekAgo = at - WEEK_MS
+      const around = stepsBetween(weekAgo - WINDOW_MS, weekAgo + WINDOW_MS).flatMap(
+        (each) => this.#steps.get(each) ?? [],
+      )
       const lastWeek =
-        around.length > 0 ? { low: extreme(around, Math.min), high: extreme(around, Math.max) } : undefined
+        around.length > 0 ? { low: combine(around, Math.min), high: combine(around, Math.max) } : undefined
       return { at, figures: this.#steps.get(at), lastWeek }
     })
     return { stepMs: STEP_MS, steps }

@@ -1,4 +1,7 @@
-/** Records the activity and the history of a region, together with its other servers. */
+/**
+ * The part of a server that records activity for the console and `sojourn activity`. It samples this process every
+ * second. Every five minutes it sums the samples of all the region's servers into one step of the history.
+ */
 import { type Clock, isSojournError, type Timer } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { ActivityRecorder, addUp, joinActivities, SAMPLE_MS } from '@sojourn/region/admin'
@@ -12,16 +15,16 @@ import type { OpenedRegion } from '../shards/open-region.js'
 import type { ServerCalls } from '../shards/server-calls.js'
 import { ActivityHistory, STEP_MS, stepBefore } from './history.js'
 
-/** A step is recorded this long after its end, when every server has its last sample. */
+/** A step is recorded this long after its end, so that every server has taken its last sample. */
 const SETTLE_MS = 3_000
 
 export interface ActivityOptions {
   readonly clock: Clock
-  /** The Redis and Memcached commands since the previous call. */
+  /** Returns the Redis and Memcached commands since the previous call. */
   readonly takeCommands: () => ActivitySample['calls']
   readonly paths: DataPaths
   readonly throttle: LogThrottle
-  /** Called after the start. */
+  /** Returns the open region. It is only called once the region is open. */
   readonly opened: () => OpenedRegion
 }
 
@@ -36,7 +39,7 @@ export class ActivityPart implements Part {
     this.#options = options
   }
 
-  /** The answers to the other servers of the region. */
+  /** Handlers for the requests of the region's other servers. */
   readonly calls: Pick<ServerCalls, 'activity' | 'history'> = {
     activity: async (after) => this.#recorder?.after(after) ?? { samples: [], servers: [] },
     history: () => this.#history.entries,
@@ -45,8 +48,8 @@ export class ActivityPart implements Part {
   start(): void {
     this.#recorder = new ActivityRecorder(this.#options.opened().meter, this.#options)
     this.#recorder.start()
-    this.#load().catch(this.#failed)
-    this.#plan()
+    this.#load().catch(this.#logFailure)
+    this.#scheduleNextStep()
   }
 
   stop(): void {
@@ -58,19 +61,19 @@ export class ActivityPart implements Part {
     return this.#history.lastDay(this.#options.clock.now() - SETTLE_MS)
   }
 
-  /** Servers on a database have no file. They pass the history on, so it survives a rolling restart. */
+  /** Servers on a database have no history file. They load it from each other, so it survives a rolling restart. */
   async #load(): Promise<void> {
     const { paths: places, opened } = this.#options
     if (places.history !== undefined) this.#history.add(jsonIn(readIfThere(places.history) ?? ''))
     else this.#history.add([...(await opened().whole.onProcesses('history')).values()].flat())
   }
 
-  #plan(): void {
+  #scheduleNextStep(): void {
     const { clock } = this.#options
     const at = stepBefore(clock.now()) + STEP_MS
     this.#timer = clock.after(at + SETTLE_MS - clock.now(), () => {
-      this.#plan()
-      this.#record(at).catch(this.#failed)
+      this.#scheduleNextStep()
+      this.#record(at).catch(this.#logFailure)
     })
   }
 
@@ -79,7 +82,7 @@ export class ActivityPart implements Part {
     const { whole, region } = opened()
     const { samples } = joinActivities([...(await whole.onProcesses('activity', 0)).values()])
     const step = samples.filter((sample) => sample.at > at - STEP_MS && sample.at <= at)
-    // A part of a step would look like a drop in traffic.
+    // Skip a step that was only partly sampled, because it would look like a drop in traffic.
     if (step.length === 0 || samples[0]!.at > at - STEP_MS + SAMPLE_MS) return
     const { created, ended, expired } = addUp(step)
     const live = addUp([...(await whole.onShards('status', [])).values()].map(({ sessions }) => sessions))
@@ -89,7 +92,7 @@ export class ActivityPart implements Part {
       await writeUnsynced(places.history, JSON.stringify(this.#history.entries))
   }
 
-  readonly #failed = (error: unknown): void => {
+  readonly #logFailure = (error: unknown): void => {
     // Expected while the servers of a region are upgraded.
     if (isSojournError(error, 'LINK_VERSION')) return
     const message = 'the history of session figures has a gap'

@@ -1,4 +1,7 @@
-/** Decides who may make an admin call. */
+/**
+ * Authorizes calls to the admin API. A caller normally needs a bearer token with the scope of the route. Without a
+ * token, only read calls on a loopback listener pass, unless `admin.dangerouslyAllowAnyone` is set.
+ */
 import type { IncomingHttpHeaders } from 'node:http'
 import { SojournError } from '@sojourn/core/internal'
 import { allows, type Bearer, type TokenBook, type TokenScope } from '@sojourn/region/clients'
@@ -6,19 +9,20 @@ import type { ServerSettings } from '../config/schema.js'
 import { isLoopback, namesThisMachine } from './hosts.js'
 
 interface Admission {
-  /** False for a caller who may read only because it is on this machine. */
+  /** False if the call passes only because the listener is on loopback. It then still counts as unauthenticated. */
   readonly isAdmitted: boolean
   readonly token?: string
   readonly bearer?: Bearer
 }
 
-/** @throws TOKEN_REFUSED, SCOPE_REFUSED */
+/** Authorizes a request for a scope. @throws TOKEN_REFUSED, SCOPE_REFUSED */
 export type Admit = (scope: TokenScope, headers: IncomingHttpHeaders) => Admission
 
+/** Returns the bearer token of the `Authorization` header, if there is one. */
 export const tokenIn = ({ authorization = '' }: IncomingHttpHeaders): string | undefined =>
   /^Bearer (\S+)$/i.exec(authorization)?.[1]
 
-/** @throws TOKEN_REFUSED, SCOPE_REFUSED */
+/** Checks that a token is known and has the scope. @throws TOKEN_REFUSED, SCOPE_REFUSED */
 export const admitToken = (tokens: TokenBook, token: string | undefined, scope: TokenScope): Required<Admission> => {
   if (token === undefined)
     throw new SojournError(
@@ -34,7 +38,7 @@ export const admitToken = (tokens: TokenBook, token: string | undefined, scope: 
   )
 }
 
-/** Admits by the `Authorization` header, or without a token where the settings allow it. */
+/** Authorizes API clients by their `Authorization` header, or without a token if the settings allow it. */
 export const admitPrograms =
   (tokens: TokenBook, admin: ServerSettings['admin']): Admit =>
   (scope, headers) => {
@@ -48,8 +52,8 @@ export const admitPrograms =
   }
 
 /**
- * With DNS rebinding, a web page's requests come from this machine and without an `Origin`, but the page cannot use a
- * loopback name. Beyond loopback, the valid names are unknown, so nothing is checked.
+ * Guards token-less access against DNS rebinding. Such a page's requests come from this machine and have no `Origin`,
+ * but their `Host` cannot be a loopback name. On other addresses the valid names are unknown, so nothing is checked.
  * @throws SCOPE_REFUSED
  */
 const checkHost = (header: string | undefined, { host, allowedHosts }: ServerSettings['admin']): void => {

@@ -1,14 +1,17 @@
-/** Encodes the streamed answers and the errors of the admin API. */
+/**
+ * Encodes the admin API's streamed responses (Server-Sent Events and JSON lines) and its error responses. Once a stream
+ * has started, its status code is sent, so a later error travels as the last item of the stream.
+ */
 import { type Clock, httpStatusOf, isSojournError, pause } from '@sojourn/core/internal'
 import type { HttpAnswer } from '@sojourn/net'
 
-/** A silent stream sends a comment after this long, so that proxies keep it open. */
+/** An idle stream sends a comment after this long, so that proxies keep it open. */
 const KEEP_ALIVE_MS = 5_000
 /** How long a browser waits before it resumes a stream. */
 const RETRY_MS = 1_000
 
 /** Called with unexpected errors. */
-type Failed = (error: unknown) => void
+type ErrorHandler = (error: unknown) => void
 
 export interface ServerSentEvent {
   readonly id?: string | undefined
@@ -19,21 +22,21 @@ export interface ServerSentEvent {
 
 interface EventStreamOptions {
   readonly clock: Clock
-  /** Throws if the caller has lost its permission. */
+  /** Throws if the caller is no longer authorized. It runs before each event. */
   readonly check: () => void
-  readonly failed: Failed
+  readonly failed: ErrorHandler
 }
 
 const encodeEvent = ({ id, event, data }: ServerSentEvent): Uint8Array =>
   Buffer.from(`${id ? `id: ${id}\n` : ''}${event ? `event: ${event}\n` : ''}data: ${JSON.stringify(data)}\n\n`)
 
-/** Yields undefined whenever the source is silent for {@link KEEP_ALIVE_MS}. */
-const withSilences = async function* <T>(values: AsyncIterable<T>, clock: Clock): AsyncGenerator<T | undefined> {
+/** Passes values through, and yields undefined each time the source is idle for {@link KEEP_ALIVE_MS}. */
+const withKeepAlives = async function* <T>(values: AsyncIterable<T>, clock: Clock): AsyncGenerator<T | undefined> {
   const source = values[Symbol.asyncIterator]()
   let wake = () => {}
   try {
     for (;;) {
-      // Not `Promise.race`, which would add a reaction to `next` for each silence.
+      // `Promise.race` would leak: it adds a reaction to `next` for each idle period.
       let isSettled = false
       const settled = () => {
         isSettled = true
@@ -42,9 +45,9 @@ const withSilences = async function* <T>(values: AsyncIterable<T>, clock: Clock)
       const next = source.next()
       next.then(settled, settled)
       while (!isSettled) {
-        const silence = pause(clock, KEEP_ALIVE_MS)
-        wake = silence.end
-        await silence.over
+        const idle = pause(clock, KEEP_ALIVE_MS)
+        wake = idle.end
+        await idle.over
         if (!isSettled) yield undefined
       }
       const { done, value } = await next
@@ -52,7 +55,7 @@ const withSilences = async function* <T>(values: AsyncIterable<T>, clock: Clock)
       yield value
     }
   } finally {
-    // Not awaited: a source that waits for a value ends only after the response is closed.
+    // Not awaited, because a source that is waiting for a value ends only after the response is closed.
     source.return?.().catch(() => {})
   }
 }
@@ -68,7 +71,7 @@ export const answerEvents = (
   }
   const checked = async function* (): AsyncGenerator<ServerSentEvent | undefined> {
     try {
-      for await (const event of withSilences(events, clock)) {
+      for await (const event of withKeepAlives(events, clock)) {
         check()
         yield event
       }
@@ -79,23 +82,22 @@ export const answerEvents = (
   return { stream: encode(), type: 'text/event-stream', headers: UNBUFFERED }
 }
 
-/** Otherwise nginx holds a stream back until its buffer is full. */
+/** Without this header, nginx holds a stream back until its buffer is full. */
 const UNBUFFERED = { 'x-accel-buffering': 'no' }
 
 /**
- * Streams lines. An error before the first line is answered like that of any other call; a later one becomes the last
- * line.
- * @throws the errors before the first line
+ * Streams JSON lines. An error before the first line is thrown, so it gets a normal error response. A later error
+ * becomes the last line.
  */
-export const answerLines = async (lines: AsyncIterable<unknown>, failed: Failed): Promise<HttpAnswer> => {
+export const answerLines = async (lines: AsyncIterable<unknown>, failed: ErrorHandler): Promise<HttpAnswer> => {
   const source = lines[Symbol.asyncIterator]()
   const first = await source.next()
-  // An iterator that has thrown is done.
+  // An iterator that has thrown is done, so the error is the last line.
   const next = () => source.next().catch((error: unknown) => ({ done: false, value: refusal(error, failed).json }))
   const encode = async function* (): AsyncGenerator<Uint8Array> {
     try {
-      for (let at: { done?: boolean; value: unknown } = first; !at.done; at = await next())
-        yield Buffer.from(`${JSON.stringify(at.value)}\n`)
+      for (let result: { done?: boolean; value: unknown } = first; !result.done; result = await next())
+        yield Buffer.from(`${JSON.stringify(result.value)}\n`)
     } finally {
       await source.return?.()
     }
@@ -103,7 +105,8 @@ export const answerLines = async (lines: AsyncIterable<unknown>, failed: Failed)
   return { stream: encode(), type: 'application/x-ndjson', headers: UNBUFFERED }
 }
 
-export const refusal = (error: unknown, failed: Failed): HttpAnswer & { readonly json: unknown } => {
+/** Converts an error to a response. An unexpected error is passed to `failed`, and its details are not sent. */
+export const refusal = (error: unknown, failed: ErrorHandler): HttpAnswer & { readonly json: unknown } => {
   if (!isSojournError(error)) {
     failed(error)
     return { status: 500, json: { error: { code: 'BUG', message: 'the server failed. Its log has the error' } } }

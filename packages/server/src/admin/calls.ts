@@ -1,4 +1,7 @@
-/** Answers admin calls over HTTP: admits the caller, checks the request, and logs the call. */
+/**
+ * Turns the admin routes that @sojourn/wire declares into HTTP routes. For each request it authorizes the caller,
+ * validates the input, runs the handler, encodes the result, and writes sensitive calls to the audit log.
+ */
 import { type Clock, isSojournError, SojournError } from '@sojourn/core/internal'
 import { type HttpAnswer, parseJson, readBody } from '@sojourn/net'
 import {
@@ -16,17 +19,17 @@ import type { Admit } from './access.js'
 import { answerEvents, answerLines, type ServerSentEvent } from './answers.js'
 
 export interface AdminCaller {
-  /** Undefined if the settings allow the call without one. */
+  /** The caller's token. Undefined if the settings allow the call without one. */
   readonly token: string | undefined
   /** The id of the last event that the caller has received, if it resumes a stream. */
   readonly lastEventId: string | undefined
-  /** Aborts when the answer is complete, or the caller is gone. */
+  /** Aborts when the response is complete or the caller has disconnected. */
   readonly signal: AbortSignal
 }
 
 /**
- * One handler per route, with the request and answer declared in @sojourn/wire. Text may have its own type and status;
- * lines and events are streamed.
+ * One handler per route, typed by the request and response that @sojourn/wire declares. A text response may set its own
+ * content type and status. Lines and events are streamed.
  */
 export type AdminHandlers = {
   readonly [N in AdminCall]: (request: AdminRequest<N>, caller: AdminCaller) => Promise<Answer<N>> | Answer<N>
@@ -44,7 +47,7 @@ type Answer<N extends AdminCall> = (typeof ADMIN_ROUTES)[N]['answer'] extends in
     ? AsyncIterable<AdminLine<N>>
     : AdminAnswer<N>
 
-/** A call for the log, without ids, subjects and tokens. */
+/** An entry of the audit log. It contains no session ids, subjects or tokens. */
 export interface AdminCallMade {
   readonly call: AdminCall | 'signIn'
   /** The variant of the call, such as `add`. */
@@ -59,13 +62,13 @@ export interface AdminCallMade {
 export interface AdminCallOptions {
   readonly clock: Clock
   readonly maxStreams: number
-  /** Called for each answered request whose route is logged. */
+  /** Called with the audit entry of each finished request to a logged route. */
   readonly called: (made: AdminCallMade) => void
   /** Called with unexpected errors. */
   readonly failed: (error: unknown) => void
 }
 
-/** Encodes the result of a handler. @throws the errors before the first line */
+/** Encodes the result of a handler in the format of its route. @throws any error before the first streamed line */
 export const answerCall = async (
   { answer: kind }: AdminRoute,
   answer: unknown,
@@ -76,6 +79,7 @@ export const answerCall = async (
   return 'line' in kind ? answerLines(answer as AsyncIterable<unknown>, options.failed) : { json: answer }
 }
 
+/** Creates the HTTP routes of admin calls, and limits the number of open event streams across them. */
 export class AdminCalls {
   readonly #options: AdminCallOptions
   #streams = 0
@@ -99,14 +103,14 @@ export class AdminCalls {
         if (isAdmitted) authenticated()
         const caller = { token, lastEventId: headers['last-event-id']?.toString(), signal: closed() }
         const body = method === 'POST' ? parseJson(await readBody(request), 'the body') : undefined
-        const asked = adminRequest(route, url.searchParams, body)
-        const answering = this.#answer(route, () => handle(asked, caller), caller.signal, check)
+        const input = adminRequest(route, url.searchParams, body)
+        const answering = this.#answer(route, () => handle(input, caller), caller.signal, check)
         if (route.isLogged) {
-          const what = (asked as { call?: string }).call
-          const made = { call: name, what, by: bearer?.name, address: socket.remoteAddress }
+          const what = (input as { call?: string }).call
+          const entry = { call: name, what, by: bearer?.name, address: socket.remoteAddress }
           answering.then(
-            () => called(made),
-            (error: unknown) => called({ ...made, code: isSojournError(error) ? error.code : 'BUG' }),
+            () => called(entry),
+            (error: unknown) => called({ ...entry, code: isSojournError(error) ? error.code : 'BUG' }),
           )
         }
         return answering
@@ -119,7 +123,7 @@ export class AdminCalls {
     return answerCall(route, await handle(), { ...this.#options, check })
   }
 
-  /** @throws OVERLOADED */
+  /** Counts an event stream until it closes. @throws OVERLOADED at the limit */
   #countStream(closed: AbortSignal): void {
     const { maxStreams: limit } = this.#options
     if (this.#streams >= limit)

@@ -1,4 +1,7 @@
-/** A client for admin listeners, for commands and for servers that ask other regions. */
+/**
+ * The HTTP client for the admin API. The command line uses it, and so does a server that queries other regions for its
+ * console. It validates each response against its declared shape, and adds advice to connection errors.
+ */
 import { parseError, SojournError } from '@sojourn/core/internal'
 import { askHttp, MAX_BODY_BYTES, parseJson, readBody, readLines, type TlsOptions } from '@sojourn/net'
 import {
@@ -19,11 +22,11 @@ const TIMEOUT_MS = 60_000
 /** Short, so that one unavailable region does not delay the status of the others. */
 const STATUS_TIMEOUT_MS = 3_000
 
-/** The flags or settings that errors point to. */
+/** The names of the flags or settings that error messages tell the user to check. */
 export interface SettingNames {
   readonly address: string
   readonly authorities: string
-  /** Advice for an address at which nothing listens. */
+  /** Advice to add if the connection is refused. */
   readonly noServer?: string | undefined
   /** Undefined if the token is not from a setting. */
   readonly token?: { readonly variable: string; readonly flag: string }
@@ -43,34 +46,34 @@ export class AdminClient {
     this.#names = names
   }
 
-  /** For messages. */
+  /** The name of the listener in messages. */
   get name(): string {
     return this.url.origin
   }
 
-  /** For clients that keep something open between their calls. */
+  /** Does nothing here. Subclasses that hold resources between calls override it. */
   async close(): Promise<void> {}
 
-  /** A client for another region with the same token and certificates. */
+  /** Returns a client for another address, with the same token and certificates. */
   at(url: string): AdminClient {
     return new AdminClient(new URL(url), this.#token, this.#credentials, { ...this.#names, noServer: undefined })
   }
 
   /**
-   * Returns a JSON answer.
+   * Makes a call and returns its JSON response.
    * @example const { region, ready } = await client.ask('status', {})
-   * @throws UNAVAILABLE, or the region's error
+   * @throws UNAVAILABLE, or the error that the region returned
    */
   async ask<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AdminAnswer<N>> {
     const { path, answer: shape } = ADMIN_ROUTES[name]
     const answer = parseJson(await readBody(await this.open(name, request), MAX_BODY_BYTES), 'the answer')
-    return this.#checked(path, shape as JsonShape<unknown>, answer) as AdminAnswer<N>
+    return this.#validate(path, shape as JsonShape<unknown>, answer) as AdminAnswer<N>
   }
 
   /**
-   * Returns the lines of an answer as they arrive.
+   * Makes a call and yields the JSON lines of its response as they arrive.
    * @example for await (const { handle } of client.lines('sessions', { subject })) console.log(handle)
-   * @throws UNAVAILABLE, or the region's error, also midway
+   * @throws UNAVAILABLE, or the error that the region returned, possibly after some lines
    */
   async *lines<N extends AdminLines>(
     name: N,
@@ -81,18 +84,18 @@ export class AdminClient {
     for await (const text of readLines(await this.open(name, request), maxBytes)) {
       const line = parseJson(text, 'a line of the answer')
       if (adminError.fault(line) === undefined) throw errorOf(text, this.name, this.#token !== undefined, this.#names)
-      yield this.#checked(path, shape.line, line) as AdminLine<N>
+      yield this.#validate(path, shape.line, line) as AdminLine<N>
     }
   }
 
-  #checked(path: string, shape: JsonShape<unknown>, answer: unknown): unknown {
+  #validate(path: string, shape: JsonShape<unknown>, answer: unknown): unknown {
     const fault = shape.fault(answer)
     if (fault === undefined) return answer
     const where = [path, ...fault.path].join(' ')
     throw new SojournError('UNAVAILABLE', `${this.name} answers ${where} with something other than ${fault.give}`)
   }
 
-  /** Returns a successful answer with an unread body. @throws UNAVAILABLE, or the region's error */
+  /** Makes a call and returns its unread body. @throws UNAVAILABLE, or the error that the region returned */
   async open<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AsyncIterable<Buffer>> {
     const { url } = this
     const { method } = ADMIN_ROUTES[name]
@@ -112,7 +115,7 @@ export class AdminClient {
   }
 }
 
-/** Advice for TLS errors, by Node's code. */
+/** Returns advice for a connection or TLS error, given its Node.js code, or an empty string. */
 const adviceFor = (code: string, { protocol }: URL, names: SettingNames): string => {
   if (/^(UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|CERT_)/.test(code))
     return `. Its certificate is not trusted here: give ${names.authorities}`
@@ -129,14 +132,15 @@ const tokenFault = (hasToken: boolean, { token }: SettingNames): string =>
     ? `does not know the token${token ? ` from ${token.variable} or ${token.flag}` : ''}`
     : `needs a token${token ? `. Set ${token.variable}, or give ${token.flag}` : ''}`
 
+/** Rebuilds the error from the body of an error response. */
 const errorOf = (text: string, origin: string, hasToken: boolean, names: SettingNames): SojournError => {
   try {
     const { error } = checkJson(adminError, JSON.parse(text), 'FRAME_INVALID', 'the answer')
-    const { code: given, message, ...details } = error
-    if (given === 'TOKEN_REFUSED') return new SojournError(given, `${origin} ${tokenFault(hasToken, names)}`)
+    const { code, message, ...details } = error
+    if (code === 'TOKEN_REFUSED') return new SojournError(code, `${origin} ${tokenFault(hasToken, names)}`)
     const known = parseError(message, details)
     if (known !== undefined) return known
-    if (given === 'NOT_FOUND')
+    if (code === 'NOT_FOUND')
       return new SojournError(
         'UNAVAILABLE',
         `${origin} does not know this call: it is older, or ${names.address} has a path`,

@@ -1,4 +1,7 @@
-/** Reaches the admin API of every region with the caller's token, as the command line does. */
+/**
+ * Lets a server query the admin API of the other regions, for the console's overview and for `verify`. It forwards the
+ * caller's token, so the caller gets no more access than with the command line.
+ */
 import { type Clock, isSojournError, messageOf, SojournError, sleep } from '@sojourn/core/internal'
 import type { TlsOptions } from '@sojourn/net'
 import type { AdminAnswer, AdminRequest, MemberStatus, RegionUpdate } from '@sojourn/wire'
@@ -6,10 +9,10 @@ import { AdminClient, type SettingNames } from './client.js'
 import { type AskedRegion, compareRegions, verdictOf } from './compare.js'
 
 const NAMES: SettingNames = { address: 'admin.peers', authorities: 'admin.tls.caFile' }
-/** The default time in which differences may be writes in flight. */
+/** How long `verify` waits by default for differences that may only be writes in flight. */
 const VERIFY_WAIT_MS = 10_000
 
-/** Each region checks the token itself. */
+/** Returns a client for each other region. Each region checks the token itself. */
 export const otherRegions = (
   members: readonly MemberStatus[],
   token: string | undefined,
@@ -17,11 +20,11 @@ export const otherRegions = (
 ): AskedRegion[] =>
   members.map(({ region, admin }) => ({
     region,
-    client: admin === undefined ? NO_ADDRESS : peer(region, new AdminClient(new URL(admin), token, tls, NAMES)),
+    client: admin === undefined ? NO_ADDRESS : peerClient(region, new AdminClient(new URL(admin), token, tls, NAMES)),
   }))
 
-/** A refusal by a peer must not look like one by this server, after which the console would sign out. */
-const peer = (region: string, client: AdminClient): AskedRegion['client'] => ({
+/** Reports a peer's errors as UNAVAILABLE. Otherwise a token refused by a peer would sign the console out. */
+const peerClient = (region: string, client: AdminClient): AskedRegion['client'] => ({
   ask: (name, request) =>
     client.ask(name, request).catch((cause: unknown) => {
       if (!isSojournError(cause) || cause.code === 'UNAVAILABLE') throw cause
@@ -33,7 +36,7 @@ const NO_ADDRESS = {
   ask: () => Promise.reject(new SojournError('UNAVAILABLE', 'its admin address is not known here. Set admin.peers')),
 }
 
-/** The status of a region, or the reason why there is none. */
+/** Returns the status of a region, or the reason why it is unavailable. */
 export const askStatus = async ({ region, client }: AskedRegion): Promise<RegionUpdate> => {
   try {
     const status = await client.ask('status', {})
@@ -45,14 +48,14 @@ export const askStatus = async ({ region, client }: AskedRegion): Promise<Region
   }
 }
 
-/** Compares the regions that answer. */
+/** Compares the records of the reachable regions. The first region is this one, and always takes part. */
 export const verifyCluster = async (
   regions: readonly AskedRegion[],
   { repair = false, waitMs = VERIFY_WAIT_MS }: AdminRequest<'verify'>,
   clock: Clock,
 ): Promise<AdminAnswer<'verify'>> => {
-  const asked = await Promise.all(regions.map(askStatus))
-  const present = regions.filter((_, index) => index === 0 || asked[index]!.status)
+  const statuses = await Promise.all(regions.map(askStatus))
+  const reachable = regions.filter((_, index) => index === 0 || statuses[index]!.status)
   const options = { repair, waitMs, clock, pause: (ms: number) => sleep(clock, ms) }
-  return verdictOf(await compareRegions(present, options, { report: () => {} }), asked)
+  return verdictOf(await compareRegions(reachable, options, { report: () => {} }), statuses)
 }

@@ -1,4 +1,10 @@
-/** Compares the records of regions through their admin API. */
+/**
+ * Checks that regions hold the same records, for `sojourn verify` and the console.
+ *
+ * The key space is divided into slices. Each region reports a digest per slice, and only slices whose digests differ
+ * are compared record by record. Writes in flight also cause differences, so the comparison is repeated until none are
+ * left or the time is up.
+ */
 import type { Clock } from '@sojourn/core/internal'
 import type { AdminAnswer } from '@sojourn/wire'
 import type { AdminClient } from './client.js'
@@ -12,28 +18,28 @@ export interface AskedRegion {
   readonly client: Pick<AdminClient, 'ask'>
 }
 
-/** Versions of one record, by region; regions without it are missing. */
+/** The versions of one record, by region. A region that lacks the record has no entry. */
 type Versions = ReadonlyMap<string, string>
 
-/** The number of records in each region, and the keys that differ. */
-interface Look {
+/** The result of one pass: the number of records in each region, and the records that differ. */
+interface Pass {
   readonly records: { readonly [region: string]: number }
   readonly differing: ReadonlyMap<string, Versions>
 }
 
 export interface CompareOptions {
-  /** How long to compare again, because changes may still be on their way. */
+  /** How long to keep comparing while there are differences, because changes may still be in flight. */
   readonly waitMs: number
   readonly repair: boolean
   readonly clock: Clock
   readonly pause: (ms: number) => Promise<void>
 }
 
-const STEP_MS = 500
-/** Further slices wait for the next comparison. */
+const PAUSE_MS = 500
+/** One pass compares the records of at most this many differing slices. */
 const MAX_SLICES = 64
 
-const look = async (regions: readonly AskedRegion[], progress: Progress): Promise<Look> => {
+const compareOnce = async (regions: readonly AskedRegion[], progress: Progress): Promise<Pass> => {
   const [first, ...rest] = regions
   const own = await first!.client.ask('digests', {})
   const others = await Promise.all(rest.map(({ client }) => client.ask('digests', { asOf: own.asOf })))
@@ -45,60 +51,61 @@ const look = async (regions: readonly AskedRegion[], progress: Progress): Promis
     all.some((each) => each.slices[slice]?.digest !== digest) ? [slice] : [],
   )
   const differing = new Map<string, Map<string, string>>()
-  const shown = slices.slice(0, MAX_SLICES)
-  for (const [index, slice] of shown.entries()) {
-    if (shown.length > 1)
-      progress.report(() => `comparing each record of ${index + 1} of ${shown.length} parts that differ`)
-    const held = new Map<string, Map<string, string>>()
+  const selected = slices.slice(0, MAX_SLICES)
+  for (const [index, slice] of selected.entries()) {
+    if (selected.length > 1)
+      progress.report(() => `comparing each record of ${index + 1} of ${selected.length} parts that differ`)
+    const versionsByKey = new Map<string, Map<string, string>>()
     await Promise.all(
       regions.map(async ({ region, client }) => {
         const { versions } = await client.ask('versions', { slice, asOf: own.asOf })
-        for (const { key, version } of versions) held.set(key, (held.get(key) ?? new Map()).set(region, version))
+        for (const { key, version } of versions)
+          versionsByKey.set(key, (versionsByKey.get(key) ?? new Map()).set(region, version))
       }),
     )
-    for (const [key, versions] of held)
+    for (const [key, versions] of versionsByKey)
       if (versions.size < regions.length || new Set(versions.values()).size > 1) differing.set(key, versions)
   }
   return { records, differing }
 }
 
-const same = (a: Versions, b: Versions | undefined): boolean =>
+const isSame = (a: Versions, b: Versions | undefined): boolean =>
   a.size === b?.size && [...a].every(([region, version]) => b.get(region) === version)
 
-/** Records that differed in the same way twice, the number that differ now, and the totals of each region. */
-interface Found {
+/** The records that stayed different, the number that are still changing (`moving`), and each region's total. */
+interface Comparison {
   readonly differ: readonly (readonly [key: string, versions: Versions])[]
   readonly moving: number
-  readonly records: Look['records']
+  readonly records: Pass['records']
 }
 
 /**
- * Compares repeatedly. A record that somebody is writing differs in another way each time; one that differs in the
- * same way twice is a fault.
+ * Compares the regions until they agree or `waitMs` has passed. A record that is being written has other versions in
+ * each pass. One that differs in the same way in the first and last pass is a real difference.
  */
 export const compareRegions = async (
   regions: readonly AskedRegion[],
   options: CompareOptions,
   progress: Progress,
-): Promise<Found> => {
+): Promise<Comparison> => {
   const { waitMs, repair, clock, pause } = options
   if (repair) {
     progress.report(() => `${regions.length} regions compare all keys with their peers`)
     await Promise.all(regions.map(({ client }) => client.ask('repair', {})))
   }
   const deadline = clock.monotonic() + waitMs
-  let last = await look(regions, progress)
+  let last = await compareOnce(regions, progress)
   const first = last
   while (last.differing.size > 0 && clock.monotonic() < deadline) {
     progress.report(() => {
       const left = Math.ceil((deadline - clock.monotonic()) / 1_000)
       return `${differingText(last.differing.size)}; looking again for ${left} s`
     })
-    await pause(STEP_MS)
-    last = await look(regions, progress)
+    await pause(PAUSE_MS)
+    last = await compareOnce(regions, progress)
   }
   const stuck = [...last.differing].filter(
-    ([key, versions]) => last !== first && same(versions, first.differing.get(key)),
+    ([key, versions]) => last !== first && isSame(versions, first.differing.get(key)),
   )
   // A single comparison cannot tell which records are still changing.
   const differ = last === first ? [...last.differing] : stuck
@@ -108,9 +115,9 @@ export const compareRegions = async (
 export const differingText = (records: number): string =>
   records === 1 ? '1 record differs' : `${records} records differ`
 
-/** @param asked all regions, with the reason why each absent one did not answer */
+/** Builds the response of `verify`. @param asked all regions; `why` is set for those that did not answer */
 export const verdictOf = (
-  { differ, moving, records }: Found,
+  { differ, moving, records }: Comparison,
   asked: readonly { readonly region: string; readonly why?: string | undefined }[],
 ): AdminAnswer<'verify'> => {
   const absent = asked.flatMap(({ region, why }) => (why === undefined ? [] : [[region, why] as const]))

@@ -1,4 +1,7 @@
-/** The console's part of the admin listener: signing in, and the admin calls with a cookie in place of a token. */
+/**
+ * The web console's routes on the admin listener. A browser signs in once with a token, and then makes admin calls
+ * below /console/api with a cookie instead.
+ */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { pageAnswer } from '@sojourn/console'
 import { type CloudEvent, SojournError } from '@sojourn/core/internal'
@@ -18,7 +21,7 @@ export const NOT_FOUND = {
   json: { error: { code: 'NOT_FOUND', message: 'there is nothing at this path' } },
 }
 
-/** Answers a request that is no call. */
+/** Answers a request that matches no route, with a static file of the console or the demo, or with 404. */
 export const pageOr404 = ({ method, url = '', headers }: IncomingMessage): HttpAnswer =>
   ((method === 'GET' || method === 'HEAD') && pageAnswer(url, headers['accept-encoding'])) || NOT_FOUND
 
@@ -27,15 +30,15 @@ export interface ConsoleOptions extends Pick<AdminCallOptions, 'called'> {
   readonly handlers: AdminHandlers
   readonly tokens: TokenBook
   readonly signIns: SignIns
-  /** For a console that is entered by a link: exchanges its code for a token, once. */
+  /** Set if users sign in with a one-time link. Exchanges the link's code for a token. */
   readonly redeem?: (code: string) => string | undefined
 }
 
 /**
- * Prevents CSRF. `SameSite` alone would trust other ports and sibling domains. Pages cannot set this header, and it
- * stays right behind a proxy that changes `Host`.
+ * Prevents CSRF by requiring `Sec-Fetch-Site: same-origin`. `SameSite` alone would trust other ports and sibling
+ * domains. Pages cannot set this header, and it stays correct behind a proxy that changes `Host`.
  */
-const ownPagesOnly = (route: HttpRoute): HttpRoute => ({
+const sameOriginOnly = (route: HttpRoute): HttpRoute => ({
   method: route.method,
   isForPages: true,
   async answer(request, ...rest) {
@@ -44,7 +47,7 @@ const ownPagesOnly = (route: HttpRoute): HttpRoute => ({
   },
 })
 
-/** `events.data` may allow more than `console.showData`. */
+/** Strips session data from events, because `events.data` may include more than `console.showData` allows. */
 const withoutSessionData = async function* (messages: AsyncIterable<ServerSentEvent>): AsyncGenerator<ServerSentEvent> {
   for await (const message of messages) {
     const event = message.data as CloudEvent
@@ -58,12 +61,12 @@ export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path
     ...options.handlers,
     events: async (...call) => withoutSessionData(await options.handlers.events(...call)),
   }
-  const signedIn = (headers: IncomingHttpHeaders): string => {
+  const requireToken = (headers: IncomingHttpHeaders): string => {
     const token = signIns.tokenOf(headers)
     if (token === undefined) throw new SojournError('TOKEN_REFUSED', 'this browser is not signed in. Sign in again')
     return token
   }
-  const admit: Admit = (scope, headers) => admitToken(tokens, signedIn(headers), scope)
+  const admit: Admit = (scope, headers) => admitToken(tokens, requireToken(headers), scope)
   const routes: { readonly [path: string]: HttpRoute } = {
     ...Object.fromEntries(CONSOLE_CALLS.map((name) => [ADMIN_ROUTES[name].path, calls.route(name, admit, handlers)])),
     '/sign-in': {
@@ -88,5 +91,5 @@ export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path
       },
     },
   }
-  return Object.entries(routes).map(([path, route]) => [`${API}${path}`, ownPagesOnly(route)])
+  return Object.entries(routes).map(([path, route]) => [`${API}${path}`, sameOriginOnly(route)])
 }

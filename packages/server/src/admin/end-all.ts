@@ -1,21 +1,24 @@
-/** Ends all sessions of a region, and streams how many are left. */
+/**
+ * The admin call behind `sojourn end --all`. Ending every session can take long, so it streams the number of sessions
+ * left, and finally a receipt that lists the regions that have received the ends.
+ */
 
 import type { SessionApi } from '@sojourn/core/internal'
 import { sleep } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, type AdminLine, type AdminReceipt, type AdminRequest } from '@sojourn/wire'
 import { deliveries, type ReceiptHost } from './receipt.js'
 
-/** The interval of progress lines, well below the caller's timeout. Milliseconds. */
+/** The interval of progress lines. It is well below the caller's timeout. */
 const REPORT_MS = 1_000
 
 export interface EndAllHost extends ReceiptHost {
   readonly sessions: Pick<SessionApi, 'count' | 'endAll'>
-  /** The time that the receipt waits for linked regions, milliseconds. */
+  /** How long the receipt waits for linked regions to acknowledge the ends. */
   readonly receiptWaitMs: number
 }
 
 /**
- * Continues even if the caller has disconnected.
+ * Ends all sessions and yields progress lines. The work continues even if the caller disconnects.
  * @throws the errors of the session API's `endAll`
  */
 export const endAllInLines = async function* (
@@ -23,7 +26,7 @@ export const endAllInLines = async function* (
   { write, reason = ADMIN_END_REASON }: AdminRequest<'endAll'>,
 ): AsyncGenerator<AdminLine<'endAll'>> {
   const ending = sessions.endAll({ reason, write })
-  // The caller may have disconnected before it fails.
+  // Avoids an unhandled rejection if it fails after the caller has disconnected.
   ending.catch(() => {})
   let ended: number | undefined
   while (ended === undefined) {

@@ -1,4 +1,8 @@
-/** Reads the events of all shards from a position, for the event stream and for replays. */
+/**
+ * Serves session events over the admin API: the live stream of `sojourn events tail`, and replays. Events are read from
+ * the journal of each shard, wherever it runs. A position holds one offset per shard, so a caller can resume at any
+ * server.
+ */
 import {
   type Clock,
   checkOption,
@@ -13,12 +17,12 @@ import type { ShardCaller } from '@sojourn/region/admin'
 import type { EventPage } from '@sojourn/replica'
 import { type AdminLine, type AdminRequest, type EventOffset, parsePosition, positionText } from '@sojourn/wire'
 
-/** The pause of a stream that has reached the end of the journals. */
+/** How long a stream waits before it polls again, once it has reached the end of the journals. */
 const POLL_MS = 200
-/** A stream without events sends its position this often, so that a reconnect does not start far back. */
+/** A stream sends its position this often even without events, so that a reconnect does not start far back. */
 const POSITION_MS = 10_000
-/** Pages in memory at a time. */
-const SHARDS_A_STEP = 16
+/** The number of shards read at once, which bounds the pages in memory. */
+const SHARDS_PER_STEP = 16
 
 export interface EventsHost {
   readonly region: string
@@ -26,16 +30,16 @@ export interface EventsHost {
   readonly clock: Clock
 }
 
-/** @throws INVALID_OPTION */
-const kindsIn = (types: string | undefined): EventKind[] | undefined =>
+/** Parses a comma-separated filter of event types. @throws INVALID_OPTION */
+const parseKinds = (types: string | undefined): EventKind[] | undefined =>
   types?.split(',').map((type) => {
     const kind = type.trim().replace(EVENT_TYPE_PREFIX, '')
     checkOption(kind, 'types', choiceRule(EVENT_KINDS))
     return kind as EventKind
   })
 
-/** The events of several shards by time. Each shard's keep their order, even if its clock has gone back. */
-const merged = (pages: ReadonlyMap<number, EventPage>) =>
+/** Merges the pages of several shards by time. Each shard keeps its own order, even if its clock went back. */
+const mergePages = (pages: ReadonlyMap<number, EventPage>) =>
   [...pages]
     .flatMap(([shard, { events }]) => {
       let latest = 0
@@ -46,10 +50,10 @@ const merged = (pages: ReadonlyMap<number, EventPage>) =>
     })
     .sort((a, b) => a.latest - b.latest)
 
-/** A position in all shards. It asks their present owners, so it survives their moves. */
+/** A read position in all shards. Each read goes to the shard's current owner, so it survives handovers. */
 class Cursor {
   readonly #host: EventsHost
-  readonly #places: { [shard: number]: EventOffset }
+  readonly #offsets: { [shard: number]: EventOffset }
   readonly #kinds: EventKind[] | undefined
   #time: number | undefined
 
@@ -58,36 +62,37 @@ class Cursor {
     const { time, places } = parsePosition(from, host.region, host.clock.now())
     this.#host = host
     this.#time = time
-    this.#places = { ...places }
-    this.#kinds = kindsIn(types)
+    this.#offsets = { ...places }
+    this.#kinds = parseKinds(types)
   }
 
   get position(): string {
-    return positionText(this.#host.region, { time: this.#time, places: this.#places })
+    return positionText(this.#host.region, { time: this.#time, places: this.#offsets })
   }
 
   /**
-   * Reads each shard up to its present end. Yields the events of each step; the position follows those that are taken.
-   * @param sink a sink to which the shards also send them
+   * Reads each shard up to its current end, and yields the events in batches. The position advances as the caller
+   * consumes them.
+   * @param sink the name of a sink to which the shards also deliver the events
    */
   async *steps(sink?: string): AsyncGenerator<Iterable<Pick<EventPage['events'][number], 'event' | 'origin'>>> {
     const { whole, clock } = this.#host
     const startedAt = clock.now()
     const ends = new Map<number, number>()
     const { count } = whole
-    for (const left = Array.from({ length: count }, (_, shard) => shard); left.length > 0; ) {
-      const asked = { time: this.#time, places: this.#places, kinds: this.#kinds, sink }
-      // A sink takes one batch at a time, and the caller should hear of each.
-      const numbers = left.splice(0, sink === undefined ? SHARDS_A_STEP : 1)
-      const pages = await whole.onShards('events', [asked], numbers).catch((error: unknown) => {
+    for (const remaining = Array.from({ length: count }, (_, shard) => shard); remaining.length > 0; ) {
+      const request = { time: this.#time, places: this.#offsets, kinds: this.#kinds, sink }
+      // A sink takes one batch at a time, and the caller should get progress after each.
+      const shards = remaining.splice(0, sink === undefined ? SHARDS_PER_STEP : 1)
+      const pages = await whole.onShards('events', [request], shards).catch((error: unknown) => {
         if (whole.count === count) throw error
       })
-      // After a split, the successors continue at the time of the position.
+      // The region was split into more shards meanwhile. The new shards continue from the position's time.
       if (!pages) return yield* this.steps(sink)
-      yield this.#taking(pages)
+      yield this.#consume(pages)
       for (const [shard, { next, head }] of pages) {
         ends.set(shard, Math.min(head, ends.get(shard) ?? head))
-        if (next.entry <= ends.get(shard)!) left.push(shard)
+        if (next.entry <= ends.get(shard)!) remaining.push(shard)
       }
       await nextTick(clock)
       if (whole.count !== count) return yield* this.steps(sink)
@@ -95,16 +100,19 @@ class Cursor {
     this.#time = startedAt
   }
 
-  *#taking(pages: ReadonlyMap<number, EventPage>) {
-    for (const { shard, event, next, origin } of merged(pages)) {
-      this.#places[shard] = next
+  *#consume(pages: ReadonlyMap<number, EventPage>) {
+    for (const { shard, event, next, origin } of mergePages(pages)) {
+      this.#offsets[shard] = next
       yield { event, origin }
     }
-    for (const [shard, { next }] of pages) this.#places[shard] = next
+    for (const [shard, { next }] of pages) this.#offsets[shard] = next
   }
 }
 
-/** Server-Sent Events without end. Each has the extension attribute `origin`. @throws INVALID_OPTION, UNAVAILABLE */
+/**
+ * Streams events until the caller disconnects. Each has the CloudEvents extension attribute `origin`.
+ * @throws INVALID_OPTION, UNAVAILABLE
+ */
 export const streamEvents = async (
   host: EventsHost,
   { from = 'now', types }: AdminRequest<'events'>,
@@ -113,16 +121,16 @@ export const streamEvents = async (
   const { clock } = host
   const start = lastEventId || String(from)
   const cursor = new Cursor(host, start, types)
-  // Fixes the present before the answer begins, so that the caller misses nothing that it does next.
-  if (start === 'now') for await (const none of cursor.steps()) Array.from(none)
+  // Seek to the end before the response starts, so that the caller sees the events of everything it does next.
+  if (start === 'now') for await (const skipped of cursor.steps()) Array.from(skipped)
   return (async function* () {
-    for (let toldAt = Number.NEGATIVE_INFINITY; !signal.aborted; ) {
+    for (let positionSentAt = Number.NEGATIVE_INFINITY; !signal.aborted; ) {
       for await (const events of cursor.steps()) {
         if (signal.aborted) return
         for (const { event, origin } of events) yield { id: cursor.position, data: { ...event, origin } }
       }
-      if (clock.monotonic() - toldAt >= POSITION_MS) {
-        toldAt = clock.monotonic()
+      if (clock.monotonic() - positionSentAt >= POSITION_MS) {
+        positionSentAt = clock.monotonic()
         yield { id: cursor.position, event: 'position', data: {} }
       }
       await sleep(clock, POLL_MS)

@@ -1,6 +1,6 @@
 /**
- * Checks the Host header of a listener on loopback, against DNS rebinding: anybody can point a name at the browser's
- * own machine.
+ * Recognizes loopback addresses and `Host` headers. A listener on loopback must check the header to resist DNS
+ * rebinding, in which an attacker points a domain at the browser's own machine.
  */
 import { isIPv4 } from 'node:net'
 

@@ -1,4 +1,7 @@
-/** The admin listener: the admin API, and the console. */
+/**
+ * The admin listener of a server. It serves probes, metrics, the admin API and the web console on one port. This file
+ * adds the handlers that only a server has to the shared ones of routes.ts.
+ */
 import { type Clock, systemRandom } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { regionStatus } from '@sojourn/region/admin'
@@ -25,11 +28,11 @@ export interface AdminOptions extends Pick<OpenedRegion, 'whole' | 'sessions'> {
   readonly regions: RegionList
   readonly activity: ActivityPart
   readonly registry: Registry
-  /** The certificates of the listener, which also serve for requests to other regions. */
+  /** The certificates of the listener. Requests to other regions use them, too. */
   readonly tls: TlsFiles
   readonly tokens: TokenBook
   readonly clock: Clock
-  /** The status of this server. */
+  /** Returns the status of this server alone. */
   readonly status: () => AdminStatus
   readonly log: Pick<Logger, 'info' | 'error'>
   /** Called with unexpected errors. */
@@ -67,6 +70,7 @@ const serverHandlers = (options: AdminOptions): AdminHandlers => {
   )
 }
 
+/** Adds or removes a region, and notifies the other regions. */
 const changeMembers = async (
   regions: RegionList,
   request: AdminRequest<'members'>,
@@ -86,7 +90,7 @@ export const listenForAdmin = async (options: AdminOptions): Promise<HttpListene
   const { config, tls, tokens, clock, log, failed } = options
   const { region, admin, console } = config.settings
   const { host, port, limits } = admin
-  const called = (made: AdminCallMade) => log.info(made, 'admin call')
+  const called = (entry: AdminCallMade) => log.info(entry, 'admin call')
   const handlers = serverHandlers(options)
   const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, called, failed })
   const admit = admitPrograms(tokens, admin)

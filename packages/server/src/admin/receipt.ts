@@ -1,39 +1,42 @@
-/** Follows which regions hold the commits that this region has made so far. */
+/**
+ * Tracks which other regions have acknowledged this region's commits up to now. After ending sessions, an operator uses
+ * this receipt to see where the end has arrived (`held`) and where it has not (`pending`).
+ */
 
 import type { Clock } from '@sojourn/core/internal'
 import { sleep } from '@sojourn/core/internal'
 import type { AdminLine, AdminReceipt, ReplicaStatus } from '@sojourn/wire'
 
-/** The interval of checking if other regions hold the commits. Milliseconds. */
-const LOOK_MS = 100
-/** A line is repeated after this long, so that the caller does not time out. Milliseconds. */
+/** How often the acknowledgements are polled. */
+const POLL_MS = 100
+/** An unchanged line is repeated after this long, so that the caller does not time out. */
 const REPEAT_MS = 5_000
 
 type Shards = ReadonlyMap<number, Pick<ReplicaStatus, 'head' | 'links'>>
 
 export interface ReceiptHost {
   readonly region: string
-  /** The status of each shard. */
+  /** Returns the status of each shard. */
   readonly shards: () => Promise<Shards>
   readonly clock: Clock
 }
 
 interface Delivery extends Pick<AdminReceipt, 'regions'> {
-  /** True if a pending region is linked. */
+  /** True if a pending region is connected, so that waiting for it can succeed. */
   readonly isOnItsWay: boolean
 }
 
-/** Reports at once, and then repeatedly until every region holds the commits or the time is up. */
+/** Yields the state immediately, and then on every poll until all regions hold the commits or the time is up. */
 export const deliveries = async function* (
   { region, shards, clock }: ReceiptHost,
   waitMs: number,
 ): AsyncGenerator<Delivery> {
   let start = await shards()
-  const until = clock.monotonic() + waitMs
-  for (let now = start; ; now = await shards()) {
-    // The successors of a split have all commits up to then.
-    if (now.size !== start.size) start = now
-    const links = [...now].flatMap(([shard, { head, links }]) =>
+  const deadline = clock.monotonic() + waitMs
+  for (let current = start; ; current = await shards()) {
+    // After a split, the new shards contain all earlier commits, so their heads become the target.
+    if (current.size !== start.size) start = current
+    const links = [...current].flatMap(([shard, { head, links }]) =>
       Object.entries(links).map(([peer, { state, unacked }]) => ({
         peer,
         state,
@@ -45,12 +48,12 @@ export const deliveries = async function* (
     for (const { peer } of links) regions[peer] = 'held'
     for (const { peer } of pending) regions[peer] = 'pending'
     yield { regions, isOnItsWay: pending.some(({ state }) => state !== 'down') }
-    if (pending.length === 0 || clock.monotonic() >= until) return
-    await sleep(clock, LOOK_MS)
+    if (pending.length === 0 || clock.monotonic() >= deadline) return
+    await sleep(clock, POLL_MS)
   }
 }
 
-/** A line for each change. */
+/** Yields a line whenever the receipt changes, and repeats it as a keep-alive. */
 export const receiptInLines = async function* (
   host: ReceiptHost,
   waitMs: number,

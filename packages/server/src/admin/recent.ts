@@ -1,13 +1,16 @@
-/** Lists the live sessions of all shards in pages, those that were written last first (ADR 51). */
+/**
+ * Lists a region's live sessions in pages, most recently written first, for the console and `sojourn sessions --recent`
+ * (ADR 51). It merges one page from each shard.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import type { LatestSessions, ShardCaller } from '@sojourn/region/admin'
 import { type AdminAnswer, type AdminRequest, RECENT_SESSIONS } from '@sojourn/wire'
 
-/** A position has a sequence for each shard. The shard's next page begins below it. */
+/** A page position holds one commit sequence per shard. That shard's next page begins below the sequence. */
 const SEPARATOR = '-'
 const POSITION = /^\d{1,15}(-\d{1,15})*$/
 
-const sequencesIn = (position: string | undefined, shards: number): number[] => {
+const parsePosition = (position: string | undefined, shards: number): number[] => {
   if (position === undefined) return Array.from({ length: shards }, () => Number.MAX_SAFE_INTEGER)
   const sequences = position.split(SEPARATOR).map(Number)
   if (POSITION.test(position) && sequences.length === shards) return sequences
@@ -15,10 +18,11 @@ const sequencesIn = (position: string | undefined, shards: number): number[] => 
 }
 
 /**
- * Sequences of different shards cannot be compared, so sessions are ranked by the latest use among them and those
- * behind them. That keeps the order of each shard, which its position needs.
+ * Gives a shard's sessions a rank by which shards can be merged, because their sequences cannot be compared. The rank
+ * is the latest use of the session or any after it in the list. That preserves the shard's order, which its position
+ * depends on.
  */
-const ranked = (shard: number, { sessions }: LatestSessions) => {
+const rankSessions = (shard: number, { sessions }: LatestSessions) => {
   let rank = 0
   return sessions
     .toReversed()
@@ -34,9 +38,10 @@ export const recentSessions = async (
   whole: ShardCaller,
   { before, limit = RECENT_SESSIONS.usual }: AdminRequest<'recent'>,
 ): Promise<AdminAnswer<'recent'>> => {
-  const shards = await whole.onShards('latest', [sequencesIn(before, whole.count), limit])
-  const all = [...shards].flatMap(([shard, latest]) => ranked(shard, latest)).sort((a, b) => b.rank - a.rank)
+  const shards = await whole.onShards('latest', [parsePosition(before, whole.count), limit])
+  const all = [...shards].flatMap(([shard, latest]) => rankSessions(shard, latest)).sort((a, b) => b.rank - a.rank)
   const next = Array.from({ length: shards.size }, (_, shard) => shards.get(shard)!.rest)
+  // Sessions that do not fit on this page must be on the next one.
   for (const { shard, sequence } of all.slice(limit)) next[shard] = Math.max(next[shard]!, sequence + 1)
   const sessions = all.slice(0, limit).map(({ session }) => session)
   return {

@@ -1,4 +1,7 @@
-/** The handlers of the admin routes, for a server and for a command that has joined a region. */
+/**
+ * The handlers of the admin API, independent of HTTP. A server uses them behind its admin listener, and a command uses
+ * them directly when it attaches to a region with `--location`.
+ */
 import { type Clock, type EndReceipt, type SessionApi, systemRandom, VERSION } from '@sojourn/core/internal'
 import {
   joinActivities,
@@ -22,21 +25,22 @@ import { recentSessions } from './recent.js'
 
 export interface AdminHost {
   readonly region: string
+  /** Reaches all shards and processes of the region, wherever they run. */
   readonly whole: ShardCaller & Pick<WholeRegion<Pick<ProcessCalls, 'activity'>>, 'onProcesses'>
   readonly sessions: SessionApi
   readonly clock: Clock
-  /** The fields that `inspect` shows. */
+  /** The fields of session data that `inspect` may show. */
   readonly showData: readonly string[]
   /** How long a receipt waits for linked regions. */
   readonly receiptWaitMs: number
-  /** The key ring, which seals backups. */
+  /** Reads the key ring, which encrypts backups. */
   readonly readKeys: () => Encryption | undefined
-  /** The other regions, as this caller may ask them. */
+  /** Returns clients for the other regions that use this caller's credentials. */
   readonly others: (caller: AdminCaller) => readonly AskedRegion[]
   readonly log: { info(fields: object, message: string): void }
 }
 
-/** The calls that servers and commands answer in different ways. */
+/** The handlers that a server and an attached command each supply themselves. */
 export type OwnHandlers = Pick<
   AdminHandlers,
   'livez' | 'readyz' | 'metrics' | 'status' | 'history' | 'rekey' | 'members'
@@ -91,7 +95,7 @@ const backUp = async (host: AdminHost, { seal: wanted = 'ring', corrupt }: Admin
   const { region, whole, clock, log } = host
   const about = { region, takenAt: clock.now(), version: VERSION }
   const keys = host.readKeys()
-  // Before the answer begins, an error still reaches the caller.
+  // Check the shards before the response starts, while an error can still be sent as such.
   const statuses = [...(await whole.onShards('status', [])).values()]
   const isEncrypted = statuses.some(({ encryption }) => encryption)
   if (isEncrypted && wanted === 'none') log.info({}, 'an encrypted store is backed up without the seal of its ring')

@@ -1,4 +1,7 @@
-/** The browsers that are signed in to the console. A cookie holds a random id; the token stays in this process. */
+/**
+ * Keeps the console's sign-ins in memory. The browser's cookie holds only a random id, and the admin token that it
+ * stands for stays in this process.
+ */
 import { hash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Clock, Random } from '@sojourn/core/internal'
@@ -11,18 +14,18 @@ interface SignIn {
   readonly token: string
   /** The name of the token. */
   readonly name: string
-  /** On the monotonic clock. */
-  readonly until: number
+  /** The expiry, on the monotonic clock. */
+  readonly expiresAt: number
 }
 
-/** Browsers share cookies between the ports of a host, such as several regions that are forwarded to localhost. */
+/** The name includes the port, because browsers share cookies between ports, as with regions forwarded to localhost. */
 const cookieName = ({ host = '' }: IncomingHttpHeaders): string =>
   `__Host-sojourn-console${/:\d{1,5}$/.exec(host)?.[0].replace(':', '-') ?? ''}`
 
 const setCookie = (headers: IncomingHttpHeaders, id: string, lifetimeMs: number): string =>
   `${cookieName(headers)}=${id}; Max-Age=${Math.ceil(lifetimeMs / 1_000)}; Path=/; Secure; HttpOnly; SameSite=Strict`
 
-/** Sign-ins are found by a hash, so that the time of a lookup says nothing about an id. */
+/** Sign-ins are stored under a hash, so that the timing of a lookup reveals nothing about an id. */
 const keyOf = (id: string): string => hash('sha256', id)
 
 const keyIn = (headers: IncomingHttpHeaders): string =>
@@ -32,8 +35,8 @@ export class SignIns {
   readonly #settings: ServerSettings['console']
   readonly #clock: Clock
   readonly #random: Random
-  /** Oldest first. */
-  readonly #open = new Map<string, SignIn>()
+  /** In order of creation, which is also the order of expiry. */
+  readonly #signIns = new Map<string, SignIn>()
 
   constructor(settings: ServerSettings['console'], clock: Clock, random: Random) {
     this.#settings = settings
@@ -41,29 +44,29 @@ export class SignIns {
     this.#random = random
   }
 
-  /** Replaces the browser's previous sign-in. @returns the `Set-Cookie` header */
+  /** Signs a browser in, replacing its previous sign-in. @returns the `Set-Cookie` header */
   open(headers: IncomingHttpHeaders, token: string, name: string): string {
     const { signInLifetime, maxSignInsPerToken } = this.#settings
     this.close(headers)
-    const same = [...this.#open].filter(([, each]) => each.name === name)
-    if (same.length >= maxSignInsPerToken) this.#open.delete(same[0]![0])
+    const ofToken = [...this.#signIns].filter(([, each]) => each.name === name)
+    if (ofToken.length >= maxSignInsPerToken) this.#signIns.delete(ofToken[0]![0])
     const id = Buffer.from(this.#random.bytes(ID_BYTES)).toString('base64url')
-    this.#open.set(keyOf(id), { token, name, until: this.#clock.monotonic() + signInLifetime })
+    this.#signIns.set(keyOf(id), { token, name, expiresAt: this.#clock.monotonic() + signInLifetime })
     return setCookie(headers, id, signInLifetime)
   }
 
-  /** @returns the `Set-Cookie` header that removes the cookie */
+  /** Signs a browser out. @returns the `Set-Cookie` header that removes the cookie */
   close(headers: IncomingHttpHeaders): string {
-    this.#open.delete(keyIn(headers))
+    this.#signIns.delete(keyIn(headers))
     return setCookie(headers, '', 0)
   }
 
-  /** The token with which a browser has signed in, if it is still signed in. */
+  /** Returns the token with which a browser signed in, unless the sign-in has expired. */
   tokenOf(headers: IncomingHttpHeaders): string | undefined {
-    for (const [key, { until }] of this.#open) {
-      if (until > this.#clock.monotonic()) break
-      this.#open.delete(key)
+    for (const [key, { expiresAt }] of this.#signIns) {
+      if (expiresAt > this.#clock.monotonic()) break
+      this.#signIns.delete(key)
     }
-    return this.#open.get(keyIn(headers))?.token
+    return this.#signIns.get(keyIn(headers))?.token
   }
 }

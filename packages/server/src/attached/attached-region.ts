@@ -1,4 +1,7 @@
-/** The admin API of a region that a command has joined, instead of asking a server (ADR 55). */
+/**
+ * Gives a command the admin API of a region that has no server, such as one embedded in an app (ADR 55). With
+ * `--location`, the command attaches to the region as one more process, and runs the admin handlers itself.
+ */
 import { isSojournError, refuseOption, SojournError, systemClock } from '@sojourn/core/internal'
 import type { HttpAnswer } from '@sojourn/net'
 import { type Region, visitRegion } from '@sojourn/region'
@@ -12,9 +15,9 @@ import type { ServerCalls } from '../shards/server-calls.js'
 
 export interface AttachedRegionOptions {
   readonly visit: Parameters<typeof visitRegion>[0]
-  /** The fields that `inspect` shows. */
+  /** The fields of session data that `inspect` may show. */
   readonly showData: readonly string[]
-  /** The other regions that the command has joined. */
+  /** Returns the other regions that the command is attached to. */
   readonly others: () => readonly AttachedRegion[]
   /** Called with unexpected errors. */
   readonly failed: (error: unknown) => void
@@ -26,14 +29,17 @@ const RECEIPT_MS = 2_000
 const onlyServers = (): never =>
   refuseOption('location', 'only a server takes this call. In an app, change the options of openRegion')
 
-/** @internal @example const guest = await Guest.join({ visit: { location: './data/eu' }, ...options }) */
+/**
+ * @internal A command's attachment to one region.
+ * @example const guest = await Guest.join({ visit: { location: './data/eu' }, ...options })
+ */
 export class AttachedRegion {
   readonly handlers: AdminHandlers
   readonly #region: Region
   readonly #options: AttachedRegionOptions
   readonly #closed = new AbortController()
   readonly #caller = { token: undefined, lastEventId: undefined, signal: this.#closed.signal }
-  /** The other regions, by the last status. */
+  /** The other regions, as of the last status. */
   #members: AdminStatus['members'] = []
 
   private constructor(region: Region, options: AttachedRegionOptions) {
@@ -70,7 +76,7 @@ export class AttachedRegion {
   }
 
   /**
-   * Joins the region in a location. It creates none.
+   * Attaches to the region in a location. It never creates a region.
    * @throws the errors of `openRegion`; TOKEN_REFUSED for a wrong secret
    */
   static async join(options: AttachedRegionOptions): Promise<AttachedRegion> {
@@ -84,10 +90,10 @@ export class AttachedRegion {
     })
     const guest = new AttachedRegion(region, options)
     try {
-      // Only this way, a wrong secret is told from a process that does not answer.
+      // Make a first call now. Only that distinguishes a wrong secret from a process that does not answer.
       await AppProcess.of(region).whole.onShards('status', [], [0])
     } catch (error) {
-      // An app of an earlier version still takes the calls about sessions.
+      // An app of an earlier version lacks this call, but still answers session calls.
       if (isSojournError(error, 'LINK_VERSION')) return guest
       await guest.close()
       throw error
@@ -99,15 +105,15 @@ export class AttachedRegion {
     return this.#region.region
   }
 
-  /** Answers as the admin listener of a server does. @throws the error of the call */
+  /** Runs an admin call, and encodes the result as a server's admin listener would. @throws the error of the call */
   async answer(name: AdminCall, request: unknown): Promise<HttpAnswer> {
     const route: AdminRoute = ADMIN_ROUTES[name]
-    const asked = checkJson(route.request, JSON.parse(JSON.stringify(request)), 'INVALID_OPTION', 'the request')
-    const answer = await this.handlers[name](asked as never, this.#caller)
+    const input = checkJson(route.request, JSON.parse(JSON.stringify(request)), 'INVALID_OPTION', 'the request')
+    const answer = await this.handlers[name](input as never, this.#caller)
     return answerCall(route, answer, { clock: systemClock, check() {}, failed: this.#options.failed })
   }
 
-  /** Waits for shards that move, because a command has no figures of its own to show. */
+  /** Merges the status of all processes. It waits for shards in handover, since a command has no status of its own. */
   async #status(): Promise<AdminStatus> {
     const { whole } = AppProcess.of(this.#region)
     let reports = await whole.onProcesses('report')

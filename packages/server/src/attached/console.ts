@@ -1,4 +1,7 @@
-/** The console of a command: on the loopback address, for the browser that opens its link first. */
+/**
+ * Serves the web console for `sojourn console`, which attaches to a region that has no server. It listens on loopback
+ * and prints a one-time link. Only the first browser that opens the link is signed in.
+ */
 import { pageAnswer } from '@sojourn/console'
 import { defaultsOf, systemClock, systemRandom } from '@sojourn/core/internal'
 import { TlsFiles } from '@sojourn/net'
@@ -13,16 +16,16 @@ import { listenForHttp } from '../http-listener.js'
 import type { AttachedRegion } from './attached-region.js'
 
 const HOST = '127.0.0.1'
-/** A second sign-in needs a new start of the command. */
+/** The sign-in lasts long, because signing in again requires a restart of the command. */
 const SIGN_IN_MS = 12 * 3_600_000
 
 const newToken = (): string => Buffer.from(systemRandom.bytes(32)).toString('base64url')
 
 /**
- * @internal Serves the console, without the admin API for programs.
+ * @internal Serves the console, without the token-based admin API.
  * @example const { link } = await serveConsole(() => Guest.join(options), 0, console.error)
- * @param join called when the pages are read, because it may give up the right to do so
- * @returns a link that signs in once. Its code is in the fragment, which a browser sends to nobody
+ * @param join attaches to the region. It is called after the pages are loaded, because it may drop privileges
+ * @returns a link that signs in once. Its code is in the fragment, which browsers do not send
  * @throws INVALID_OPTION if the port cannot be listened on, and the errors of `join`
  */
 export const serveConsole = async (
@@ -35,8 +38,8 @@ export const serveConsole = async (
   const [code, token] = [newToken(), newToken()]
   const tokens = new Tokens(parseTokens(`operator:admin:${token}`))
   let codes: Tokens | undefined = new Tokens(parseTokens(`link:admin:${code}`))
-  const redeem = (shown: string) => {
-    if (codes?.check(shown) === undefined) return undefined
+  const redeem = (presented: string) => {
+    if (codes?.check(presented) === undefined) return undefined
     codes = undefined
     return token
   }

@@ -1,9 +1,13 @@
-/** Seals the chunks of a backup with its own key, which is wrapped by the ring's active key. */
+/**
+ * Encrypts and decrypts the chunks of a backup. Each backup has its own random key, which the header stores wrapped
+ * (encrypted) by the active key of the key ring. A chunk's index is authenticated with it, so chunks cannot be
+ * reordered, repeated or dropped unnoticed.
+ */
 import { createSecretKey } from 'node:crypto'
 import { type Random, SojournError } from '@sojourn/core/internal'
 import { type Encryption, encryptBytes, KEY_BYTES, keyRefused, NONCE_BYTES, openBytes, Ring } from '@sojourn/store/keys'
 
-/** The unencrypted information about a backup's seal. */
+/** The part of a backup's header that is needed to decrypt it. */
 export interface EncryptionHeader {
   /** The id of the ring's key that wraps the backup's key. */
   readonly key: string
@@ -11,34 +15,34 @@ export interface EncryptionHeader {
   readonly wrapped: string
 }
 
-/** Bound to the wrapped key, so that the header cannot be combined with the chunks of another backup. */
+/** The source of a backup. It is authenticated with the wrapped key, so a header cannot be swapped or edited. */
 export interface BackupIdentity {
   readonly region: string
   readonly takenAt: number
   readonly version: string
 }
 
-const PLACE_BYTES = 17
+const AAD_BYTES = 17
 
-/** The position that a chunk is sealed for. The end includes the number of rows. */
-const placeOf = (what: 'chunk' | 'end', index: number, rows = 0): Buffer => {
-  const place = Buffer.alloc(PLACE_BYTES)
-  place[0] = what === 'chunk' ? 0x63 : 0x65
-  place.writeBigUInt64BE(BigInt(index), 1)
-  place.writeBigUInt64BE(BigInt(rows), 9)
-  return place
+/** The associated data of a chunk: its kind ("c" or "e"), its index and, for the end, the number of rows. */
+const chunkAad = (kind: 'chunk' | 'end', index: number, rows = 0): Buffer => {
+  const aad = Buffer.alloc(AAD_BYTES)
+  aad[0] = kind === 'chunk' ? 0x63 : 0x65
+  aad.writeBigUInt64BE(BigInt(index), 1)
+  aad.writeBigUInt64BE(BigInt(rows), 9)
+  return aad
 }
 
-const headerPlace = (key: string, { region, takenAt, version }: BackupIdentity): Buffer =>
+const headerAad = (key: string, { region, takenAt, version }: BackupIdentity): Buffer =>
   Buffer.from(JSON.stringify(['sojourn backup', 2, region, takenAt, version, key]))
 
 const EMPTY = Buffer.alloc(0)
 
-/** Seals or opens the chunks of one backup, in order. */
+/** Encrypts or decrypts the chunks of one backup, in order. */
 export class BackupCipher {
   readonly header: EncryptionHeader
   readonly #key: ReturnType<typeof createSecretKey>
-  /** The number of chunks so far, used as the next nonce. The key is used for this backup only. */
+  /** The number of chunks so far. It is safe as the next nonce, because no other backup uses this key. */
   #index = 0
 
   private constructor(header: EncryptionHeader, key: Uint8Array) {
@@ -46,16 +50,16 @@ export class BackupCipher {
     this.#key = createSecretKey(key)
   }
 
-  /** Creates the seal of a new backup. @throws ENCRYPTION_KEY */
+  /** Generates and wraps the key of a new backup. @throws ENCRYPTION_KEY */
   static async begin(encryption: Encryption, random: Random, about: BackupIdentity): Promise<BackupCipher> {
     const ring = new Ring(encryption)
     const key = random.bytes(KEY_BYTES)
-    const place = headerPlace(ring.active, about)
-    const wrapped = encryptBytes(await ring.key(ring.active), random.bytes(NONCE_BYTES), place, key)
+    const aad = headerAad(ring.active, about)
+    const wrapped = encryptBytes(await ring.key(ring.active), random.bytes(NONCE_BYTES), aad, key)
     return new BackupCipher({ key: ring.active, wrapped: wrapped.toString('base64url') }, key)
   }
 
-  /** Opens the seal of an existing backup. @throws ENCRYPTION_KEY */
+  /** Unwraps the key of an existing backup. @throws ENCRYPTION_KEY */
   static async open(
     encryption: Encryption | undefined,
     header: EncryptionHeader,
@@ -65,7 +69,7 @@ export class BackupCipher {
     if (encryption === undefined)
       throw keyRefused(`the backup is encrypted, and no key ring was given. Give the encryption key ${id}`)
     const wrapped = Buffer.from(header.wrapped, 'base64url')
-    const key = openBytes(await new Ring(encryption).key(header.key), headerPlace(header.key, about), wrapped)
+    const key = openBytes(await new Ring(encryption).key(header.key), headerAad(header.key, about), wrapped)
     if (key?.length !== KEY_BYTES)
       throw keyRefused(
         `key ${id} of the key ring is not the one that the backup was sealed with, or its header was altered`,
@@ -80,24 +84,24 @@ export class BackupCipher {
   }
 
   encrypt(chunk: Uint8Array): Buffer {
-    const sealed = encryptBytes(this.#key, this.#nonce(), placeOf('chunk', this.#index), chunk)
+    const encrypted = encryptBytes(this.#key, this.#nonce(), chunkAad('chunk', this.#index), chunk)
     this.#index++
-    return sealed
+    return encrypted
   }
 
-  /** @throws STORE_CORRUPT if the chunk was not sealed for this position */
+  /** Decrypts the next chunk. @throws STORE_CORRUPT if it was altered or belongs at another index */
   decrypt(chunk: Uint8Array): Buffer {
-    return openBytes(this.#key, placeOf('chunk', this.#index++), chunk) ?? altered()
+    return openBytes(this.#key, chunkAad('chunk', this.#index++), chunk) ?? altered()
   }
 
-  /** The sealed end after the last chunk. */
+  /** Returns the trailer that authenticates the number of chunks and rows. */
   end(rows: number): Buffer {
-    return encryptBytes(this.#key, this.#nonce(), placeOf('end', this.#index, rows), EMPTY)
+    return encryptBytes(this.#key, this.#nonce(), chunkAad('end', this.#index, rows), EMPTY)
   }
 
-  /** @throws STORE_CORRUPT if chunks are missing */
+  /** Verifies the trailer. @throws STORE_CORRUPT if chunks are missing */
   checkEnd(rows: number, end: Uint8Array): void {
-    if (openBytes(this.#key, placeOf('end', this.#index, rows), end) === undefined) altered()
+    if (openBytes(this.#key, chunkAad('end', this.#index, rows), end) === undefined) altered()
   }
 }
 

@@ -1,4 +1,15 @@
-/** The file format of backups. */
+/**
+ * Writes and reads backup files as streams. A file consists of:
+ *
+ * 1. a line with the format version
+ * 2. a line of JSON that describes the source
+ * 3. chunks of rows, each preceded by its length (4 bytes, big endian)
+ * 4. a length of 0, and the number of rows (8 bytes)
+ * 5. the SHA-256 checksum of everything before it
+ *
+ * Version 2 is encrypted. Its JSON names the key, each chunk is encrypted and bound to its index, and an encrypted
+ * empty chunk before the checksum authenticates the number of rows.
+ */
 import { createHash } from 'node:crypto'
 import { ByteWriter, type Row, SojournError, VERSION } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
@@ -6,27 +17,22 @@ import { rowsIn } from '@sojourn/region/admin'
 import { ENCRYPTION_OVERHEAD_BYTES, type Encryption } from '@sojourn/store/keys'
 import { BackupCipher, type BackupIdentity, type EncryptionHeader } from './cipher.js'
 
-/**
- * A line with the version, a line of JSON about the source, and chunks of rows, each after its length (4 bytes, big
- * endian). A length of 0 ends them, followed by the number of rows (8 bytes) and SHA-256 over everything before.
- * Version 2 is sealed: the JSON names the key, each chunk is sealed for its position, and a final empty chunk is sealed
- * with the number of rows.
- */
+/** The first line of an unencrypted and of an encrypted backup. */
 const MAGIC = { clear: Buffer.from('sojourn-backup 1\n'), sealed: Buffer.from('sojourn-backup 2\n') } as const
 const MAX_HEADER_BYTES = 4_096
 /** A chunk ends when it reaches this size. */
 const TARGET_CHUNK_BYTES = 1024 * 1024
-/** Chunks can be longer, because a single row can be large: see limits.maxRecordBytes. */
+/** A chunk can exceed the target size, because a single row can be large: see limits.maxRecordBytes. */
 const MAX_CHUNK_BYTES = 256 * 1024 * 1024
 const DIGEST_BYTES = 32
 
 export interface BackupAbout extends BackupIdentity {
-  /** The number of shards, whose rows follow each other. Default: 1. */
+  /** The number of shards, whose rows are stored one shard after the other. Default: 1. */
   readonly shards?: number | undefined
 }
 
 export interface BackupHeader extends BackupAbout {
-  /** Set for a sealed backup. */
+  /** Set if the backup is encrypted. The name is part of the file format. */
   readonly sealed?: EncryptionHeader | undefined
 }
 
@@ -35,36 +41,36 @@ const isHeader = (value: unknown): value is BackupHeader => {
     readonly [name in keyof BackupHeader]: unknown
   }
   const { key, wrapped } = (sealed ?? {}) as { readonly [name in keyof EncryptionHeader]: unknown }
-  const isSealSound = sealed === undefined || (typeof key === 'string' && typeof wrapped === 'string')
+  const isKeyValid = sealed === undefined || (typeof key === 'string' && typeof wrapped === 'string')
   return (
     typeof region === 'string' &&
     typeof takenAt === 'number' &&
     typeof version === 'string' &&
     (shards === undefined || Number.isInteger(shards)) &&
-    isSealSound
+    isKeyValid
   )
 }
 
-const be = (bytes: 4 | 8, value: number): Buffer => {
+const bigEndian = (bytes: 4 | 8, value: number): Buffer => {
   const out = Buffer.alloc(bytes)
   if (bytes === 4) out.writeUInt32BE(value)
   else out.writeBigUInt64BE(BigInt(value))
   return out
 }
 
-/** @param seal undefined for a backup without encryption */
+/** Encodes rows as a backup file. Without the third argument, the backup is not encrypted. */
 export const encodeBackup = async function* (
   head: BackupAbout,
   rows: AsyncIterable<readonly Row[]>,
   seal?: BackupCipher,
 ): AsyncGenerator<Buffer> {
-  const sum = createHash('sha256')
-  const out = (bytes: Buffer): Buffer => {
-    sum.update(bytes)
+  const checksum = createHash('sha256')
+  const emit = (bytes: Buffer): Buffer => {
+    checksum.update(bytes)
     return bytes
   }
-  const about: BackupHeader = { ...head, ...(seal && { sealed: seal.header }) }
-  yield out(Buffer.concat([seal ? MAGIC.sealed : MAGIC.clear, Buffer.from(`${JSON.stringify(about)}\n`)]))
+  const header: BackupHeader = { ...head, ...(seal && { sealed: seal.header }) }
+  yield emit(Buffer.concat([seal ? MAGIC.sealed : MAGIC.clear, Buffer.from(`${JSON.stringify(header)}\n`)]))
   let count = 0
   let chunk = new ByteWriter()
   let bytes = 0
@@ -72,28 +78,28 @@ export const encodeBackup = async function* (
     const payload = seal ? seal.encrypt(chunk.finish()) : chunk.finish()
     chunk = new ByteWriter()
     bytes = 0
-    return out(Buffer.concat([be(4, payload.length), payload]))
+    return emit(Buffer.concat([bigEndian(4, payload.length), payload]))
   }
-  for await (const some of rows)
-    for (const [key, value] of some) {
+  for await (const batch of rows)
+    for (const [key, value] of batch) {
       chunk.bytes(key).bytes(value)
       bytes += key.length + value.length
       count++
       if (bytes >= TARGET_CHUNK_BYTES) yield flush()
     }
   if (bytes > 0) yield flush()
-  yield out(Buffer.concat([be(4, 0), be(8, count), ...(seal ? [seal.end(count)] : [])]))
-  yield sum.digest()
+  yield emit(Buffer.concat([bigEndian(4, 0), bigEndian(8, count), ...(seal ? [seal.end(count)] : [])]))
+  yield checksum.digest()
 }
 
 const damaged = (why: string): never => {
   throw new SojournError('STORE_CORRUPT', `the backup is damaged: ${why}`)
 }
 
-/** Reads pieces of known length from a stream. */
-class Taker {
+/** Reads pieces of known length from a stream, and keeps a checksum of the bytes read so far. */
+class StreamReader {
   readonly #stream: AsyncIterator<Uint8Array>
-  readonly #sum = createHash('sha256')
+  readonly #checksum = createHash('sha256')
   #rest = Buffer.alloc(0)
 
   constructor(stream: AsyncIterable<Uint8Array>) {
@@ -102,17 +108,17 @@ class Taker {
 
   async take(count: number): Promise<Buffer> {
     const parts = [this.#rest]
-    let have = this.#rest.length
-    while (have < count) {
+    let length = this.#rest.length
+    while (length < count) {
       const next = await this.#stream.next()
       if (next.done) damaged('it is truncated')
       parts.push(Buffer.from(next.value))
-      have += next.value.length
+      length += next.value.length
     }
     const all = Buffer.concat(parts)
     this.#rest = all.subarray(count)
     const taken = all.subarray(0, count)
-    this.#sum.update(taken)
+    this.#checksum.update(taken)
     return taken
   }
 
@@ -127,7 +133,7 @@ class Taker {
   }
 
   digest(): Buffer {
-    return this.#sum.copy().digest()
+    return this.#checksum.copy().digest()
   }
 
   /** True if the stream has ended. */
@@ -138,61 +144,62 @@ class Taker {
 
 /**
  * Reads a backup. The rows are valid only if the iteration ends without an error, because the checksum comes last.
- * @param encryption the key ring of a sealed backup; `'closed'` reads it without opening it, and yields no rows
+ * @param encryption the key ring of an encrypted backup; `'closed'` checks it without decrypting, and yields no rows
  * @throws STORE_CORRUPT, STORE_FORMAT, ENCRYPTION_KEY
  */
 export const decodeBackup = async (
   stream: AsyncIterable<Uint8Array>,
   encryption?: Encryption | 'closed',
 ): Promise<{ readonly header: BackupHeader; readonly rows: AsyncGenerator<Row[], number> }> => {
-  const taker = new Taker(stream)
-  const magic = await taker.take(MAGIC.clear.length)
-  const isSealed = magic.equals(MAGIC.sealed)
-  if (!isSealed && !magic.equals(MAGIC.clear))
+  const reader = new StreamReader(stream)
+  const magic = await reader.take(MAGIC.clear.length)
+  const isEncrypted = magic.equals(MAGIC.sealed)
+  if (!isEncrypted && !magic.equals(MAGIC.clear))
     throw new SojournError(
       'STORE_FORMAT',
       `the file is not a Sojourn backup, or a newer build wrote it than this one (${VERSION})`,
     )
-  const about = jsonIn(await taker.line(MAX_HEADER_BYTES))
-  if (!isHeader(about)) return damaged('its header is malformed')
-  const { sealed } = about
-  if ((sealed !== undefined) !== isSealed) damaged('its header does not fit its version')
-  if (sealed === undefined) return { header: about, rows: rowsOf(taker) }
-  const seal = encryption === 'closed' ? encryption : await BackupCipher.open(encryption, sealed, about)
-  return { header: about, rows: rowsOf(taker, seal) }
+  const header = jsonIn(await reader.line(MAX_HEADER_BYTES))
+  if (!isHeader(header)) return damaged('its header is malformed')
+  const { sealed } = header
+  if ((sealed !== undefined) !== isEncrypted) damaged('its header does not fit its version')
+  if (sealed === undefined) return { header, rows: readRows(reader) }
+  const seal = encryption === 'closed' ? encryption : await BackupCipher.open(encryption, sealed, header)
+  return { header, rows: readRows(reader, seal) }
 }
 
-/** @returns the number of rows */
-const rowsOf = async function* (taker: Taker, seal?: BackupCipher | 'closed'): AsyncGenerator<Row[], number> {
-  const opener = seal === 'closed' ? undefined : seal
+/** Yields the rows of each chunk, and then verifies the end of the file. @returns the number of rows */
+const readRows = async function* (reader: StreamReader, seal?: BackupCipher | 'closed'): AsyncGenerator<Row[], number> {
+  const decryptor = seal === 'closed' ? undefined : seal
   let count = 0
   for (;;) {
-    const length = (await taker.take(4)).readUInt32BE()
+    const length = (await reader.take(4)).readUInt32BE()
     if (length === 0) break
     if (length > MAX_CHUNK_BYTES) damaged('a chunk is too long')
-    const chunk = await taker.take(length)
+    const chunk = await reader.take(length)
     if (seal === 'closed') continue
-    const rows = rowsIn(opener ? opener.decrypt(chunk) : chunk)
+    const rows = rowsIn(decryptor ? decryptor.decrypt(chunk) : chunk)
     count += rows.length
     yield rows
   }
-  const stated = Number((await taker.take(8)).readBigUInt64BE())
+  const stated = Number((await reader.take(8)).readBigUInt64BE())
   if (seal !== 'closed' && stated !== count) damaged('rows are missing')
-  const end = seal && (await taker.take(ENCRYPTION_OVERHEAD_BYTES))
-  if (end) opener?.checkEnd(stated, end)
-  await checkSum(taker)
+  const end = seal && (await reader.take(ENCRYPTION_OVERHEAD_BYTES))
+  if (end) decryptor?.checkEnd(stated, end)
+  await verifyChecksum(reader)
   return stated
 }
 
-const checkSum = async (taker: Taker): Promise<void> => {
-  const sum = taker.digest()
-  if (!(await taker.take(DIGEST_BYTES)).equals(sum)) damaged('checksum mismatch')
-  if (!(await taker.isAtEnd())) damaged('bytes follow its end')
+const verifyChecksum = async (reader: StreamReader): Promise<void> => {
+  const sum = reader.digest()
+  if (!(await reader.take(DIGEST_BYTES)).equals(sum)) damaged('checksum mismatch')
+  if (!(await reader.isAtEnd())) damaged('bytes follow its end')
 }
 
 /**
- * Reads and verifies a whole backup. @param encryption as in {@link decodeBackup} @throws STORE_CORRUPT, STORE_FORMAT,
- * ENCRYPTION_KEY
+ * Reads and verifies a whole backup.
+ * @param encryption as in {@link decodeBackup}
+ * @throws STORE_CORRUPT, STORE_FORMAT, ENCRYPTION_KEY
  */
 export const checkBackup = async (
   stream: AsyncIterable<Uint8Array>,

@@ -1,10 +1,13 @@
-/** Converts the rows of a backup to `state` events with records. */
+/**
+ * Converts the rows of a backup to `state` events, each of which carries a whole session record. `sojourn snapshot`
+ * uses them to seed a topic, from which a region can later be restored.
+ */
 import { base64, type CloudEvent, decodeRecord, isVisible, OWN_LIMITS, type Row } from '@sojourn/core/internal'
 import { stateOf } from '@sojourn/replica'
 import { recordsIn } from '@sojourn/store'
 import type { BackupHeader } from './format.js'
 
-/** The events have the ids that a sink with `records` gives the same states. @throws STORE_CORRUPT */
+/** Each event gets the id that a sink with `records` would give the same state. @throws STORE_CORRUPT */
 export const stateEventsOf = (rows: readonly Row[], { region, takenAt }: BackupHeader): CloudEvent[] =>
   recordsIn(rows).map(([key, encoded]) => {
     const record = decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT')

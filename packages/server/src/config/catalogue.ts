@@ -1,4 +1,7 @@
-/** The settings of a server, each with its name in files, variables and flags. */
+/**
+ * Flattens the settings schema into a list, and derives each setting's name in sojourn.yaml, in the environment and on
+ * the command line. The config loader, the CLI's flags and the reference table all read this list.
+ */
 import { insideOf, type Option, type Options, type TextKind } from '@sojourn/core/internal'
 import { SERVER_OPTIONS } from './schema.js'
 
@@ -13,7 +16,7 @@ export interface Setting {
   readonly option: Option
   readonly kind: TextKind
   readonly about: string
-  /** Completes a sentence that begins with "give". */
+  /** The allowed values, worded to complete a sentence that begins with "give". */
   readonly allowed: string
   /** The default as text; undefined if there is none. */
   readonly default: string | undefined
@@ -24,7 +27,7 @@ export interface Setting {
 const words = (path: string): string[] =>
   path.split('.').flatMap((part) => part.split(/(?=[A-Z])/).map((word) => word.toLowerCase()))
 
-/** `SOJOURN_CLIENTS_TLS_CERT_FILE` */
+/** Returns the environment variable of a setting, such as `SOJOURN_CLIENTS_TLS_CERT_FILE`. */
 export const envOf = (path: string): string => ['SOJOURN', ...words(path)].join('_').toUpperCase()
 
 const settingOf = (path: string, option: Option): Setting => {
@@ -52,7 +55,7 @@ const settingsBelow = (options: Options, prefix: string): Setting[] =>
 /** All settings in the order of the schema. */
 export const SETTINGS: readonly Setting[] = settingsBelow(SERVER_OPTIONS, '')
 
-/** The settings and groups that are valid at a path of sojourn.yaml. `''` is the top. */
+/** Returns the names of the settings and groups directly below a path of sojourn.yaml. `''` is the top level. */
 export const namesAt = (path: string): string[] => {
   const prefix = path === '' ? '' : `${path}.`
   const names = SETTINGS.filter((setting) => setting.path.startsWith(prefix) && !setting.secret)

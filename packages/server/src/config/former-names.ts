@@ -1,38 +1,39 @@
-/** Former names of settings, which still work and warn. */
+/** Keeps renamed settings working. A former name is mapped to the current one, with a deprecation warning. */
 import { SojournError, warnDeprecated } from '@sojourn/core/internal'
 import { envOf } from './catalogue.js'
 
+/** The current path of each renamed setting, by its former path. */
 const FORMER: ReadonlyMap<string, string> = new Map([['clients.limits.maxWalks', 'clients.limits.maxScans']])
 
-/** Former variables without a current setting of the same name. */
+/** The environment variables of the former names. */
 export const FORMER_VARIABLES = [...FORMER.keys()].map(envOf)
 
-/** The current path of a setting in a file. */
+/** Returns the current path of a setting in a file, and warns if the given one is deprecated. */
 export const presentPath = (path: string): string => {
-  const present = FORMER.get(path)
-  if (present !== undefined) warnDeprecated(path, present)
-  return present ?? path
+  const current = FORMER.get(path)
+  if (current !== undefined) warnDeprecated(path, current)
+  return current ?? path
 }
 
-/** The environment with current names. @throws INVALID_OPTION if a setting has two values */
+/** Copies deprecated variables to their current names. @throws INVALID_OPTION if both are set and differ */
 export const withPresentNames = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
   const renamed = { ...env }
-  for (const [path, presentPath] of FORMER) {
-    const [former, present] = [envOf(path), envOf(presentPath)]
+  for (const [path, currentPath] of FORMER) {
+    const [former, current] = [envOf(path), envOf(currentPath)]
     if (!env[former]) continue
-    if (env[present] && env[present] !== env[former]) throw refusedTwice(former, present)
-    warnDeprecated(former, present)
-    renamed[present] = env[former]
+    if (env[current] && env[current] !== env[former]) throw refusedTwice(former, current)
+    warnDeprecated(former, current)
+    renamed[current] = env[former]
   }
   return renamed
 }
 
-/** @param other the other name that was used */
-export const refusedTwice = (other: string, present: string): SojournError =>
+/** Builds the error for a setting with two different values. `other` is its former name, or the same name again. */
+export const refusedTwice = (other: string, current: string): SojournError =>
   new SojournError(
     'INVALID_OPTION',
-    other === present
-      ? `${present} is given twice, with different values. Give it once`
-      : `${other} is the former name of ${present}, and they differ. Give ${present} only`,
-    { option: present },
+    other === current
+      ? `${current} is given twice, with different values. Give it once`
+      : `${other} is the former name of ${current}, and they differ. Give ${current} only`,
+    { option: current },
   )

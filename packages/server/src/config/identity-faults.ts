@@ -1,19 +1,19 @@
-/** Checks between the settings of the identity listener. */
+/** Checks that the settings of the identity listener are complete and consistent with each other. */
 import type { ServerSettings } from './schema.js'
 
-/** Returns one sentence per fault. @param where formats the name of a setting */
+/** Returns one message per problem. @param where formats the name of a setting, with its source */
 export const identityFaults = (
   { port, issuer, audience, keysFile, logout }: ServerSettings['identity'],
   where: (path: string) => string,
 ): string[] => {
   const faults: string[] = []
-  const together = (group: string, parts: { readonly [name: string]: boolean }) => {
+  const requireAllOrNone = (group: string, parts: { readonly [name: string]: boolean }) => {
     const names = Object.keys(parts).map((name) => `${group}.${name}`)
     const given = Object.values(parts)
-    if (given.some((is) => is) && !given.every((is) => is))
+    if (given.some((isSet) => isSet) && !given.every((isSet) => isSet))
       faults.push(`${where(names[given.indexOf(false)]!)} is not set; give all of ${names.join(', ')}, or none of them`)
   }
-  together('identity', {
+  requireAllOrNone('identity', {
     issuer: issuer !== undefined,
     audience: audience.length > 0,
     keysFile: keysFile !== undefined,
@@ -22,7 +22,7 @@ export const identityFaults = (
     faults.push(
       `${where('identity.logout.keysFile')} and ${where('identity.logout.keysUrl')} are both set; give one of them`,
     )
-  together('identity.logout', {
+  requireAllOrNone('identity.logout', {
     issuer: logout.issuer !== undefined,
     audience: logout.audience.length > 0,
     [logout.keysUrl === undefined ? 'keysFile' : 'keysUrl']:

@@ -1,4 +1,8 @@
-/** Loads the settings of a server from a file, the environment and flags. */
+/**
+ * Loads the settings of a server. Flags override the environment, which overrides sojourn.yaml. Problems ("faults") are
+ * collected, so that one error reports all of them, each with the source of the value. Commands that need only a few
+ * settings load them here, too.
+ */
 import {
   type Duration,
   type GivenOf,
@@ -29,17 +33,17 @@ export interface Config {
   readonly from: ReadonlyMap<string, string>
   /** The database that the servers of the region share; undefined for a directory. */
   readonly location: string | readonly string[] | undefined
-  /** Set while the region moves. */
+  /** The previous location, while the region moves away from it. */
   readonly movedFrom?: FormerLocation | undefined
-  /** The secret of the links; undefined without links. */
+  /** The secret that authenticates links between regions; undefined without links. */
   readonly secret: string | undefined
-  /** A second secret that others may use. */
+  /** A second secret that peers may use, during a rotation. */
   readonly acceptedSecret?: string | undefined
   /** The key for hashing subjects; if undefined, the secret is used. */
   readonly subjectKey: string | undefined
-  /** Reads the token file anew. @throws INVALID_OPTION */
+  /** Reads the current tokens, from their file if there is one. @throws INVALID_OPTION */
   readonly readTokens: () => ReturnType<typeof parseTokens>
-  /** Reads the key ring anew; undefined without encryption. @throws INVALID_OPTION */
+  /** Reads the current key ring; undefined without encryption. @throws INVALID_OPTION */
   readonly readKeys: () => KeyRing | undefined
 }
 
@@ -54,22 +58,22 @@ export interface ConfigInput {
 }
 
 const MAX_FILE_BYTES = 1024 * 1024
-/** The limit of explained faults; further ones are only counted. */
+/** The number of unknown names that an error explains. Further ones are only counted. */
 const MAX_REFUSED_PATHS = 20
 
 /** Accepts `sojourn.yml` for `sojourn.yaml` and vice versa. */
-const spelt = (file: string | undefined): string | undefined => {
+const resolveExtension = (file: string | undefined): string | undefined => {
   const other = file?.replace(/\.ya?ml$/, (end) => (end === '.yml' ? '.yaml' : '.yml'))
   return file !== undefined && !isThere(file) && isThere(other!) ? other : file
 }
 
 /** Reports a settings file in the working directory that is not used, because users may expect it to be read. */
-const unreadFault = (): string[] =>
+const unreadFileFaults = (): string[] =>
   ['sojourn.yaml', 'sojourn.yml']
     .filter((name) => isThere(name))
     .map((name) => `${name} is in this directory, and was not read; give --config ${name}`)
 
-/** The settings of a file, and the faults in their names. */
+/** Reads the settings of a file, and reports the names in it that are not allowed. */
 const fromFile = (file: string | undefined): { readonly source: SettingsSource; readonly faults: string[] } => {
   if (file === undefined) return { source: new Map(), faults: [] }
   const { source, refusedPaths } = fromYaml(readText(file, 'config', MAX_FILE_BYTES), file)
@@ -79,22 +83,22 @@ const fromFile = (file: string | undefined): { readonly source: SettingsSource; 
 }
 
 /**
- * Merges the settings of file, environment and flags.
- * @param needed the settings to check
- * @param known values for settings that are not given
+ * Merges and validates the settings of file, environment and flags.
+ * @param needed the settings to validate
+ * @param defaults values for settings that are not given
  * @throws INVALID_OPTION
  */
 const gather = (
   { file: named, env, flags }: ConfigInput,
   needed = SETTINGS,
-  known: SettingsSource = new Map(),
+  defaults: SettingsSource = new Map(),
 ): ReadonlyMap<string, SourcedValue> => {
-  const file = spelt(named)
+  const file = resolveExtension(named)
   const { source, faults } = fromFile(file)
   const given = merge(source, fromEnvironment(env), fromFlags(flags))
-  const all = merge(known, given)
+  const all = merge(defaults, given)
   faults.push(...needed.flatMap((setting) => faultOf(setting, all)))
-  if (file === undefined && !given.has('region')) faults.push(...unreadFault())
+  if (file === undefined && !given.has('region')) faults.push(...unreadFileFaults())
   if (faults.length > 0) refuse(faults)
   return all
 }
@@ -103,9 +107,10 @@ const settingAt = (path: string): Setting | undefined =>
   SETTINGS.find((setting) => path === setting.path || path.startsWith(`${setting.path}.`))
 
 /**
- * Flags override the environment, which overrides the file. One error lists all faults, one per line.
+ * Loads all settings of a server. Flags override the environment, which overrides the file. One error lists all
+ * problems, one per line.
  * @example
- * const config = loadConfig({ file: 'sojourn.yaml', env: process.env, flags: { region: 'eu' } })
+ * const config = loadConfig({ file: 'sojourn.yaml', env: process.env, flags: new Map([['region', 'eu']]) })
  * @throws INVALID_OPTION, with each setting, its value, its source, and the allowed values
  */
 export const loadConfig = (input: ConfigInput): Config => {
@@ -147,12 +152,12 @@ export const loadConfig = (input: ConfigInput): Config => {
 }
 
 /**
- * Loads some settings, for a command that needs no others.
- * @param region the region if none is given
+ * Loads only the settings that locate and decrypt a store, for commands such as `sojourn restore`.
+ * @param region the region to use if no setting names one
  * @throws INVALID_OPTION
  */
 export const loadPart = (input: ConfigInput, region?: string) => {
-  const known: SettingsSource = new Map(region === undefined ? [] : [['region', { value: region, from: 'the backup' }]])
+  const defaults: SettingsSource = new Map(region === undefined ? [] : [['region', { value: region, from: 'the backup' }]])
   const { data, shards, location, locationFile, encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
   const keys = { encryptionKeys, encryptionKeysFile, encryptionActive }
   const { movedFrom, movedFromFile } = SERVER_OPTIONS
@@ -167,7 +172,7 @@ export const loadPart = (input: ConfigInput, region?: string) => {
     ...keys,
   }
   const needed = SETTINGS.filter(({ path }) => Object.hasOwn(part, path))
-  const given = gather(input, needed, known)
+  const given = gather(input, needed, defaults)
   const settings = readOptions(part, unflatten(given))
   const faults = givenTwice(given, ['location', 'encryptionKeys'])
   if (faults.length > 0) refuse(faults)
@@ -181,18 +186,18 @@ export const loadPart = (input: ConfigInput, region?: string) => {
   }
 }
 
-/** Loads the settings with which a command joins a region, as options of that region. @throws INVALID_OPTION */
+/** Loads the region options that a command needs to attach to a region with `--location`. @throws INVALID_OPTION */
 export const loadAttachSettings = ({ env, flags }: Omit<ConfigInput, 'file'>) => {
   const { secret, secretFile, subjectKey, subjectKeyFile, processes } = SERVER_OPTIONS
   const { encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
   const part = { secret, secretFile, subjectKey, subjectKeyFile, encryptionKeys, encryptionKeysFile, encryptionActive }
   const given = merge(fromEnvironment(env), fromFlags(flags))
-  // A flag overrides a variable, although they are different settings.
+  // A flag such as --secret-file overrides the variable SOJOURN_SECRET, although they are different settings.
   for (const path of flags.keys()) if (path.endsWith('File')) given.delete(path.slice(0, -'File'.length))
   const faults = SETTINGS.filter(({ path }) => Object.hasOwn(part, path)).flatMap((each) => faultOf(each, given))
   if (faults.length > 0) refuse(faults)
   const settings = readOptions({ ...part, processes }, unflatten(given))
-  // The port may be that of a server on this machine.
+  // `processes.port` is left out, because a server on this machine may be using it.
   const { host, lease } = settings.processes
   return {
     secret: readSecret(settings, 'secret'),
@@ -204,7 +209,7 @@ export const loadAttachSettings = ({ env, flags }: Omit<ConfigInput, 'file'>) =>
 
 /** Loads the URL of the archive; undefined if there is none. @throws INVALID_OPTION */
 export const loadArchiveUrl = ({ file, env }: ConfigInput): string | undefined => {
-  const given = merge(fromFile(spelt(file)).source, fromEnvironment(env))
+  const given = merge(fromFile(resolveExtension(file)).source, fromEnvironment(env))
   return readArchiveUrl(readOptions({ archive: SERVER_OPTIONS.archive }, unflatten(given)))
 }
 
@@ -216,21 +221,23 @@ const refuse = (faults: readonly string[]): never => {
 const merge = (...sources: readonly SettingsSource[]): Map<string, SourcedValue> =>
   new Map(sources.flatMap((source) => [...source]))
 
+/** Turns dotted paths into nested objects. */
 const unflatten = (given: SettingsSource): GivenOf<typeof SERVER_OPTIONS> => {
   const root: Record<string, unknown> = {}
   for (const [path, { value }] of given) {
     const parts = path.split('.')
     const last = parts.pop()!
-    let at = root
+    let node = root
     for (const part of parts) {
-      at[part] ??= {}
-      at = at[part] as Record<string, unknown>
+      node[part] ??= {}
+      node = node[part] as Record<string, unknown>
     }
-    at[last] = value
+    node[last] = value
   }
   return root as GivenOf<typeof SERVER_OPTIONS>
 }
 
+/** Explains why a path is not allowed in the file: it is a secret, a group or unknown. */
 const pathFault = (path: string, file: string): string => {
   const setting = settingAt(path)
   if (setting?.secret)
@@ -240,25 +247,25 @@ const pathFault = (path: string, file: string): string => {
     return `${path} (${file}) is a group; below it there are ${namesAt(path).join(', ')}`
   const names = namesAt(parent)
   const near = nearestName(path.split('.').at(-1)!, names)
-  const meant = near === undefined ? '' : ` did you mean ${parent === '' ? near : `${parent}.${near}`}?`
-  return `${path} (${file}) is not a setting;${meant} ${parent === '' ? 'there are' : `in ${parent} there are`} ${names.join(', ')}`
+  const suggestion = near === undefined ? '' : ` did you mean ${parent === '' ? near : `${parent}.${near}`}?`
+  return `${path} (${file}) is not a setting;${suggestion} ${parent === '' ? 'there are' : `in ${parent} there are`} ${names.join(', ')}`
 }
 
-/** The fault of a setting's value, as one sentence, if there is one. */
+/** Validates one setting. Returns a message if it is missing or invalid, and an empty list otherwise. */
 const faultOf = (setting: Setting, given: SettingsSource): string[] => {
   const { path, env, flag, option, allowed } = setting
-  const from = given.get(path)
-  if (from === undefined) {
+  const sourced = given.get(path)
+  if (sourced === undefined) {
     const ways = flag === undefined ? env : `${env} or ${flag}`
     return option.isRequired ? [`${path} is not set; give ${allowed}, in sojourn.yaml, ${ways}`] : []
   }
-  const at = faultyPart(setting, from.value)
-  if (at === undefined) return []
-  const part = at === path ? from.value : partOf(from.value, at.slice(path.length + 1))
-  return [`${at} (${from.from}) is ${setting.secret ? 'invalid' : show(part)}; give ${allowed}`]
+  const invalidPath = faultyPart(setting, sourced.value)
+  if (invalidPath === undefined) return []
+  const part = invalidPath === path ? sourced.value : partOf(sourced.value, invalidPath.slice(path.length + 1))
+  return [`${invalidPath} (${sourced.from}) is ${setting.secret ? 'invalid' : show(part)}; give ${allowed}`]
 }
 
-/** The path of an invalid value: the option, or a part of it. */
+/** Returns the path of the invalid value, which may be an element of the setting, or undefined if it is valid. */
 const faultyPart = ({ option, path }: Setting, value: unknown): string | undefined => {
   try {
     return option.takes(value, path, 'sojourn serve') ? undefined : path
@@ -268,7 +275,7 @@ const faultyPart = ({ option, path }: Setting, value: unknown): string | undefin
   }
 }
 
-/** @param name the name from an error, in which long names are cut */
+/** Finds an element of a list or map. @param name its name from an error, where long names are truncated */
 const partOf = (value: unknown, name: string): unknown => {
   const parts: [string, unknown][] = Object.entries(Object(value))
   return (parts.find(([each]) => each === name) ?? parts.find(([each]) => each.startsWith(name)))?.[1]
@@ -282,11 +289,11 @@ const show = (value: unknown): string => (JSON.stringify(value) ?? String(value)
 const withProfile = (given: SettingsSource): SettingsSource => {
   const profile = given.get('session.profile')
   if (profile === undefined) return given
-  const said = Object.entries(PROFILES[profile.value as keyof typeof PROFILES])
-  return new Map([...said.map(([name, value]) => [`session.${name}`, { ...profile, value }] as const), ...given])
+  const timeouts = Object.entries(PROFILES[profile.value as keyof typeof PROFILES])
+  return new Map([...timeouts.map(([name, value]) => [`session.${name}`, { ...profile, value }] as const), ...given])
 }
 
-/** Explicit timeouts that exceed those of the profile. */
+/** Reports explicit timeouts that exceed those of the profile. */
 const profileFaults = ({ session }: ServerSettings, where: (path: string) => string): string[] => {
   const { profile } = session
   if (profile === undefined) return []
@@ -297,7 +304,7 @@ const profileFaults = ({ session }: ServerSettings, where: (path: string) => str
   })
 }
 
-/** Contradictions between settings. */
+/** Reports settings that are valid on their own but contradict each other. */
 const contradictions = (settings: ServerSettings, given: SettingsSource): string[] => {
   const { region, peers, links, clients, admin, identity, redis, memcached } = settings
   const where = (path: string) => {
@@ -332,7 +339,7 @@ const contradictions = (settings: ServerSettings, given: SettingsSource): string
 
 const SECRET_WAYS = ', as SOJOURN_SECRET or in a secretFile'
 
-/** Listeners with the same address. */
+/** Reports listeners that have the same address. */
 const portFaults = (listeners: {
   readonly [name: string]: { readonly host: string; readonly port?: number | undefined }
 }): string[] => {
@@ -343,11 +350,11 @@ const portFaults = (listeners: {
   })
 }
 
-/** Settings that are given both directly and as a file. */
+/** Reports settings that are given both directly and as a file. */
 const givenTwice = (given: SettingsSource, paths: readonly string[]): string[] =>
   paths.flatMap((path) => {
-    const [itself, file] = [given.get(path), given.get(`${path}File`)]
-    return itself && file
-      ? [`${path} (${itself.from}) and ${path}File (${file.from}) are both set; give one of them`]
+    const [direct, file] = [given.get(path), given.get(`${path}File`)]
+    return direct && file
+      ? [`${path} (${direct.from}) and ${path}File (${file.from}) are both set; give one of them`]
       : []
   })

@@ -1,4 +1,4 @@
-/** The reference table of all settings. */
+/** Renders all settings as a Markdown table, which `sojourn settings` prints. */
 import { SETTINGS, type Setting } from './catalogue.js'
 
 const cell = (text: string): string => text.replaceAll('|', '\\|')
@@ -7,7 +7,7 @@ const nameCell = ({ path, env, secret }: Setting): string =>
   secret ? `\`${env}\`, in the environment only` : `\`${path}\`<br>\`${env}\``
 
 /**
- * A Markdown table of all settings for the README. Flags are paths with dashes: `clients.tls.certFile` is
+ * Returns a Markdown table of all settings. Flags are paths with dashes: `clients.tls.certFile` is
  * `--clients-tls-cert-file`.
  * @example
  * process.stdout.write(settingsTable())

@@ -1,4 +1,7 @@
-/** The settings of `sojourn serve`, in the order of the reference. */
+/**
+ * The schema of all settings of `sojourn serve`: their validation rules, defaults and help texts. The flags, the
+ * environment variables and the reference table are derived from it, in this order.
+ */
 import {
   choiceRule,
   DURATION_RULE,
@@ -81,7 +84,7 @@ const LISTEN_ON = 'The address to listen on'
 
 const flag = (about: string) => option(FLAG_RULE, false, about)
 
-/** The databases of a `location`, which are separated by spaces or lines. */
+/** Splits a `location` into its database addresses, which are separated by white space. */
 export const databasesIn = (text: string): readonly string[] => text.split(/\s+/).filter((each) => each !== '')
 
 export const isDatabase = (text: string): boolean => /^[a-z][a-z0-9+.-]*:\/\/./i.test(text)
@@ -103,7 +106,7 @@ const PROTOCOL = group({
   limits: group(PROTOCOL_LIMITS),
 })
 
-/** `sinks.ts` checks the items, with errors that show no passwords. */
+/** Accepts any list. sinks.ts validates the items, with errors that show no passwords. */
 const SINKS: OptionRule<unknown, readonly unknown[]> = {
   allowed: 'URLs such as kafka://broker:9092/sessions, separated by spaces',
   takes: () => true,

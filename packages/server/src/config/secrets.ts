@@ -1,4 +1,7 @@
-/** Loads secrets from settings or from the files that they name. */
+/**
+ * Resolves the secret settings: the link secret, the key ring and database addresses. Each can be given directly in the
+ * environment, or in a file that a second setting with the suffix `File` names.
+ */
 import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { MIN_SECRET_CHARS } from '@sojourn/replica/options'
@@ -9,6 +12,7 @@ import { databasesIn, isDatabase, type ServerSettings } from './schema.js'
 
 type KeySettings = Pick<ServerSettings, 'encryptionKeys' | 'encryptionKeysFile' | 'encryptionActive'>
 
+/** Reads the encryption keys. Returns undefined if encryption is not configured. @throws INVALID_OPTION */
 export const readKeyRing = ({
   encryptionKeys,
   encryptionKeysFile,
@@ -21,7 +25,7 @@ export const readKeyRing = ({
   }
   if (encryptionKeys !== undefined) return parseKeys(encryptionKeys, encryptionActive)
   if (encryptionActive === undefined) return undefined
-  // Somebody who names a key wants encryption, so missing keys must not lead to an unencrypted store.
+  // Naming an active key shows that encryption is wanted, so missing keys must not lead to an unencrypted store.
   throw new SojournError(
     'INVALID_OPTION',
     'encryptionActive is set, and there are no keys. Give SOJOURN_ENCRYPTION_KEYS or encryptionKeysFile',
@@ -59,7 +63,7 @@ export const readSecret = (
   return secret
 }
 
-/** The databases, because their addresses contain passwords. Undefined for a region in a directory. */
+/** Reads the database addresses, which are secret because of their passwords. Undefined for a data directory. */
 export const readLocation = ({
   location,
   locationFile,
@@ -72,13 +76,16 @@ export const readLocation = ({
   return databases.length === 1 ? databases[0]! : databases
 }
 
-/** Has one of the two. */
+/** The location that a region moves from. Exactly one of the two fields is set. */
 export interface FormerLocation {
   readonly data?: string
   readonly location?: string | readonly string[] | undefined
 }
 
-/** @param source the flag, file or variable that has `movedFrom` */
+/**
+ * Reads `movedFrom`. A password is rejected in a flag or the config file, where others could read it.
+ * @param source the flag, file or variable that set `movedFrom`
+ */
 export const readMovedFrom = (
   { movedFrom, movedFromFile }: Pick<ServerSettings, 'movedFrom' | 'movedFromFile'>,
   source: string | undefined,
@@ -92,6 +99,7 @@ export const readMovedFrom = (
   return { location: readLocation({ location: text, locationFile: undefined }) }
 }
 
+/** Checks that there is a token if an enabled listener requires one. @param tokens the number of tokens */
 export const needTokens = ({ clients, identity, redis, memcached }: ServerSettings, tokens: number): void => {
   if (tokens > 0) return
   for (const [name, { port, dangerouslyAllowAnyone }] of Object.entries({ clients, redis, memcached }))

@@ -1,20 +1,23 @@
-/** Creates the sinks and the archive that the settings of a server name. */
+/**
+ * Creates the event sinks and the archive from a server's settings. Their URLs may contain passwords, so each can also
+ * be read from a file, and is redacted before it is shown.
+ */
 import { checkOption, type EventSink, isAddress, isSojournError, messageOf, refuseOption } from '@sojourn/core/internal'
 import { ARCHIVE_OPTIONS, sinkFromUrl } from '@sojourn/events'
 import { readText } from '@sojourn/net'
 import { eventSettings } from '@sojourn/replica'
 import type { ServerSettings } from './schema.js'
 
-/** @param name of the setting, which has a twin that names a file */
+/** Returns a URL that is given either directly as the setting `name`, or in the file of `nameFile`. */
 const urlOf = (name: string, url: unknown, file: unknown): string | undefined => {
   if (url !== undefined && file !== undefined) refuseOption(name, `${name}File is set, too; give one of them`)
   return (file === undefined ? url?.toString() : readText(`${file}`, `${name}File`))?.trim()
 }
 
-/** @param given a URL, or options with `url` or `urlFile` */
-const sinkAt = (path: string, given: unknown): EventSink => {
+/** Creates the sink at a path of the settings. @param given a URL, or options with `url` or `urlFile` */
+const createSink = (path: string, given: unknown): EventSink => {
   const { url, urlFile, deadLetters, ...options } = typeof given === 'string' ? { url: given } : Object(given)
-  if (deadLetters !== undefined) options.deadLetters = sinkAt(`${path}.deadLetters`, deadLetters)
+  if (deadLetters !== undefined) options.deadLetters = createSink(`${path}.deadLetters`, deadLetters)
   try {
     const address = urlOf('url', url, urlFile)
     return sinkFromUrl(
@@ -28,24 +31,24 @@ const sinkAt = (path: string, given: unknown): EventSink => {
 }
 
 /**
- * The options `events` and `archive` of the region. No sink is connected yet.
- * @param given the settings that are not defaults. Without one below `events`, the journal records no events
+ * Returns the region's options `events` and `archive`. No sink is connected yet.
+ * @param given the settings that were set explicitly. If none is below `events`, the journal records no events
  * @throws INVALID_OPTION
  */
 export const eventOptions = (settings: ServerSettings, given: ReadonlyMap<string, unknown>) => {
-  const sinks = settings.events.sinks.map((sink, at) => sinkAt(`events.sinks.${at}`, sink))
+  const sinks = settings.events.sinks.map((sink, index) => createSink(`events.sinks.${index}`, sink))
   const events = [...given.keys()].some((path) => path.startsWith('events.'))
     ? { ...settings.events, sinks }
     : undefined
   const { toFile, ...rest } = settings.archive
   const to = readArchiveUrl(settings)
   const archive = to === undefined ? undefined : { ...rest, to: toFile ? () => readArchiveUrl(settings)! : to }
-  // So that `sojourn config check` refuses everything that the region would.
+  // Validate now, so that `sojourn config check` rejects everything that the region would.
   eventSettings({ ...settings, events, archive }, undefined, 1)
   return { events, archive }
 }
 
-/** Undefined without an archive. @throws INVALID_OPTION */
+/** Reads the URL of the archive; undefined without an archive. @throws INVALID_OPTION */
 export const readArchiveUrl = ({ archive }: Pick<ServerSettings, 'archive'>): string | undefined => {
   const to = urlOf('archive.to', archive.to, archive.toFile)
   if (to !== undefined) checkOption(to, 'archive.to', ARCHIVE_OPTIONS.to)
@@ -54,7 +57,7 @@ export const readArchiveUrl = ({ archive }: Pick<ServerSettings, 'archive'>): st
   return to
 }
 
-/** A sink or archive for `sojourn config check`. Logins, options and the path of a webhook may all be secret. */
+/** Redacts a sink or archive URL for `sojourn config check`. Logins, options and webhook paths may be secret. */
 export const shownDestination = (given: unknown): string => {
   const { url, urlFile } = typeof given === 'string' ? { url: given } : Object(given)
   if (url === undefined) return `the URL in ${urlFile}`

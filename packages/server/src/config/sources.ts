@@ -1,4 +1,7 @@
-/** Reads settings from files, the environment and flags. */
+/**
+ * Reads raw setting values from the three sources: a YAML file, the environment and flags. It converts text to each
+ * setting's type and records where the value came from. load.ts merges and validates the results.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import { type Document, isScalar, parseDocument, visit } from 'yaml'
 import { isThere } from '../files.js'
@@ -23,17 +26,17 @@ export const bareText = (text: string): string => {
   return /^(?:"([^"]*)"|'([^']*)')$/.exec(trimmed)?.slice(1).join('').trim() ?? trimmed
 }
 
-/** These are used unchanged, with a warning, because links and stored subjects depend on every character. */
+/** Quotes and spaces in these are kept, with a warning, because links and stored subjects depend on each character. */
 const LITERAL: readonly string[] = ['secret', 'acceptedSecret', 'subjectKey']
 
-/** An earlier start may have created a directory with quotes in its name, which must be found again. */
-const meant = ({ path }: Setting, given: string): string =>
+/** Strips quotes, except from secrets and from a data path that exists: an earlier start may have created it so. */
+const normalize = ({ path }: Setting, given: string): string =>
   LITERAL.includes(path) || (path === 'data' && isThere(given)) ? given : bareText(given)
 
-/** `7402`, `-1`, and `4.194304e+06`, because Helm writes large numbers so. */
+/** Matches `7402`, `-1`, and also `4.194304e+06`, which is how Helm writes large numbers. */
 const WHOLE = /^-?\d+(\.\d+)?(e\+?\d+)?$/i
 
-/** Converts text to the setting's type. Invalid text is returned unchanged, for the schema to refuse. */
+/** Converts text to the setting's type. Invalid text is returned unchanged, for the schema to reject. */
 const fromText = ({ kind, option }: Setting, text: string): unknown => {
   const word = option.words?.find((each) => each.toLowerCase() === text.toLowerCase())
   if (word !== undefined) return word
@@ -56,45 +59,46 @@ const fromText = ({ kind, option }: Setting, text: string): unknown => {
 /** Parses `us=wss://…,ap=null`. Invalid text is returned unchanged. */
 const mapFromText = (text: string): unknown => {
   const entries = text.split(',').flatMap((part): [string, string | null][] => {
-    const at = part.indexOf('=')
-    const value = bareText(part.slice(at + 1))
-    return at < 1 ? [] : [[bareText(part.slice(0, at)), value === 'null' ? null : value]]
+    const separator = part.indexOf('=')
+    const value = bareText(part.slice(separator + 1))
+    return separator < 1 ? [] : [[bareText(part.slice(0, separator)), value === 'null' ? null : value]]
   })
   return text === '' ? {} : entries.length === text.split(',').length ? Object.fromEntries(entries) : text
 }
 
-/** Ignores empty variables, because container tools set variables without a value. */
+/** Reads settings from the environment. Empty variables are ignored, because container tools often set them. */
 export const fromEnvironment = (given: NodeJS.ProcessEnv): SettingsSource => {
   const env = withPresentNames(given)
   const source = new Map<string, SourcedValue>()
   for (const setting of SETTINGS) {
-    const text = meant(setting, env[setting.env] ?? '')
+    const text = normalize(setting, env[setting.env] ?? '')
     if (text !== '') source.set(setting.path, { value: fromText(setting, text), from: setting.env })
   }
   return source
 }
 
 /**
- * Variables that may be misspelt settings. They are reported, not refused, because other programs use the prefix, too.
+ * Returns the `SOJOURN_` variables that are not settings, and so may be misspelt. They only cause a warning, because
+ * other programs use the prefix, too.
  */
 export const strangeVariables = (env: NodeJS.ProcessEnv, known: readonly string[]): string[] => {
   const names = new Set([...SETTINGS.map((setting) => setting.env), ...FORMER_VARIABLES, ...known])
   return Object.keys(env).filter((name) => name.startsWith('SOJOURN_') && !names.has(name))
 }
 
-/** @param flags text by the path of its setting */
+/** Reads settings from flags. @param flags the text of each flag, by the path of its setting */
 export const fromFlags = (flags: ReadonlyMap<string, string>): SettingsSource =>
   new Map(
     SETTINGS.flatMap((setting): [string, SourcedValue][] => {
       const text = flags.get(setting.path)
       return text === undefined
         ? []
-        : [[setting.path, { value: fromText(setting, meant(setting, text)), from: setting.flag! }]]
+        : [[setting.path, { value: fromText(setting, normalize(setting, text)), from: setting.flag! }]]
     }),
   )
 
 const BY_PATH = new Map(SETTINGS.map((setting) => [setting.path, setting]))
-/** `links`, `links.tls` */
+/** The paths of all groups, such as `links` and `links.tls`. */
 const GROUPS = new Set(
   SETTINGS.flatMap(({ path }) => {
     const parts = path.split('.')
@@ -103,11 +107,11 @@ const GROUPS = new Set(
 )
 
 /**
- * The settings of a file, and the paths that are invalid: unknown names or secrets.
- * @throws INVALID_OPTION if it is not a YAML map
+ * Reads settings from a YAML file. Also returns the paths that are not allowed there: unknown names and secrets.
+ * @throws INVALID_OPTION if the file is not a YAML map
  */
 export const fromYaml = (text: string, file: string): { source: SettingsSource; refusedPaths: string[] } => {
-  // The library does not recognise a single carriage return as a line break, so a comment would hide the rest of the
+  // The YAML library does not treat a lone carriage return as a line break, so a comment would hide the rest of the
   // file.
   const lines = text.replace(/\r\n?/g, '\n')
   refuseLong(lines, file)
@@ -135,16 +139,16 @@ export const fromYaml = (text: string, file: string): { source: SettingsSource; 
   return { source, refusedPaths }
 }
 
-/** @throws INVALID_OPTION */
+/** Parses YAML, and rejects duplicate keys and invalid UTF-8. @throws INVALID_OPTION */
 const parse = (text: string, file: string): unknown => {
   const refuse = (why: string, cause?: unknown) =>
     new SojournError('INVALID_OPTION', `${file} is not valid YAML: ${why}`, { option: 'config', cause })
   let root: unknown
   let fault: string | undefined
   try {
-    // The library's check of unique names compares all pairs, which takes half a minute for 40,000 lines.
+    // The library's check for duplicate keys is quadratic, and takes half a minute for 40,000 lines.
     const document = parseDocument(text, { prettyErrors: true, uniqueKeys: false })
-    fault = document.errors[0]?.message ?? twiceFault(document, text)
+    fault = document.errors[0]?.message ?? duplicateKeyFault(document, text)
     root = document.toJS({ maxAliasCount: 16 })
     if (JSON.stringify(root).includes('\ufffd')) fault ??= 'some of its characters are not in UTF-8. Save it as UTF-8'
   } catch (cause) {
@@ -154,8 +158,8 @@ const parse = (text: string, file: string): unknown => {
   return root
 }
 
-/** Describes a duplicate name in a map, if there is one. */
-const twiceFault = (document: Document, text: string): string | undefined => {
+/** Describes the first duplicate key in a map, if there is one. */
+const duplicateKeyFault = (document: Document, text: string): string | undefined => {
   let fault: string | undefined
   visit(document, {
     Map(_, { items }) {
@@ -175,7 +179,7 @@ const twiceFault = (document: Document, text: string): string | undefined => {
   return fault
 }
 
-/** The limit without comments, because the library needs a second per million characters. */
+/** The size limit, not counting comments. The YAML library needs a second per million characters. */
 const MAX_SETTINGS_CHARS = 128 * 1024
 
 const refuseLong = (text: string, file: string): void => {

@@ -13,14 +13,14 @@ export const callerOf = (
   tokens: TokenBook,
   needed: TokenScope,
 ): Bearer => {
-  const bearer = presented(authorization, tokens)
+  const bearer = authenticate(authorization, tokens)
   if (bearer === undefined)
     throw new SojournError('TOKEN_REFUSED', 'send a token of this server, by Authorization: Bearer or Basic')
   if (allows(bearer.scope, needed)) return bearer
   throw new SojournError('SCOPE_REFUSED', `the scope of the token is ${bearer.scope}. This request needs ${needed}`)
 }
 
-const presented = (authorization: string, tokens: TokenBook): Bearer | undefined => {
+const authenticate = (authorization: string, tokens: TokenBook): Bearer | undefined => {
   const token = /^Bearer +(\S+)$/i.exec(authorization)?.[1]
   if (token !== undefined) return tokens.check(token)
   const credentials = /^Basic +([\w+/=-]+)$/i.exec(authorization)?.[1]
@@ -28,12 +28,12 @@ const presented = (authorization: string, tokens: TokenBook): Bearer | undefined
   const [, name, password] = /^([^:]*):(.*)$/s.exec(Buffer.from(credentials, 'base64').toString('utf8')) ?? []
   if (name === undefined || password === undefined) return undefined
   // RFC 6749, 2.3.1 requires form encoding, but many clients omit it.
-  return [password, decoded(password)]
+  return [password, formDecode(password)]
     .map((each) => tokens.check(each))
-    .find((bearer) => bearer !== undefined && (bearer.name === name || bearer.name === decoded(name)))
+    .find((bearer) => bearer !== undefined && (bearer.name === name || bearer.name === formDecode(name)))
 }
 
-const decoded = (text: string): string => {
+const formDecode = (text: string): string => {
   try {
     return decodeURIComponent(text.replaceAll('+', ' '))
   } catch {

@@ -1,4 +1,7 @@
-/** Token introspection, revocation and back-channel logout for services in any language. */
+/**
+ * The logic of the identity listener's endpoints: token introspection (RFC 7662), revocation (RFC 7009) and OpenID
+ * Connect back-channel logout. They let services in any language check and end sessions.
+ */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
 import type { LogoutClaims, LogoutTokens, SessionTokens, TokenClaims } from '@sojourn/identity'
 
@@ -56,8 +59,8 @@ export class Endpoints {
   }
 
   /**
-   * Ends the session that a logout token names: the one with the handle `sid`, or those whose login has this
-   * `auth.sid`. If no region knows the `sid`, ends all sessions of `sub`, to be safe.
+   * Ends the sessions that a logout token names: the one with the handle `sid`, or those whose login has this
+   * `auth.sid`. If no region knows the `sid`, it ends all sessions of `sub`, to be safe.
    * @throws TOKEN_INVALID; the errors of the session API's ends
    */
   async logout(token: string): Promise<'ended' | 'unknown'> {
@@ -66,6 +69,7 @@ export class Endpoints {
     try {
       return await this.#end(claims)
     } catch (error) {
+      // Otherwise the provider's retry would be rejected as a replay.
       logouts.forget(claims)
       throw error
     }
@@ -83,10 +87,10 @@ export class Endpoints {
     return ended > 0 ? 'ended' : 'unknown'
   }
 
-  /** The claims of a JWT, or undefined if it is invalid here. */
-  async #claimsOf(how: 'verify' | 'claims', token: string): Promise<TokenClaims | undefined> {
+  /** Returns the claims of a JWT, or undefined if it is invalid. `verify` also checks that its session is live. */
+  async #claimsOf(method: 'verify' | 'claims', token: string): Promise<TokenClaims | undefined> {
     try {
-      return await this.#host.tokens?.[how](token)
+      return await this.#host.tokens?.[method](token)
     } catch (error) {
       if (isSojournError(error, 'TOKEN_INVALID')) return undefined
       throw error

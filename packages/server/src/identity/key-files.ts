@@ -1,4 +1,4 @@
-/** Reads key sets (JWKS) from files that the settings name. */
+/** Reads JSON Web Key Sets (JWKS) from the files that the identity settings name, and checks their permissions. */
 import { quoted, SojournError } from '@sojourn/core/internal'
 import type { Jwks, TokenKey, TokenKeys } from '@sojourn/identity'
 import { jsonIn, readText } from '@sojourn/net'
@@ -9,7 +9,7 @@ const PRIVATE = ['d', 'p', 'q', 'dp', 'dq', 'qi', 'oth', 'k'] as const
 
 /**
  * Reads a key set. A file with private keys must be accessible to its owner only.
- * @throws INVALID_OPTION; the message shows nothing of the file
+ * @throws INVALID_OPTION, with a message that shows none of the file's content
  */
 export const readKeyFile = (path: string, option: string, maxBytes: number): Jwks => {
   const jwks = jsonIn(readText(path, option, maxBytes, 'identity.limits.maxKeysBytes'))
@@ -26,10 +26,7 @@ export const readKeyFile = (path: string, option: string, maxBytes: number): Jwk
   return { keys }
 }
 
-/**
- * The public halves of a key set. A server only verifies tokens.
- * @throws INVALID_OPTION
- */
+/** Strips the private members from a key set, because a server only verifies tokens. @throws INVALID_OPTION */
 export const verifyingKeys = ({ keys }: Jwks, option: string): TokenKeys => ({
   active: null,
   keys: keys.map((jwk, index): TokenKey => {
@@ -43,6 +40,6 @@ export const verifyingKeys = ({ keys }: Jwks, option: string): TokenKeys => ({
   }),
 })
 
-const refuse = (option: string, path: string, what: string): never => {
-  throw new SojournError('INVALID_OPTION', `${option} is ${quoted(path)}, which ${what}`, { option })
+const refuse = (option: string, path: string, problem: string): never => {
+  throw new SojournError('INVALID_OPTION', `${option} is ${quoted(path)}, which ${problem}`, { option })
 }

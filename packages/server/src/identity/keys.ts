@@ -1,4 +1,7 @@
-/** Verifies JWTs and logout tokens with the keys from the settings, and reloads changed key files. */
+/**
+ * Creates the identity listener's two verifiers and keeps their keys up to date. One checks the JWTs of our own
+ * sessions, with keys from a file. The other checks an OpenID provider's logout tokens, with keys from a file or URL.
+ */
 import { type Clock, isSojournError, messageOf, SojournError, systemClock } from '@sojourn/core/internal'
 import {
   type Jwks,
@@ -17,9 +20,9 @@ import { RemoteKeys } from './remote-keys.js'
 export interface IdentityKeysOptions {
   readonly settings: ServerSettings['identity']
   readonly clock: Clock
-  /** Called only after the store is open. */
+  /** Returns the sessions. It is only called once the store is open. */
   readonly sessions: () => TokenSessions
-  /** Called after each request to the issuer's key address. */
+  /** Called after each attempt to fetch the provider's keys, with the error if it failed. */
   readonly asked: (option: string, error?: SojournError) => void
 }
 
@@ -33,16 +36,16 @@ export class IdentityKeys {
   readonly tokens: SessionTokens | undefined
   /** Undefined if logout tokens are not configured. */
   readonly logouts: LogoutTokens | undefined
-  #own: TokenKeys | undefined
-  #issuers: Jwks | undefined
+  #sessionKeys: TokenKeys | undefined
+  #providerKeys: Jwks | undefined
 
   /** @throws INVALID_OPTION if a file or its keys are invalid */
   constructor(options: IdentityKeysOptions) {
     this.#options = options
     const { keysFile, logout } = options.settings
-    this.#own = keysFile === undefined ? undefined : this.#readOwn(keysFile)
-    this.#issuers = logout.keysFile === undefined ? undefined : this.#readIssuers(logout.keysFile)
-    this.tokens = this.#own && this.#openTokens(this.#own)
+    this.#sessionKeys = keysFile === undefined ? undefined : this.#readSessionKeys(keysFile)
+    this.#providerKeys = logout.keysFile === undefined ? undefined : this.#readProviderKeys(logout.keysFile)
+    this.tokens = this.#sessionKeys && this.#openTokens(this.#sessionKeys)
     this.logouts = logout.issuer === undefined ? undefined : this.#openLogouts(logout.issuer)
   }
 
@@ -50,23 +53,25 @@ export class IdentityKeys {
   get files(): { readonly [option: string]: { reload(): boolean } } {
     const { keysFile, logout } = this.#options.settings
     return {
-      ...(keysFile !== undefined && { [KEYS]: { reload: () => this.#reloadOwn(keysFile) } }),
-      ...(logout.keysFile !== undefined && { [LOGOUT_KEYS]: { reload: () => this.#reloadIssuers(logout.keysFile!) } }),
+      ...(keysFile !== undefined && { [KEYS]: { reload: () => this.#reloadSessionKeys(keysFile) } }),
+      ...(logout.keysFile !== undefined && {
+        [LOGOUT_KEYS]: { reload: () => this.#reloadProviderKeys(logout.keysFile!) },
+      }),
     }
   }
 
   #openTokens(keys: TokenKeys): SessionTokens {
     const { settings, sessions } = this.#options
     // The configuration check guarantees an issuer and an audience if there is a key file.
-    const options = { issuer: settings.issuer!, audience: settings.audience, keys, sessions: late(sessions) }
-    return naming(KEYS, () => sessionTokens(options))
+    const options = { issuer: settings.issuer!, audience: settings.audience, keys, sessions: lazySessions(sessions) }
+    return withOptionName(KEYS, () => sessionTokens(options))
   }
 
   #openLogouts(issuer: string): LogoutTokens {
     const { settings, clock, sessions, asked } = this.#options
     const { audience, keysUrl, algorithms, maxAge } = settings.logout
     const given = { issuer, audience, algorithms, maxAge, clock: storeClock(clock, sessions) }
-    if (keysUrl === undefined) return logoutTokens({ ...given, keys: () => this.#issuers! })
+    if (keysUrl === undefined) return logoutTokens({ ...given, keys: () => this.#providerKeys! })
     const remote = new RemoteKeys({
       url: new URL(keysUrl),
       option: LOGOUT_URL,
@@ -78,28 +83,28 @@ export class IdentityKeys {
     return logoutTokens({ ...given, keys: (wanted) => remote.get(wanted) })
   }
 
-  #readOwn(path: string): TokenKeys {
+  #readSessionKeys(path: string): TokenKeys {
     return verifyingKeys(readKeyFile(path, KEYS, this.#options.settings.limits.maxKeysBytes), KEYS)
   }
 
-  #readIssuers(path: string): Jwks {
+  #readProviderKeys(path: string): Jwks {
     const jwks = readKeyFile(path, LOGOUT_KEYS, this.#options.settings.limits.maxKeysBytes)
     readIssuerKeys(jwks, LOGOUT_KEYS)
     return jwks
   }
 
-  #reloadOwn(path: string): boolean {
-    const keys = this.#readOwn(path)
-    if (isSame(keys, this.#own)) return false
-    naming(KEYS, () => this.tokens!.replaceKeys(keys))
-    this.#own = keys
+  #reloadSessionKeys(path: string): boolean {
+    const keys = this.#readSessionKeys(path)
+    if (isSame(keys, this.#sessionKeys)) return false
+    withOptionName(KEYS, () => this.tokens!.replaceKeys(keys))
+    this.#sessionKeys = keys
     return true
   }
 
-  #reloadIssuers(path: string): boolean {
-    const jwks = this.#readIssuers(path)
-    if (isSame(jwks, this.#issuers)) return false
-    this.#issuers = jwks
+  #reloadProviderKeys(path: string): boolean {
+    const jwks = this.#readProviderKeys(path)
+    if (isSame(jwks, this.#providerKeys)) return false
+    this.#providerKeys = jwks
     return true
   }
 }
@@ -117,7 +122,7 @@ export const checkKeyFiles = ({ identity }: ServerSettings): void => {
 
 const isSame = (one: unknown, other: unknown): boolean => JSON.stringify(one) === JSON.stringify(other)
 
-/** The time by which the store ends sessions, so that a wrong machine clock does not reject logout tokens. */
+/** A clock with the store's time, so that a wrong machine clock does not cause logout tokens to be rejected. */
 const storeClock = (clock: Clock, sessions: () => TokenSessions): Clock => ({
   now: () => sessions().now?.() ?? clock.now(),
   monotonic: () => clock.monotonic(),
@@ -126,8 +131,8 @@ const storeClock = (clock: Clock, sessions: () => TokenSessions): Clock => ({
   endOfTurn: (callback) => clock.endOfTurn(callback),
 })
 
-/** A proxy for a store that is not open yet. */
-const late = (sessions: () => TokenSessions): TokenSessions => ({
+/** Resolves the sessions on each call, because the verifier is created before the store is open. */
+const lazySessions = (sessions: () => TokenSessions): TokenSessions => ({
   get: (id) => sessions().get(id),
   rotate: (id, options) => sessions().rotate(id, options),
   isLive: (handle) => sessions().isLive(handle),
@@ -138,8 +143,8 @@ const late = (sessions: () => TokenSessions): TokenSessions => ({
   now: () => sessions().now?.(),
 })
 
-/** Reports errors of keys under the name of the setting. */
-const naming = <T>(option: string, call: () => T): T => {
+/** Runs `call`, and prefixes an INVALID_OPTION error with the name of the setting. */
+const withOptionName = <T>(option: string, call: () => T): T => {
   try {
     return call()
   } catch (error) {

@@ -1,4 +1,4 @@
-/** The limits of the identity listener. */
+/** The limits of the identity listener, as settings: those of every HTTP listener, plus bodies and key sets. */
 import { limit, type SettingsOf } from '@sojourn/core/internal'
 import { HTTP_LIMITS } from '../http-limits.js'
 

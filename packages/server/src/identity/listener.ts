@@ -1,4 +1,7 @@
-/** The identity listener: authenticates callers and answers token requests over HTTP. */
+/**
+ * The HTTP side of the identity listener, through which other services check and end sessions. It authenticates the
+ * callers, parses their OAuth 2.0 form requests, and passes them to endpoints.ts.
+ */
 import { hash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
@@ -17,13 +20,13 @@ export interface IdentityListenerOptions {
   readonly limits: IdentityLimits
   readonly tokens: TokenBook
   readonly endpoints: Endpoints
-  /** The public keys; undefined if JWTs are not configured. */
+  /** Returns the public keys; undefined if JWTs are not configured. */
   readonly jwks: (() => object) | undefined
   /** True if logout tokens are accepted. */
   readonly takesLogouts: boolean
-  /** True when the replica has caught up with its peers. Before that, live sessions may be missing. */
+  /** Returns true once the replica has caught up with its peers. Before that, live sessions may be missing. */
   readonly isReady: () => boolean
-  /** Called with the result of each request. */
+  /** Called with the outcome of each request, for the metrics. */
   readonly answered: (endpoint: EndpointName, outcome: string) => void
   /** Called with unexpected errors. */
   readonly failed: (error: unknown) => void
@@ -40,9 +43,9 @@ interface Endpoint extends HttpRoute {
   readonly name: EndpointName
 }
 
-/** The time for which clients may cache the key set, equal to the default life of a token. Seconds. */
+/** How long clients may cache the key set, in seconds. It equals the default lifetime of a token. */
 const JWKS_MAX_AGE = 300
-/** RFC 7009 and Back-Channel Logout define an empty answer. */
+/** RFC 7009 and Back-Channel Logout define an empty response. */
 const DONE: HttpAnswer = { text: '' }
 
 /** @throws INVALID_OPTION if the address cannot be listened on */
@@ -71,17 +74,17 @@ export const listenForIdentity = (options: IdentityListenerOptions): Promise<Htt
 
 const endpointsOf = (options: IdentityListenerOptions): ReadonlyMap<string, Endpoint> => {
   const { endpoints, jwks, takesLogouts, limits } = options
-  /** An endpoint that accepts a form with one parameter. */
+  /** Creates an endpoint that accepts a form with one parameter. */
   const post = (
     name: EndpointName,
     scope: TokenScope | undefined,
     parameter: string,
-    act: (value: string) => Promise<EndpointResult>,
+    handle: (value: string) => Promise<EndpointResult>,
   ) =>
     endpointOf(options, name, 'POST', scope, async (request) =>
-      act(await parameterOf(request, parameter, limits.maxBodyBytes)),
+      handle(await parameterOf(request, parameter, limits.maxBodyBytes)),
     )
-  const offered: [path: string, endpoint: Endpoint][] = [
+  const routes: [path: string, endpoint: Endpoint][] = [
     [
       '/introspect',
       post('introspect', 'read', 'token', async (token) => {
@@ -96,22 +99,22 @@ const endpointsOf = (options: IdentityListenerOptions): ReadonlyMap<string, Endp
   ]
   if (jwks) {
     const answer = async (request: IncomingMessage) => ({ outcome: 'ok', answer: answerJwks(request, jwks()) })
-    offered.push(['/.well-known/jwks.json', endpointOf(options, 'jwks', 'GET', undefined, answer)])
+    routes.push(['/.well-known/jwks.json', endpointOf(options, 'jwks', 'GET', undefined, answer)])
   }
   if (takesLogouts) {
     const end = async (token: string) => ({ outcome: await endpoints.logout(token), answer: DONE })
-    offered.push(['/backchannel-logout', post('logout', undefined, 'logout_token', end)])
+    routes.push(['/backchannel-logout', post('logout', undefined, 'logout_token', end)])
   }
-  return new Map(offered)
+  return new Map(routes)
 }
 
-/** @param scope the scope that the caller's token needs; undefined for public endpoints */
+/** Wraps a handler with authentication and metrics. @param scope the required scope; undefined if public */
 const endpointOf = (
   { tokens, isReady, answered }: IdentityListenerOptions,
   name: EndpointName,
   method: 'GET' | 'POST',
   scope: TokenScope | undefined,
-  act: (request: IncomingMessage) => Promise<EndpointResult>,
+  handle: (request: IncomingMessage) => Promise<EndpointResult>,
 ): Endpoint => ({
   name,
   method,
@@ -122,7 +125,7 @@ const endpointOf = (
     }
     if (method === 'POST' && !isReady())
       throw new SojournError('OVERLOADED', 'the region is catching up with the others. Try again later')
-    const { outcome, answer } = await act(request)
+    const { outcome, answer } = await handle(request)
     answered(name, outcome)
     return answer
   },
@@ -141,12 +144,14 @@ const parameterOf = async (request: IncomingMessage, name: string, maxBytes: num
 const answerJwks = ({ headers }: IncomingMessage, jwks: object): HttpAnswer => {
   const text = JSON.stringify(jwks)
   const etag = `"${hash('sha256', text, 'base64url')}"`
-  const kept = { 'cache-control': `public, max-age=${JWKS_MAX_AGE}`, etag }
-  const isKnown = headers['if-none-match']?.split(',').some((each) => each.trim().replace(/^W\//, '') === etag)
-  return isKnown ? { status: 304, text: '', headers: kept } : { text, type: 'application/jwk-set+json', headers: kept }
+  const cacheHeaders = { 'cache-control': `public, max-age=${JWKS_MAX_AGE}`, etag }
+  const isCached = headers['if-none-match']?.split(',').some((each) => each.trim().replace(/^W\//, '') === etag)
+  return isCached
+    ? { status: 304, text: '', headers: cacheHeaders }
+    : { text, type: 'application/jwk-set+json', headers: cacheHeaders }
 }
 
-/** An error code or the reason of a refused token, never the caller's text, because it becomes a metric label. */
+/** Returns an error code or the reason for an invalid token. It becomes a metric label, so never the caller's text. */
 const outcomeOf = (error: unknown): string => {
   if (!isSojournError(error)) return 'BUG'
   return error.code === 'TOKEN_INVALID' && error.reason !== undefined ? error.reason : error.code

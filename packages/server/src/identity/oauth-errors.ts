@@ -1,11 +1,11 @@
-/** Converts errors to the format of OAuth 2.0 (RFC 6749, 5.2). */
+/** Converts Sojourn errors to the error responses of OAuth 2.0 (RFC 6749, 5.2), for the identity listener. */
 import { httpStatusOf, isSojournError, messageOf, type SojournError } from '@sojourn/core/internal'
 import type { HttpAnswer } from '@sojourn/net'
 
-type Word = 'invalid_request' | 'invalid_client' | 'insufficient_scope' | 'temporarily_unavailable'
+type OAuthError = 'invalid_request' | 'invalid_client' | 'insufficient_scope' | 'temporarily_unavailable'
 
-/** By HTTP status. Other statuses are unexpected here. */
-const WORDS: { readonly [status: number]: Word } = {
+/** The OAuth error for each HTTP status. Any other status is treated as a server error. */
+const OAUTH_ERRORS: { readonly [status: number]: OAuthError } = {
   400: 'invalid_request',
   401: 'invalid_client',
   403: 'insufficient_scope',
@@ -19,18 +19,18 @@ const headersFor = (status: number): { readonly [name: string]: string } => {
   if (status === 401) return { 'www-authenticate': 'Basic realm="sojourn", Bearer realm="sojourn"' }
   if (status === 403) return { 'www-authenticate': 'Bearer realm="sojourn", error="insufficient_scope"' }
   if (status === 503) return { 'retry-after': RETRY_AFTER_SECONDS }
-  // The rest of the body is not read.
+  // After a 413 the rest of the body is not read, so the connection cannot be reused.
   return status === 413 ? { connection: 'close' } : {}
 }
 
-/** Replaces characters that a description must not contain. */
-const described = (text: string): string => text.replaceAll('"', "'").replaceAll(/[^\x20-\x5b\x5d-\x7e]/g, '?')
+/** Replaces the characters that RFC 6749 forbids in `error_description`. */
+const sanitize = (text: string): string => text.replaceAll('"', "'").replaceAll(/[^\x20-\x5b\x5d-\x7e]/g, '?')
 
-/** Builds an error response. @param message for people, without any text of the caller */
-export const errorAnswer = (status: number, error: Word | 'server_error', message: string): HttpAnswer => ({
+/** Builds an error response. @param message a human-readable description that quotes no input of the caller */
+export const errorAnswer = (status: number, error: OAuthError | 'server_error', message: string): HttpAnswer => ({
   status,
   headers: headersFor(status),
-  json: { error, error_description: described(message) },
+  json: { error, error_description: sanitize(message) },
 })
 
 /** Converts an error to a response. @param failed called with unexpected errors */
@@ -41,8 +41,8 @@ export const refusalOf = (thrown: unknown, failed: (error: unknown) => void): Ht
     : isSojournError(thrown)
       ? httpStatusOf(thrown.code)
       : 500
-  const word = WORDS[status]
-  if (word !== undefined) return errorAnswer(status, word, messageOf(thrown as SojournError))
+  const oauthError = OAUTH_ERRORS[status]
+  if (oauthError !== undefined) return errorAnswer(status, oauthError, messageOf(thrown as SojournError))
   failed(thrown)
   return errorAnswer(500, 'server_error', 'the server failed. Its log has the error')
 }

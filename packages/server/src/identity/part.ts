@@ -1,4 +1,7 @@
-/** The identity listener as a part of a server, if the settings enable it. */
+/**
+ * The part of a server that runs the identity listener, if `identity.port` is set. It connects the listener to its
+ * keys, the session store and the metrics.
+ */
 import type { Clock, SessionApi, SojournError } from '@sojourn/core/internal'
 import type { TokenSessions } from '@sojourn/identity'
 import type { CreateServer } from '@sojourn/net'
@@ -17,10 +20,10 @@ export interface IdentityOptions {
   readonly clock: Clock
   readonly tokens: TokenBook
   readonly createServer: CreateServer
-  /** Called only after the store is open. */
+  /** Returns the region. Like `sessions`, it is only called once the store is open. */
   readonly replica: () => TokenSessions
   readonly sessions: () => SessionApi
-  /** True when the replica has caught up with its peers. */
+  /** Returns true once the replica has caught up with its peers. */
   readonly mayOpen: () => boolean
   readonly metrics: Pick<Metrics, 'askedOfTokens' | 'reloaded'>
   readonly throttle: LogThrottle
@@ -42,7 +45,7 @@ export class IdentityPart implements Part {
     this.#keys = new IdentityKeys({ settings, clock, sessions: replica, asked })
   }
 
-  /** Key files, which may change. */
+  /** The key files that the reloader watches. */
   get files(): IdentityKeys['files'] {
     return this.#keys.files
   }
@@ -87,7 +90,7 @@ export class IdentityPart implements Part {
     })
   }
 
-  /** Stays true, even if peers go offline later. */
+  /** Once true, it stays true, even if peers go offline later. */
   #mayOpen(): boolean {
     this.#isReady ||= this.#options.mayOpen()
     return this.#isReady

@@ -1,13 +1,16 @@
-/** Fetches the issuer's keys from its address, with a cache and a rate limit. */
+/**
+ * Fetches and caches the JSON Web Key Set of an OpenID provider. Keys are refreshed when they are old or a token names
+ * an unknown key. If the provider is unavailable, the cached keys stay in use for a day.
+ */
 import { type Clock, isSojournError, SojournError } from '@sojourn/core/internal'
 import { type Jwks, readIssuerKeys } from '@sojourn/identity'
 import { askHttp, parseJson, readBody } from '@sojourn/net'
 
-/** The age after which keys are fetched again, milliseconds. */
+/** The age after which keys are fetched again. */
 const FRESH_MS = 600_000
-/** The shortest interval between requests, milliseconds. Tokens with unknown keys cannot shorten it. */
+/** The shortest interval between requests, so that tokens with unknown keys cannot flood the provider. */
 const COOLDOWN_MS = 10_000
-/** The longest use of old keys while the issuer is unavailable, milliseconds. */
+/** How long cached keys stay in use while the provider is unavailable. */
 const STALE_MS = 86_400_000
 
 export interface RemoteKeysOptions {
@@ -16,52 +19,51 @@ export interface RemoteKeysOptions {
   readonly clock: Clock
   readonly maxBytes: number
   readonly timeoutMs: number
-  /** Called after each request. */
+  /** Called after each request, with the error if it failed. */
   readonly asked: (error?: SojournError) => void
 }
 
 /** Sends one request at a time, and at most one in ten seconds. */
 export class RemoteKeys {
   readonly #options: RemoteKeysOptions
-  #held: { readonly jwks: Jwks; readonly text: string; readonly at: number } | undefined
-  #asking: Promise<void> | undefined
-  #askedAt = Number.NEGATIVE_INFINITY
+  #cached: { readonly jwks: Jwks; readonly text: string; readonly fetchedAt: number } | undefined
+  #refreshing: Promise<void> | undefined
+  #requestedAt = Number.NEGATIVE_INFINITY
 
   constructor(options: RemoteKeysOptions) {
     this.#options = options
   }
 
   /**
-   * Returns the cached or fetched keys.
-   * @param asked `fresh`: a token names an unknown key
-   * @throws UNAVAILABLE if there are no keys
+   * Returns the keys, and fetches them first if they are due. Set `fresh` if a token names an unknown key.
+   * @throws UNAVAILABLE if there are no usable keys
    */
   async get({ fresh }: { readonly fresh: boolean }): Promise<Jwks> {
     const { clock, option } = this.#options
     const now = clock.monotonic()
-    const isDue = fresh || this.#held === undefined || now - this.#held.at >= FRESH_MS
-    if (isDue && (this.#asking !== undefined || now - this.#askedAt >= COOLDOWN_MS)) await this.#ask()
-    if (this.#held !== undefined && clock.monotonic() - this.#held.at < STALE_MS) return this.#held.jwks
+    const isDue = fresh || this.#cached === undefined || now - this.#cached.fetchedAt >= FRESH_MS
+    if (isDue && (this.#refreshing !== undefined || now - this.#requestedAt >= COOLDOWN_MS)) await this.#refresh()
+    if (this.#cached !== undefined && clock.monotonic() - this.#cached.fetchedAt < STALE_MS) return this.#cached.jwks
     throw new SojournError('UNAVAILABLE', `the keys of the issuer (${option}) are not available. Try again later`)
   }
 
-  #ask(): Promise<void> {
-    this.#askedAt = this.#options.clock.monotonic()
-    this.#asking ??= this.#take().finally(() => {
-      this.#asking = undefined
+  #refresh(): Promise<void> {
+    this.#requestedAt = this.#options.clock.monotonic()
+    this.#refreshing ??= this.#fetchAndCache().finally(() => {
+      this.#refreshing = undefined
     })
-    return this.#asking
+    return this.#refreshing
   }
 
-  async #take(): Promise<void> {
+  async #fetchAndCache(): Promise<void> {
     const { clock, asked } = this.#options
     try {
       const text = await this.#request()
       // An unchanged key set keeps its object, so that it is not parsed again.
-      this.#held = {
-        jwks: this.#held?.text === text ? this.#held.jwks : this.#parse(text),
+      this.#cached = {
+        jwks: this.#cached?.text === text ? this.#cached.jwks : this.#parse(text),
         text,
-        at: clock.monotonic(),
+        fetchedAt: clock.monotonic(),
       }
       asked()
     } catch (error) {
@@ -81,28 +83,28 @@ export class RemoteKeys {
     const { url, clock, timeoutMs, maxBytes } = this.#options
     const path = `${url.pathname}${url.search}`
     const origin = new URL(url.origin)
-    const asking = askHttp(origin, { method: 'GET', path, headers: { accept: 'application/json' }, timeoutMs })
-    let give: () => void
-    const late = new Promise<never>((_, reject) => {
-      give = () => reject(new SojournError('TIMEOUT', `the issuer did not answer within ${timeoutMs} ms`))
+    const responding = askHttp(origin, { method: 'GET', path, headers: { accept: 'application/json' }, timeoutMs })
+    let expire: () => void
+    const timeout = new Promise<never>((_, reject) => {
+      expire = () => reject(new SojournError('TIMEOUT', `the issuer did not answer within ${timeoutMs} ms`))
     })
     const timer = clock.after(timeoutMs, () => {
-      give()
-      asking.then(
+      expire()
+      responding.then(
         (answer) => answer.destroy(),
         () => {},
       )
     })
     try {
-      const answer = await Promise.race([asking, late])
+      const answer = await Promise.race([responding, timeout])
       if (answer.statusCode !== 200) {
         answer.destroy()
         throw new SojournError('UNAVAILABLE', `the issuer answered with the status ${answer.statusCode}`)
       }
-      return await Promise.race([readBody(answer, maxBytes), late])
+      return await Promise.race([readBody(answer, maxBytes), timeout])
     } finally {
       timer.cancel()
-      asking.catch(() => {})
+      responding.catch(() => {})
     }
   }
 }

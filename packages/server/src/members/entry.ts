@@ -1,4 +1,7 @@
-/** The entries of the list of regions. */
+/**
+ * Validates and merges entries of the member list. An entry records that a region was added or removed at run time,
+ * with a version that grows with each change. The newest entry per region wins, so all regions converge.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import {
   isAdminUrl,
@@ -28,13 +31,13 @@ export const joinEntries = (
   ours: ReadonlyMap<string, MemberEntry>,
   theirs: readonly MemberEntry[],
 ): ReadonlyMap<string, MemberEntry> | undefined => {
-  const news = theirs.filter((each) => {
+  const newer = theirs.filter((each) => {
     const known = ours.get(each.region)
     return known === undefined || wins(each, known)
   })
-  if (news.length === 0) return undefined
+  if (newer.length === 0) return undefined
   const joined = new Map(ours)
-  for (const each of news) {
+  for (const each of newer) {
     const known = joined.get(each.region)
     if (known === undefined || wins(each, known)) joined.set(each.region, each)
   }
@@ -45,7 +48,7 @@ export const joinEntries = (
   return joined
 }
 
-/** @throws INVALID_OPTION, with advice for the operator who adds the region */
+/** Validates a region that is being added. @throws INVALID_OPTION, with advice for the operator */
 export const checkMember = (region: string, url: string | null, admin: string | undefined): void => {
   const refuse = (option: string, text: string, give: string): never => {
     throw new SojournError('INVALID_OPTION', `${option} is ${JSON.stringify(text)}; give ${give}`, { option })
@@ -62,7 +65,7 @@ export const checkMember = (region: string, url: string | null, admin: string | 
     refuse('admin', admin, `the address of its admin listener, http:// or https://, ${longest}`)
 }
 
-/** @throws `code` if the value is not a list of entries */
+/** Validates a list of entries from a file or a peer. @throws `code` if it is malformed */
 export const parseEntries = (
   value: unknown,
   code: 'STORE_CORRUPT' | 'FRAME_INVALID' | 'INVALID_OPTION',
@@ -70,6 +73,6 @@ export const parseEntries = (
 ): readonly MemberEntry[] => {
   const fault = memberEntries.fault(value)
   if (fault === undefined) return value as readonly MemberEntry[]
-  const what = [...fault.path, `give ${fault.give}`].join(': ')
-  throw new SojournError(code, `${where} is not a list of regions (${what})`)
+  const problem = [...fault.path, `give ${fault.give}`].join(': ')
+  throw new SojournError(code, `${where} is not a list of regions (${problem})`)
 }

@@ -1,4 +1,10 @@
-/** Exchanges the list of regions between servers. */
+/**
+ * Spreads the member list, the regions added or removed at run time, to the other regions.
+ *
+ * A server posts its list to a peer's link listener and gets the peer's list in response, and both sides merge. This
+ * happens at startup, after each change, when a link comes up, and every 30 seconds. An HMAC with the link secret
+ * authenticates each body. Replays are harmless, because the versions of entries only increase.
+ */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, RequestListener } from 'node:http'
 import { type Clock, isSojournError, SojournError, Task } from '@sojourn/core/internal'
@@ -16,10 +22,10 @@ import type { Notice } from '@sojourn/wire'
 import { parseEntries } from './entry.js'
 import type { Members } from './members.js'
 
-/** The path on the peer listener, which is otherwise used for links. */
+/** The path on the link listener, which otherwise only accepts WebSocket links. */
 const PATH = '/members'
 const PROOF_HEADER = 'sojourn-proof'
-/** The interval at which all peers are asked, to find missed changes. */
+/** How often lists are exchanged with all peers, to pick up missed changes. */
 const INTERVAL_MS = 30_000
 const TIMEOUT_MS = 5_000
 
@@ -30,7 +36,7 @@ export interface GossipOptions {
   readonly clock: Clock
   readonly credentials: () => TlsOptions
   /**
-   * The host name that a region's certificate must have; undefined if any valid certificate may speak for every region.
+   * Returns the host name that a region's certificate must have. Undefined if certificates are not bound to regions.
    */
   readonly hostOf: HostOf | undefined
   readonly failed: (error: SojournError) => void
@@ -38,15 +44,12 @@ export interface GossipOptions {
 
 interface Request {
   url: string
-  /** True until the previous request is answered. */
+  /** True while the request is queued behind the previous one. */
   isWaiting: boolean
   readonly notice: Promise<Notice>
 }
 
-/**
- * Sends the list of added and removed regions over HTTP to the peer listeners. An HMAC with the link secret
- * authenticates each body. Replays are harmless, because versions only increase.
- */
+/** The sending and the receiving side of the exchange. */
 export class Gossip {
   readonly #options: GossipOptions
   /** The latest request to each region, until it is answered. */
@@ -58,7 +61,7 @@ export class Gossip {
     this.#task = new Task(options.clock)
   }
 
-  /** Asks at once, because a region that was removed while it was down must not serve outdated sessions. */
+  /** Exchanges lists immediately, because a region that was removed while it was down must not serve stale sessions. */
   start(): void {
     void this.sendAll()
     this.#task.every(INTERVAL_MS, () => void this.sendAll())
@@ -77,7 +80,7 @@ export class Gossip {
     return Object.fromEntries(notices)
   }
 
-  /** Sends one request at a time to each region. All calls during a request share the next one. */
+  /** Exchanges lists with one region. Calls made while a request is in flight share a single next request. */
   async send(region: string, url: string | null): Promise<Notice> {
     if (url === null) return 'dials this region'
     const previous = this.#requests.get(region)
@@ -85,13 +88,13 @@ export class Gossip {
       previous.url = url
       return previous.notice
     }
-    const notice = Promise.resolve(previous?.notice).then(() => this.#ask(region, request))
+    const notice = Promise.resolve(previous?.notice).then(() => this.#run(region, request))
     const request: Request = { url, isWaiting: true, notice }
     this.#requests.set(region, request)
     return notice
   }
 
-  async #ask(region: string, request: Request): Promise<Notice> {
+  async #run(region: string, request: Request): Promise<Notice> {
     request.isWaiting = false
     try {
       return this.#task.isClosed ? 'unreachable' : await this.#exchange(region, request.url)
@@ -111,84 +114,85 @@ export class Gossip {
     const answer = await askHttp(target, {
       method: 'POST',
       path: PATH,
-      headers: { [PROOF_HEADER]: this.#prove('request', body) },
+      headers: { [PROOF_HEADER]: this.#sign('request', body) },
       body,
       timeoutMs: TIMEOUT_MS,
       tls: credentials(),
     })
-    this.#checkAnswerer(answer, region)
+    this.#checkResponder(answer, region)
     const text = await readBody(answer)
     if (answer.statusCode !== 200) return 'refused'
-    this.#check('response', text, answer)
-    const what = `the answer of ${target.host}`
-    const entries = parseEntries(parseJson(text, 'the answer about regions'), 'FRAME_INVALID', what)
-    if (this.#countsNewsOf(region)) members.join(entries)
+    this.#verify('response', text, answer)
+    const source = `the answer of ${target.host}`
+    const entries = parseEntries(parseJson(text, 'the answer about regions'), 'FRAME_INVALID', source)
+    if (this.#acceptsListOf(region)) members.join(entries)
     return 'notified'
   }
 
-  /** Returns true if the request was for this path and is being answered. */
+  /** Handles a peer's request. Returns false, without responding, if the request is not for this path. */
   handle(...[request, response]: Parameters<RequestListener>): boolean {
     if (request.method !== 'POST' || !request.url?.endsWith(PATH)) return false
     const answer = async (): Promise<void> => {
-      const isMember = this.#isAskedByMember(request)
+      const isMember = this.#isFromMember(request)
       const body = await readBody(request)
-      this.#check('request', body, request)
+      this.#verify('request', body, request)
       const entries = parseEntries(parseJson(body, 'a request about regions'), 'FRAME_INVALID', 'the request')
       if (isMember) this.#options.members.join(entries)
       const ours = JSON.stringify(this.#options.members.entries)
-      response.setHeader(PROOF_HEADER, this.#prove('response', ours))
+      response.setHeader(PROOF_HEADER, this.#sign('response', ours))
       await answerHttp(response, { type: 'application/json', text: ours })
     }
     answer().catch((error: unknown) => {
       if (isSojournError(error) && error.code !== 'LINK_SECRET' && error.code !== 'FRAME_TOO_LARGE')
         this.#options.failed(error)
-      // A caller without the secret learns nothing.
+      // Send no details, so that a caller without the secret learns nothing.
       response.writeHead(403, { connection: 'close' }).end()
     })
     return true
   }
 
-  /** The reason why the certificate does not allow the other side to speak for the region, if there is one. */
-  #refusalOf({ socket }: IncomingMessage, region: string): string | undefined {
+  /** Returns the reason why the other side's certificate is not valid for a region, or undefined if it is. */
+  #certificateProblem({ socket }: IncomingMessage, region: string): string | undefined {
     const { hostOf } = this.#options
     return hostOf && certificateRefusal(verifiedCertificate(socket), region, hostOf)
   }
 
-  /** @throws LINK_CERTIFICATE if another region answers */
-  #checkAnswerer(answer: IncomingMessage, region: string): void {
-    const refusal = this.#refusalOf(answer, region)
+  /** @throws LINK_CERTIFICATE if the responder's certificate is not for this region */
+  #checkResponder(answer: IncomingMessage, region: string): void {
+    const refusal = this.#certificateProblem(answer, region)
     if (refusal !== undefined) throw new SojournError('LINK_CERTIFICATE', refusal)
   }
 
   /**
-   * True if the caller is a member. A removed region receives an answer, so that it learns of its removal, but its list
-   * is ignored: a stolen key must not add it again.
-   * @throws LINK_CERTIFICATE if the caller was never a region
+   * Returns true if the caller's certificate belongs to a current member. A removed region gets a response, so that it
+   * learns of its removal, but its list is ignored: a stolen key must not add it again.
+   * @throws LINK_CERTIFICATE if the caller was never a member
    */
-  #isAskedByMember(request: IncomingMessage): boolean {
+  #isFromMember(request: IncomingMessage): boolean {
     const { members, hostOf } = this.#options
     if (hostOf === undefined) return true
-    const is = ({ region }: { readonly region: string }) => this.#refusalOf(request, region) === undefined
-    if (members.list().some(is)) return true
-    if (members.entries.some(is)) return false
+    const isCaller = ({ region }: { readonly region: string }) =>
+      this.#certificateProblem(request, region) === undefined
+    if (members.list().some(isCaller)) return true
+    if (members.entries.some(isCaller)) return false
     throw new SojournError('LINK_CERTIFICATE', 'the certificate of a request about regions belongs to none of them')
   }
 
-  /** Like {@link #isAskedByMember}: ignores lists of regions that have been removed. */
-  #countsNewsOf(region: string): boolean {
+  /** Returns false for a removed region, whose list is ignored for the same reason as in {@link #isFromMember}. */
+  #acceptsListOf(region: string): boolean {
     const { members, hostOf } = this.#options
     return hostOf === undefined || members.list().some((member) => member.region === region)
   }
 
-  #prove(role: 'request' | 'response', body: string, secret = this.#options.secret): string {
+  #sign(role: 'request' | 'response', body: string, secret = this.#options.secret): string {
     return createHmac('sha256', secret).update(`sojourn members ${role}\0${body}`).digest('hex')
   }
 
-  #check(role: 'request' | 'response', body: string, { headers }: IncomingMessage): void {
+  #verify(role: 'request' | 'response', body: string, { headers }: IncomingMessage): void {
     const given = Buffer.from(String(headers[PROOF_HEADER] ?? ''))
     const { secret, acceptedSecret = secret } = this.#options
-    const proofs = [secret, acceptedSecret].map((each) => Buffer.from(this.#prove(role, body, each)))
-    if (!proofs.some((good) => given.length === good.length && timingSafeEqual(given, good)))
+    const proofs = [secret, acceptedSecret].map((each) => Buffer.from(this.#sign(role, body, each)))
+    if (!proofs.some((expected) => given.length === expected.length && timingSafeEqual(given, expected)))
       throw new SojournError('LINK_SECRET', `a ${role} about regions does not prove the secret`)
   }
 }

@@ -1,4 +1,7 @@
-/** The current list of regions. */
+/**
+ * The member list of a server: the regions from its settings, plus those added or removed at run time. Changes are
+ * saved to members.json and applied to the running replica. gossip.ts carries them to the other regions.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { readIfThere, writeWhole } from '@sojourn/store'
@@ -12,22 +15,20 @@ interface Regions {
 }
 
 export interface MembersOptions {
+  /** The name of this region. */
   readonly own: string
   /** The regions and addresses from the settings. */
   readonly peers: { readonly [region: string]: string | null }
   readonly adminPeers: { readonly [region: string]: string }
   /** The file for added and removed regions; undefined if they are not stored. */
   readonly file: string | undefined
-  /** That of the data directory from which the region moves. */
+  /** The same file in the data directory that the region is moving from. */
   readonly formerFile?: string | undefined
   /** Called after a region was added or removed, here or elsewhere. */
   readonly changed: (entries: readonly MemberEntry[]) => void
 }
 
-/**
- * Combines the regions of the settings with those added or removed at run time. Regions merge their lists, so the order
- * of changes and missed messages do not matter.
- */
+/** Regions merge their lists, so neither the order of changes nor missed messages affect the result. */
 export class Members {
   readonly #options: MembersOptions
   #entries: ReadonlyMap<string, MemberEntry>
@@ -43,7 +44,7 @@ export class Members {
     if (this.#entries !== own) this.#save()
   }
 
-  /** The initial peers of the replica. */
+  /** The link address of each other region, as the replica's `peers` option takes them. */
   get peers(): { [region: string]: string | null } {
     return Object.fromEntries(this.list().map(({ region, url }) => [region, url]))
   }
@@ -72,7 +73,7 @@ export class Members {
     return [...members.values()]
   }
 
-  /** Applies further changes to the replica. */
+  /** Connects the list to the running replica, to which all later changes are applied. */
   serve(regions: Regions): void {
     this.#regions = regions
   }
@@ -87,13 +88,16 @@ export class Members {
     return known?.url !== url || (admin !== undefined && known.admin !== admin)
   }
 
-  /** @throws INVALID_OPTION, STORE_FAILED; the list is unchanged then */
+  /** Adds a region. @throws INVALID_OPTION, STORE_FAILED, and then leaves the list unchanged */
   add(region: string, url: string | null, admin: string | undefined): void {
     if (!this.isNews(region, url, admin)) return
     this.#change({ region, url, present: true, ...(admin !== undefined && { admin }) })
   }
 
-  /** Returns false if it was not a member. @throws INVALID_OPTION, STORE_FAILED; the list is unchanged then */
+  /**
+   * Removes a region, and returns false if it was not a member.
+   * @throws INVALID_OPTION, STORE_FAILED, and then leaves the list unchanged
+   */
   remove(region: string): boolean {
     const known = this.list().find((member) => member.region === region)
     if (known === undefined) return false
@@ -109,7 +113,7 @@ export class Members {
 
   /**
    * Merges the list of another region, and applies the changes to the replica. Returns true if there were any.
-   * @throws INVALID_OPTION, STORE_FAILED, OVERLOADED; the list is unchanged then
+   * @throws INVALID_OPTION, STORE_FAILED, OVERLOADED, and then leaves the list unchanged
    */
   join(entries: readonly MemberEntry[]): boolean {
     const joined = joinEntries(this.#entries, entries)
@@ -121,7 +125,7 @@ export class Members {
       this.#apply(old, this.peers)
       this.#save()
     } catch (error) {
-      // Part of the change may have been applied to the replica.
+      // Roll back, because part of the change may have been applied to the replica.
       const tried = { ...old, ...this.peers }
       this.#entries = before
       this.#apply(tried, old)
@@ -134,7 +138,7 @@ export class Members {
   #apply(from: MembersOptions['peers'], to: MembersOptions['peers']): void {
     const regions = this.#regions
     if (regions === undefined) return
-    // New regions are added first, so that no level needs more regions than there are in between.
+    // Add before removing, so that no consistency level needs more regions than exist in between.
     for (const [region, url] of Object.entries(to)) regions.addPeer(region, url)
     for (const region of Object.keys(from)) if (!Object.hasOwn(to, region)) regions.removePeer(region)
   }

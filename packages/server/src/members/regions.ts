@@ -1,4 +1,7 @@
-/** Keeps the regions of a server up to date, and distributes changes to the other regions. */
+/**
+ * The part of a server that manages membership. It owns the member list, and spreads each change to the other servers
+ * of this region and, by gossip, to the other regions.
+ */
 import type { RequestListener } from 'node:http'
 import { type Clock, SojournError, sleep } from '@sojourn/core/internal'
 import { askHttp, type HostOf, readBody, type TlsOptions, tlsFault } from '@sojourn/net'
@@ -13,6 +16,7 @@ import type { Part } from '../part.js'
 import { Gossip } from './gossip.js'
 import { Members } from './members.js'
 
+/** How long a region that is being added has to answer. */
 const REACH_MS = 5_000
 const REACH_PAUSE_MS = 250
 
@@ -27,7 +31,7 @@ export interface RegionListOptions {
   /** The TLS options for requests to other regions. */
   readonly credentials: () => TlsOptions
   readonly hostOf: HostOf | undefined
-  /** Called at the start. */
+  /** Returns the open region. It is first called by `start`. */
   readonly region: () => Region
   /** Sends the list to the other servers of this region, and returns theirs. */
   readonly exchange: (entries: readonly MemberEntry[]) => Promise<readonly MemberEntry[]>
@@ -85,13 +89,13 @@ export class RegionList implements Part {
     this.#gossip?.close()
   }
 
-  /** Returns true if the request was a list of regions and is being answered. */
+  /** Handles a gossip request on the link listener. Returns false if the request is something else. */
   handle(...request: Parameters<RequestListener>): boolean {
     return this.#gossip?.handle(...request) ?? false
   }
 
   /**
-   * Waits until a new region answers, because one that was just started needs a moment.
+   * Checks that a region that is being added answers at its address. It retries, since the region may be starting.
    * @throws UNAVAILABLE; INVALID_OPTION if another region or listener has the address, or if TLS fails
    */
   async reach(region: string, url: string | null, admin: string | undefined): Promise<void> {
@@ -103,10 +107,10 @@ export class RegionList implements Part {
     }
     const other = this.members.list().find((member) => member.url === url && member.region !== region)
     if (other) refuse(`the address of ${JSON.stringify(other.region)}. Give that of ${JSON.stringify(region)}`)
-    const until = clock.monotonic() + REACH_MS
+    const deadline = clock.monotonic() + REACH_MS
     for (;;) {
-      const ask = { method: 'GET', path: '/', headers: {}, timeoutMs: REACH_MS, tls: credentials() } as const
-      const fault = await askHttp(new URL(url), ask).then(
+      const request = { method: 'GET', path: '/', headers: {}, timeoutMs: REACH_MS, tls: credentials() } as const
+      const fault = await askHttp(new URL(url), request).then(
         async (answer) => {
           const isUpgrade = answer.statusCode === 426
           const isClients = isUpgrade && (await readBody(answer)) === CLIENTS_NOTICE
@@ -122,7 +126,7 @@ export class RegionList implements Part {
         },
       )
       if (fault === undefined) return
-      if (clock.monotonic() >= until)
+      if (clock.monotonic() >= deadline)
         throw new SojournError('UNAVAILABLE', `no region answers at ${host} (${fault.code ?? fault.message})`, {
           option: 'url',
           cause: fault,
@@ -131,12 +135,13 @@ export class RegionList implements Part {
     }
   }
 
+  /** Sends the list to this region's other servers and to all other regions. Returns the outcome per region. */
   async sendAll(): Promise<{ readonly [region: string]: Notice }> {
     await this.#share()
     return (await this.#gossip?.sendAll()) ?? {}
   }
 
-  /** Brings all servers of this region to the same list. */
+  /** Merges lists with the other servers of this region. */
   async #share(): Promise<void> {
     const { exchange, throttle } = this.#options
     try {
@@ -156,7 +161,7 @@ export class RegionList implements Part {
     const { config, log } = this.#options
     for (const { region: peer, present, version } of entries)
       log.info({ peer, version }, present ? 'region added' : 'region removed')
-    // A removed region must learn of it, too; otherwise it would keep dialing.
+    // Notify a removed region, too. Otherwise it would keep dialing.
     for (const { region, present, url } of entries)
       if (!present && region !== config.settings.region) void this.#gossip?.send(region, url)
     void this.sendAll()

@@ -1,13 +1,15 @@
-/** Metrics of all clients of a server together. */
+/**
+ * Defines the metrics of the client listener. They are summed over all clients, and read from its status on a scrape.
+ */
 
 import { codesLike, type Instruments, withZeros } from '@sojourn/region/admin'
 import { KINDS, noTotals } from '@sojourn/region/clients'
 import type { ClientsStatus } from '@sojourn/wire'
 
-/** Reasons for refusing clients. */
+/** The error codes with which clients are refused. Their counters start at 0. */
 const CLIENT_CODES = codesLike(/^(TOKEN_REFUSED|OVERLOADED|FRAME_|LINK_(VERSION|TIMEOUT|CLOSED))/)
 
-const NOTHING = Object.fromEntries(KINDS.map((kind) => [kind, 0])) as ClientsStatus['kept']
+const ZEROS = Object.fromEntries(KINDS.map((kind) => [kind, 0])) as ClientsStatus['kept']
 
 const NO_CLIENTS: ClientsStatus = {
   connections: 0,
@@ -15,21 +17,21 @@ const NO_CLIENTS: ClientsStatus = {
   inFlight: 0,
   remembered: 0,
   watched: 0,
-  kept: NOTHING,
-  exceeded: NOTHING,
+  kept: ZEROS,
+  exceeded: ZEROS,
   totals: noTotals(),
 }
 
-/** @param now returns undefined without a client listener */
-export const readClients = (instruments: Instruments, now: () => ClientsStatus | undefined): void => {
+/** Adds the metrics to `instruments`. @param getStatus returns undefined without a client listener */
+export const readClients = (instruments: Instruments, getStatus: () => ClientsStatus | undefined): void => {
   const gauge = (name: string, help: string, read: (status: ClientsStatus) => number) =>
-    instruments.gauge(name, help, () => read(now() ?? NO_CLIENTS))
+    instruments.gauge(name, help, () => read(getStatus() ?? NO_CLIENTS))
   gauge('sojourn_client_connections', 'Open client connections', ({ connections }) => connections)
   gauge('sojourn_client_in_flight', 'Client requests in flight', ({ inFlight }) => inFlight)
   gauge('sojourn_client_remembered', 'Answers kept for retried writes', ({ remembered }) => remembered)
   gauge('sojourn_client_watched', 'Sessions that clients keep in their near caches', ({ watched }) => watched)
   instruments.gauge('sojourn_client_kept_bytes', 'Bytes kept for clients, by purpose', (set) => {
-    const { quorums: _, ...kept } = (now() ?? NO_CLIENTS).kept
+    const { quorums: _, ...kept } = (getStatus() ?? NO_CLIENTS).kept
     for (const [what, bytes] of Object.entries(kept)) set({ what }, bytes)
   })
   gauge(
@@ -38,10 +40,10 @@ export const readClients = (instruments: Instruments, now: () => ClientsStatus |
     ({ kept: { quorums } }) => quorums,
   )
   instruments.total('sojourn_client_exceeded_total', 'Times that a client budget was exhausted, by purpose', (set) => {
-    for (const [what, count] of Object.entries((now() ?? NO_CLIENTS).exceeded)) set({ what }, count)
+    for (const [what, count] of Object.entries((getStatus() ?? NO_CLIENTS).exceeded)) set({ what }, count)
   })
   const total = (name: string, help: string, read: (totals: ClientsStatus['totals']) => number) =>
-    instruments.total(name, help, (set) => set({}, read((now() ?? NO_CLIENTS).totals)))
+    instruments.total(name, help, (set) => set({}, read((getStatus() ?? NO_CLIENTS).totals)))
   total('sojourn_client_accepted_total', 'Clients that were accepted', ({ accepted }) => accepted)
   total('sojourn_client_requests_total', 'Client requests received', ({ requests }) => requests)
   total(
@@ -55,7 +57,7 @@ export const readClients = (instruments: Instruments, now: () => ClientsStatus |
     (totals) => totals.invalidations,
   )
   instruments.total('sojourn_client_bytes_total', 'Bytes of client frames, by direction', (set) => {
-    const { bytesIn, bytesOut } = (now() ?? NO_CLIENTS).totals
+    const { bytesIn, bytesOut } = (getStatus() ?? NO_CLIENTS).totals
     set({ direction: 'received' }, bytesIn)
     set({ direction: 'sent' }, bytesOut)
   })
@@ -63,7 +65,8 @@ export const readClients = (instruments: Instruments, now: () => ClientsStatus |
     'sojourn_client_refused_total',
     'Client connections and frames that were refused, by code',
     (set) => {
-      for (const [code, count] of withZeros(CLIENT_CODES, (now() ?? NO_CLIENTS).totals.refused)) set({ code }, count)
+      for (const [code, count] of withZeros(CLIENT_CODES, (getStatus() ?? NO_CLIENTS).totals.refused))
+        set({ code }, count)
     },
   )
 }

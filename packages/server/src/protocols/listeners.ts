@@ -1,4 +1,7 @@
-/** The listeners for Redis's and Memcached's protocols, if the settings enable them. */
+/**
+ * Runs a server's Redis and Memcached listeners, if the settings enable them. @sojourn/protocols implements the
+ * protocols. This file connects them to the region, the tokens, the metrics and the log.
+ */
 import { type Clock, isSojournError } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { Keyspace, MemcachedDialogue, ProtocolListener, RedisDialogue } from '@sojourn/protocols'
@@ -16,7 +19,7 @@ import { askOwners } from './owner-requests.js'
 const DIALOGUES = { redis: RedisDialogue, memcached: MemcachedDialogue }
 type Protocol = keyof typeof DIALOGUES
 
-/** Session libraries often hide errors, so these are logged. Their messages contain nothing that a client has sent. */
+/** These errors are logged, because session libraries often hide them. Their messages contain no client input. */
 const LOGGED = [
   'TOKEN_REFUSED',
   'SCOPE_REFUSED',
@@ -27,7 +30,7 @@ const LOGGED = [
   'TIMEOUT',
 ]
 
-/** Clients try optional commands whenever they connect. */
+/** An unsupported command is not a failure, because clients try optional commands whenever they connect. */
 const isFailure = (error: unknown): boolean => !isSojournError(error, 'COMMAND_REFUSED')
 
 export interface ProtocolsOptions {
@@ -51,7 +54,7 @@ export class ProtocolListeners {
     readProtocols(options.metrics.instruments, () => this.status())
   }
 
-  /** Listens, once the region is ready for clients. @throws INVALID_OPTION */
+  /** Starts listening. It is called once the region is ready for clients. @throws INVALID_OPTION */
   async open(opened: OpenedRegion, peers: () => number): Promise<void> {
     const { settings, clock, tokens, tls } = this.#options
     const { totals } = opened.meter
@@ -62,7 +65,7 @@ export class ProtocolListeners {
         sessions: opened.region,
         ask: askOwners(opened),
         peers,
-        dropped: () => this.#dropped(),
+        dropped: () => this.#logDroppedWrite(),
         settings: settings.keyspace,
         clock,
       })
@@ -81,7 +84,7 @@ export class ProtocolListeners {
         },
         failed: (error) => {
           if (isFailure(error)) totals.errors++
-          this.#failed(name, error)
+          this.#logFailure(name, error)
         },
       })
       await listener.listen({ host, port })
@@ -93,11 +96,12 @@ export class ProtocolListeners {
     await Promise.all([...this.#listeners.values()].map((each) => each.close(drainMsOf(this.#options.settings))))
   }
 
+  /** Checks the open connections against the tokens again, after a reload. */
   recheck(): void {
     for (const listener of this.#listeners.values()) listener.recheck()
   }
 
-  /** A property of each open listener, by its name. */
+  /** Reads a value from each open listener, and returns the values by listener name. */
   each<T>(read: (listener: ProtocolListener) => T): { [name: string]: T } {
     return Object.fromEntries([...this.#listeners].map(([name, listener]) => [name, read(listener)]))
   }
@@ -107,19 +111,19 @@ export class ProtocolListeners {
     return this.#keyspace && { ...this.#keyspace.reads.status, lateWrites: this.#lateWrites, listeners }
   }
 
-  /** The commands since the previous call. */
+  /** Returns and resets the command counts since the previous call. */
   takeCommands(): ActivitySample['calls'] {
     return { ...this.#tallies.redis.take(), ...this.#tallies.memcached.take() }
   }
 
-  #dropped(): void {
+  #logDroppedWrite(): void {
     this.#lateWrites++
     const message =
       'dropped a write that would have brought back a deleted key. If logins fail, keyspace.final, keyspace.unpooled or keyspace.merge does not fit the app'
     this.#options.throttle.write({ name: 'late write', level: 'info', body: {}, message })
   }
 
-  #failed(listener: Protocol, error: unknown): void {
+  #logFailure(listener: Protocol, error: unknown): void {
     const { throttle } = this.#options
     if (!isSojournError(error)) throttle.unexpected(error)
     else if (LOGGED.includes(error.code)) {

@@ -1,15 +1,18 @@
-/** Metrics of the listeners for Redis's and Memcached's protocols. */
+/** Defines the metrics of the Redis and Memcached listeners, which are read from their status on each scrape. */
 
 import { type Instruments, withZeros } from '@sojourn/region/admin'
 import type { AdminStatus } from '@sojourn/wire'
 
 const IDLE = { connections: 0, heldBytes: 0, commands: {}, errors: {} }
 /** The counters that start at 0, so that alerts see their first increase. */
-const KNOWN = { commands: ['unknown'], errors: ['TOKEN_REFUSED', 'OVERLOADED', 'QUORUM_UNMET', 'STORE_FAILED', 'BUG'] }
+const INITIAL_LABELS = {
+  commands: ['unknown'],
+  errors: ['TOKEN_REFUSED', 'OVERLOADED', 'QUORUM_UNMET', 'STORE_FAILED', 'BUG'],
+}
 
-/** @param now returns undefined without such a listener */
-export const readProtocols = (instruments: Instruments, now: () => AdminStatus['protocols']): void => {
-  const listeners = () => Object.entries({ redis: IDLE, memcached: IDLE, ...now()?.listeners })
+/** Adds the metrics to `instruments`. @param getStatus returns undefined if neither listener is open */
+export const readProtocols = (instruments: Instruments, getStatus: () => AdminStatus['protocols']): void => {
+  const listeners = () => Object.entries({ redis: IDLE, memcached: IDLE, ...getStatus()?.listeners })
   const gauge = (name: string, help: string, field: 'connections' | 'heldBytes') =>
     instruments.gauge(name, help, (set) => {
       for (const [listener, status] of listeners()) set({ listener }, status[field])
@@ -17,21 +20,26 @@ export const readProtocols = (instruments: Instruments, now: () => AdminStatus['
   const total = (name: string, help: string, field: 'commands' | 'errors', label: string) =>
     instruments.total(name, help, (set) => {
       for (const [listener, status] of listeners())
-        for (const [value, count] of withZeros(KNOWN[field], status[field])) set({ listener, [label]: value }, count)
+        for (const [value, count] of withZeros(INITIAL_LABELS[field], status[field]))
+          set({ listener, [label]: value }, count)
     })
   gauge('sojourn_protocol_connections', 'Authenticated Redis and Memcached connections', 'connections')
   gauge('sojourn_protocol_held_bytes', 'Bytes of pending Redis and Memcached commands and replies', 'heldBytes')
   total('sojourn_protocol_commands_total', 'Redis and Memcached commands, by name', 'commands', 'command')
   total('sojourn_protocol_errors_total', 'Refused Redis and Memcached commands and connections', 'errors', 'code')
-  instruments.gauge('sojourn_keyspace_read_bytes', 'Bytes of remembered reads of keys', () => now()?.readBytes ?? 0)
+  instruments.gauge(
+    'sojourn_keyspace_read_bytes',
+    'Bytes of remembered reads of keys',
+    () => getStatus()?.readBytes ?? 0,
+  )
   instruments.total(
     'sojourn_keyspace_evicted_reads_total',
     'Reads forgotten early for lack of room',
-    () => now()?.evictedReads ?? 0,
+    () => getStatus()?.evictedReads ?? 0,
   )
   instruments.total(
     'sojourn_keyspace_late_writes_total',
     'Dropped writes to deleted keys',
-    () => now()?.lateWrites ?? 0,
+    () => getStatus()?.lateWrites ?? 0,
   )
 }

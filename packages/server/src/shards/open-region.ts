@@ -1,4 +1,7 @@
-/** Opens the region of a server, and answers the other servers of the region. */
+/**
+ * Opens a server's region from its settings. Several servers may share one region, each running some of its shards, so
+ * this also sets up the calls between them.
+ */
 import {
   type Call,
   type Clock,
@@ -20,9 +23,11 @@ import { SERVER_SHARD_CALLS, type ServerCalls, type ServerRegion } from './serve
 
 export interface OpenedRegion {
   readonly region: Region
+  /** Collects the region's metrics. */
   readonly meter: Meter
+  /** Reaches all shards and servers of the region, wherever they run. */
   readonly whole: ServerRegion
-  /** The session API, whose calls are timed. */
+  /** The session API, with each call timed for the metrics. */
   readonly sessions: SessionApi
 }
 
@@ -31,16 +36,16 @@ export interface OpenRegionOptions {
   readonly location: string | readonly string[]
   readonly peers: { readonly [region: string]: string | null }
   readonly transport: Transport
-  /** The certificates of links, which the servers of a region also use between each other. */
+  /** The certificates of the links. The servers of a region also use them between each other. */
   readonly tls: TlsFiles
   readonly clock: Clock
   readonly log: Logger
-  /** For the metrics. */
+  /** Returns the server's state, for the metrics. */
   readonly state: () => ProcessState
-  /** See `RegionHost`. */
+  /** This and `changed` are passed on to `RegionHost`. */
   readonly leaving: () => void
   readonly changed: () => void
-  /** The answers of this server to the others. Called only after the region is open. */
+  /** Creates the handlers for calls from the region's other servers. It is called once the region is open. */
   readonly calls: (region: Region) => ServerCalls
 }
 

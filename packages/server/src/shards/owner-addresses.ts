@@ -1,4 +1,7 @@
-/** Tells clients the addresses of the servers that run the shards. */
+/**
+ * Publishes to clients which server runs each shard, and at which address. A client can then call a session's owner
+ * directly, which saves a hop between servers.
+ */
 import type { TlsFiles } from '@sojourn/net'
 import { ownAddress } from '@sojourn/region'
 import type { ClientListener } from '@sojourn/region/clients'
@@ -16,14 +19,14 @@ export interface OwnerAddressesOptions extends Pick<OpenedRegion, 'region' | 'wh
 
 export class OwnerAddresses {
   readonly #options: OwnerAddressesOptions
-  /** By the id of the server. Undefined while it is asked, and empty if clients cannot reach it. */
+  /** The client address of each other server, by id. Undefined while it is requested, and empty if there is none. */
   readonly #addresses = new Map<string, string | undefined>()
 
   constructor(options: OwnerAddressesOptions) {
     this.#options = options
   }
 
-  /** The address of this server. Undefined until it is known, and empty if there is none. */
+  /** The client address of this server. Undefined until it is known, and empty if there is none. */
   get own(): string | undefined {
     const { config, tls, listener } = this.#options
     const { advertise, host, port } = config.settings.clients
@@ -31,29 +34,31 @@ export class OwnerAddresses {
     const address = listener()?.address
     if (address === undefined) return undefined
     if (advertise !== undefined) return advertise
-    // All servers of a directory are on one machine, but those of a database are not.
+    // Servers that share a database may be on different machines, so a loopback address is of no use to clients.
     if (isLoopback(host) && config.location !== undefined) return ''
     const name = ['0.0.0.0', '::'].includes(host) ? ownAddress() : host
     const scheme = tls.credentials.cert === undefined ? 'ws' : 'wss'
     return `${scheme}://${name.includes(':') ? `[${name}]` : name}:${address.port}`
   }
 
-  /** Shows clients the current owners, and asks new ones for their address. Called at least every few seconds. */
+  /**
+   * Sends clients the current owners, and requests the address of new ones. It is called at least every few seconds.
+   */
   update(): void {
     const { region, listener } = this.#options
     const { roster, member } = region
     for (const id of this.#addresses.keys())
       if (!roster.members.some((each) => each.id === id)) this.#addresses.delete(id)
     const ids = roster.owners.map((owner) => (owner?.id === member.id ? undefined : owner?.id))
-    for (const id of new Set(ids)) if (id !== undefined && !this.#addresses.has(id)) void this.#ask(id)
+    for (const id of new Set(ids)) if (id !== undefined && !this.#addresses.has(id)) void this.#requestAddress(id)
     const addresses = ids.map((id) => (id === undefined ? '' : (this.#addresses.get(id) ?? '')))
     const urls = [...new Set(addresses)].filter((address) => address !== '').sort()
     listener()?.showOwners({ urls, owners: addresses.map((address) => urls.indexOf(address) + 1) })
   }
 
-  async #ask(id: string): Promise<void> {
+  async #requestAddress(id: string): Promise<void> {
     this.#addresses.set(id, undefined)
-    // An older server does not know the question.
+    // An older server does not support this call.
     const address = await this.#options.whole.onProcess(id, 'clients').catch(() => '')
     // A server that is starting is asked again later.
     if (typeof address !== 'string') this.#addresses.delete(id)

@@ -1,17 +1,20 @@
-/** Finds out if the servers that run the sessions are ready, for a server that runs none. */
+/**
+ * Readiness for a server that runs no shard. Such a server forwards every call, so it is ready when the servers that
+ * own the shards are. This file polls them in the background.
+ */
 import type { Clock } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import type { ServerRegion } from './server-calls.js'
 
-/** The pause between two questions. */
+/** The minimum interval between two polls. */
 const PAUSE_MS = 250
 
 export class OwnerReadiness {
   readonly #region: Region
   readonly #whole: ServerRegion
   readonly #clock: Clock
-  #missing: readonly string[] = ['the servers that run the sessions have not answered yet']
-  #isAsking = false
+  #reasons: readonly string[] = ['the servers that run the sessions have not answered yet']
+  #isPolling = false
 
   constructor(region: Region, whole: ServerRegion, clock: Clock) {
     this.#region = region
@@ -19,26 +22,26 @@ export class OwnerReadiness {
     this.#clock = clock
   }
 
-  /** The reasons why they are not ready. Undefined if this server runs sessions itself. */
+  /** Returns the last known reasons why the owners are not ready. Undefined if this server runs a shard itself. */
   missing(): readonly string[] | undefined {
     if (this.#region.replicas.size > 0) return undefined
-    if (!this.#isAsking) {
-      this.#isAsking = true
-      this.#ask().then(
-        () => this.#clock.after(PAUSE_MS, () => this.#again()),
-        () => this.#again(),
+    if (!this.#isPolling) {
+      this.#isPolling = true
+      this.#poll().then(
+        () => this.#clock.after(PAUSE_MS, () => this.#allowNextPoll()),
+        () => this.#allowNextPoll(),
       )
     }
-    return this.#missing
+    return this.#reasons
   }
 
-  #again(): void {
-    this.#isAsking = false
+  #allowNextPoll(): void {
+    this.#isPolling = false
   }
 
-  async #ask(): Promise<void> {
+  async #poll(): Promise<void> {
     const reports = [...(await this.#whole.onProcesses('report')).values()]
     const owners = reports.filter(({ shards }) => shards.length > 0)
-    if (owners.length > 0) this.#missing = owners.flatMap(({ status }) => status.reasons)
+    if (owners.length > 0) this.#reasons = owners.flatMap(({ status }) => status.reasons)
   }
 }

@@ -1,4 +1,4 @@
-/** The calls that the servers of a region answer each other, beyond those that apps answer, too. */
+/** The calls that the servers of one region make to each other, in addition to those that embedded regions support. */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { answerAsOwner, type OwnerRequest } from '@sojourn/protocols'
 import type { Region } from '@sojourn/region'
@@ -12,11 +12,11 @@ import type { Logger } from '../log.js'
 /** Arguments and results are sent as JSON. */
 export type ServerCalls = ProcessCalls & {
   readonly history: () => readonly HistoryEntry[]
-  /** The address for clients. Empty if it has none, and `null` until it is known. */
+  /** Returns the server's address for clients: empty if it has none, and `null` until it is known. */
   readonly clients: () => string | null
   /** Merges the list of regions of another server, and returns its own. */
   readonly members: (entries: readonly MemberEntry[]) => readonly MemberEntry[]
-  /** Starts to seal the shards of this server anew. @throws INVALID_OPTION for a store without encryption */
+  /** Starts re-encrypting the shards of this server. @throws INVALID_OPTION for a store without encryption */
   readonly rekey: () => void
 }
 
@@ -28,7 +28,7 @@ export const SERVER_SHARD_CALLS: typeof SHARD_CALLS & { keyspace: typeof keyspac
 /** The shards and processes of the region, wherever they run. */
 export type ServerRegion = WholeRegion<ServerCalls, typeof SERVER_SHARD_CALLS>
 
-/** Does nothing if the same rekey is running. The status shows the progress. */
+/** Starts a rekey in the background, unless the same one is already running. The status shows its progress. */
 export const rekeyShards = (
   region: Region,
   readKeys: Config['readKeys'],

@@ -1,16 +1,19 @@
-/** The status of all shards, wherever they run, for a restored region: it accepts clients when all have caught up. */
+/**
+ * Caches the status of all shards of a region, including those on other servers. A restored region needs it, because it
+ * accepts clients only when every shard has caught up.
+ */
 import type { Clock } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/wire'
 import type { ServerRegion } from './server-calls.js'
 
-/** The pause between two questions. */
+/** The minimum interval between two refreshes. */
 const PAUSE_MS = 250
 
 export class WholeStatus {
   readonly #whole: ServerRegion
   readonly #clock: Clock
   #latest: readonly ReplicaStatus[]
-  #isAsking = false
+  #isRefreshing = false
 
   private constructor(whole: ServerRegion, clock: Clock, latest: readonly ReplicaStatus[]) {
     this.#whole = whole
@@ -23,19 +26,19 @@ export class WholeStatus {
     return new WholeStatus(whole, clock, await statusOf(whole))
   }
 
-  /** In the order of their numbers, and at most a moment old. */
+  /** The last known status of each shard, in shard order. Reading it starts a refresh in the background. */
   get ofShards(): readonly ReplicaStatus[] {
-    if (!this.#isAsking) {
-      this.#isAsking = true
-      const again = () =>
+    if (!this.#isRefreshing) {
+      this.#isRefreshing = true
+      const allowNextRefresh = () =>
         this.#clock.after(PAUSE_MS, () => {
-          this.#isAsking = false
+          this.#isRefreshing = false
         })
       statusOf(this.#whole)
         .then((status) => {
           this.#latest = status
         })
-        .then(again, again)
+        .then(allowNextRefresh, allowNextRefresh)
     }
     return this.#latest
   }
