@@ -1,4 +1,4 @@
-/** Turns the results and errors of calls into answers. */
+/** Builds the messages of the client protocol that carry the result or the error of a call. */
 import type { Authenticated, Data, EndReceipt, ErrorCode, RecentEnds, Session } from '@sojourn/core/internal'
 import { isSojournError, LazySession, messageOf, SojournError, tokensOf } from '@sojourn/core/internal'
 import {
@@ -11,24 +11,24 @@ import {
   type Who,
 } from '@sojourn/wire'
 
-/** What a client can take besides the data of a session: nothing, `identity`, or `timeouts` as well. */
+/** Which session details a client's capabilities allow besides the data: none, `identity`, or also `timeouts`. */
 export type Shows = false | 'identity' | 'timeouts'
 
 export interface AnswerOptions {
-  /** Shows the login of sessions, for clients with the capability `identity`. */
+  /** The details to include, such as the login for a client with the capability `identity`. */
   readonly shows: Shows
-  /** True if the client may keep a copy. */
+  /** True if the client may cache the session. */
   readonly watched: boolean
-  /** The mark of that copy, if the client checks it. */
+  /** The version stamp of that cached copy, for a process that validates its copies by stamps. */
   readonly versionStamp?: number | undefined
 }
 
-/** Makes the answer with the result of a call. */
+/** Builds the answer that carries a call's result. */
 export const answerOf = (request: ClientRequest, result: unknown, options: AnswerOptions): Answer => {
   const { number } = request
   switch (callOf(request).gives) {
     case 'new session':
-      return shown(number, result as Session<object>, true, options)
+      return sessionAnswer(number, result as Session<object>, true, options)
     case 'boolean':
       return { type: 'counted', number, count: result ? 1 : 0 }
     case 'number':
@@ -39,7 +39,7 @@ export const answerOf = (request: ClientRequest, result: unknown, options: Answe
       return { type: 'ends', number, handles: undefined, ...(result as RecentEnds) }
     default:
       if (result === undefined) return { type: 'none', number }
-      return shown(number, result as Session<object>, false, options)
+      return sessionAnswer(number, result as Session<object>, false, options)
   }
 }
 
@@ -48,27 +48,31 @@ interface EncodedData {
   readonly objects: readonly string[]
 }
 
-/** The packed form of data that is still in memory, so that a session is packed once for many reads. */
+/** Caches the encoding of data that is still in memory, so that a session is encoded once for many reads. */
 const packed = new WeakMap<object, EncodedData>()
 
-/** Packs data. Plain frozen data cannot change, so its packed form is kept. */
-const shownOf = (data: object): EncodedData => {
-  const known = packed.get(data)
-  if (known !== undefined) return known
+/** Encodes session data. The result is cached only for plain, frozen data, which cannot change. */
+const encodedOf = (data: object): EncodedData => {
+  const cached = packed.get(data)
+  if (cached !== undefined) return cached
   const { bytes, isPlain } = packData(data)
-  const shown = { data: bytes, objects: tokensOf(data as Data) }
-  if (isPlain && Object.isFrozen(data)) packed.set(data, shown)
-  return shown
+  const encoded = { data: bytes, objects: tokensOf(data as Data) }
+  if (isPlain && Object.isFrozen(data)) packed.set(data, encoded)
+  return encoded
 }
 
-const answeredOf = ({ data, createdAt, expiresAt }: Session<object>) => ({ createdAt, expiresAt, ...shownOf(data) })
+const sessionFields = ({ data, createdAt, expiresAt }: Session<object>) => ({
+  createdAt,
+  expiresAt,
+  ...encodedOf(data),
+})
 
-/** Fills in the fields that a message needs. */
+/** Converts a login to its wire form, in which `amr` is required. */
 export const shownAuth = ({ time, acr, amr = [] }: Authenticated) => ({ time, acr, amr })
 
 const NO_TIMES: Partial<Pick<LazySession<object>, 'idleTimeoutMs' | 'livesForMs'>> = {}
 
-const whoOf = (session: Session<object>, shows: Shows, mark?: number): Who => {
+const identityOf = (session: Session<object>, shows: Shows, mark?: number): Who => {
   const { lastUsedAt, subject, device, auth, written } = session
   const lazy = session instanceof LazySession ? session : undefined
   const { idleTimeoutMs, livesForMs } = (shows === 'timeouts' && lazy) || NO_TIMES
@@ -85,16 +89,16 @@ const whoOf = (session: Session<object>, shows: Shows, mark?: number): Who => {
   }
 }
 
-/** Builds all four messages in one shape, for speed. Each message packs only its own fields. */
-const shown = (
+/** Builds all four kinds of session message in one object shape, for speed. The encoder picks each kind's fields. */
+const sessionAnswer = (
   number: number,
   session: Session<object>,
   isNew: boolean,
   { shows, watched, versionStamp: mark }: AnswerOptions,
 ) => {
   const { id, createdAt, expiresAt } = session
-  const { data, objects } = shownOf(session.data)
-  const who = shows ? whoOf(session, shows, mark) : undefined
+  const { data, objects } = encodedOf(session.data)
+  const who = shows ? identityOf(session, shows, mark) : undefined
   const type = isNew ? (who ? 'madeWho' : 'made') : who ? 'foundWho' : 'found'
   return { type, number, id, watched, createdAt, expiresAt, data, objects, who } as Answer
 }
@@ -106,15 +110,15 @@ const receipt = (number: number, { ended, regions }: EndReceipt): Answer => ({
   regions: Object.entries(regions).map(([region, state]) => ({ region, isHeld: state === 'held' })),
 })
 
-/** A UTF-16 code unit takes at most three bytes. */
+/** A UTF-16 code unit takes at most three bytes in UTF-8, so this many always fit. */
 const MAX_MESSAGE_CHARS = MAX_MESSAGE_BYTES / 4
 
-/** The error for a client. The text of an unexpected one (a bug) does not leave the server. */
+/** Returns the error to send to a client. The text of an unexpected error never leaves the server. */
 export const shownError = (error: unknown): SojournError =>
   isSojournError(error) ? error : new SojournError('STORE_FAILED', 'the server failed. Its log has the error')
 
 /**
- * Answers with an error.
+ * Builds the answer for a failed call.
  * @param shows see {@link AnswerOptions}
  */
 export const failure = (number: number, cause: unknown, shows: Shows = false): FailedAnswer => {
@@ -125,15 +129,15 @@ export const failure = (number: number, cause: unknown, shows: Shows = false): F
     type: 'failed',
     number,
     code,
-    // A client refuses a longer text, and would repeat the request.
+    // A client would reject a longer message, and then repeat the request.
     message: messageOf(error).slice(0, MAX_MESSAGE_CHARS),
-    details: session === undefined ? details : { ...details, ...sessionOf(session as Session<object>, shows) },
+    details: session === undefined ? details : { ...details, ...errorSessionOf(session as Session<object>, shows) },
   }
 }
 
-const sessionOf = (session: Session<object>, shows: Shows) => ({
-  session: { id: session.id, ...answeredOf(session) },
-  ...(shows && { who: whoOf(session, shows) }),
+const errorSessionOf = (session: Session<object>, shows: Shows) => ({
+  session: { id: session.id, ...sessionFields(session) },
+  ...(shows && { who: identityOf(session, shows) }),
 })
 
 export const refusal = (

@@ -1,33 +1,36 @@
-/** Bounds the memory of a connection, within the bound of its token, within the bound of all connections. */
+/**
+ * Nested memory budgets. A connection's budget lies within its token's, which lies within the budget of all clients, so
+ * neither one connection nor one token can exhaust the server's memory.
+ */
 
-/** Counts bytes, or items whose size does not matter. */
+/** A limit on bytes, or on a number of items. Usage also counts toward all enclosing budgets. */
 export class Budget {
-  /** The name of the limit in `clients.limits`, for messages. */
+  /** The name of the limit in `clients.limits`, for error messages. */
   readonly limit: string
   readonly max: number
-  readonly #within: Budget | undefined
-  /** Closes the connection that holds this budget, to make room. */
-  readonly #giveWay: ((over: Budget) => void) | undefined
-  readonly #parts = new Set<Budget>()
+  readonly #parent: Budget | undefined
+  /** Closes the connection that owns this budget, to free memory in an enclosing one. */
+  readonly #evict: ((over: Budget) => void) | undefined
+  readonly #children = new Set<Budget>()
   #used = 0
-  /** Ignores everything that is given back after the end. */
+  /** A closed budget has already returned everything, so it ignores later changes. */
   #isClosed = false
 
-  constructor(limit: string, max: number, within?: Budget, giveWay?: (over: Budget) => void) {
+  constructor(limit: string, max: number, parent?: Budget, evict?: (over: Budget) => void) {
     this.limit = limit
     this.max = max
-    this.#within = within
-    this.#giveWay = giveWay
-    if (within) within.#parts.add(this)
+    this.#parent = parent
+    this.#evict = evict
+    if (parent) parent.#children.add(this)
   }
 
   get used(): number {
     return this.#used
   }
 
-  /** Takes an amount from this budget and those around it. If one of them is exhausted, takes nothing and returns that one. */
+  /** Reserves an amount here and in all enclosing budgets. If one would overflow, reserves nothing and returns it. */
   take(amount: number): Budget | undefined {
-    for (let each: Budget | undefined = this; each; each = each.#within) if (each.#used + amount > each.max) return each
+    for (let each: Budget | undefined = this; each; each = each.#parent) if (each.#used + amount > each.max) return each
     this.#add(amount)
     return undefined
   }
@@ -36,15 +39,15 @@ export class Budget {
     this.#add(-amount)
   }
 
-  /** Sets the amount in use. If that exceeds a bound around this one, the largest holder gives way. */
+  /** Sets the amount in use. While that overflows an enclosing budget, evicts the largest consumer within it. */
   set(amount: number): void {
     if (amount === this.#used) return
     this.#add(amount - this.#used)
-    for (let each = this.#within; each; each = each.#within)
+    for (let each = this.#parent; each; each = each.#parent)
       while (each.#used > each.max) {
         const largest = each.#largest()
-        if (largest.#giveWay === undefined || largest.#used === 0) break
-        largest.#giveWay(each)
+        if (largest.#evict === undefined || largest.#used === 0) break
+        largest.#evict(each)
         largest.set(0)
       }
   }
@@ -52,8 +55,8 @@ export class Budget {
   #largest(): Budget {
     let found: Budget = this
     let most = -1
-    for (const part of this.#parts) {
-      const each = part.#largest()
+    for (const child of this.#children) {
+      const each = child.#largest()
       if (each.#used <= most) continue
       most = each.#used
       found = each
@@ -63,13 +66,13 @@ export class Budget {
 
   #add(amount: number): void {
     if (this.#isClosed) return
-    for (let each: Budget | undefined = this; each; each = each.#within) each.#used += amount
+    for (let each: Budget | undefined = this; each; each = each.#parent) each.#used += amount
   }
 
-  /** Gives everything back. */
+  /** Returns all of this budget's usage to the enclosing ones. */
   close(): void {
     this.#add(-this.#used)
     this.#isClosed = true
-    if (this.#within) this.#within.#parts.delete(this)
+    if (this.#parent) this.#parent.#children.delete(this)
   }
 }

@@ -1,17 +1,20 @@
-/** Holds the memory budgets of connections, tokens and all clients together. */
+/**
+ * The tree of memory budgets for one client listener. Each kind of memory has a budget for all clients, one for each
+ * token within that, and one for each connection within its token's.
+ */
 import type { Limits } from '@sojourn/core/internal'
 import type { ClientsStatus } from '@sojourn/wire'
 import { Budget } from './budget.js'
 import { type ClientLimits, WEIGHTS } from './limits.js'
 
-/** The kinds of memory. `quorums` are counted, all others are bytes. */
+/** A kind of memory. `quorums` is a count of requests, and all others are bytes. */
 export type Kept = keyof ClientsStatus['kept']
 
-type Of<T> = { readonly [kind in Kept]: T }
+type PerKind<T> = { readonly [kind in Kept]: T }
 
-/** The bounds of one connection. */
-const OWN: { readonly [kind in Kept]: (limits: ClientLimits) => readonly [name: string, max: number] } = {
-  // Unbounded, because the socket is paused after one turn of frames.
+/** The name and size of each limit for a single connection. */
+const CONNECTION_LIMITS: { readonly [kind in Kept]: (limits: ClientLimits) => readonly [name: string, max: number] } = {
+  // No limit is needed, because the socket is paused after one tick's worth of frames.
   frames: () => ['maxFrameBytes', Number.POSITIVE_INFINITY],
   requests: ({ maxInFlightBytes }) => ['maxInFlightBytes', maxInFlightBytes],
   quorums: ({ maxQuorums }) => ['maxQuorums', maxQuorums],
@@ -21,7 +24,7 @@ const OWN: { readonly [kind in Kept]: (limits: ClientLimits) => readonly [name: 
   scans: ({ maxScans }) => ['maxScans', maxScans * WEIGHTS.scan],
 }
 
-const inAll = (limits: ClientLimits, { maxPendingQuorums }: Limits): Of<Budget> => ({
+const totalBudgets = (limits: ClientLimits, { maxPendingQuorums }: Limits): PerKind<Budget> => ({
   frames: new Budget('maxFrameBytesInAll', limits.maxFrameBytesInAll),
   requests: new Budget('maxInFlightBytesInAll', limits.maxInFlightBytesInAll),
   quorums: new Budget('limits.maxPendingQuorums', maxPendingQuorums),
@@ -31,41 +34,42 @@ const inAll = (limits: ClientLimits, { maxPendingQuorums }: Limits): Of<Budget> 
   scans: new Budget('maxScansInAll', limits.maxScansInAll * WEIGHTS.scan),
 })
 
-export const KINDS = Object.keys(OWN) as readonly Kept[]
+export const KINDS = Object.keys(CONNECTION_LIMITS) as readonly Kept[]
 
-const each = <T>(make: (kind: Kept) => T): Of<T> => Object.fromEntries(KINDS.map((kind) => [kind, make(kind)])) as Of<T>
+const perKind = <T>(make: (kind: Kept) => T): PerKind<T> =>
+  Object.fromEntries(KINDS.map((kind) => [kind, make(kind)])) as PerKind<T>
 
 export class Budgets {
   readonly #limits: ClientLimits
-  readonly #all: Of<Budget>
-  /** By the names of tokens. Operators choose them, so they stay few. */
-  readonly #tokens = new Map<string, Of<Budget>>()
-  /** Times that each budget was exhausted. */
-  readonly #exceeded = each(() => 0) as { [kind in Kept]: number }
+  readonly #all: PerKind<Budget>
+  /** The budgets by token name. Operators define the tokens, so this map stays small. */
+  readonly #tokens = new Map<string, PerKind<Budget>>()
+  /** How often each kind of budget was exhausted. */
+  readonly #exceeded = perKind(() => 0) as { [kind in Kept]: number }
 
-  constructor(limits: ClientLimits, ofReplica: Limits) {
+  constructor(limits: ClientLimits, replicaLimits: Limits) {
     this.#limits = limits
-    this.#all = inAll(limits, ofReplica)
+    this.#all = totalBudgets(limits, replicaLimits)
   }
 
-  get used(): Of<number> {
-    return each((kind) => this.#all[kind].used)
+  get used(): PerKind<number> {
+    return perKind((kind) => this.#all[kind].used)
   }
 
-  get exceeded(): Of<number> {
+  get exceeded(): PerKind<number> {
     return { ...this.#exceeded }
   }
 
-  /** Counts an exhausted budget. */
+  /** Records that a budget was exhausted, for the metrics. */
   exceeds(kind: Kept): void {
     this.#exceeded[kind]++
   }
 
-  ofToken(name: string): Of<Budget> {
+  ofToken(name: string): PerKind<Budget> {
     const known = this.#tokens.get(name)
     if (known) return known
     const { maxTokenPercent } = this.#limits
-    const made = each((kind) => {
+    const budgets = perKind((kind) => {
       const all = this.#all[kind]
       return new Budget(
         `${all.limit}, of which a token has ${maxTokenPercent} %`,
@@ -73,18 +77,18 @@ export class Budgets {
         all,
       )
     })
-    this.#tokens.set(name, made)
-    return made
+    this.#tokens.set(name, budgets)
+    return budgets
   }
 
   /**
-   * Opens the budget of one connection or client.
+   * Creates the budget of one connection or client.
    * @param token undefined before the client has authenticated
-   * @param giveWay closes the connection to make room
+   * @param evict closes the connection, to free memory
    */
-  open(kind: Kept, token: string | undefined, giveWay?: (over: Budget) => void): Budget {
-    const [name, max] = OWN[kind](this.#limits)
-    const around = token === undefined ? this.#all[kind] : this.ofToken(token)[kind]
-    return new Budget(name, max, around, giveWay)
+  open(kind: Kept, token: string | undefined, evict?: (over: Budget) => void): Budget {
+    const [name, max] = CONNECTION_LIMITS[kind](this.#limits)
+    const parent = token === undefined ? this.#all[kind] : this.ofToken(token)[kind]
+    return new Budget(name, max, parent, evict)
   }
 }

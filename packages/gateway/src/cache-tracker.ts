@@ -1,4 +1,7 @@
-/** Answers the calls of one connection, and lets its client keep copies of sessions. */
+/**
+ * Runs the calls of one connection on the session API, and tracks which sessions its client may cache, so that those
+ * copies are invalidated when a session changes (ADR 26).
+ */
 import type { Call, LazySession, Session, SessionApi, SessionKey } from '@sojourn/core/internal'
 import { resolveId, SojournError } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
@@ -20,21 +23,23 @@ import { revisionOf } from './revision.js'
 import type { StampReader } from './version-stamps.js'
 import type { Watcher } from './watches.js'
 
-/** The connection, as far as copies concern it. */
+/** The parts of a connection that are needed to keep its client's cache up to date. */
 export interface Subscriber extends Watcher {
   readonly can: (capability: ClientCapability) => boolean
-  /** May drop the message. */
+  /** Sends an update to a cached copy. It is only an optimization, and may be dropped. */
   push(message: Pushed): void
   refuse(error: SojournError): void
 }
 
 /**
- * A copy ends in one of three ways. The client of a server is told of a change. Another process of the region must
- * confirm that (`holder.ts`), unless it checks marks (`marks.ts`).
+ * A cached copy is invalidated in one of three ways:
+ * - A remote client is notified of the change, and nobody waits for it.
+ * - Another process of the region is notified, and the owner waits until it confirms.
+ * - A process on the same machine checks a version stamp in a shared file before each use.
  */
 export class CacheTracker {
   readonly shows: Shows
-  /** Set for a process that must drop its copies before others see a change. */
+  /** Set for a process that must confirm invalidations before anyone else sees the change. */
   readonly readLease: ReadLease | undefined
   readonly #reader: StampReader | undefined
   readonly #host: ConnectionHost
@@ -58,38 +63,40 @@ export class CacheTracker {
   }
 
   /**
-   * Makes the call of a request. `scans.ts` answers lists.
-   * @param caller marks a call that may wait for other regions
-   * @throws the errors of the session API, and FRAME_INVALID for data that is none
+   * Runs the call in a request, and builds its answer. Lists are answered by `scans.ts` instead.
+   * @param caller set for a call that may wait for other regions, so that it can be abandoned
+   * @throws the errors of the session API, and FRAME_INVALID for invalid session data
    */
   async answer(request: ClientRequest, caller: object | undefined): Promise<Answer> {
     const { number } = request
     const call = callIn(request, caller)
-    // This region may not hear of changes to a session that others supplied.
-    const isKept = request.type === 'get' ? request.watch && caller === undefined : this.#release(call)
-    if (isKept && request.type === 'get' && !this.#reader) return this.#watched(request, call)
+    // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
+    const isCached = request.type === 'get' ? request.watch && caller === undefined : this.#release(call)
+    if (isCached && request.type === 'get' && !this.#reader) return this.#readAndWatch(request, call)
     const at = request.type === 'edit' ? request.at : undefined
     const before = at === undefined ? undefined : this.#host.latest(call.key!)
     const result = await call.on(this.#sessions)
-    const latest = isKept || before ? this.#latestOf(call, result as Session | undefined) : undefined
-    const mark = latest && isKept && this.#reader ? this.#host.versionStamps!.grant(call.key!, this.#reader) : undefined
-    const watched = mark !== undefined || (latest !== undefined && isKept && this.#grant(call.key!))
+    const latest = isCached || before ? this.#latestOf(call, result as Session | undefined) : undefined
+    const mark = latest && isCached && this.#reader ? this.#host.versionStamps!.grant(call.key!, this.#reader) : undefined
+    const watched = mark !== undefined || (latest !== undefined && isCached && this.#grant(call.key!))
     const revision = latest && before && before.written === at ? revisionOf(before, latest, mark) : undefined
     if (revision)
       return { type: 'revised', number, watched, opensUntil: (result as LazySession<object>).opensUntil, revision }
     return answerOf(request, result, { shows: this.shows, watched, versionStamp: mark })
   }
 
-  /** A process drops its copy of a session that it writes to. Returns true if it keeps the result in its place. */
+  /** A process drops its copy of a session when it writes to it. Returns true if it caches the result instead. */
   #release({ declaration, key }: Call): boolean {
     if (!(this.readLease || this.#reader) || !declaration.changes || declaration.takes[0] !== 'id') return false
     if (this.#reader) this.#host.versionStamps!.release(key!, this.#reader)
     else this.#host.watches.release(key!, this.#borrower)
-    // Copies answer reads without a level.
+    // Copies serve reads at the default level, so they are useful only if that is `local`.
     return (declaration.gives === 'session' || declaration.gives === 'session?') && this.#host.levels.read === 'local'
   }
 
-  /** Undefined if the session has changed since the call, or its shard has moved. */
+  /**
+   * Returns the stored state behind a call's result. Undefined if the session has changed since, or its shard moved.
+   */
   #latestOf(call: Call, session: Session | undefined): HeldState | undefined {
     const latest = session && this.#host.latest(call.key!)
     return latest?.written === session?.written ? latest : undefined
@@ -101,12 +108,12 @@ export class CacheTracker {
     return watch !== undefined && watches.use(key, watch)
   }
 
-  /** Reads a session, and notifies the client of the next change. */
-  async #watched(request: GetRequest, call: Call): Promise<Answer> {
+  /** Reads a session, and subscribes the client to its next change. */
+  async #readAndWatch(request: GetRequest, call: Call): Promise<Answer> {
     const { watches } = this.#host
     const { shows } = this
     const key = call.key!
-    // An older client names a session by the hash of the whole id, and would not recognise the key of an id with a secret.
+    // An older client keys its cache by the hash of the whole id, so it would miss invalidations of ids with a secret.
     const watch = shows || resolveId(request.id).secret === undefined ? watches.watch(key, this.#borrower) : undefined
     try {
       const result = await call.on(this.#sessions)
@@ -117,7 +124,7 @@ export class CacheTracker {
     }
   }
 
-  /** The connection has ended. @param isForGood the client said that it will not return */
+  /** Handles the end of the connection. @param isForGood true if the client announced that it will not reconnect */
   ended(isForGood: boolean): void {
     const forget = () => this.#host.watches.forget(this.#borrower)
     if (this.#reader) this.#host.versionStamps!.leave(this.#reader)

@@ -1,4 +1,7 @@
-/** Makes the calls of one HTTP request, and sends each answer as a line of JSON when it is there. */
+/**
+ * Serves one `POST /calls` request. It runs the calls in the body concurrently, and streams each answer back as a line
+ * of JSON as soon as it is ready. The listener counts and limits an exchange like a connection.
+ */
 import type { ServerResponse } from 'node:http'
 import type { Call, Clock, SessionApi } from '@sojourn/core/internal'
 import { CALLER, isSojournError, SojournError } from '@sojourn/core/internal'
@@ -23,7 +26,7 @@ export type CallsBody = JsonOf<typeof CALLS_BODY>
 interface KnownReplies {
   readonly key: string
   readonly memory: ClientMemory
-  /** True if the server received the request before. */
+  /** True if the server has received this request before, so it is a retry. */
   readonly isKnown: boolean
 }
 
@@ -36,14 +39,14 @@ export class CallExchange implements Connected, Asker {
   readonly #token: string
   readonly #sessions: SessionApi
   readonly #holdings: ConnectionQuota
-  /** Set for a request that has a name, and writes. */
+  /** The reply cache entry of this request. Only a named request that contains writes has one. */
   #replies: KnownReplies | undefined
   #inFlight = 0
-  /** When the client last took a part of its answers, or the first one was sent, monotonic. */
+  /** The monotonic time at which the client last read output, or at which unread output began to wait. */
   #readAt = 0
-  /** Lists that wait for the client to read. */
-  #waiting: (() => void)[] = []
-  #isGathering = false
+  /** Resumes the lists that are paused until the client reads more. */
+  #pausedLists: (() => void)[] = []
+  #isCorked = false
   #isEnded = false
 
   constructor(host: ConnectionHost, response: ServerResponse, bearer: Bearer, token: string) {
@@ -62,12 +65,12 @@ export class CallExchange implements Connected, Asker {
     return this.#inFlight
   }
 
-  /** A client that waits for its answers has nothing to say. One that does not read them is silent. */
+  /** A client that waits for answers is never considered silent. One that does not read them is. */
   get heardAt(): number {
     return this.#response.writableLength === 0 ? Number.POSITIVE_INFINITY : this.#readAt
   }
 
-  /** @param bytes of the body that are not handled yet */
+  /** @param bytes the part of the body that is being received and has not been handled yet */
   receiving(bytes: number): void {
     this.#holdings.receiving(bytes)
   }
@@ -81,42 +84,43 @@ export class CallExchange implements Connected, Asker {
     const maxBytes = limits.maxFrameBytes
     this.#write(lineOf({ server, region, now: now(), maxBytes, hasLists: true, ...this.#sessions.lifetimes() }))
     if (calls.length === 0) this.#response.end()
-    for (const [number, call] of calls.entries()) void this.#make(call, number, body, bytes / calls.length)
+    for (const [number, call] of calls.entries()) void this.#runCall(call, number, body, bytes / calls.length)
   }
 
-  /** Remembers the answers to the writes of a request. */
-  #enter(name: string | undefined): KnownReplies | undefined {
+  /** Opens the request's entry in the reply cache, which stores the answers to its writes for a retry. */
+  #openReplies(name: string | undefined): KnownReplies | undefined {
     if (this.#replies || name === undefined) return this.#replies
     const key = `${name} ${this.#bearer.name}`
     this.#replies = { key, ...this.#host.requestReplies.enter(key, this.#bearer.name) }
     return this.#replies
   }
 
-  /** False if this server, or another one, may have received the request before. */
+  /** Returns false if this server or another one may have received the request before. */
   #isNew({ server, ageMs }: CallsBody): boolean {
     const { clock, limits, requestReplies } = this.#host
     if (ageMs === undefined) return true
     return server !== undefined && !requestReplies.mayHaveForgotten(clock.monotonic() - ageMs - limits.maxSilenceMs)
   }
 
-  /** Makes a call, and sends its answer. @param bytes its share of the body */
-  async #make(json: unknown, number: number, body: CallsBody, bytes: number): Promise<void> {
+  /** Runs one call, and sends its answer. @param bytes the call's share of the body, for memory accounting */
+  async #runCall(json: unknown, number: number, body: CallsBody, bytes: number): Promise<void> {
     const { totals, failed } = this.#host
     let memory: ClientMemory | undefined
     let answer: Omit<JsonAnswer, 'call'>
     totals.requests++
     try {
-      const asked = callFromJson(json)
-      const { repeat } = asked.declaration
-      if (repeat === 'same server' || repeat === 'anywhere') memory = this.#enter(body.name)?.memory
+      const call = callFromJson(json)
+      const { repeat } = call.declaration
+      if (repeat === 'same server' || repeat === 'anywhere') memory = this.#openReplies(body.name)?.memory
       if (memory && this.#replies?.isKnown) {
-        if (!memory.again(number, this)) throw lost(asked, 'and the server no longer has its answer')
+        if (!memory.again(number, this)) throw connectionLost(call, 'and the server no longer has its answer')
         totals.answeredFromMemory++
         return
       }
       memory?.begin(number, this)
-      if (repeat === 'same server' && !this.#isNew(body)) throw lost(asked, 'and another server may have received it')
-      answer = { result: await this.#perform(asked, number, bytes, memory ?? this) }
+      if (repeat === 'same server' && !this.#isNew(body))
+        throw connectionLost(call, 'and another server may have received it')
+      answer = { result: await this.#perform(call, number, bytes, memory ?? this) }
     } catch (error) {
       if (!isSojournError(error)) failed(error)
       answer = { error: errorToJson(shownError(error)) }
@@ -127,7 +131,8 @@ export class CallExchange implements Connected, Asker {
   }
 
   /**
-   * @param caller waits for other regions
+   * Admits a call, and runs it on the session API.
+   * @param caller identifies the call while it waits for other regions, so that it can be abandoned
    * @throws SCOPE_REFUSED, OVERLOADED, and the errors of the session API
    */
   async #perform(call: Call, number: number, bytes: number, caller: object): Promise<unknown> {
@@ -143,13 +148,13 @@ export class CallExchange implements Connected, Asker {
     }
   }
 
-  /** Sends a list as fast as the client reads it. */
+  /** Streams a list no faster than the client reads it. */
   async #list(items: AsyncIterable<object>, number: number): Promise<void> {
     this.#holdings.scan()
     try {
       for await (const item of items) {
         this.#write(lineOf({ call: number, item: itemToJson(item) }))
-        if (this.#response.writableNeedDrain) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+        if (this.#response.writableNeedDrain) await new Promise<void>((resolve) => this.#pausedLists.push(resolve))
         if (this.#isEnded) return
       }
     } finally {
@@ -166,33 +171,33 @@ export class CallExchange implements Connected, Asker {
     if (this.#isEnded) return
     const { clock, totals } = this.#host
     if (this.#response.writableLength === 0) this.#readAt = clock.monotonic()
-    if (!this.#isGathering) this.#gather(clock)
+    if (!this.#isCorked) this.#cork(clock)
     totals.bytesOut += line.length
-    this.#response.write(line, () => this.#taken())
+    this.#response.write(line, () => this.#onFlushed())
     this.#holdings.unread(this.#response.writableLength)
   }
 
-  /** Sends the answers of this turn and of its promises together. */
-  #gather(clock: Clock): void {
-    this.#isGathering = true
+  /** Corks the response, so that the answers of this tick and its microtasks are sent together. */
+  #cork(clock: Clock): void {
+    this.#isCorked = true
     this.#response.cork()
     clock.soon(() => {
-      this.#isGathering = false
+      this.#isCorked = false
       if (!this.#response.writableEnded) this.#response.uncork()
     })
   }
 
-  /** The client has taken a line. */
-  #taken(): void {
+  /** Called when a line has been flushed to the client. */
+  #onFlushed(): void {
     this.#readAt = this.#host.clock.monotonic()
     this.#holdings.unread(this.#response.writableLength)
   }
 
   #resume(): void {
-    for (const resume of this.#waiting.splice(0)) resume()
+    for (const resume of this.#pausedLists.splice(0)) resume()
   }
 
-  /** The request ends by itself. */
+  /** Does nothing, because an HTTP request finishes by itself. */
   drain(): void {}
 
   recheck(): void {
@@ -222,7 +227,7 @@ export class CallExchange implements Connected, Asker {
   }
 }
 
-const lost = ({ name }: Call, why: string): SojournError =>
+const connectionLost = ({ name }: Call, why: string): SojournError =>
   new SojournError('CONNECTION_LOST', `${name}: the connection ended before the answer came, ${why}`, {
     mayHaveApplied: true,
   })

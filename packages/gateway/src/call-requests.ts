@@ -1,4 +1,7 @@
-/** Answers `POST /calls`: calls of clients that cannot keep a connection, such as edge functions. */
+/**
+ * The HTTP endpoint `POST /calls`, for clients that cannot keep a connection open, such as edge functions. It
+ * authenticates and validates a request, and then hands it to a `CallExchange`.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatusOf, isSojournError, SojournError } from '@sojourn/core/internal'
 import { parseJson, type RequestHandler, readBody } from '@sojourn/net'
@@ -8,10 +11,10 @@ import { CallExchange } from './call-exchange.js'
 import type { ConnectionHost } from './connection-host.js'
 import type { Connections } from './connections.js'
 
-/** The status for a request that another server should get (RFC 9110). */
+/** 421 Misdirected Request (RFC 9110): the request is a retry that was meant for another server. */
 const MISDIRECTED = 421
 
-/** Even a refused call costs an answer, so a body with too many is refused as a whole. @throws OVERLOADED */
+/** Rejects a body with too many calls as a whole, because even a rejected call costs an answer. @throws OVERLOADED */
 const checkCount = (body: unknown, limit: number): void => {
   const { calls } = (body ?? {}) as { readonly calls?: unknown }
   if (!Array.isArray(calls) || calls.length <= limit) return
@@ -38,7 +41,7 @@ export class CallRequests implements RequestHandler {
 
   async #serve(request: IncomingMessage, response: ServerResponse, authenticated: () => void): Promise<void> {
     const { headers, method } = request
-    // Browsers add an origin. They must not have a token of a server.
+    // Only browsers send Origin, and a web page must never hold a server token.
     if (headers.origin !== undefined)
       throw new SojournError('SCOPE_REFUSED', 'web pages cannot call a server of sessions')
     if (method !== 'POST') throw new SojournError('FRAME_INVALID', `${CALLS_PATH} takes POST requests`)

@@ -1,4 +1,8 @@
-/** The interfaces between the listener and the connections of clients. */
+/**
+ * The interfaces between the client listener and its connections. `Connected` is a WebSocket connection or HTTP
+ * exchange as the listener sees it, and `ConnectionHost` has the shared state and services that the listener gives to
+ * each.
+ */
 import type { Clock, SessionApi, SessionKey, SojournError } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import type { ProtocolOffer, ShardOwners } from '@sojourn/wire'
@@ -12,15 +16,15 @@ import type { VersionStamps } from './version-stamps.js'
 import type { Watches } from './watches.js'
 
 export interface Connected {
-  /** When the latest frame arrived, monotonic. */
+  /** The monotonic time at which the latest frame arrived. */
   readonly heardAt: number
-  /** Unanswered requests. */
+  /** The number of unanswered requests. */
   readonly inFlight: number
-  /** The client has another connection to the region, so it can do without this one. */
+  /** True for a shortcut to a shard's owner. The client also has a main connection, so this one is expendable. */
   readonly isDirect?: boolean
-  /** Tells the client which server runs each shard. */
+  /** Sends the client the current owner of each shard. */
   showOwners?(): void
-  /** Asks the client to leave, because the server is stopping. */
+  /** Asks the client to disconnect, because the server is stopping. */
   drain(): void
   /** Checks the token again. Closes the connection if it is no longer valid, and applies its new scope otherwise. */
   recheck(): void
@@ -30,38 +34,38 @@ export interface Connected {
 }
 
 export interface ConnectionHost {
-  /** The sessions that a client may call. */
+  /** Returns the session API that serves a token's calls. */
   readonly sessionsFor: (bearer: Bearer) => SessionApi
   readonly clock: Clock
-  /** The clock that sessions expire by. */
+  /** The time on the clock by which sessions expire. */
   readonly now: () => number
   readonly limits: ClientLimits
   readonly tokens: TokenBook
   readonly budgets: Budgets
   readonly replyCache: ReplyCache
-  /** The answers to HTTP requests, which are a client each. */
+  /** The reply cache for HTTP requests, each of which counts as a separate client. */
   readonly requestReplies: ReplyCache
   readonly watches: Watches
-  /** Returns false while another process may change the sessions of this one, which then grants no copies. */
+  /** Returns false while another process may change this one's sessions. No cached copies are granted then. */
   readonly mayGrant: () => boolean
-  /** Set between the processes of a region. */
+  /** The version stamps of cached copies. Set only on the listener for other processes of the region. */
   readonly versionStamps: VersionStamps | undefined
-  /** See `HeldStates.latest`. Undefined also if this process does not run the session. */
+  /** See `HeldStates.latest`. Also undefined if this process does not run the session's shard. */
   readonly latest: (key: SessionKey) => HeldState | undefined
   readonly totals: ClientTotals
-  /** A random id for each listener. */
+  /** A random id that is new for each listener, by which clients recognize the server. */
   readonly server: string
   readonly region: string
-  /** The offer to a client that offers this. */
+  /** Returns this server's protocol offer, given the client's. */
   readonly protocolOffer: (theirs: ProtocolOffer) => ProtocolOffer
   readonly levels: DefaultLevels
   readonly owners: () => ShardOwners
   readonly isDraining: () => boolean
-  /** A client has authenticated. @throws OVERLOADED if there are too many */
+  /** Registers a client that has authenticated. @throws OVERLOADED if there are too many */
   readonly admit: (connection: Connected) => void
   readonly ended: (connection: Connected) => void
-  /** Answers the calls that wait for other regions for this caller, because it is gone. */
+  /** Stops the calls of a departed caller from waiting for other regions. */
   readonly abandon: (caller: object) => void
-  /** Reports an unexpected error: a bug. */
+  /** Reports an unexpected error, which means a bug. */
   readonly failed: (error: unknown) => void
 }

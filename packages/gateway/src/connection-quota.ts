@@ -1,4 +1,7 @@
-/** Admits the calls of one connection, and accounts for the memory that it uses. */
+/**
+ * The quota of one connection or HTTP exchange. It admits calls by token scope and limits, and charges the connection's
+ * memory (frames, requests, answers, watches and scans) to the listener's budgets.
+ */
 import type { CallDeclaration, CallOptions, Level } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { Budget } from './budget.js'
@@ -6,20 +9,20 @@ import type { Budgets, Kept } from './budgets.js'
 import { type ClientLimits, WEIGHTS } from './limits.js'
 import { allows, type Bearer } from './tokens.js'
 
-/** An admitted request. */
+/** The resources reserved for an admitted request, which `answered` releases. */
 export interface Admitted {
   readonly bytes: number
-  /** True if it may wait for other regions. */
+  /** True if the request may wait for other regions. */
   readonly isQuorum: boolean
 }
 
-/** The levels of calls that name none. */
+/** The consistency levels for calls that specify none. */
 export interface DefaultLevels {
   readonly read: Level
   readonly write: Level
 }
 
-/** The options of a call that decide if it waits for other regions. */
+/** The call options that decide whether it waits for other regions. */
 type Levels = Pick<CallOptions, 'read' | 'write' | 'after'>
 
 interface HoldingsHost {
@@ -31,21 +34,21 @@ interface HoldingsHost {
 export class ConnectionQuota {
   readonly #host: HoldingsHost
   readonly #budgets: Budgets
-  readonly #giveWay: (error: SojournError) => void
+  readonly #evict: (error: SojournError) => void
   #frames: Budget
   #answers: Budget
   #requests: Budget | undefined
   #quorums: Budget | undefined
   #watches: Budget | undefined
   #scans: Budget | undefined
-  #underWay = 0
+  #inFlight = 0
   #isClosed = false
 
-  /** @param giveWay closes the connection, when a budget is exceeded and this connection uses the most of it */
-  constructor(host: HoldingsHost, giveWay: (error: SojournError) => void) {
+  /** @param evict closes the connection when a shared budget overflows and this connection uses the most of it */
+  constructor(host: HoldingsHost, evict: (error: SojournError) => void) {
     this.#host = host
     this.#budgets = host.budgets
-    this.#giveWay = giveWay
+    this.#evict = evict
     this.#frames = this.#open('frames', undefined)
     this.#answers = this.#open('answers', undefined)
   }
@@ -54,7 +57,7 @@ export class ConnectionQuota {
     return this.#budgets.open(kind, token, (over) => {
       this.#budgets.exceeds(kind)
       const what = kind === 'frames' ? 'frames are incomplete or unread' : 'answers are unread'
-      this.#giveWay(
+      this.#evict(
         new SojournError('OVERLOADED', `${over.max} bytes of ${what}, and most are of this client (${over.limit})`, {
           limit: over.max,
         }),
@@ -62,12 +65,12 @@ export class ConnectionQuota {
     })
   }
 
-  /** Admitted calls without an answer. */
+  /** The number of admitted calls that have not been answered. */
   get inFlight(): number {
-    return this.#underWay
+    return this.#inFlight
   }
 
-  /** The client has authenticated, so the budget of its token applies. */
+  /** Moves the connection under its token's budgets, once the client has authenticated. */
   join(token: string): void {
     const { used } = this.#frames
     this.#frames.close()
@@ -81,18 +84,18 @@ export class ConnectionQuota {
     this.#frames.set(used)
   }
 
-  /** @param bytes of incomplete or unread frames. May close the connection */
+  /** Records the size of incomplete and unhandled frames. This may close the connection. */
   receiving(bytes: number): void {
     if (!this.#isClosed) this.#frames.set(bytes)
   }
 
-  /** @param bytes of answers that the client has not read. May close the connection */
+  /** Records the size of the answers that the client has not read. This may close the connection. */
   unread(bytes: number): void {
     if (!this.#isClosed) this.#answers.set(bytes)
   }
 
   /**
-   * The admission of every call, over a socket or HTTP: the scope of its token, then the limits of the client.
+   * Admits a call, whether it came over a socket or HTTP. Checks the token's scope first, and then the limits.
    * @param dataBytes the size of the call's data
    * @throws SCOPE_REFUSED, OVERLOADED
    */
@@ -100,7 +103,7 @@ export class ConnectionQuota {
     if (!allows(scope, call.scope))
       throw new SojournError('SCOPE_REFUSED', `${call.name} needs the scope ${call.scope}, and the token has ${scope}`)
     const { maxInFlight } = this.#host.limits
-    if (this.#underWay >= maxInFlight)
+    if (this.#inFlight >= maxInFlight)
       throw new SojournError('OVERLOADED', `${maxInFlight} requests of this client are unanswered (maxInFlight)`, {
         limit: maxInFlight,
       })
@@ -115,7 +118,7 @@ export class ConnectionQuota {
       if (admitted.isQuorum) this.#quorums!.give(1)
       throw error
     }
-    this.#underWay++
+    this.#inFlight++
     return admitted
   }
 
@@ -132,11 +135,11 @@ export class ConnectionQuota {
   answered({ bytes, isQuorum }: Admitted): void {
     this.#requests!.give(bytes)
     if (isQuorum) this.#quorums!.give(1)
-    this.#underWay--
+    this.#inFlight--
     if (this.#isClosed) this.#closeRequests()
   }
 
-  /** Returns false if no more session can be watched. */
+  /** Reserves the memory for watching one more session. Returns false if there is none left. */
   watch(): boolean {
     const full = this.#watches!.take(WEIGHTS.watch)
     if (full) this.#budgets.exceeds('watches')
@@ -147,7 +150,7 @@ export class ConnectionQuota {
     this.#watches!.give(WEIGHTS.watch)
   }
 
-  /** @throws OVERLOADED */
+  /** Reserves the memory for a scan, until `scanned` is called. @throws OVERLOADED */
   scan(): void {
     const full = this.#scans!.take(WEIGHTS.scan)
     if (full === undefined) return
@@ -162,7 +165,7 @@ export class ConnectionQuota {
     this.#scans!.give(WEIGHTS.scan)
   }
 
-  /** The connection has ended. Its open requests are still being answered. */
+  /** Releases the budgets when the connection ends. Requests in flight stay charged until they finish. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -171,16 +174,16 @@ export class ConnectionQuota {
   }
 
   #closeRequests(): void {
-    if (this.#underWay > 0) return
+    if (this.#inFlight > 0) return
     this.#requests?.close()
     this.#quorums?.close()
   }
 }
 
-/** True if a call may wait for other regions. */
+/** Returns true if a call may wait for other regions. */
 const waitsForOthers = ({ waits }: CallDeclaration, { read, write, after }: Levels, levels: DefaultLevels): boolean => {
   if (waits === 'none' || waits === 'any') return waits === 'any'
-  return after !== undefined || isAbove((waits === 'read' ? read : write) ?? levels[waits])
+  return after !== undefined || isAboveLocal((waits === 'read' ? read : write) ?? levels[waits])
 }
 
-const isAbove = (level: Level): boolean => level !== 'local' && level !== 1
+const isAboveLocal = (level: Level): boolean => level !== 'local' && level !== 1

@@ -1,4 +1,8 @@
-/** Serves one connection of a client. */
+/**
+ * The server side of one client's WebSocket connection. It authenticates the client, admits each request against the
+ * limits, runs it on the session API, and batches the answers into frames. Answers to writes also go into the reply
+ * cache, so that a write that is retried after a reconnect is not applied twice.
+ */
 import type { ErrorCode, SessionKey, Timer } from '@sojourn/core/internal'
 import { ByteWriter, isSojournError, SojournError } from '@sojourn/core/internal'
 import { FrameBatch, type SocketConnection, type SocketHandler } from '@sojourn/net'
@@ -37,42 +41,42 @@ const NO_TOKEN = 'the client sent no token. Set the option token to one that the
 
 const CAPABILITIES = spokenInRegion(protocolOfferOf(CLIENT_DIALECT), false).capabilities as readonly ClientCapability[]
 
-/** Encodes answers that the reply cache keeps. */
+/** A shared buffer for encoding the answers that go into the reply cache. */
 const scratch = new ByteWriter(4_096)
 
 export class ClientConnection implements SocketHandler, Connected, Subscriber, Asker {
   heardAt: number
   readonly #host: ConnectionHost
   readonly #socket: SocketConnection
-  readonly #patience: Timer
-  /** Collects the answers of one turn in one frame. */
+  readonly #authTimer: Timer
+  /** Collects the answers of one tick into one frame. */
   readonly #batch: FrameBatch
   readonly #holdings: ConnectionQuota
   readonly #incoming: Incoming
-  /** Set when the client has authenticated. */
+  /** These three are set once the client has authenticated. */
   #lender: CacheTracker | undefined
   #scans: Scans | undefined
   #bearer: Bearer | undefined
-  /** The version and capabilities of the connection. */
+  /** The negotiated protocol version and capabilities. */
   #agreement: Agreement | undefined
-  #lacking = CAPABILITIES
+  #missingCapabilities = CAPABILITIES
   #token = ''
   #name = ''
   #memory: ClientMemory | undefined
   #isEnded = false
-  #changed: SessionKey[] = []
+  #changedKeys: SessionKey[] = []
 
   constructor(host: ConnectionHost, socket: SocketConnection) {
     this.#host = host
     this.#socket = socket
     this.heardAt = host.clock.monotonic()
-    this.#holdings = new ConnectionQuota(host, (error) => this.#giveWay(error))
+    this.#holdings = new ConnectionQuota(host, (error) => this.#evict(error))
     this.#incoming = new Incoming({
       clock: host.clock,
       socket,
       maxBufferedBytes: host.limits.maxBufferedBytes,
-      heard: (message) => this.#heard(message),
-      failed: (error) => this.#misheard(error),
+      heard: (message) => this.#onMessage(message),
+      failed: (error) => this.#onFrameError(error),
       holds: (bytes) => this.#holdings.receiving(bytes),
     })
     this.#batch = new FrameBatch({
@@ -82,7 +86,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
       turned: () => this.#incoming.turned(),
       flush: () => this.#flush(),
     })
-    this.#patience = host.clock.after(host.limits.maxSilenceMs, () =>
+    this.#authTimer = host.clock.after(host.limits.maxSilenceMs, () =>
       this.refuse(new SojournError('LINK_TIMEOUT', 'the client sent no token in time')),
     )
   }
@@ -108,14 +112,14 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#incoming.receiving(bytes)
   }
 
-  #misheard(error: unknown): void {
-    this.#failed(error)
+  #onFrameError(error: unknown): void {
+    this.#reportIfBug(error)
     this.refuse(
       isSojournError(error) ? error : new SojournError('FRAME_INVALID', 'the server failed to handle the frame'),
     )
   }
 
-  #heard(message: FromClient): void {
+  #onMessage(message: FromClient): void {
     if (this.#bearer === undefined || this.#memory === undefined) {
       if (message.type !== 'join')
         throw new SojournError('FRAME_UNEXPECTED', 'the first frame of a client must be a join')
@@ -127,7 +131,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
         throw new SojournError('FRAME_UNEXPECTED', 'the client has joined already')
       case 'ping':
         this.#lender?.readLease?.pinged()
-        this.#say({ type: 'pong', number: message.number, clock: this.#host.now() })
+        this.#send({ type: 'pong', number: message.number, clock: this.#host.now() })
         break
       case 'settled':
         this.#memory.settle(message.below)
@@ -139,23 +143,23 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
         this.#lender?.readLease?.confirmed(message.changes)
         break
       default:
-        this.#ask(message, this.#memory, this.#bearer)
+        this.#onRequest(message, this.#memory, this.#bearer)
     }
   }
 
   /** @throws FRAME_INVALID, LINK_VERSION, TOKEN_REFUSED, OVERLOADED */
-  #join({ magic, client, token, ...theirs }: Join): void {
+  #join({ magic, client, token, ...offer }: Join): void {
     const { protocolOffer, tokens, replyCache, totals, sessionsFor } = this.#host
     if (magic !== CLIENT_MAGIC) throw new SojournError('FRAME_INVALID', 'this is not a Sojourn client')
-    const agreement = negotiate(protocolOffer(theirs), theirs)
+    const agreement = negotiate(protocolOffer(offer), offer)
     const bearer = tokens.check(token)
     if (bearer === undefined)
       throw new SojournError('TOKEN_REFUSED', token === '' ? NO_TOKEN : 'the server does not know the token')
     this.#agreement = agreement
-    this.#lacking = CAPABILITIES.filter((capability) => !this.can(capability))
+    this.#missingCapabilities = CAPABILITIES.filter((capability) => !this.can(capability))
     this.#host.admit(this)
     this.#socket.authenticated()
-    this.#patience.cancel()
+    this.#authTimer.cancel()
     this.#bearer = bearer
     this.#token = token
     this.#name = `${client} ${bearer.name}`
@@ -166,29 +170,29 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     const { memory, isKnown } = replyCache.enter(this.#name, bearer.name)
     this.#memory = memory
     totals.accepted++
-    this.#say(welcomeTo(this.#host, agreement, sessions, isKnown ? memory.seen : undefined))
+    this.#send(welcomeTo(this.#host, agreement, sessions, isKnown ? memory.seen : undefined))
     this.showOwners()
     if (this.#host.isDraining()) this.drain()
   }
 
   readonly can = (capability: ClientCapability): boolean => this.#agreement?.capabilities.includes(capability) === true
 
-  #ask(request: ClientRequest, memory: ClientMemory, bearer: Bearer): void {
+  #onRequest(request: ClientRequest, memory: ClientMemory, bearer: Bearer): void {
     const { totals } = this.#host
     const { number } = request
-    for (const capability of this.#lacking)
+    for (const capability of this.#missingCapabilities)
       if (needs(request, capability))
         throw new SojournError('FRAME_UNEXPECTED', `the two sides have not agreed on the capability ${capability}`)
     totals.requests++
     const call = callOf(request)
-    // Repeated, these are done again; or they belong to a lost connection. No answer of them is kept.
+    // These calls are either safe to run again, or tied to one connection. Their answers need not be cached.
     const isRepeatable = call.repeat === 'freely' || call.repeat === 'never'
     const isNew = number > memory.seen
     if (isNew) memory.seen = number
     else if (!isRepeatable) {
       if (memory.again(number, this)) totals.answeredFromMemory++
       else
-        this.#say(
+        this.#send(
           refusal(number, 'CONNECTION_LOST', 'the server received this write before and no longer has its answer', {
             mayHaveApplied: true,
           }),
@@ -199,30 +203,30 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     try {
       admitted = this.#holdings.admit(bearer, call, wireOptionsIn(request), dataBytes(request))
     } catch (error) {
-      this.#say(failure(number, error))
+      this.#send(failure(number, error))
       return
     }
     if (isRepeatable) this.#answer(request, admitted)
-    else this.#write(request, memory, admitted)
+    else this.#answerWrite(request, memory, admitted)
   }
 
   #answer(request: ClientRequest, admitted: Admitted): void {
     this.#answerOf(request, admitted).then(
       (answer) => {
         this.#holdings.answered(admitted)
-        this.#say(answer)
+        this.#send(answer)
       },
       (error: unknown) => {
         this.#holdings.answered(admitted)
-        this.#failed(error)
-        this.#say(failure(request.number, error, this.#lender!.shows))
+        this.#reportIfBug(error)
+        this.#send(failure(request.number, error, this.#lender!.shows))
       },
     )
   }
 
   #answerOf(request: ClientRequest, { isQuorum }: Admitted): Promise<FromServer> {
     if (callOf(request).gives === 'list') return this.#scans!.answer(request as ScanRequest)
-    // A repeated read is done again, so its waiting ends with the connection.
+    // A retried read runs again, so it can stop waiting for other regions when this connection ends.
     return this.#lender!.answer(request, isQuorum ? this : undefined)
   }
 
@@ -234,7 +238,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#holdings.unwatch()
   }
 
-  #write(request: ClientRequest, memory: ClientMemory, admitted: Admitted): void {
+  #answerWrite(request: ClientRequest, memory: ClientMemory, admitted: Admitted): void {
     const { number } = request
     memory.begin(number, this)
     const end = (answer: FromServer) => {
@@ -243,12 +247,12 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
       memory.end(number, this, scratch.finish())
     }
     this.#lender!.answer(request, admitted.isQuorum ? memory : undefined).then(end, (error: unknown) => {
-      this.#failed(error)
+      this.#reportIfBug(error)
       end(failure(number, error, this.#lender!.shows))
     })
   }
 
-  #failed(error: unknown): void {
+  #reportIfBug(error: unknown): void {
     if (!isSojournError(error)) this.#host.failed(error)
   }
 
@@ -262,31 +266,31 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   changed(key: SessionKey): Promise<void> | undefined {
     if (!this.#isEnded) {
       this.#host.totals.invalidations++
-      this.#changed.push(key)
+      this.#changedKeys.push(key)
       this.#batch.written()
     }
     return this.#lender?.readLease?.take()
   }
 
   push(message: Pushed): void {
-    // A process that does not read would only get outdated states.
+    // Skip a process that is not reading, because the update would be outdated when it arrives.
     if (this.#socket.bufferedBytes > 0) return
-    // After the answers of this turn, for which somebody waits.
-    this.#host.clock.endOfTurn(() => this.#say(message))
+    // Send it after this tick's answers, because callers are waiting for those.
+    this.#host.clock.endOfTurn(() => this.#send(message))
   }
 
-  #say(message: FromServer): void {
+  #send(message: FromServer): void {
     if (this.#isEnded) return
-    // A client must hear of a change before an answer that was read after it.
+    // A client must receive an invalidation before any answer that was read after the change.
     this.#sendChanges()
     writeFromServer(this.#batch.out, message)
     this.#batch.written()
   }
 
   #sendChanges(): void {
-    if (this.#changed.length === 0) return
-    writeFromServer(this.#batch.out, { type: 'changed', keys: this.#changed })
-    this.#changed = []
+    if (this.#changedKeys.length === 0) return
+    writeFromServer(this.#batch.out, { type: 'changed', keys: this.#changedKeys })
+    this.#changedKeys = []
     this.#lender?.readLease?.sent()
   }
 
@@ -308,11 +312,11 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   }
 
   showOwners(): void {
-    if (this.can('shards')) this.#say({ type: 'shards', ...this.#host.owners() })
+    if (this.can('shards')) this.#send({ type: 'shards', ...this.#host.owners() })
   }
 
   drain(): void {
-    if (this.#bearer) this.#say({ type: 'drain' })
+    if (this.#bearer) this.#send({ type: 'drain' })
     else this.refuse(new SojournError('LINK_CLOSED', 'the server is stopping'))
   }
 
@@ -325,13 +329,13 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
 
   refuse(error: SojournError): void {
     if (this.#isEnded) return
-    this.#count(error.code)
+    this.#countRefusal(error.code)
     this.#end()
     this.#socket.close(error.message)
   }
 
-  /** Closes the connection at once, without waiting for a client that reads nothing or sends without end. */
-  #giveWay(error: SojournError): void {
+  /** Closes the socket at once, because a client that never reads or never stops sending would not close it. */
+  #evict(error: SojournError): void {
     this.refuse(error)
     this.#socket.destroy()
   }
@@ -341,24 +345,24 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#socket.destroy()
   }
 
-  /** @param why the reason that the client gave, or the fault of the connection */
+  /** @param why the client's close reason, or a description of the connection's failure */
   closed(why: string, code?: ErrorCode): void {
-    if (code && !this.#isEnded) this.#count(code)
+    if (code && !this.#isEnded) this.#countRefusal(code)
     this.#end(why.startsWith('CLIENT_CLOSED'))
     this.#host.ended(this)
   }
 
-  #count(code: ErrorCode): void {
+  #countRefusal(code: ErrorCode): void {
     const { refused } = this.#host.totals
     refused[code] = (refused[code] ?? 0) + 1
   }
 
-  /** @param isForGood the client said that it will not return */
+  /** @param isForGood true if the client announced that it will not reconnect */
   #end(isForGood = false): void {
     if (this.#isEnded) return
     this.#isEnded = true
     this.#incoming.close()
-    this.#patience.cancel()
+    this.#authTimer.cancel()
     const { replyCache, clock, abandon } = this.#host
     this.#scans?.leaveAll()
     this.#lender?.ended(isForGood)

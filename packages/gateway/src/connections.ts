@@ -1,4 +1,7 @@
-/** Keeps track of all client connections, and closes them. */
+/**
+ * The registry of a listener's client connections. It enforces `maxConnections`, closes silent connections, and drains
+ * all of them at shutdown.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '@sojourn/core/internal'
 import { type Pause, pause, SojournError } from '@sojourn/core/internal'
@@ -6,16 +9,16 @@ import type { ShardOwners } from '@sojourn/wire'
 import type { Connected } from './connection-host.js'
 import type { ClientLimits } from './limits.js'
 
-/** How long a client may take to leave a connection that gives way. */
+/** How long a client has to close a direct connection whose slot another client needs. */
 const LEAVE_MS = 5_000
 
 export class Connections {
   readonly #clock: Clock
   readonly #limits: ClientLimits
   readonly #connections = new Set<Connected>()
-  /** The authenticated ones. */
-  readonly #known = new Set<Connected>()
-  /** Until this process knows more, clients send all calls to it. */
+  /** The connections that have authenticated. */
+  readonly #authenticated = new Set<Connected>()
+  /** The owner of each shard. While this is empty, clients send all their calls to this process. */
   #owners: ShardOwners = { urls: [], owners: [] }
   #draining: Pause | undefined
   isDraining = false
@@ -26,10 +29,10 @@ export class Connections {
   }
 
   get known(): number {
-    return this.#known.size
+    return this.#authenticated.size
   }
 
-  /** Unanswered requests of all connections. */
+  /** The number of unanswered requests on all connections. */
   get inFlight(): number {
     return [...this.#connections].reduce((sum, { inFlight }) => sum + inFlight, 0)
   }
@@ -39,20 +42,23 @@ export class Connections {
     return connection
   }
 
-  /** A client has authenticated. A direct connection gives way to others. @throws OVERLOADED if there are too many */
+  /**
+   * Registers an authenticated client. At the limit, a main connection displaces a direct one, which is only a
+   * shortcut. @throws OVERLOADED if there are too many
+   */
   admit(connection: Connected): void {
     const { maxConnections } = this.#limits
-    if (this.#known.size >= maxConnections) {
-      const spare = connection.isDirect ? undefined : [...this.#known].find(({ isDirect }) => isDirect)
+    if (this.#authenticated.size >= maxConnections) {
+      const spare = connection.isDirect ? undefined : [...this.#authenticated].find(({ isDirect }) => isDirect)
       const error = new SojournError('OVERLOADED', `${maxConnections} clients are connected (maxConnections)`, {
         limit: maxConnections,
       })
       if (spare === undefined) throw error
-      this.#known.delete(spare)
+      this.#authenticated.delete(spare)
       spare.drain()
       this.#clock.after(LEAVE_MS, () => spare.refuse(error))
     }
-    this.#known.add(connection)
+    this.#authenticated.add(connection)
   }
 
   get owners(): ShardOwners {
@@ -62,11 +68,11 @@ export class Connections {
   showOwners(owners: ShardOwners): void {
     if (isDeepStrictEqual(owners, this.#owners)) return
     this.#owners = owners
-    for (const connection of this.#known) connection.showOwners?.()
+    for (const connection of this.#authenticated) connection.showOwners?.()
   }
 
   ended(connection: Connected): void {
-    this.#known.delete(connection)
+    this.#authenticated.delete(connection)
     this.#connections.delete(connection)
     if (this.#connections.size === 0) this.#draining?.end()
   }
@@ -75,7 +81,7 @@ export class Connections {
     for (const connection of this.#connections) connection.recheck()
   }
 
-  /** @param now monotonic */
+  /** Closes connections that have been silent for too long. @param now the monotonic time */
   refuseSilent(now: number): void {
     const { maxSilenceMs } = this.#limits
     for (const connection of this.#connections)
@@ -83,7 +89,7 @@ export class Connections {
         connection.refuse(new SojournError('LINK_TIMEOUT', `the client was silent for ${maxSilenceMs} ms`))
   }
 
-  /** Asks every client to leave, and closes the remaining connections after `drainMs`. */
+  /** Asks every client to disconnect, and closes the remaining connections after `drainMs`. */
   async drain(drainMs: number): Promise<void> {
     for (const connection of this.#connections) connection.drain()
     if (drainMs > 0 && this.#connections.size > 0) {

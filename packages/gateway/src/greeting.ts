@@ -1,9 +1,9 @@
-/** Greets a client that the server has accepted. */
+/** Builds the `welcome` message, which completes a client's handshake and gives it the server's limits. */
 import type { SessionApi } from '@sojourn/core/internal'
 import type { Agreement, Welcome } from '@sojourn/wire'
 import type { ConnectionHost } from './connection-host.js'
 
-/** @param resumes the highest request number that the server knows of this client */
+/** @param resumes the highest request number received from this client before, if it is reconnecting */
 export const welcomeTo = (
   { server, region, limits }: ConnectionHost,
   agreement: Agreement,

@@ -1,35 +1,41 @@
-/** Reads the frames of a client: a bounded number of messages per turn, and none while the client leaves its answers unread. */
+/**
+ * Reads a client's frames with backpressure. It handles a bounded number of messages per tick, so that one client
+ * cannot block the others, and stops reading while the client leaves its answers unread.
+ */
 import type { Clock } from '@sojourn/core/internal'
 import type { SocketConnection } from '@sojourn/net'
 import type { FromClient } from '@sojourn/wire'
 
-/** Messages of one client that are handled in one turn. */
-const MAX_PER_TURN = 256
+/** The most messages of one client that are handled in one tick. */
+const MAX_MESSAGES_PER_TICK = 256
 
 export interface IncomingOptions {
   readonly clock: Clock
   readonly socket: SocketConnection
-  /** Bytes of unread answers. Reading resumes when half of them are taken. */
+  /** The limit on unread answers. Reading resumes when they have fallen to half of it. */
   readonly maxBufferedBytes: number
-  /** Handles a message. Called in the order of arrival. */
+  /** Handles one message. Called in order of arrival. */
   readonly heard: (message: FromClient) => void
-  /** A frame is invalid, or a message could not be handled. */
+  /** Called if a frame is invalid, or if handling a message throws. */
   readonly failed: (error: unknown) => void
-  /** Reports the bytes of unread and incomplete frames. */
+  /** Reports the total size of unhandled and incomplete frames. */
   readonly holds: (bytes: number) => void
 }
 
 export class Incoming {
   readonly #options: IncomingOptions
-  /** The unread frames. */
+  /** The frames whose messages have not all been handled. */
   #frames: { readonly messages: Iterator<FromClient>; readonly bytes: number }[] = []
   #frameBytes = 0
-  #partBytes = 0
-  /** Messages handled in this turn. */
-  #heardInTurn = 0
+  #partialBytes = 0
+  /** The number of messages handled in this tick. */
+  #handledInTick = 0
   #isPaused = false
-  /** True after the last message of a turn. Their answers must be made before it is known whether the client reads them. */
-  #isTurnOver = false
+  /**
+   * True from the tick's last message until the next tick. Only once their answers exist is it clear whether the client
+   * reads them.
+   */
+  #isTickOver = false
   #isClosed = false
 
   constructor(options: IncomingOptions) {
@@ -40,20 +46,20 @@ export class Incoming {
     this.#frames.push({ messages, bytes })
     this.#frameBytes += bytes
     if (!this.#isPaused) this.#read()
-    this.#note()
+    this.#reportBytes()
   }
 
-  /** @param bytes of an incomplete frame */
+  /** @param bytes the received part of an incomplete frame */
   receiving(bytes: number): void {
-    this.#partBytes = bytes
-    this.#note()
+    this.#partialBytes = bytes
+    this.#reportBytes()
   }
 
-  #note(): void {
-    if (!this.#isClosed) this.#options.holds(this.#partBytes + this.#frameBytes)
+  #reportBytes(): void {
+    if (!this.#isClosed) this.#options.holds(this.#partialBytes + this.#frameBytes)
   }
 
-  /** Handles messages, with a pause after each turn to see whether the client reads its answers. */
+  /** Handles messages, and pauses after each tick's share to see whether the client reads its answers. */
   #read(): void {
     try {
       for (let first = this.#frames[0]; first !== undefined && !this.#isClosed; ) {
@@ -65,11 +71,11 @@ export class Incoming {
           continue
         }
         this.#options.heard(value)
-        if (++this.#heardInTurn < MAX_PER_TURN) continue
+        if (++this.#handledInTick < MAX_MESSAGES_PER_TICK) continue
         this.pause()
-        this.#isTurnOver = true
+        this.#isTickOver = true
         this.#options.clock.soon(() => {
-          this.#isTurnOver = false
+          this.#isTickOver = false
           this.turned()
           this.resume()
         })
@@ -80,9 +86,9 @@ export class Incoming {
     }
   }
 
-  /** A new turn has begun. */
+  /** Resets the message count at the start of a new tick. */
   turned(): void {
-    this.#heardInTurn = 0
+    this.#handledInTick = 0
   }
 
   pause(): void {
@@ -90,14 +96,14 @@ export class Incoming {
     this.#isPaused = true
   }
 
-  /** Continues if the client has read most of its answers. */
+  /** Resumes reading, provided that the client has read most of its answers. */
   resume(): void {
     const { socket, maxBufferedBytes } = this.#options
-    if (!this.#isPaused || this.#isTurnOver || this.#isClosed) return
+    if (!this.#isPaused || this.#isTickOver || this.#isClosed) return
     if (socket.bufferedBytes > maxBufferedBytes / 2) return
     this.#isPaused = false
     this.#read()
-    this.#note()
+    this.#reportBytes()
     if (!this.#isPaused) socket.resume()
   }
 

@@ -1,4 +1,7 @@
-/** The entry point of `@sojourn/gateway`: the server side of the client protocol. */
+/**
+ * The entry point of `@sojourn/gateway`: the server side of the client protocol. `sojourn serve` uses it for remote
+ * clients, and a region uses it for calls between its processes.
+ */
 export { KINDS } from './budgets.js'
 export { CLIENT_LIMITS, type ClientLimits, DEFAULT_CLIENT_LIMITS, WEIGHTS } from './limits.js'
 export {

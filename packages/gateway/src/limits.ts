@@ -1,21 +1,21 @@
-/** Declares the limits of the client listener, and the memory that each item takes. */
+/** Declares the limits of the client listener (`clients.limits`), and the memory estimates that they are charged by. */
 import { defaultsOf, limit, type SettingsOf } from '@sojourn/core/internal'
 
 const MB = 1024 * 1024
 
-/** Bytes of memory for each item, measured (test/long/client-weights.test.ts), and rounded up. */
+/** The memory of each item in bytes, as measured by test/long/client-weights.test.ts and rounded up. */
 export const WEIGHTS = {
   /** A watched session. */
   watch: 320,
-  /** A kept answer, without its bytes. */
+  /** An answer in the reply cache, without its encoded bytes. */
   reply: 704,
   /** An unanswered request, without its data. */
   request: 2_048,
   /** A connection with its buffers. */
   connection: 48 * 1024,
-  /** The memory of a client, without its answers. */
+  /** A client's entry in the reply cache, without its answers. */
   client: 1_024,
-  /** A scan: a page, and the records that it has read ahead. */
+  /** A scan, with one page and the records that it has read ahead. */
   scan: 256 * 1024,
 } as const
 

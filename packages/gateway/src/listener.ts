@@ -1,4 +1,7 @@
-/** Listens for clients, and serves the session API to them. */
+/**
+ * Serves the session API to clients over WebSockets and HTTP. This file wires up the state that all connections share
+ * (budgets, reply caches and cache invalidation), and manages the listener's lifetime.
+ */
 import type { Clock, Random, SessionApi, SessionKey } from '@sojourn/core/internal'
 import { systemClock, systemRandom, Task } from '@sojourn/core/internal'
 import { type CreateServer, listenForWebSockets } from '@sojourn/net'
@@ -26,28 +29,28 @@ import { Watches } from './watches.js'
 
 /** How long the WebSocket handshake may take. */
 const UPGRADE_TIMEOUT_MS = 5_000
-/** The answer to plain HTTP requests. */
+/** The response to plain HTTP requests. */
 export const CLIENTS_NOTICE = 'This port takes Sojourn clients (WebSocket).\n'
 
-/** Accepts connections. A simulator replaces it. */
+/** The function that accepts connections. The simulator substitutes its own. */
 export type ListenForSockets = typeof listenForWebSockets
 
-/** A replica, or all replicas of a process. */
+/** The sessions behind a listener: one replica, or all replicas of a process. */
 export type Served = SessionApi &
   Pick<Replica, 'region' | 'limits' | 'levels' | 'now' | 'abandon'> & {
     on(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
     off(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
-    /** Returns false if the events do not report changes of this session. Default: true. */
+    /** Returns false if the events above do not cover this session. If absent, they cover all sessions. */
     runs?(key: SessionKey): boolean
-    /** Without it, every answer contains the whole session. */
+    /** Lets the listener answer with differences. Without it, every answer contains the whole session. */
     readonly states?: { latest(key: SessionKey): HeldState | undefined } | undefined
   }
 
-/** The copies that other processes of a region have. */
+/** Tracks the copies of sessions that other processes of the region have cached. */
 export interface Granting {
   readonly watches: Watches
   readonly versionStamps: VersionStamps
-  /** Returns false while another process may change the sessions of this one. */
+  /** Returns false while another process may change this one's sessions. */
   readonly mayGrant: () => boolean
 }
 
@@ -57,7 +60,7 @@ export interface ListenForClientsOptions {
   readonly sessions?: SessionApi
   /** Answers the calls of one token. Default: `sessions`. */
   readonly sessionsFor?: (bearer: Bearer) => SessionApi
-  /** Checks tokens, at each connection and at `recheck`. */
+  /** Checks a token when a client connects, and again on `recheck`. */
   readonly tokens: TokenBook
   /** Default host: 127.0.0.1. Port 0 selects a free one. */
   readonly listen: { readonly host?: string; readonly port: number }
@@ -66,7 +69,7 @@ export interface ListenForClientsOptions {
   /** Origins of web pages that may connect (`https://app.example.net`). Default: none. */
   readonly allowedOrigins?: readonly string[]
   readonly limits?: Partial<ClientLimits>
-  /** Set between the processes of a region: answers wait until no process shows a former state. */
+  /** Set on the listener for a region's other processes: answers then wait until none of them serves a stale copy. */
   readonly grants?: Granting | undefined
   /** The latest version of the client protocol to use. Default: the latest of this build. */
   readonly maxVersion?: number
@@ -74,7 +77,7 @@ export interface ListenForClientsOptions {
   readonly random?: Random
   /** Default: WebSockets. */
   readonly listenForSockets?: ListenForSockets
-  /** Reports an unexpected error: a bug. It contains no session data. */
+  /** Reports an unexpected error, which means a bug. The error contains no session data. */
   readonly failed?: (error: unknown) => void
 }
 
@@ -83,11 +86,11 @@ export interface ClientListener {
   status(): ClientsStatus
   /** Applies changed tokens: closes connections whose token is gone, and updates the scopes of the others. */
   recheck(): void
-  /** Lets clients drop the sessions in their near caches. */
+  /** Invalidates all sessions in the clients' near caches. */
   takeCopiesBack(): void
-  /** Tells clients which server runs each shard, so that they can call it directly. */
+  /** Sends clients the owner of each shard, so that they can call it directly. */
   showOwners(owners: ShardOwners): void
-  /** Stops listening, asks every client to leave, and closes the remaining connections after `drainMs` (default: at once). */
+  /** Stops listening, asks every client to disconnect, and closes the rest after `drainMs` (default: at once). */
   close(options?: { readonly drainMs?: number }): Promise<void>
 }
 
@@ -119,8 +122,8 @@ export const listenForClients = async ({
   const budgets = new Budgets(limits, replica.limits)
   const abandon = (caller: object) => replica.abandon(caller)
   const replyCache = new ReplyCache({ limits, budgets, gone: abandon })
-  const ofRequests = { ...limits, maxAwayClients: limits.maxAwayRequests }
-  const requestReplies = new ReplyCache({ limits: ofRequests, budgets, gone: abandon })
+  const requestLimits = { ...limits, maxAwayClients: limits.maxAwayRequests }
+  const requestReplies = new ReplyCache({ limits: requestLimits, budgets, gone: abandon })
   const protocolOffer = protocolOfferOf(CLIENT_DIALECT, maxVersion)
   const totals = noTotals()
   const host: ConnectionHost = {
@@ -157,7 +160,7 @@ export const listenForClients = async ({
       port: listen.port,
       protocol: CLIENT_PROTOCOL,
       notice: CLIENTS_NOTICE,
-      // Processes of a region use WebSockets.
+      // The processes of a region only use WebSockets, so their listener has no HTTP endpoint.
       requests: grants ? undefined : new CallRequests(host, connections),
       name: 'clients',
       option: 'clients.port',
@@ -170,11 +173,11 @@ export const listenForClients = async ({
     },
     (socket) => connections.add(new ClientConnection(host, socket)),
   )
-  return opened(host, replica, sockets, connections)
+  return runListener(host, replica, sockets, connections)
 }
 
-/** Watches the commits of the replica, and closes silent connections, until the listener is closed. */
-const opened = (
+/** Invalidates cached copies on each commit and sweeps silent connections, until the listener is closed. */
+const runListener = (
   { clock, limits, budgets, replyCache, requestReplies, watches, versionStamps: marks, totals }: ConnectionHost,
   replica: Served,
   sockets: Awaited<ReturnType<ListenForSockets>>,

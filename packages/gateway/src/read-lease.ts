@@ -1,4 +1,7 @@
-/** Knows until when another process of the region may show its copies of sessions. */
+/**
+ * Tracks until when another process of the region may serve reads from its cached copies of sessions (ADR 26). Before
+ * the owner answers about a changed session, that process must confirm the invalidation, or its time must run out.
+ */
 
 import type { Clock } from '@sojourn/core/internal'
 import { type Pause, pause } from '@sojourn/core/internal'
@@ -6,23 +9,22 @@ import { GRANT_MS } from '@sojourn/wire'
 import type { ConnectionHost } from './connection-host.js'
 import type { Watches } from './watches.js'
 
-/** The copies that one `changed` message takes back. */
 /**
- * The process uses its copies for {@link GRANT_MS} after it sent the last answered ping. That ping arrived later than it
- * was sent, so waiting as long from its arrival is enough. Later pings do not count: their answers follow the message
- * that takes the copies back.
+ * The process uses its copies for {@link GRANT_MS} after it sent its last answered ping. That ping arrived later than
+ * it was sent, so waiting as long from its arrival is enough. Later pings do not extend the wait, because their answers
+ * follow the invalidation.
  */
 export class ReadLease {
   readonly #clock: Clock
   readonly #watches: Watches
   readonly #mayGrant: () => boolean
   #pingedAt = Number.NEGATIVE_INFINITY
-  /** False if copies that rely on the last ping could outlast the lease of this process. */
+  /** False if copies that rely on the last ping could outlast this process's shard leases. */
   #mayHold = false
-  /** Belongs to the next message. */
-  #next: Pause | undefined
-  /** Sent and not confirmed, the oldest first. Undefined for a message with copies that nobody waits for. */
-  #sent: (Pause | undefined)[] = []
+  /** The wait that belongs to the next `changed` message. */
+  #nextWait: Pause | undefined
+  /** The waits of sent but unconfirmed `changed` messages, oldest first. Undefined if a message needs no wait. */
+  #unconfirmed: (Pause | undefined)[] = []
   #confirmed = 0
 
   constructor({ clock, watches, mayGrant }: Pick<ConnectionHost, 'clock' | 'watches' | 'mayGrant'>) {
@@ -31,63 +33,66 @@ export class ReadLease {
     this.#mayGrant = mayGrant
   }
 
-  /** A ping arrived, and will be answered. */
+  /** Records a ping, whose answer extends the time for which the process uses its copies. */
   pinged(): void {
     this.#pingedAt = this.#clock.monotonic()
     this.#mayHold = this.#mayGrant()
     if (!this.#mayHold) this.#watches.changedAll()
   }
 
-  /** True if the process may get copies until the next ping. */
+  /** True if the process may be granted copies until its next ping. */
   get mayHold(): boolean {
     return this.#mayHold
   }
 
-  /** How long the process may still use its copies without another ping. Milliseconds. */
+  /** How long the process may still use its copies without another ping. */
   get #leftMs(): number {
     return Math.max(0, this.#pingedAt + GRANT_MS - this.#clock.monotonic())
   }
 
-  /** Takes a copy back with the next message. Resolves when the process no longer uses it; undefined if that is now. */
+  /**
+   * Returns a promise that resolves when the process has stopped using a copy that the next `changed` message
+   * invalidates. Returns undefined if its time has already run out.
+   */
   take(): Promise<void> | undefined {
-    if (this.#next) return this.#next.over
+    if (this.#nextWait) return this.#nextWait.over
     const leftMs = this.#leftMs
     if (leftMs === 0) return undefined
-    this.#next = pause(this.#clock, leftMs)
-    // An answer waits for it.
-    this.#next.timer.hold()
-    return this.#next.over
+    this.#nextWait = pause(this.#clock, leftMs)
+    // An answer is waiting for this timer, so it must keep the process alive.
+    this.#nextWait.timer.hold()
+    return this.#nextWait.over
   }
 
-  /** The `changed` message was sent. */
+  /** Records that the `changed` message was sent. */
   sent(): void {
-    this.#sent.push(this.#next)
-    this.#next = undefined
+    this.#unconfirmed.push(this.#nextWait)
+    this.#nextWait = undefined
   }
 
-  /** @param changes the number of `changed` messages that the process has received */
+  /** Ends the confirmed waits. @param changes the total number of `changed` messages that the process has received */
   confirmed(changes: number): void {
-    const count = Math.min(changes - this.#confirmed, this.#sent.length)
+    const count = Math.min(changes - this.#confirmed, this.#unconfirmed.length)
     if (count <= 0) return
     this.#confirmed += count
-    for (const taken of this.#sent.splice(0, count)) taken?.end()
+    for (const wait of this.#unconfirmed.splice(0, count)) wait?.end()
   }
 
   /**
-   * The connection has ended. The process may not have noticed yet, and still use its copies.
-   * @param isForGood it has closed its client, and with it all copies
-   * @param forget called when it uses none any more
+   * Handles the end of the connection. The process may not have noticed it yet, and may still use its copies.
+   * @param isForGood true if the process closed its client, which drops all copies
+   * @param forget called once it no longer uses any copy
    */
   ended(isForGood: boolean, forget: () => void): void {
-    if (isForGood) this.#left()
+    if (isForGood) this.#releaseAll()
     if (this.#leftMs > 0) this.#clock.after(this.#leftMs, forget)
     else forget()
   }
 
-  #left(): void {
+  #releaseAll(): void {
     this.#pingedAt = Number.NEGATIVE_INFINITY
-    for (const taken of this.#sent.splice(0)) taken?.end()
-    this.#next?.end()
-    this.#next = undefined
+    for (const wait of this.#unconfirmed.splice(0)) wait?.end()
+    this.#nextWait?.end()
+    this.#nextWait = undefined
   }
 }

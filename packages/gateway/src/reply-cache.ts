@@ -1,25 +1,31 @@
-/** Keeps the answers to writes, for clients that repeat a write after a lost connection. */
+/**
+ * Caches the answers to writes. A client that retries a write after losing its connection gets the original answer, and
+ * the write is not applied twice. The cache is bounded per client, per token and in total.
+ */
 import type { Budget } from './budget.js'
 import type { Budgets } from './budgets.js'
 import { type ClientLimits, WEIGHTS } from './limits.js'
 
-/** The connection that gets the answer to a write: the latest one that sent it. */
+/** The connection that receives the answer to a write, which is the latest one that sent the write. */
 export interface Asker {
   answer(encoded: Uint8Array): void
 }
 
-/** A write of a client, with its answer once there is one. */
+/** A client's write, and its answer once it has finished. */
 interface RememberedWrite {
   readonly number: number
   readonly memory: ClientMemory
   answer: Uint8Array | undefined
   asker: Asker
-  /** Neighbours in the list of the token's answers. */
+  /** The neighbors in the linked list of the token's answers. */
   before: RememberedWrite | undefined
   after: RememberedWrite | undefined
 }
 
-/** The answers to the clients of one token, oldest first. A linked list, because V8 frees the old tables of a busy Map late. */
+/**
+ * The cached answers of one token's clients, oldest first. It is a linked list, because V8 is slow to free the old hash
+ * tables of a Map that changes constantly.
+ */
 class TokenReplies {
   readonly budget: Budget
   #oldest: RememberedWrite | undefined
@@ -33,128 +39,128 @@ class TokenReplies {
     return this.#oldest
   }
 
-  add(outcome: RememberedWrite): void {
-    outcome.before = this.#newest
-    if (this.#newest) this.#newest.after = outcome
-    else this.#oldest = outcome
-    this.#newest = outcome
+  add(entry: RememberedWrite): void {
+    entry.before = this.#newest
+    if (this.#newest) this.#newest.after = entry
+    else this.#oldest = entry
+    this.#newest = entry
   }
 
-  remove(outcome: RememberedWrite): void {
-    const { before, after } = outcome
+  remove(entry: RememberedWrite): void {
+    const { before, after } = entry
     if (before) before.after = after
-    else if (this.#oldest === outcome) this.#oldest = after
+    else if (this.#oldest === entry) this.#oldest = after
     if (after) after.before = before
-    else if (this.#newest === outcome) this.#newest = before
-    outcome.before = undefined
-    outcome.after = undefined
+    else if (this.#newest === entry) this.#newest = before
+    entry.before = undefined
+    entry.after = undefined
   }
 }
 
 /**
- * Keeps the answers to one client's writes, so that a repeated write is not done again. Numbers rise with each request, so a request is new if
- * its number is above `seen`.
+ * The cached answers to one client's writes. Request numbers only increase, so a request is new if its number is above
+ * `seen`.
  */
 export class ClientMemory {
-  /** The highest number received. */
+  /** The highest request number received. */
   seen = 0
   readonly #limits: ClientLimits
   readonly #budget: Budget
   readonly #answered: TokenReplies
-  readonly #makeRoom: (full: Budget) => boolean
-  /** By number, in that order. */
-  readonly #outcomes = new Map<number, RememberedWrite>()
+  readonly #evict: (full: Budget) => boolean
+  /** The writes by request number, in ascending order. */
+  readonly #writes = new Map<number, RememberedWrite>()
   #isForgotten = false
 
-  /** @param makeRoom drops answers of other clients when a shared budget is exhausted */
-  constructor(limits: ClientLimits, budget: Budget, answered: TokenReplies, makeRoom: (full: Budget) => boolean) {
+  /** @param evictOthers drops an answer of any client when a shared budget is exhausted */
+  constructor(limits: ClientLimits, budget: Budget, answered: TokenReplies, evictOthers: (full: Budget) => boolean) {
     this.#limits = limits
     this.#budget = budget
     this.#answered = answered
-    this.#makeRoom = makeRoom
+    this.#evict = evictOthers
   }
 
   get size(): number {
-    return this.#outcomes.size
+    return this.#writes.size
   }
 
   begin(number: number, asker: Asker): void {
-    const outcome = { number, memory: this, answer: undefined, asker, before: undefined, after: undefined }
-    this.#outcomes.set(number, outcome)
-    if (this.#outcomes.size > this.#limits.maxRemembered) this.#dropOldest()
+    const entry = { number, memory: this, answer: undefined, asker, before: undefined, after: undefined }
+    this.#writes.set(number, entry)
+    if (this.#writes.size > this.#limits.maxRemembered) this.#dropOldest()
   }
 
-  /** The write is done. Answers the latest connection that sent it. */
+  /** Stores the answer of a finished write, and sends it to the latest connection that sent the write. */
   end(number: number, asker: Asker, answer: Uint8Array): void {
-    const outcome = this.#outcomes.get(number)
-    // The outcome was dropped meanwhile, so the first connection gets the answer.
-    if (outcome === undefined) {
+    const entry = this.#writes.get(number)
+    // The entry was evicted while the write ran, so the connection that started it gets the answer.
+    if (entry === undefined) {
       asker.answer(answer)
       return
     }
-    outcome.asker.answer(answer)
-    if (this.#isForgotten || !this.#findRoom(weightOf(answer))) {
+    entry.asker.answer(answer)
+    if (this.#isForgotten || !this.#reserve(weightOf(answer))) {
       this.drop(number)
       return
     }
-    // Making room may have dropped this very outcome.
-    if (this.#outcomes.get(number) !== outcome) {
+    // Freeing memory may have evicted this very entry.
+    if (this.#writes.get(number) !== entry) {
       this.#budget.give(weightOf(answer))
       return
     }
-    outcome.answer = answer
-    this.#answered.add(outcome)
+    entry.answer = answer
+    this.#answered.add(entry)
   }
 
-  #findRoom(bytes: number): boolean {
+  #reserve(bytes: number): boolean {
     for (;;) {
       const full = this.#budget.take(bytes)
       if (full === undefined) return true
       const isOwn = full === this.#budget
-      // Drops the client's own answers first, then those of others, but none for an answer that can never fit.
-      if (bytes > full.max || (isOwn ? !this.#dropOldest() : !this.#makeRoom(full))) return false
+      // Evict from the budget that is full, but not for an answer that could never fit.
+      if (bytes > full.max || (isOwn ? !this.#dropOldest() : !this.#evict(full))) return false
     }
   }
 
-  /** Answers a repeated write, now or when it is done. Returns false if its answer is no longer kept. */
+  /** Answers a retried write, now or when it finishes. Returns false if the write is no longer in the cache. */
   again(number: number, asker: Asker): boolean {
-    const outcome = this.#outcomes.get(number)
-    if (outcome === undefined) return false
-    outcome.asker = asker
-    if (outcome.answer) asker.answer(outcome.answer)
+    const entry = this.#writes.get(number)
+    if (entry === undefined) return false
+    entry.asker = asker
+    if (entry.answer) asker.answer(entry.answer)
     return true
   }
 
-  /** The client has the answers to all requests with a lower number. */
+  /** Drops the answers below this request number, which the client has confirmed. */
   settle(below: number): void {
-    for (const number of this.#outcomes.keys()) {
+    for (const number of this.#writes.keys()) {
       if (number >= below) return
       this.drop(number)
     }
   }
 
   #dropOldest(): boolean {
-    const [oldest] = this.#outcomes.keys()
+    const [oldest] = this.#writes.keys()
     if (oldest === undefined) return false
     this.drop(oldest)
     return true
   }
 
   drop(number: number): void {
-    const outcome = this.#outcomes.get(number)
-    if (outcome === undefined) return
-    if (outcome.answer) {
-      this.#budget.give(weightOf(outcome.answer))
-      this.#answered.remove(outcome)
+    const entry = this.#writes.get(number)
+    if (entry === undefined) return
+    if (entry.answer) {
+      this.#budget.give(weightOf(entry.answer))
+      this.#answered.remove(entry)
     }
-    // An old table of the Map may keep the outcome in memory for a while.
-    outcome.answer = undefined
-    this.#outcomes.delete(number)
+    // An old hash table of the Map may keep the entry alive for a while, so release its bytes now.
+    entry.answer = undefined
+    this.#writes.delete(number)
   }
 
   forget(): void {
     this.#isForgotten = true
-    for (const number of [...this.#outcomes.keys()]) this.drop(number)
+    for (const number of [...this.#writes.keys()]) this.drop(number)
     this.#budget.close()
   }
 }
@@ -164,78 +170,78 @@ const weightOf = (answer: Uint8Array): number => WEIGHTS.reply + answer.length
 export interface ReplyCacheOptions {
   readonly limits: ClientLimits
   readonly budgets: Budgets
-  /** A client will not return, so its calls need not wait for other regions. */
+  /** Called when a client is forgotten, so that its calls can stop waiting for other regions. */
   readonly gone: (memory: ClientMemory) => void
 }
 
-/** Keeps the answers of all clients while they are connected, and for a while after. */
+/** Keeps each client's answers while it is connected, and for `maxAwayMs` afterwards. */
 export class ReplyCache {
   readonly #options: ReplyCacheOptions
-  readonly #byClient = new Map<string, { memory: ClientMemory; users: number }>()
-  /** When the last connection of each absent client ended, oldest first. */
+  readonly #byClient = new Map<string, { memory: ClientMemory; connections: number }>()
+  /** When each disconnected client's last connection ended, oldest first. */
   readonly #away = new Map<string, number>()
-  /** By token name. */
+  /** The cached answers by token name. */
   readonly #answered = new Map<string, TokenReplies>()
-  /** When the latest of the forgotten clients left, monotonic. */
+  /** The latest monotonic time at which a client that is now forgotten had disconnected. */
   #forgottenSince = Number.NEGATIVE_INFINITY
 
   constructor(options: ReplyCacheOptions) {
     this.#options = options
   }
 
-  /** The number of kept answers. */
+  /** The number of cached writes. */
   get size(): number {
     let size = 0
     for (const { memory } of this.#byClient.values()) size += memory.size
     return size
   }
 
-  /** @param name identifies a client and its token */
+  /** Registers a connection, and returns its client's cache. @param name identifies the client and its token */
   enter(name: string, token: string): { readonly memory: ClientMemory; readonly isKnown: boolean } {
     const known = this.#byClient.get(name)
     this.#away.delete(name)
     if (known) {
-      known.users++
+      known.connections++
       return { memory: known.memory, isKnown: true }
     }
     const { limits, budgets } = this.#options
     const budget = budgets.open('replies', token)
-    const memory = new ClientMemory(limits, budget, this.#answeredOf(token), (full) => this.#makeRoom(full))
-    this.#byClient.set(name, { memory, users: 1 })
+    const memory = new ClientMemory(limits, budget, this.#answeredOf(token), (full) => this.#evict(full))
+    this.#byClient.set(name, { memory, connections: 1 })
     return { memory, isKnown: false }
   }
 
   #answeredOf(token: string): TokenReplies {
     const known = this.#answered.get(token)
     if (known) return known
-    const made = new TokenReplies(this.#options.budgets.ofToken(token).replies)
-    this.#answered.set(token, made)
-    return made
+    const replies = new TokenReplies(this.#options.budgets.ofToken(token).replies)
+    this.#answered.set(token, replies)
+    return replies
   }
 
-  /** Drops the oldest answer of the exhausted token. If the budget of all is exhausted, that of the token with the most. */
-  #makeRoom(full: Budget): boolean {
+  /** Evicts the oldest answer of the token whose budget is full or, if the total is full, of the largest token. */
+  #evict(full: Budget): boolean {
     this.#options.budgets.exceeds('replies')
-    let most: TokenReplies | undefined
+    let victim: TokenReplies | undefined
     for (const each of this.#answered.values()) {
-      if (each.budget === full) most = each
-      if (most?.budget === full) break
-      if (most === undefined || each.budget.used > most.budget.used) most = each
+      if (each.budget === full) victim = each
+      if (victim?.budget === full) break
+      if (victim === undefined || each.budget.used > victim.budget.used) victim = each
     }
-    const oldest = most?.oldest
+    const oldest = victim?.oldest
     oldest?.memory.drop(oldest.number)
     return oldest !== undefined
   }
 
-  /** True if an unknown client may have been here after this time, monotonic. */
+  /** Returns true if a client that is no longer known may have been connected after this monotonic time. */
   mayHaveForgotten(since: number): boolean {
     return this.#forgottenSince >= since
   }
 
-  /** @param isForGood the client said that it will not return */
+  /** Unregisters a connection. @param isForGood true if the client announced that it will not reconnect */
   leave(name: string, now: number, isForGood: boolean): void {
     const known = this.#byClient.get(name)
-    if (known === undefined || --known.users > 0) return
+    if (known === undefined || --known.connections > 0) return
     if (isForGood) {
       this.#forget(name)
       return
@@ -247,7 +253,7 @@ export class ReplyCache {
     }
   }
 
-  /** Drops the answers of clients that were absent for too long. */
+  /** Drops the answers of clients that have been disconnected for too long. */
   sweep(now: number): void {
     for (const [name, since] of this.#away) {
       if (now - since < this.#options.limits.maxAwayMs) return

@@ -1,12 +1,14 @@
-/** Describes a state of a session by its difference from an earlier one, for a client that has that one. */
+/**
+ * Builds a revision: the difference between two states of a session, for a client that already has the first (ADR 57).
+ */
 import { isSameObject } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import { type Comparison, editsBetween, type Revision } from '@sojourn/wire'
 
-/** Two views share their unchanged arrays. Any other one has an identity that the client cannot know. */
+/** Two states share their unchanged arrays. Any other array has a new identity, which a revision cannot convey. */
 const BY_IDENTITY: Comparison = { continues: isSameObject, isSame: () => false }
 
-/** Undefined if the client needs the whole session. */
+/** Returns undefined if the change cannot be sent as a revision, so the client needs the whole session. */
 export const revisionOf = (before: HeldState, after: HeldState, mark: number | undefined): Revision | undefined => {
   const values = after.continues(before) ? editsBetween(before.data, after.data, BY_IDENTITY) : undefined
   const { written, expiresAt, lastUsedAt, idleTimeoutMs, now } = after

@@ -1,36 +1,39 @@
-/** Delays answers about a changed session until no other process shows its former state. */
+/**
+ * Tracks cache invalidations in progress. Answers about a changed session wait for them, so that no other process can
+ * serve the previous state after a caller has seen the new one (ADR 26).
+ */
 import type { SessionKey } from '@sojourn/core/internal'
 
 export class Revocations {
-  /** Resolves when no process shows a former state of the session. */
-  readonly #latest = new Map<SessionKey, Promise<unknown>>()
+  /** For each changed session, a promise that resolves when no process serves an earlier state. */
+  readonly #pending = new Map<SessionKey, Promise<unknown>>()
 
   get size(): number {
-    return this.#latest.size
+    return this.#pending.size
   }
 
-  /** @param over resolves when a process has dropped its copy of the session, or no longer uses it */
-  add(key: SessionKey, over: Promise<unknown>): void {
-    const earlier = this.#latest.get(key)
-    const all = earlier ? Promise.all([earlier, over]) : over
-    this.#latest.set(key, all)
+  /** @param dropped resolves when a process has dropped its copy of the session, or the copy has timed out */
+  add(key: SessionKey, dropped: Promise<unknown>): void {
+    const earlier = this.#pending.get(key)
+    const all = earlier ? Promise.all([earlier, dropped]) : dropped
+    this.#pending.set(key, all)
     all.then(() => {
-      if (this.#latest.get(key) === all) this.#latest.delete(key)
+      if (this.#pending.get(key) === all) this.#pending.delete(key)
     })
   }
 
-  /** Undefined if there is nothing to wait for. */
+  /** Returns a promise for the session's pending invalidations, or undefined if there are none. */
   of(key: SessionKey): Promise<unknown> | undefined {
-    return this.#latest.get(key)
+    return this.#pending.get(key)
   }
 
-  /** Waits for all sessions that have changed until now. */
+  /** Returns a promise for all invalidations that are pending now, or undefined if there are none. */
   all(): Promise<unknown> | undefined {
-    return this.#latest.size === 0 ? undefined : Promise.all(this.#latest.values())
+    return this.#pending.size === 0 ? undefined : Promise.all(this.#pending.values())
   }
 
-  /** Nobody else can know the session. */
+  /** Skips the wait for a session of which no other process can have a copy. */
   delete(key: SessionKey): void {
-    this.#latest.delete(key)
+    this.#pending.delete(key)
   }
 }

@@ -1,4 +1,4 @@
-/** Answers lists page by page: all sessions, or those of a subject. */
+/** Serves listings to a client page by page: of all sessions, or of one subject's sessions. */
 import type { SessionApi } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { type ClientRequest, encodeData, type PageAnswer, type SubjectPageAnswer } from '@sojourn/wire'
@@ -7,7 +7,7 @@ import type { ConnectionQuota } from './connection-quota.js'
 
 const MAX_PAGE_SESSIONS = 256
 const TARGET_PAGE_BYTES = 64 * 1024
-/** The size of a usual row. */
+/** The assumed size of one row in a subject's listing. */
 const SUBJECT_ROW_BYTES = 256
 
 export type ScanRequest = Extract<ClientRequest, { type: 'scan' | 'step' | 'sessionsOf' | 'stepOf' }>
@@ -16,50 +16,50 @@ type Row = PageAnswer['sessions'][number]
 type SubjectRow = SubjectPageAnswer['sessions'][number]
 
 interface Scan {
-  /** The request for its further pages. A scan of all sessions needs a higher scope than one of a subject. */
+  /** The request type that may fetch further pages. It is checked because listing all sessions needs a higher scope. */
   readonly step: 'step' | 'stepOf'
   readonly iterator: AsyncIterator<Row | SubjectRow>
   /** True while a page is being read. */
   isBusy: boolean
-  /** True if it is to end after the current page. */
-  isLeft: boolean
+  /** True if the scan ends after the current page. */
+  isEnding: boolean
 }
 
-async function* allOf(sessions: SessionApi): AsyncGenerator<Row> {
+async function* allRows(sessions: SessionApi): AsyncGenerator<Row> {
   for await (const { key, data, createdAt, expiresAt } of sessions.sessions())
     yield { key, createdAt, expiresAt, data: encodeData(data) }
 }
 
-async function* ofSubject(sessions: SessionApi, subject: string, isTimed: boolean): AsyncGenerator<SubjectRow> {
+async function* subjectRows(sessions: SessionApi, subject: string, hasLoginTimes: boolean): AsyncGenerator<SubjectRow> {
   for await (const { handle, createdAt, lastUsedAt, expiresAt, ...more } of sessions.sessionsOf(subject)) {
     const { device, auth, region, loggedInAt } = more
-    const shown = { device, auth: auth && shownAuth(auth), region, loggedInAt: isTimed ? loggedInAt : undefined }
+    const shown = { device, auth: auth && shownAuth(auth), region, loggedInAt: hasLoginTimes ? loggedInAt : undefined }
     yield { handle, createdAt, lastUsedAt, expiresAt, more: shown }
   }
 }
 
-/** The scans of one connection. Each continues when its client requests the next page. */
+/** The open scans of one connection. Each advances only when the client requests its next page. */
 export class Scans {
   readonly #sessions: SessionApi
   readonly #holdings: Pick<ConnectionQuota, 'scan' | 'scanned'>
-  readonly #isTimed: boolean
+  readonly #hasLoginTimes: boolean
   readonly #scans = new Map<number, Scan>()
 
-  /** @param isTimed the client has the capability `loginTimes` */
-  constructor(sessions: SessionApi, holdings: Pick<ConnectionQuota, 'scan' | 'scanned'>, isTimed: boolean) {
+  /** @param hasLoginTimes true if the client has the capability `loginTimes` */
+  constructor(sessions: SessionApi, holdings: Pick<ConnectionQuota, 'scan' | 'scanned'>, hasLoginTimes: boolean) {
     this.#sessions = sessions
-    this.#isTimed = isTimed
+    this.#hasLoginTimes = hasLoginTimes
     this.#holdings = holdings
   }
 
-  /** Answers with a page. @throws OVERLOADED, FRAME_UNEXPECTED, and the errors of the session API */
+  /** Starts or continues a scan. @throws OVERLOADED, FRAME_UNEXPECTED, and the errors of the session API */
   answer(request: ScanRequest): Promise<PageAnswer | SubjectPageAnswer> {
     const { type, number } = request
     switch (type) {
       case 'scan':
-        return this.#begin(number, 'step', allOf(this.#sessions))
+        return this.#begin(number, 'step', allRows(this.#sessions))
       case 'sessionsOf':
-        return this.#begin(number, 'stepOf', ofSubject(this.#sessions, request.subject, this.#isTimed))
+        return this.#begin(number, 'stepOf', subjectRows(this.#sessions, request.subject, this.#hasLoginTimes))
       default:
         return this.#page(request.scan, type, number)
     }
@@ -67,11 +67,11 @@ export class Scans {
 
   async #begin(number: number, step: Scan['step'], iterator: Scan['iterator']) {
     this.#holdings.scan()
-    this.#scans.set(number, { step, iterator, isBusy: false, isLeft: false })
+    this.#scans.set(number, { step, iterator, isBusy: false, isEnding: false })
     return this.#page(number, step, number)
   }
 
-  async #page(number: number, step: Scan['step'], asked: number): Promise<PageAnswer | SubjectPageAnswer> {
+  async #page(number: number, step: Scan['step'], requestNumber: number): Promise<PageAnswer | SubjectPageAnswer> {
     const scan = this.#scans.get(number)
     if (scan === undefined || scan.isBusy || scan.step !== step)
       throw new SojournError(
@@ -82,32 +82,32 @@ export class Scans {
     const page: (Row | SubjectRow)[] = []
     try {
       let bytes = 0
-      while (page.length < MAX_PAGE_SESSIONS && bytes < TARGET_PAGE_BYTES && !scan.isLeft) {
+      while (page.length < MAX_PAGE_SESSIONS && bytes < TARGET_PAGE_BYTES && !scan.isEnding) {
         const next = await scan.iterator.next()
         if (next.done) {
-          scan.isLeft = true
+          scan.isEnding = true
           break
         }
         bytes += 'data' in next.value ? next.value.data.length : SUBJECT_ROW_BYTES
         page.push(next.value)
       }
-      const answer = { number: asked, sessions: page, isLast: scan.isLeft }
+      const answer = { number: requestNumber, sessions: page, isLast: scan.isEnding }
       return step === 'step'
         ? ({ type: 'page', ...answer } as PageAnswer)
         : ({ type: 'pageOf', ...answer } as SubjectPageAnswer)
     } catch (error) {
-      scan.isLeft = true
+      scan.isEnding = true
       throw error
     } finally {
       scan.isBusy = false
-      if (scan.isLeft) this.leave(number)
+      if (scan.isEnding) this.leave(number)
     }
   }
 
   leave(number: number): void {
     const scan = this.#scans.get(number)
     if (scan === undefined) return
-    scan.isLeft = true
+    scan.isEnding = true
     if (scan.isBusy) return
     this.#scans.delete(number)
     this.#holdings.scanned()

@@ -1,25 +1,27 @@
-/** Parses and checks the tokens of callers. */
+/**
+ * Parses and checks the access tokens with which clients authenticate to a server. Each token has a name and a scope.
+ */
 import { hash, timingSafeEqual } from 'node:crypto'
 import { SojournError } from '@sojourn/core/internal'
 
-/** The permissions of a token. Each includes the previous one. */
+/** The permissions of a token. Each scope includes the previous one. */
 export type TokenScope = 'read' | 'write' | 'admin'
 
 const SCOPES: readonly TokenScope[] = ['read', 'write', 'admin']
 
-/** The owner of a token. */
+/** The identity and permissions behind a valid token. */
 export interface Bearer {
   readonly name: string
   readonly scope: TokenScope
 }
 
 export interface TokenBook {
-  /** Takes constant time. */
+  /** Returns the token's bearer, or undefined if the token is unknown. Runs in constant time. */
   check(presented: string): Bearer | undefined
 }
 
 /**
- * True if a scope includes another one.
+ * Returns true if `scope` includes `needed`.
  * @example
  * allows('admin', 'write') // true: each scope contains those before it
  */
@@ -33,7 +35,7 @@ interface TokenEntry extends Bearer {
 export const MIN_TOKEN_CHARS = 16
 const NAME = /^[A-Za-z0-9._-]{1,64}$/
 const DIGEST = /^sha256:([0-9a-f]{64})$/i
-/** Also after a comma, where an entry could begin, because no entry begins with `#`. */
+/** A comment may also follow a comma, because no entry can begin with `#`. */
 const COMMENT = /(^|[\s,])#.*$/gm
 
 const digestOf = (token: string): Buffer => hash('sha256', token, 'buffer')
@@ -83,7 +85,7 @@ export const isTokenList = (text: string): boolean => {
 }
 
 /**
- * The currently valid tokens, of which only hashes are kept.
+ * The currently valid tokens. Only their hashes are kept in memory.
  * @example
  * const tokens = new Tokens(parseTokens('shop:write:a-long-random-text'))
  * tokens.check('a-long-random-text') // { name: 'shop', scope: 'write' }
@@ -106,9 +108,9 @@ export class Tokens implements TokenBook {
   check(presented: string): Bearer | undefined {
     const digest = digestOf(presented)
     let found: Bearer | undefined
-    // All are compared, so that the time does not reveal the match.
-    for (const { name, scope, digest: good } of this.#entries)
-      if (timingSafeEqual(digest, good)) found = { name, scope }
+    // Compare with every entry, so that the timing does not reveal which one matched.
+    for (const { name, scope, digest: expected } of this.#entries)
+      if (timingSafeEqual(digest, expected)) found = { name, scope }
     return found
   }
 }

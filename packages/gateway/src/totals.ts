@@ -1,10 +1,10 @@
-/** Counts events of all client connections since the listener started. */
+/** The counters of a client listener since its start, which `status()` and the metrics report. */
 export interface ClientTotals {
   accepted: number
-  /** Refused and closed connections, by code. */
+  /** Connections that were rejected or closed with an error, by error code. */
   readonly refused: Record<string, number>
   requests: number
-  /** Repeated writes that were answered from the reply cache. */
+  /** Retried writes that were answered from the reply cache. */
   answeredFromMemory: number
   /** Invalidations sent to near caches. */
   invalidations: number

@@ -1,30 +1,35 @@
 /**
- * Marks changed sessions in a file, in which the other processes of the machine check their copies (ADR 26).
+ * Publishes version stamps in a shared file, so that other processes on this machine can validate their cached copies
+ * of sessions without a round trip (ADR 26).
  *
- * A copy comes with the mark of its session. The mark changes when a commit is in the journal, before anybody is
- * answered. So a reader that finds the same mark has the latest state, and no write waits for a reader.
+ * The file has one stamp for all sessions whose keys begin with the same 16 bits. A copy is handed out with its current
+ * stamp. The stamp changes once a commit is in the journal, before any caller is answered. So a reader that still finds
+ * the same stamp has the latest state, and no write waits for a reader.
  */
 import type { MarkFile, MarkFiles, SessionKey } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import { FIRST_STAMP, GRANTED_FLAG, type Pushed, STAMP_FILE_LENGTH, stampIndexOf } from '@sojourn/wire'
 import { revisionOf } from './revision.js'
 
-/** The changes of a session that a process is sent after each of its calls about it. Its reads of a copy are unknown here. */
+/**
+ * How many changes of a session are pushed to a process after its last call about it. Its cache hits are not visible
+ * here, so pushes must stop by themselves.
+ */
 const PUSHES = 3
 
-/** The connection of a process that checks its copies. */
+/** The connection of a process that validates its copies by their stamps. */
 export interface StampReader {
-  /** By the index of a mark: how many more changes it is sent. */
+  /** For each stamp index, how many more changes will be pushed to this process. */
   readonly pushesLeft: Uint8Array
-  /** May drop the message. */
+  /** Sends an update to a cached copy. It is only an optimization, and may be dropped. */
   push(message: Pushed): void
-  /** Its marks can no longer be changed, so the connection must end. */
+  /** Called when stamps can no longer be written. The connection must then end. */
   onStampsLost(): void
 }
 
 /**
- * Counts in Gray code, in which one bit changes at a time: a read during a write gets the previous mark or the next
- * one. Skips 0, which a hole in a file has.
+ * Returns the next stamp in Gray code, in which only one bit changes, so a read that overlaps the write sees either the
+ * old or the new stamp. Skips 0, which is what a hole in the file reads as.
  */
 const markAfter = (mark: number): number => {
   let count = mark
@@ -36,36 +41,40 @@ const markAfter = (mark: number): number => {
 export class VersionStamps {
   readonly #member: string
   readonly #failed: () => void
-  /** Undefined for a database, and after a failure. */
+  /** Undefined if the region is stored in a database, and after a write has failed. */
   #files: MarkFiles | undefined
-  /** Created for the first reader. */
+  /** The stamp file. It is created when the first reader connects. */
   #file: MarkFile | undefined
-  /** The content of the file. Only its flags until there is one. */
+  /** The content of the file. Until the file exists, this has only its flags. */
   #marks = new Uint32Array(FIRST_STAMP)
-  /** By index: 1 if a copy has the current mark. Other marks need not change. */
-  #isLent = new Uint8Array()
-  #lent = 0
-  /** True if a file that cannot be written or removed tells the next owner that nothing was granted. */
+  /** For each index, 1 if some copy carries the current stamp. Other stamps need not change on a write. */
+  #hasCopy = new Uint8Array()
+  #stampsInUse = 0
+  /**
+   * True if the file can be neither written nor removed, so it wrongly tells the next owner that nothing was granted.
+   */
   #isMisleading = false
   readonly #readers = new Set<StampReader>()
 
-  /** @param failed called once if the file can be neither written nor emptied, so that copies last until their time is over */
+  /**
+   * @param failed called once if the file can be neither written nor emptied, so copies stay valid until they time out
+   */
   constructor(member: string, failed: () => void) {
     this.#member = member
     this.#failed = failed
   }
 
-  /** Call it when the storage is connected. */
+  /** Must be called once the storage is connected. */
   use(files: MarkFiles | undefined): void {
     this.#files = files
   }
 
-  /** Undefined if this process cannot check its copies. */
+  /** Undefined if this process cannot use stamp files. */
   get files(): MarkFiles | undefined {
     return this.#files
   }
 
-  /** Creates the file if necessary. False if a further process could not open it. */
+  /** Creates the file if necessary. Returns false if another process would not be able to open it. */
   prepare(): boolean {
     if (this.#files && this.#file === undefined) {
       const marks = new Uint32Array(STAMP_FILE_LENGTH).fill(1)
@@ -73,7 +82,7 @@ export class VersionStamps {
       this.#file = this.#files.create(this.#member, marks)
       if (this.#file === undefined) return false
       this.#marks = marks
-      this.#isLent = new Uint8Array(STAMP_FILE_LENGTH)
+      this.#hasCopy = new Uint8Array(STAMP_FILE_LENGTH)
     }
     const opened = this.#files?.open(this.#member)
     opened?.close()
@@ -88,16 +97,16 @@ export class VersionStamps {
     this.#readers.delete(reader)
   }
 
-  /** True if a copy of any session may be valid. */
+  /** True if any copy may still be valid. */
   get hasGrants(): boolean {
-    return this.#lent > 0
+    return this.#stampsInUse > 0
   }
 
   isGranted(key: SessionKey): boolean {
-    return this.#isLent[stampIndexOf(key)] === 1
+    return this.#hasCopy[stampIndexOf(key)] === 1
   }
 
-  /** Returns the mark for a copy of the latest state, which must be in the journal. */
+  /** Returns the stamp for a copy of the session's latest state, which must already be in the journal. */
   grant(key: SessionKey, reader: StampReader): number | undefined {
     const index = stampIndexOf(key)
     reader.pushesLeft[index] = PUSHES
@@ -106,24 +115,24 @@ export class VersionStamps {
 
   #lend(index: number): number | undefined {
     if (this.#file === undefined) return undefined
-    if (this.#isLent[index] === 0) this.#lent++
-    this.#isLent[index] = 1
+    if (this.#hasCopy[index] === 0) this.#stampsInUse++
+    this.#hasCopy[index] = 1
     return this.#marks[index]
   }
 
-  /** The reader changes the session itself, and gets the result as its answer. */
+  /** Stops pushes to a reader that is changing the session itself, and will get the result as its answer. */
   release(key: SessionKey, reader: StampReader): void {
     reader.pushesLeft[stampIndexOf(key)] = 0
   }
 
-  /** True if a change of the session would be pushed. */
+  /** Returns true if a change of the session would be pushed to some reader. */
   isFollowed(key: SessionKey): boolean {
     const index = stampIndexOf(key)
     for (const { pushesLeft } of this.#readers) if (pushesLeft[index]! > 0) return true
     return false
   }
 
-  /** Sends a change to the processes that have just used the session, which saves their next request a round trip. */
+  /** Pushes a change to the processes that recently used the session, which saves their next request a round trip. */
   push(key: SessionKey, before: HeldState, after: HeldState): void {
     const index = stampIndexOf(key)
     const revision = revisionOf(before, after, this.#lend(index))
@@ -136,42 +145,44 @@ export class VersionStamps {
       }
   }
 
-  /** Ends the copies of these sessions. */
+  /** Invalidates the copies of these sessions. */
   changed(keys: readonly SessionKey[]): void {
-    for (let at = 0; at < keys.length && this.#lent > 0; at++) {
+    for (let at = 0; at < keys.length && this.#stampsInUse > 0; at++) {
       const index = stampIndexOf(keys[at]!)
-      if (this.#change(index)) this.#write(index, 1)
+      if (this.#advance(index)) this.#write(index, 1)
     }
   }
 
-  /** Ends all copies, because others may change the sessions from now on. */
+  /** Invalidates all copies, because another process may change the sessions from now on. */
   changedAll(): void {
-    if (this.#lent === 0) return
-    for (let index = FIRST_STAMP; index < STAMP_FILE_LENGTH; index++) this.#change(index)
+    if (this.#stampsInUse === 0) return
+    for (let index = FIRST_STAMP; index < STAMP_FILE_LENGTH; index++) this.#advance(index)
     this.#write(FIRST_STAMP, STAMP_FILE_LENGTH - FIRST_STAMP)
   }
 
-  /** Returns false if no copy has the mark. */
-  #change(index: number): boolean {
-    if (this.#isLent[index] !== 1) return false
-    this.#isLent[index] = 0
-    this.#lent--
+  /** Advances a stamp in memory. Returns false, and leaves it alone, if no copy carries it. */
+  #advance(index: number): boolean {
+    if (this.#hasCopy[index] !== 1) return false
+    this.#hasCopy[index] = 0
+    this.#stampsInUse--
     this.#marks[index] = markAfter(this.#marks[index]!)
     return true
   }
 
-  /** Tells the next owners that copies may not check the file. Returns false if they cannot be told. */
+  /**
+   * Flags for later owners that some copies are not validated by this file. Returns false if the flag is not stored.
+   */
   mayGrant(): boolean {
     this.#flag(GRANTED_FLAG, true)
     return !this.#isMisleading
   }
 
-  /** @param isSettled true while this process runs the shard, and no copy of an earlier owner is left */
+  /** @param isSettled true while this process runs the shard, and no copy from an earlier owner is still valid */
   settle(shard: number, isSettled: boolean): void {
     this.#flag(shard, isSettled)
   }
 
-  /** Ends the copies that a process has left when it died. Returns true if there are no others of the shard. */
+  /** Invalidates the copies that a dead owner handed out. Returns true if no other copies of the shard can exist. */
   endFormer(owner: string | undefined, shard: number): boolean {
     const file = owner === undefined ? undefined : this.#files?.open(owner)
     if (file === undefined) return false
@@ -188,13 +199,13 @@ export class VersionStamps {
 
   #write(index: number, count: number): void {
     if (this.#file?.write(this.#marks, index, count) !== false) return
-    const haveEnded = this.#file.truncate(0)
+    const isEmptied = this.#file.truncate(0)
     this.close()
-    if (!haveEnded) this.#failed()
+    if (!isEmptied) this.#failed()
     for (const reader of [...this.#readers]) reader.onStampsLost()
   }
 
-  /** Without the file, a next owner waits until the time of all copies is over. */
+  /** Removes the file. A later owner that finds none waits until all copies have timed out. */
   close(): void {
     if (this.#file) this.#isMisleading = !this.#files!.remove(this.#member)
     this.#file?.close()

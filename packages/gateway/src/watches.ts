@@ -1,27 +1,30 @@
-/** Notifies clients of the next change of the sessions that they cache. */
+/**
+ * Invalidates clients' caches. A client that caches a session has a watch on it, which notifies the client of the
+ * session's next change and is then removed.
+ */
 import type { SessionKey } from '@sojourn/core/internal'
 import { Revocations } from './revocations.js'
 
 export interface Watcher {
-  /** Resolves when the client no longer uses its copy; undefined if nobody waits for that. */
+  /** Notifies the client. Resolves when it no longer uses its copy, or returns undefined if nobody needs to wait. */
   changed(key: SessionKey): Promise<void> | undefined
-  /** Takes the memory of one watch. Returns false if there is none left. */
+  /** Reserves the memory for one watch. Returns false if there is none left. */
   takeWatch(): boolean
   giveWatch(): void
 }
 
-/** A watched session. If another watch has replaced it, the session has changed since. */
+/** One client's subscription to one session. Once it is no longer registered, the session has changed. */
 export interface Watch {
   readonly watcher: Watcher
-  /** True if an answer has let the client keep a copy. */
+  /** True once an answer has allowed the client to cache the session. */
   isUsed: boolean
-  /** The next watch of the same session. */
+  /** The next watch on the same session. */
   next: Watch | undefined
 }
 
-/** Each client may watch a limited number of sessions. The oldest watch gives way, and its client drops the copy. */
+/** Each client may watch a limited number of sessions. Beyond that, its oldest watch and that copy are evicted. */
 export class Watches {
-  /** The copies of changed sessions that clients may still use. */
+  /** The invalidations that clients have not confirmed yet. */
   readonly revocations = new Revocations()
   readonly #maxPerWatcher: number
   readonly #isReported: (key: SessionKey) => boolean
@@ -29,7 +32,7 @@ export class Watches {
   readonly #byWatcher = new Map<Watcher, Set<SessionKey>>()
   #count = 0
 
-  /** @param isReported returns false for a session of whose changes this process does not hear */
+  /** @param isReported returns false for a session whose changes this process is not notified of */
   constructor(maxPerWatcher: number, isReported: (key: SessionKey) => boolean = () => true) {
     this.#maxPerWatcher = maxPerWatcher
     this.#isReported = isReported
@@ -44,18 +47,18 @@ export class Watches {
   }
 
   /**
-   * Notifies the watcher once, of the next change. Call it before reading the session.
-   * @returns undefined if there is no room for the watch, or changes are not reported here
+   * Subscribes the watcher to the session's next change. Call it before reading the session, so no change is missed.
+   * @returns undefined if there is no memory left for the watch, or changes are not reported here
    */
   watch(key: SessionKey, watcher: Watcher): Watch | undefined {
     if (!this.#isReported(key)) return undefined
-    const standing = this.#find(key, watcher)
-    if (standing) return standing
+    const existing = this.#find(key, watcher)
+    if (existing) return existing
     const keys = this.#byWatcher.get(watcher) ?? new Set()
     if (keys.size >= this.#maxPerWatcher) {
       const [oldest] = keys
       this.#drop(oldest!, watcher)
-      this.#tell(oldest!, watcher)
+      this.#notify(oldest!, watcher)
     }
     if (!watcher.takeWatch()) return undefined
     const watch: Watch = { watcher, isUsed: false, next: this.#byKey.get(key) }
@@ -71,14 +74,14 @@ export class Watches {
     return watch
   }
 
-  /** Lets the client keep a copy. Returns false if the session has changed since the watch began. */
+  /** Allows the client to cache the session. Returns false if the session has changed since the watch began. */
   use(key: SessionKey, watch: Watch): boolean {
-    const isStanding = this.#find(key, watch.watcher) === watch
-    if (isStanding) watch.isUsed = true
-    return isStanding
+    const isCurrent = this.#find(key, watch.watcher) === watch
+    if (isCurrent) watch.isUsed = true
+    return isCurrent
   }
 
-  /** A read found nothing to keep. Another read, with a valid id of the same session, may have. */
+  /** Removes a watch after a read, unless it is in use. A concurrent read with a valid id may have used it. */
   unwatch(key: SessionKey, watch: Watch): void {
     if (!watch.isUsed && this.#find(key, watch.watcher) === watch) this.#drop(key, watch.watcher)
   }
@@ -90,23 +93,23 @@ export class Watches {
       if (watch === undefined) continue
       this.#byKey.delete(key)
       for (; watch !== undefined; watch = watch.next) {
-        this.#forgotten(key, watch.watcher)
-        this.#tell(key, watch.watcher)
+        this.#releaseWatch(key, watch.watcher)
+        this.#notify(key, watch.watcher)
       }
     }
   }
 
-  #tell(key: SessionKey, watcher: Watcher): void {
-    const over = watcher.changed(key)
-    if (over) this.revocations.add(key, over)
+  #notify(key: SessionKey, watcher: Watcher): void {
+    const dropped = watcher.changed(key)
+    if (dropped) this.revocations.add(key, dropped)
   }
 
-  /** Takes all copies back, because others may change the sessions from now on. */
+  /** Invalidates all copies, because another process may change the sessions from now on. */
   changedAll(): void {
     this.changed([...this.#byKey.keys()])
   }
 
-  /** The client has dropped its copy, because it changes the session itself. */
+  /** Removes a watch without a notification, because the client is changing the session and has dropped its copy. */
   release(key: SessionKey, watcher: Watcher): void {
     if (this.#find(key, watcher)) this.#drop(key, watcher)
   }
@@ -127,10 +130,10 @@ export class Watches {
     if (before) before.next = watch.next
     else if (watch.next) this.#byKey.set(key, watch.next)
     else this.#byKey.delete(key)
-    this.#forgotten(key, watcher)
+    this.#releaseWatch(key, watcher)
   }
 
-  #forgotten(key: SessionKey, watcher: Watcher): void {
+  #releaseWatch(key: SessionKey, watcher: Watcher): void {
     this.#count--
     watcher.giveWatch()
     this.#byWatcher.get(watcher)?.delete(key)

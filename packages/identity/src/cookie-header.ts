@@ -1,6 +1,6 @@
-/** Reads Cookie headers and writes Set-Cookie headers (RFC 6265). */
+/** Parses Cookie headers and formats Set-Cookie headers (RFC 6265), for the session cookie. */
 
-/** All values of a cookie name, in order; undefined if there are more than `maxSameName`. Nothing is decoded. */
+/** Returns the raw values of all cookies with this name, in order, or undefined if they exceed `maxSameName`. */
 export const valuesIn = (header: string, name: string, maxSameName: number): string[] | undefined => {
   const values: string[] = []
   for (let from = 0; from < header.length; ) {
@@ -16,7 +16,7 @@ export const valuesIn = (header: string, name: string, maxSameName: number): str
   return values
 }
 
-/** The cookies of a header from the first to the last that contains a text. Empty if none does. */
+/** Returns the part of a header from the first to the last cookie that contains `text`, or '' if none does. */
 export const partWith = (header: string, text: string): string => {
   const first = header.indexOf(text)
   if (first < 0) return ''
@@ -28,7 +28,7 @@ export const partWith = (header: string, text: string): string => {
   return header.slice(header.lastIndexOf(';', first) + 1, end < 0 ? header.length : end)
 }
 
-/** Browsers keep cookies of one name apart by these attributes. */
+/** The attributes by which browsers distinguish cookies with the same name. */
 export interface CookiePlace {
   /** Default: only the host that set the cookie. */
   readonly domain?: string | undefined
@@ -48,8 +48,8 @@ export interface CookieAttributes {
 const SAME_SITE = { lax: 'Lax', strict: 'Strict', none: 'None' } as const
 
 /**
- * Writes the value of a Set-Cookie header.
- * @param livesForMs from now on; 0 deletes the cookie
+ * Formats the value of a Set-Cookie header.
+ * @param livesForMs the remaining lifetime; 0 deletes the cookie
  */
 export const setCookie = (
   name: string,
@@ -61,7 +61,7 @@ export const setCookie = (
   // Rounded up: a cookie must not expire before its session.
   const seconds = Math.ceil(livesForMs / 1_000)
   const expires = new Date(seconds === 0 ? 0 : Math.ceil(now / 1_000) * 1_000 + seconds * 1_000).toUTCString()
-  const place = domain === undefined ? `Path=${path}` : `Domain=${domain}; Path=${path}`
+  const scope = domain === undefined ? `Path=${path}` : `Domain=${domain}; Path=${path}`
   const flags = `${isSecure ? '; Secure' : ''}; SameSite=${SAME_SITE[sameSite]}${partitioned ? '; Partitioned' : ''}`
-  return `${name}=${value}; ${place}; Max-Age=${seconds}; Expires=${expires}; HttpOnly${flags}`
+  return `${name}=${value}; ${scope}; Max-Age=${seconds}; Expires=${expires}; HttpOnly${flags}`
 }

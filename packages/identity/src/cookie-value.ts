@@ -1,4 +1,7 @@
-/** The value of a session cookie: the id, the position of the last write, the time of issue, and a signature. */
+/**
+ * Encodes and decodes the value of a session cookie. It holds the session id and, optionally, the position of the
+ * session's last write (so that another region can wait for it), the time of issue, and a signature.
+ */
 import { MAX_ID_CHARS, SojournError } from '@sojourn/core/internal'
 import { MAC_BYTES, type SecretKeys, sign, verifies } from './hmac.js'
 import { isAfter } from './options.js'
@@ -9,9 +12,9 @@ export interface CookieValue {
   readonly id: string
   /** The position of the session's last write, for `get(id, { after })`. */
   readonly after?: string
-  /** The time that the value carries, milliseconds since the epoch; 0 if it has none. Not enumerable. */
+  /** When the cookie was issued, in milliseconds since the epoch, or 0 if unknown. Not enumerable. */
   readonly issuedAt?: number
-  /** True for the spare cookie, in which middleware keeps a guest's session. Not enumerable. */
+  /** True for the second cookie, in which the middleware keeps an anonymous visitor's session. Not enumerable. */
   readonly isSpare?: boolean
 }
 
@@ -21,12 +24,12 @@ export interface IssuedValue extends CookieValue {
 
 /**
  * Values must survive `encodeURIComponent` and `decodeURIComponent`, because many frameworks apply one of them. So an
- * id with other characters, or with a separator, is written in Base64 after a mark.
+ * id that contains other characters, or the separator, is written in Base64 after a prefix.
  */
 const SEPARATOR = '!'
-const BASE64_MARK = '*'
+const BASE64_PREFIX = '*'
 const PLAIN_ID = /^[\w.-]+$/
-/** For values in the older form, which have percent-encoded ids and no time. */
+/** The separator of the older format, which has percent-encoded ids and no time. */
 const OLDER_SEPARATOR = ':'
 /** An id made by Sojourn, followed by a separator that a framework has percent-encoded. */
 const ENCODED_SEPARATOR = /^[\w-]{22}\.[\w-]{22}%(?:21|3a)/i
@@ -52,7 +55,7 @@ export const writeValue = (
     throw new SojournError('INVALID_OPTION', 'the id has a lone surrogate; give valid Unicode', {
       option: 'id',
     })
-  const written = PLAIN_ID.test(id) ? id : BASE64_MARK + Buffer.from(id).toString('base64url')
+  const written = PLAIN_ID.test(id) ? id : BASE64_PREFIX + Buffer.from(id).toString('base64url')
   if (issuedAt === undefined) return after === '' ? written : written + SEPARATOR + after
   const time = Math.floor(issuedAt).toString(36)
   if (keys === undefined) return [written, after, time].join(SEPARATOR)
@@ -60,7 +63,7 @@ export const writeValue = (
   return [written, after, time, signature].join(SEPARATOR)
 }
 
-/** Undefined for a value of another form and, if there are keys, for one without a valid signature. */
+/** Returns undefined for a malformed value and, if keys are given, for one without a valid signature. */
 export const readValue = (name: string, text: string, keys: SecretKeys | undefined): IssuedValue | undefined => {
   const isEncoded = ENCODED_SEPARATOR.test(text)
   const found = isEncoded ? undefined : readPlain(name, text, keys)
@@ -90,7 +93,7 @@ const macIn = (text: string): Uint8Array => {
 
 const idIn = (written: string): string | undefined => {
   if (written === '' || written.length > MAX_ENCODED_CHARS) return undefined
-  const id = written.startsWith(BASE64_MARK) ? fromBase64(written.slice(1)) : undefined
+  const id = written.startsWith(BASE64_PREFIX) ? fromBase64(written.slice(1)) : undefined
   if (id !== undefined) return id
   const decoded = decode(written)
   return decoded !== undefined && decoded.length <= MAX_ID_CHARS && encodeURIComponent(decoded) === written
@@ -98,7 +101,7 @@ const idIn = (written: string): string | undefined => {
     : undefined
 }
 
-/** Undefined for an id that only begins with the mark, as older values may. */
+/** Returns undefined unless `writeValue` could have produced the text. An older id may also begin with the prefix. */
 const fromBase64 = (text: string): string | undefined => {
   const id = Buffer.from(text, 'base64url').toString()
   const isOurs =

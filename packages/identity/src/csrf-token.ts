@@ -1,4 +1,7 @@
-/** CSRF tokens: a request that returns one comes from a page of the app. */
+/**
+ * Stateless CSRF tokens. A token is a random nonce and an HMAC of it with the session's handle, so a request that
+ * carries a valid one must come from a page that the app rendered for this session.
+ */
 import { checkHandle, SojournError, settingsReader, systemRandom } from '@sojourn/core/internal'
 import { MAC_BYTES, sign, verifies } from './hmac.js'
 import type { CheckCsrfOptions, CsrfTokenOptions } from './options.generated.js'
@@ -17,8 +20,8 @@ const NONCE_BYTES = 16
 /** 48 bytes are 64 characters in Base64, without padding. */
 const TOKEN = /^[\w-]{64}$/
 
-const readMake = settingsReader(CSRF_TOKEN_OPTIONS, 'csrfToken')
-const readCheck = settingsReader(CHECK_CSRF_OPTIONS, 'checkCsrf')
+const readTokenOptions = settingsReader(CSRF_TOKEN_OPTIONS, 'csrfToken')
+const readCheckOptions = settingsReader(CHECK_CSRF_OPTIONS, 'checkCsrf')
 
 /**
  * Returns a token for the forms and scripts of a page. It differs each time, is valid as long as the session, and needs
@@ -30,21 +33,21 @@ const readCheck = settingsReader(CHECK_CSRF_OPTIONS, 'checkCsrf')
  * @throws INVALID_OPTION
  */
 export const csrfToken = (session: CsrfSession, options: CsrfTokenOptions): string => {
-  const { keys, random = systemRandom } = readMake(options)
+  const { keys, random = systemRandom } = readTokenOptions(options)
   const handle = checkHandle(session?.handle)
   const nonce = Buffer.from(random.bytes(NONCE_BYTES))
   return Buffer.concat([nonce, sign(keys, PURPOSE, handle, nonce.toString('base64url'))]).toString('base64url')
 }
 
 /**
- * Refuses a request without a valid token of this session. The comparison takes constant time.
+ * Throws unless the token is valid for this session. The comparison takes constant time.
  *
  * @example
  * checkCsrf(request.headers['x-csrf-token'], session, { keys: [process.env.CSRF_KEY] })
  * @throws CSRF_REFUSED, with `reason`: missing, malformed or mismatch; INVALID_OPTION
  */
 export const checkCsrf = (token: unknown, session: CsrfSession, options: CheckCsrfOptions): void => {
-  const { keys } = readCheck(options)
+  const { keys } = readCheckOptions(options)
   const handle = checkHandle(session?.handle)
   if (token === undefined || token === null || token === '')
     throw refusal(
@@ -59,4 +62,5 @@ export const checkCsrf = (token: unknown, session: CsrfSession, options: CheckCs
     throw refusal('mismatch', 'the token belongs to another session, or its key was removed. Reload the page')
 }
 
-const refusal = (reason: CsrfReason, what: string): SojournError => new SojournError('CSRF_REFUSED', what, { reason })
+const refusal = (reason: CsrfReason, message: string): SojournError =>
+  new SojournError('CSRF_REFUSED', message, { reason })

@@ -1,4 +1,4 @@
-/** The public keys of another issuer, from its key set (RFC 7517). */
+/** Parses an OpenID provider's JSON Web Key Set (RFC 7517), and selects the key that verifies a logout token. */
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import type { JsonWebKey } from './key-half.js'
 import { FITS, isSameAlgorithm, refuseKey as refuse, type TokenAlgorithm } from './token-algorithms.js'
@@ -12,8 +12,8 @@ export interface Jwks {
 }
 
 /**
- * The issuer's key set, or a function that gets it. `fresh` is true if a token names an unknown key, which may be new.
- * Anybody can send such tokens, so the function must limit how often it asks the issuer.
+ * The issuer's key set, or a function that fetches it. `fresh` is true if a token names an unknown key, which may be
+ * new. Anyone can send such tokens, so the function must limit how often it contacts the issuer.
  */
 export type LogoutKeys = Jwks | ((asked: { readonly fresh: boolean }) => Promise<Jwks> | Jwks)
 
@@ -31,7 +31,7 @@ export class IssuerKeys {
     this.#keys = keys
   }
 
-  /** The key for a token's header, which may be published twice. Undefined if no key fits, or several do. */
+  /** Returns the key for a token's header, or undefined if none or several match. Duplicates of a key count as one. */
   find(kid: unknown, alg: TokenAlgorithm): KeyObject | undefined {
     const [fits] = FITS[alg]
     const [found, ...others] = this.#keys.filter(
@@ -66,7 +66,7 @@ const readKey = (given: unknown, option: string): IssuerKey[] => {
   try {
     return [{ kid: jwk.kid, alg: jwk.alg, key: createPublicKey({ key: jwk, format: 'jwk' }) }]
   } catch {
-    // A type of key that this Node.js does not support cannot verify anything here.
+    // Skip a key type that this version of Node.js does not support, because it cannot verify anything.
     return []
   }
 }

@@ -1,10 +1,13 @@
-/** Errors of a JWT's form and verification, without the token's content. */
+/**
+ * Helpers that session tokens and logout tokens share, to turn failures of the `jose` library into errors that reveal
+ * nothing of the token.
+ */
 import { decodeProtectedHeader, errors } from 'jose'
 
 type JwtFault = 'malformed' | 'expired' | 'signature'
 
 /**
- * Parses the header of a JWT, which is not verified yet.
+ * Parses the header of a JWT, without verifying it.
  * @param form the pattern of a valid token
  * @throws the result of `refusal('malformed')`
  */
@@ -21,7 +24,7 @@ export const headerOf = (
   }
 }
 
-/** Replaces jose's error, because it contains the claims. Returns any other error unchanged. */
+/** Replaces an error from `jose`, because it contains the token's claims. Returns any other error unchanged. */
 export const withoutClaims = (
   error: unknown,
   refusal: (fault: JwtFault) => Error,

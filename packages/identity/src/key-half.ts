@@ -1,49 +1,52 @@
-/** Reads a private or public key from a JWK, a KeyObject, a CryptoKey or PEM. */
+/**
+ * Imports one half of a key pair, private or public, from a JWK, a KeyObject, a CryptoKey or PEM. For an unusable key,
+ * the error says what was passed and how to fix it.
+ */
 import { createPrivateKey, createPublicKey, KeyObject, type webcrypto } from 'node:crypto'
 import { types } from 'node:util'
 import { isSameAlgorithm, refuseKey } from './token-algorithms.js'
 
 type KeyField = 'crv' | 'd' | 'dp' | 'dq' | 'e' | 'k' | 'kty' | 'n' | 'p' | 'q' | 'qi' | 'x' | 'y'
 
-/** Newer versions of `@types/node` only have the type of Web Crypto, which lacks fields such as `kid`. */
+/** Declared here because newer versions of `@types/node` only have Web Crypto's type, which lacks `kid`. */
 export type JsonWebKey = { [field in KeyField]?: string } & { [field: string]: unknown }
 
-/** PEM is text or the bytes of a file: PKCS#8 for a private key, SPKI for a public one. */
+/** A private or public key. PEM may be text or the bytes of a file: PKCS#8 for a private key, SPKI for a public one. */
 export type KeyHalf = JsonWebKey | webcrypto.JsonWebKey | KeyObject | webcrypto.CryptoKey | string | Uint8Array
 
 interface Expected {
   readonly half: 'private' | 'public'
   readonly kid: string
   readonly alg: string
-  /** The option that holds the key, for errors. */
+  /** The name of the option that holds the key, for error messages. */
   readonly path: string
 }
 
 /** Matches the first key or certificate, because OpenSSL writes curve parameters before some keys. */
 const PEM_BLOCK = /-----BEGIN ((?:[A-Z0-9]+ )*(?:KEY|CERTIFICATE))-----(.*?)(?:-----END|$)/s
 
-const allowed = ({ half }: Expected): string => `give a ${half} key, as a JWK, a KeyObject, a CryptoKey or PEM`
+const advice = ({ half }: Expected): string => `give a ${half} key, as a JWK, a KeyObject, a CryptoKey or PEM`
 
-/** @throws INVALID_OPTION; the message shows nothing of the key */
+/** @throws INVALID_OPTION, whose message reveals nothing of the key */
 export const readKeyHalf = (given: KeyHalf, expected: Expected): KeyObject => {
   const { half, path } = expected
   if (types.isCryptoKey(given)) return fromCryptoKey(given as webcrypto.CryptoKey, expected)
   if (typeof given === 'string') return fromPem(given, expected)
   if (given instanceof Uint8Array) return fromPem(Buffer.from(given).toString(), expected)
   if (given instanceof KeyObject)
-    return given.type === half ? given : refuseKey(path, `is a ${given.type} KeyObject; ${allowed(expected)}`)
-  if (typeof given !== 'object' || given === null) return refuseKey(path, `is not a key; ${allowed(expected)}`)
+    return given.type === half ? given : refuseKey(path, `is a ${given.type} KeyObject; ${advice(expected)}`)
+  if (typeof given !== 'object' || given === null) return refuseKey(path, `is not a key; ${advice(expected)}`)
   return fromJwk(given as JsonWebKey, expected)
 }
 
 const fromCryptoKey = (given: webcrypto.CryptoKey, expected: Expected): KeyObject => {
   const { half, path } = expected
-  if (given.type !== half) refuseKey(path, `is a ${given.type} CryptoKey; ${allowed(expected)}`)
+  if (given.type !== half) refuseKey(path, `is a ${given.type} CryptoKey; ${advice(expected)}`)
   if (!given.usages.includes(half === 'private' ? 'sign' : 'verify'))
     refuseKey(path, 'is a CryptoKey that may not be used for signatures; give one with the usages sign and verify')
   try {
     const key = KeyObject.from(given)
-    // Fails if this is not a private key.
+    // Throws if the public key cannot be derived from it.
     if (half === 'private') createPublicKey(key)
     return key
   } catch {
@@ -59,37 +62,37 @@ const fromPem = (given: string, expected: Expected): KeyObject => {
   // Environment variables often contain `\n` instead of line breaks.
   const pem = given.replaceAll('\\n', '\n')
   const [, label, body = ''] = PEM_BLOCK.exec(pem) ?? []
-  if (label === undefined) return refuseKey(path, `is text without a PEM block; ${allowed(expected)}`)
+  if (label === undefined) return refuseKey(path, `is text without a PEM block; ${advice(expected)}`)
   if (label.endsWith('CERTIFICATE'))
     return refuseKey(path, 'is a certificate; give its key, which `openssl x509 -noout -pubkey -in FILE` prints')
   if (label.startsWith('ENCRYPTED') || pem.includes('Proc-Type: 4,ENCRYPTED'))
     return refuseKey(path, 'is encrypted; decrypt it with `openssl pkey -in FILE`, or give a KeyObject')
   if (label.endsWith('PRIVATE KEY') !== (half === 'private'))
-    return refuseKey(path, `is the other half of a key; ${allowed(expected)}`)
+    return refuseKey(path, `is the other half of a key; ${advice(expected)}`)
   // Settings files and variables may indent or join the lines.
   const lines = body.replaceAll(/\s/g, '').match(/.{1,64}/g) ?? []
   const block = [`-----BEGIN ${label}-----`, ...lines, `-----END ${label}-----`].join('\n')
-  return created(() => (half === 'private' ? createPrivateKey(block) : createPublicKey(block)), expected)
+  return importKey(() => (half === 'private' ? createPrivateKey(block) : createPublicKey(block)), expected)
 }
 
 const fromJwk = (given: JsonWebKey, expected: Expected): KeyObject => {
   const { half, path } = expected
   const isPrivate = given.d !== undefined
-  if (isPrivate !== (half === 'private')) refuseKey(path, `is the other half of a key; ${allowed(expected)}`)
+  if (isPrivate !== (half === 'private')) refuseKey(path, `is the other half of a key; ${advice(expected)}`)
   if (given.kid !== undefined && given.kid !== expected.kid)
     refuseKey(path, 'has another kid in its JWK; give the same one, or leave it out there')
   if (given.alg !== undefined && !isSameAlgorithm(given.alg, expected.alg))
     refuseKey(path, 'has another alg in its JWK; give the same one, or leave it out there')
   if (given.use !== undefined && given.use !== 'sig') refuseKey(path, 'is for encryption; give one for signatures')
   const key = { key: given, format: 'jwk' } as const
-  return created(() => (isPrivate ? createPrivateKey(key) : createPublicKey(key)), expected)
+  return importKey(() => (isPrivate ? createPrivateKey(key) : createPublicKey(key)), expected)
 }
 
-const created = (create: () => KeyObject, expected: Expected): KeyObject => {
+const importKey = (create: () => KeyObject, expected: Expected): KeyObject => {
   try {
     return create()
   } catch {
     // The original error could reveal the key.
-    return refuseKey(expected.path, `cannot be read; ${allowed(expected)}`)
+    return refuseKey(expected.path, `cannot be read; ${advice(expected)}`)
   }
 }

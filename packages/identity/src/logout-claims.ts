@@ -1,5 +1,6 @@
 /**
- * The claims of a logout token, and the reasons to refuse one (OpenID Connect Back-Channel Logout 1.0, section 2.6).
+ * Validates the claims of a logout token, and lists the reasons to reject one (OpenID Connect Back-Channel Logout 1.0,
+ * section 2.6).
  */
 import { SojournError } from '@sojourn/core/internal'
 import type { JwtReason } from './token-claims.js'
@@ -10,15 +11,15 @@ export interface LogoutClaims {
   readonly jti: string
   readonly iat: number
   readonly exp: number
-  /** The issuer's name for one session. */
+  /** The provider's id for one session. */
   readonly sid?: string
-  /** The subject, all of whose sessions end if there is no `sid`. */
+  /** The user. Without `sid`, all of this user's sessions end. */
   readonly sub?: string
 }
 
 export type LogoutReason = JwtReason | 'events' | 'nonce' | 'replayed'
 
-const MEANING: { readonly [reason in LogoutReason]: string } = {
+const MESSAGES: { readonly [reason in LogoutReason]: string } = {
   malformed: 'the logout token is not a signed JWT. Send it unchanged',
   'too-long': 'the logout token is longer than limits.maxTokenBytes',
   header: 'the header contains keys or extensions, which are not accepted',
@@ -36,12 +37,12 @@ const MEANING: { readonly [reason in LogoutReason]: string } = {
   replayed: 'a token with this jti was already used',
 }
 
-const EVENT = 'http://schemas.openid.net/event/backchannel-logout'
+const LOGOUT_EVENT = 'http://schemas.openid.net/event/backchannel-logout'
 const MAX_TEXT_CHARS = 512
 
-/** The message contains nothing of the token. */
+/** Creates the error for a rejected token. Its message reveals nothing of the token. */
 export const logoutRefusal = (reason: LogoutReason): SojournError =>
-  new SojournError('TOKEN_INVALID', `${MEANING[reason]} (${reason})`, { reason })
+  new SojournError('TOKEN_INVALID', `${MESSAGES[reason]} (${reason})`, { reason })
 
 const isText = (value: unknown): value is string =>
   typeof value === 'string' && value !== '' && value.length <= MAX_TEXT_CHARS
@@ -49,13 +50,17 @@ const isTime = (value: unknown): value is number => typeof value === 'number' &&
 const isObject = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-/** The claims of a payload whose signature, issuer, audience and times are valid. @throws TOKEN_INVALID */
+/** Validates a payload whose signature, issuer, audience and times were already checked. @throws TOKEN_INVALID */
 export const readLogoutClaims = (payload: { readonly [claim: string]: unknown }): LogoutClaims => {
   const { iss, jti, iat, exp, sid, sub, events, nonce } = payload
   if (nonce !== undefined) throw logoutRefusal('nonce')
-  if (!isObject(events) || !Object.hasOwn(events, EVENT) || !isObject((events as Record<string, unknown>)[EVENT]))
+  if (
+    !isObject(events) ||
+    !Object.hasOwn(events, LOGOUT_EVENT) ||
+    !isObject((events as Record<string, unknown>)[LOGOUT_EVENT])
+  )
     throw logoutRefusal('events')
-  const isWhole =
+  const isValid =
     isText(iss) &&
     isText(jti) &&
     isTime(iat) &&
@@ -63,6 +68,6 @@ export const readLogoutClaims = (payload: { readonly [claim: string]: unknown })
     (sid === undefined || isText(sid)) &&
     (sub === undefined || isText(sub)) &&
     (sid !== undefined || sub !== undefined)
-  if (!isWhole) throw logoutRefusal('claims')
+  if (!isValid) throw logoutRefusal('claims')
   return Object.freeze({ iss, jti, iat, exp, ...(sid !== undefined && { sid }), ...(sub !== undefined && { sub }) })
 }

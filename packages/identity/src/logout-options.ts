@@ -23,18 +23,18 @@ const LOGOUT_KEYS = typedOption<LogoutKeys>('LogoutKeys', {
   takes: (value) => typeof value === 'function' || (typeof value === 'object' && value !== null && 'keys' in value),
 })
 
-const LISTED = listRule(typedOption<TokenAlgorithm>('TokenAlgorithm', choiceRule(ALGORITHMS)), {
+const ALGORITHM_LIST = listRule(typedOption<TokenAlgorithm>('TokenAlgorithm', choiceRule(ALGORITHMS)), {
   allowed: `a list of ${ALGORITHMS.map((name) => `'${name}'`).join(', ')}`,
   allowedText: `some of ${ALGORITHMS.join(', ')}, separated by commas`,
   min: 1,
 })
 
-/** Options that are also settings of a server. */
+/** The options that are also settings of `sojourn serve`. */
 export const LOGOUT_RULES = {
   algorithms: optional(
     {
-      ...LISTED,
-      // Adds the alternative names of each algorithm.
+      ...ALGORITHM_LIST,
+      // Also allow the alternative name of each listed algorithm.
       read: (given: readonly TokenAlgorithm[]) =>
         ALGORITHMS.filter((name) => given.some((each) => isSameAlgorithm(each, name))),
     },

@@ -1,4 +1,7 @@
-/** Verifies the logout tokens of an OpenID provider. */
+/**
+ * Verifies the logout tokens that an OpenID provider sends when a user logs out there (Back-Channel Logout 1.0), so
+ * that the app can end that user's sessions.
+ */
 import { type SettingsOf, settingsReader, systemClock } from '@sojourn/core/internal'
 import { type errors, jwtVerify } from 'jose'
 import { type IssuerKeys, type Jwks, readIssuerKeys } from './issuer-keys.js'
@@ -10,10 +13,10 @@ import { SeenTokens } from './seen-tokens.js'
 import { FITS, type TokenAlgorithm } from './token-algorithms.js'
 
 const COMPACT = /^[\w-]+\.[\w-]+\.[\w-]+$/
-/** Providers need not set a type, but other types, such as access tokens, are refused. */
+/** Providers need not set `typ`, but tokens of another type, such as access tokens, are rejected. */
 const TYPES: readonly unknown[] = [undefined, 'jwt', 'logout+jwt']
-/** Headers that supply keys or ask for unsupported features. */
-const REFUSED = ['jwk', 'jku', 'x5u', 'x5c', 'crit', 'b64', 'zip']
+/** Header parameters that supply their own keys, or ask for unsupported features. */
+const FORBIDDEN_HEADERS = ['jwk', 'jku', 'x5u', 'x5c', 'crit', 'b64', 'zip']
 
 const readOptions = settingsReader(LOGOUT_OPTIONS, 'logoutTokens')
 
@@ -26,8 +29,8 @@ interface Header {
 export class LogoutTokens {
   readonly #settings: SettingsOf<typeof LOGOUT_OPTIONS>
   readonly #seen: SeenTokens
-  /** The last key set, so that it is parsed once. */
-  #read: { readonly jwks: Jwks; readonly keys: IssuerKeys } | undefined
+  /** Caches the latest key set, so that it is parsed only once. */
+  #parsedKeys: { readonly jwks: Jwks; readonly keys: IssuerKeys } | undefined
 
   /** @internal */
   constructor(options: LogoutTokensOptions) {
@@ -61,17 +64,17 @@ export class LogoutTokens {
       maxTokenAge: maxAge / 1_000,
       requiredClaims: ['exp', 'iat', 'jti'],
     }).catch((error: unknown) => {
-      throw reasonOf(error)
+      throw safeErrorOf(error)
     })
     const claims = readLogoutClaims(payload)
     const until = Math.min(claims.exp * 1_000, claims.iat * 1_000 + maxAge) + clockTolerance
-    // The times above are compared in whole seconds.
+    // The times above are compared in whole seconds, so remember the token for one second more.
     if (!this.#seen.add(claims.jti, until + 1_000, now)) throw logoutRefusal('replayed')
     return claims
   }
 
   /**
-   * Accepts the token again. Call it if the logout failed.
+   * Makes a verified token acceptable again. Call it if the logout failed, so that the provider can retry.
    * @example await sessions.endSubject(claims.sub, { sid: claims.sid }).catch(() => logouts.forget(claims))
    */
   forget({ jti }: LogoutClaims): void {
@@ -79,7 +82,7 @@ export class LogoutTokens {
   }
 
   /**
-   * The number of remembered tokens.
+   * Returns the number of token ids that are remembered to detect replays.
    * @example logouts.status().rememberedIds
    */
   status(): { readonly rememberedIds: number } {
@@ -89,7 +92,7 @@ export class LogoutTokens {
   /** @throws TOKEN_INVALID */
   #checkHeader(jwt: string): Header {
     const { alg, kid, typ, ...others } = headerOf(jwt, COMPACT, logoutRefusal)
-    if (REFUSED.some((name) => Object.hasOwn(others, name))) throw logoutRefusal('header')
+    if (FORBIDDEN_HEADERS.some((name) => Object.hasOwn(others, name))) throw logoutRefusal('header')
     const type = typeof typ === 'string' ? typ.toLowerCase().replace(/^application\//, '') : typ
     if (!TYPES.includes(type)) throw logoutRefusal('type')
     const { algorithms = Object.keys(FITS) as TokenAlgorithm[] } = this.#settings
@@ -106,8 +109,8 @@ export class LogoutTokens {
   }
 
   #keysOf(jwks: Jwks): IssuerKeys {
-    if (this.#read?.jwks !== jwks) this.#read = { jwks, keys: readIssuerKeys(jwks, 'keys') }
-    return this.#read.keys
+    if (this.#parsedKeys?.jwks !== jwks) this.#parsedKeys = { jwks, keys: readIssuerKeys(jwks, 'keys') }
+    return this.#parsedKeys.keys
   }
 }
 
@@ -127,7 +130,7 @@ const unknownKey = (): never => {
   throw logoutRefusal('key')
 }
 
-const reasonOf = (error: unknown): unknown =>
+const safeErrorOf = (error: unknown): unknown =>
   withoutClaims(error, logoutRefusal, (failed) => logoutRefusal(reasonOfClaim(failed)))
 
 const reasonOfClaim = ({ claim, reason }: errors.JWTClaimValidationFailed) => {

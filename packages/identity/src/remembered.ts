@@ -1,18 +1,18 @@
-/** Remembers what was read from signed texts, so that each signature is checked once. */
+/** Caches the results of verifying signed cookies and tokens, so that each signature is checked only once. */
 
 /**
- * A cache of at most `max` texts, in two halves. Those that are used move to the young half. When that is full, it
- * replaces the old half, whose texts are dropped. A hit in the young half writes nothing.
+ * An approximate LRU cache of at most `max` entries, in two generations. A hit moves an entry to the young generation.
+ * When that is full, it replaces the old one, whose entries are dropped. A hit in the young generation writes nothing.
  *
- * Texts are kept as they are: somebody who can read this memory can also read incoming requests.
+ * The secret texts are not hashed, because anyone who can read this memory can also read incoming requests.
  */
 export class Remembered<T> {
-  readonly #half: number
+  readonly #generationSize: number
   #young = new Map<string, T>()
   #old = new Map<string, T>()
 
   constructor(max: number) {
-    this.#half = Math.floor(max / 2)
+    this.#generationSize = Math.floor(max / 2)
   }
 
   get size(): number {
@@ -30,12 +30,12 @@ export class Remembered<T> {
     return old
   }
 
-  add(text: string, read: T): void {
-    if (this.#young.size >= this.#half) {
+  add(text: string, value: T): void {
+    if (this.#young.size >= this.#generationSize) {
       this.#old = this.#young
       this.#young = new Map()
     }
-    this.#young.set(text, read)
+    this.#young.set(text, value)
   }
 
   delete(text: string): void {

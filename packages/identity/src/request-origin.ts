@@ -1,12 +1,12 @@
-/** CSRF protection without tokens, by the headers that browsers send. */
+/** CSRF protection without tokens, based on the `Sec-Fetch-Site` and `Origin` headers that browsers send. */
 import { checkOptions, headerOf, optionTable, type RequestHeaders, SojournError } from '@sojourn/core/internal'
 import type { CheckOriginOptions } from './options.generated.js'
 import { ORIGIN_OPTIONS } from './options.js'
 
-/** The relevant parts of a request. Middleware that overrides the method must run after the check. */
+/** The parts of a request that `checkOrigin` reads. Middleware that overrides the method must run after the check. */
 export interface WrittenRequest {
   readonly method?: string | undefined
-  /** The host of a `Request` without a Host header, as frameworks make for calls within the app. */
+  /** Supplies the host of a `Request` without a Host header, which frameworks create for calls within the app. */
   readonly url?: string | undefined
   readonly headers: RequestHeaders
 }
@@ -27,8 +27,8 @@ const SAFE_METHODS = ['GET', 'HEAD', 'OPTIONS', 'TRACE']
 const TABLE = optionTable(ORIGIN_OPTIONS)
 
 /**
- * Refuses writes from pages of other sites. It checks `Sec-Fetch-Site`, which browsers send over HTTPS and scripts
- * cannot set, or else `Origin`.
+ * Rejects state-changing requests from pages of other sites. It checks `Sec-Fetch-Site`, which browsers send over HTTPS
+ * and scripts cannot set, and falls back to `Origin`.
  *
  * @example
  * checkOrigin(request, { origins: ['https://shop.example'] }) // 'same-origin'
@@ -43,8 +43,8 @@ export const checkOrigin = (request: WrittenRequest, options: CheckOriginOptions
   if (site === 'none') return 'user'
   const origin = headerOf(request.headers, 'origin')
   if (origin !== undefined && origins?.some((listed) => isListed(origin, listed))) return 'listed-origin'
-  // Browsers older than 2023 send no Sec-Fetch-Site, and none do over plain HTTP.
-  if (site === undefined && origins === undefined && origin !== undefined && isHost(origin, request))
+  // Browsers from before 2023 send no Sec-Fetch-Site, and no browser sends it over plain HTTP.
+  if (site === undefined && origins === undefined && origin !== undefined && isOwnHost(origin, request))
     return 'same-origin'
   if (site === 'cross-site' || site === 'same-site')
     throw refusal(site, `a ${site} page made the request. Add its origin to origins, if it may write`)
@@ -60,7 +60,7 @@ export const checkOrigin = (request: WrittenRequest, options: CheckOriginOptions
   )
 }
 
-/** `*.` stands for subdomains of any depth. The scheme and the port must be the same. */
+/** Matches an origin against a list entry, in which `*.` stands for any subdomains. Scheme and port must be equal. */
 const isListed = (origin: string, listed: string): boolean => {
   const [start = '', end] = listed.toLowerCase().split('*')
   if (end === undefined) return origin === start || origin === listed
@@ -70,9 +70,10 @@ const isListed = (origin: string, listed: string): boolean => {
 const hostOf = (url: string | undefined): string | undefined =>
   url && URL.canParse(url) ? new URL(url).host : undefined
 
-const isHost = (origin: string, { headers, url }: WrittenRequest): boolean => {
+const isOwnHost = (origin: string, { headers, url }: WrittenRequest): boolean => {
   const host = headerOf(headers, 'host') ?? hostOf(url) ?? headerOf(headers, ':authority')
   return host !== undefined && host === hostOf(origin)
 }
 
-const refusal = (reason: OriginReason, what: string): SojournError => new SojournError('CSRF_REFUSED', what, { reason })
+const refusal = (reason: OriginReason, message: string): SojournError =>
+  new SojournError('CSRF_REFUSED', message, { reason })

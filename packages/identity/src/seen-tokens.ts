@@ -1,40 +1,40 @@
-/** Remembers a limited number of one-time tokens until they expire. */
+/** Detects replays of logout tokens, by remembering a bounded number of token ids until they expire. */
 import { hash } from 'node:crypto'
 
 export class SeenTokens {
   readonly #max: number
   /** The expiry of each token in milliseconds since the epoch, oldest entry first. */
-  readonly #until = new Map<string, number>()
+  readonly #expiries = new Map<string, number>()
 
   constructor(max: number) {
     this.#max = max
   }
 
   get size(): number {
-    return this.#until.size
+    return this.#expiries.size
   }
 
-  /** Adds a token, or returns false if it was already there. @param until its expiry, milliseconds since the epoch */
+  /** Records a token. Returns false if it is a replay. @param until its expiry, in milliseconds since the epoch */
   add(id: string, until: number, now: number): boolean {
     const key = keyOf(id)
-    if ((this.#until.get(key) ?? 0) > now) return false
-    this.#until.delete(key)
-    this.#makeRoom(now)
-    this.#until.set(key, until)
+    if ((this.#expiries.get(key) ?? 0) > now) return false
+    this.#expiries.delete(key)
+    this.#evict(now)
+    this.#expiries.set(key, until)
     return true
   }
 
   delete(id: string): void {
-    this.#until.delete(keyOf(id))
+    this.#expiries.delete(keyOf(id))
   }
 
-  #makeRoom(now: number): void {
-    for (const [key, until] of this.#until) {
-      if (until > now && this.#until.size < this.#max) return
-      this.#until.delete(key)
+  #evict(now: number): void {
+    for (const [key, until] of this.#expiries) {
+      if (until > now && this.#expiries.size < this.#max) return
+      this.#expiries.delete(key)
     }
   }
 }
 
-/** Hashed, because issuers choose the length of their ids. */
+/** Ids are hashed to bound their memory, because the issuer chooses their length. */
 const keyOf = (id: string): string => hash('sha256', id, 'base64url')

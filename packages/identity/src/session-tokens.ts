@@ -1,4 +1,7 @@
-/** JWTs for sessions: any service can verify their signature, and they end with their session. */
+/**
+ * Issues and verifies JWT access tokens for sessions. Any service can verify the signature. One that also has the
+ * sessions rejects a token as soon as its session has ended, without a revocation list.
+ */
 import {
   checkId,
   checkOptions,
@@ -22,9 +25,9 @@ import { ISSUE_OPTIONS, REFRESH_OPTIONS, TOKENS_OPTIONS, VERIFY_OPTIONS } from '
 
 /** The type of access tokens (RFC 9068), so that other tokens signed with the same keys are refused. */
 const TYPE = 'at+jwt'
-/** Decoders accept blanks and padding, which would allow endless variants of one valid token, each to be remembered. */
+/** Decoders tolerate spaces and padding, which would let endless variants of one valid token fill the cache. */
 const COMPACT = /^[\w-]+\.[\w-]+\.[\w-]*$/
-const HEADER = ['alg', 'kid', 'typ']
+const ALLOWED_HEADERS = ['alg', 'kid', 'typ']
 const JTI_BYTES = 16
 
 const readOptions = settingsReader(TOKENS_OPTIONS, 'sessionTokens', {
@@ -37,25 +40,25 @@ const VERIFY_TABLE = optionTable<Options>(VERIFY_OPTIONS)
 
 /** The result of `refresh`. */
 export interface Refreshed<S> {
-  /** With a new id, which is the next refresh token. */
+  /** The session with its new id, which serves as the next refresh token. */
   readonly session: S
   readonly token: string
 }
 
-/** The options, with the store's type of session. */
+/** The options of `sessionTokens`, typed with the store's own kind of session. */
 export type TokensOf<S extends TokenSession> = SessionTokensOptions & { readonly sessions: TokenSessions<S> }
 
 /** Created by `sessionTokens`. */
 export class SessionTokens<S extends TokenSession = TokenSession> {
   readonly #settings: SettingsOf<typeof TOKENS_OPTIONS>
-  readonly #remembered: Remembered<TokenClaims>
+  readonly #verified: Remembered<TokenClaims>
   #ring: TokenRing
 
   /** @internal */
   constructor(options: TokensOf<S>) {
     this.#settings = readOptions(options)
     this.#ring = this.#settings.keys
-    this.#remembered = new Remembered(this.#settings.limits.maxRememberedTokens)
+    this.#verified = new Remembered(this.#settings.limits.maxRememberedTokens)
   }
 
   /**
@@ -66,7 +69,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    */
   async issue(id: string, options: IssueOptions = {}): Promise<string> {
     const settings = readIssue(options)
-    return this.#sign(await this.#session(id), settings, this.#ring.active)
+    return this.#sign(await this.#loggedInSession(id), settings, this.#ring.active)
   }
 
   /**
@@ -76,7 +79,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    * @throws TOKEN_INVALID, with a `reason`
    */
   async verify(jwt: string, options?: VerifyOptions): Promise<TokenClaims> {
-    const found = this.#checked(jwt, options)
+    const found = this.#verifyClaims(jwt, options)
     const claims = found instanceof Promise ? await found : found
     const { sessions } = this.#settings
     const live = sessions.isLiveNow ? sessions.isLiveNow(claims.sid) : sessions.isLive(claims.sid)
@@ -91,25 +94,25 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    * @throws TOKEN_INVALID, with a `reason`
    */
   async claims(jwt: string, options?: VerifyOptions): Promise<TokenClaims> {
-    return this.#checked(jwt, options)
+    return this.#verifyClaims(jwt, options)
   }
 
-  /** Synchronous if the signature was verified before. @throws TOKEN_INVALID */
-  #checked(jwt: string, options: VerifyOptions | undefined): TokenClaims | Promise<TokenClaims> {
+  /** Verifies signature and claims. Returns synchronously if the signature is cached. @throws TOKEN_INVALID */
+  #verifyClaims(jwt: string, options: VerifyOptions | undefined): TokenClaims | Promise<TokenClaims> {
     if (options !== undefined) checkOptions(options, VERIFY_TABLE, 'verify')
     if (typeof jwt !== 'string') throw refusal('malformed')
     if (jwt.length > this.#settings.limits.maxTokenBytes) throw refusal('too-long')
-    const known = this.#remembered.get(jwt)
-    return known
-      ? this.#current(jwt, known, options)
-      : this.#read(jwt).then((read) => this.#current(jwt, read, options))
+    const cached = this.#verified.get(jwt)
+    return cached
+      ? this.#checkValidity(jwt, cached, options)
+      : this.#verifySignature(jwt).then((read) => this.#checkValidity(jwt, read, options))
   }
 
-  /** @throws TOKEN_INVALID */
-  #current(jwt: string, claims: TokenClaims, options: VerifyOptions | undefined): TokenClaims {
+  /** Checks the times and the audience, which can differ for each use of a cached token. @throws TOKEN_INVALID */
+  #checkValidity(jwt: string, claims: TokenClaims, options: VerifyOptions | undefined): TokenClaims {
     const { audience, clockTolerance } = this.#settings
     const now = this.#now()
-    if (claims.exp * 1_000 <= now) this.#remembered.delete(jwt)
+    if (claims.exp * 1_000 <= now) this.#verified.delete(jwt)
     checkClaims(claims, options?.audience ?? audience, now, clockTolerance)
     return claims
   }
@@ -123,9 +126,9 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    */
   async refresh(id: string, options: RefreshOptions = {}): Promise<Refreshed<S>> {
     const { grace, ...settings } = readRefresh(options)
-    // Checked before the rotation: a refusal must leave the client with a valid id.
+    // Check everything before the rotation, because a failure must leave the client with a valid id.
     const key = this.#ring.active
-    await this.#session(id)
+    await this.#loggedInSession(id)
     const sessions = this.#settings.sessions as TokenSessions<S>
     const session = await sessions.rotate(id, grace === 0 ? {} : { grace })
     return { session, token: await this.#sign(session, settings, key) }
@@ -147,25 +150,25 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    */
   replaceKeys(keys: TokenKeys): void {
     this.#ring = new TokenRing(keys)
-    this.#remembered.clear()
+    this.#verified.clear()
   }
 
   /**
-   * The number of remembered tokens.
+   * Returns the number of verified tokens in the cache.
    * @example tokens.status().rememberedTokens
    */
   status(): { readonly rememberedTokens: number } {
-    return { rememberedTokens: this.#remembered.size }
+    return { rememberedTokens: this.#verified.size }
   }
 
-  /** The time by the clock that ends the sessions, so that both expire together. */
+  /** Prefers the clock by which sessions expire, so that a token and its session expire together. */
   #now(): number {
     const { clock, sessions } = this.#settings
     return clock?.now() ?? sessions.now?.() ?? systemClock.now()
   }
 
-  /** Finds a live session with a user and at least a second left. */
-  async #session(id: string): Promise<TokenSession> {
+  /** Returns the session if it is live, has a logged-in user, and lasts beyond the current second. */
+  async #loggedInSession(id: string): Promise<TokenSession> {
     checkId(id)
     const session = await this.#settings.sessions.get(id)
     if (session === undefined || lastSecond(session) <= seconds(this.#now()))
@@ -202,8 +205,8 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
     return new SignJWT(defined(claims) as JWTPayload).setProtectedHeader({ alg, kid, typ: TYPE }).sign(privateKey)
   }
 
-  /** @throws TOKEN_INVALID */
-  async #read(jwt: string): Promise<TokenClaims> {
+  /** Verifies the signature, and caches the claims. @throws TOKEN_INVALID */
+  async #verifySignature(jwt: string): Promise<TokenClaims> {
     const { issuer, clockTolerance } = this.#settings
     const ring = this.#ring
     const { kid, alg } = checkHeader(jwt)
@@ -219,11 +222,11 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
         clockTolerance: clockTolerance / 1_000,
       })
       const claims = readClaims(payload)
-      // If the keys were replaced meanwhile, this one may no longer be valid.
-      if (ring === this.#ring) this.#remembered.add(jwt, claims)
+      // Do not cache the token if the keys were replaced meanwhile, because its key may be gone.
+      if (ring === this.#ring) this.#verified.add(jwt, claims)
       return claims
     } catch (error) {
-      throw reasonOf(error)
+      throw safeErrorOf(error)
     }
   }
 }
@@ -243,21 +246,22 @@ export const sessionTokens = <S extends TokenSession>(options: TokensOf<S>): Ses
 
 const seconds = (ms: number): number => Math.floor(ms / 1_000)
 
-/** In whole seconds. No token is valid after it. */
+/** The session's deadline in whole seconds. No token is valid beyond it. */
 const lastSecond = ({ expiresAt }: TokenSession): number => seconds(expiresAt)
 
 /**
- * Refuses all other headers: `jwk`, `jku`, `x5u` and `x5c` supply keys, `crit` and `zip` ask for unsupported features.
+ * Allows only `alg`, `kid` and `typ`. Other parameters supply their own keys (`jwk`, `jku`, `x5u`, `x5c`), or ask for
+ * unsupported features (`crit`, `zip`).
  */
 const checkHeader = (jwt: string): { readonly kid?: unknown; readonly alg?: unknown } => {
   const header = headerOf(jwt, COMPACT, refusal)
-  if (Object.keys(header).some((name) => !HEADER.includes(name))) throw refusal('header')
+  if (Object.keys(header).some((name) => !ALLOWED_HEADERS.includes(name))) throw refusal('header')
   const type = typeof header.typ === 'string' ? header.typ.toLowerCase().replace(/^application\//, '') : undefined
   if (type !== TYPE) throw refusal('type')
   return header
 }
 
-const reasonOf = (error: unknown): unknown =>
+const safeErrorOf = (error: unknown): unknown =>
   withoutClaims(error, refusal, ({ claim }) =>
     refusal(claim === 'iss' ? 'issuer' : claim === 'nbf' ? 'not-yet-valid' : 'claims'),
   )

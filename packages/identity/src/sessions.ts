@@ -1,11 +1,11 @@
-/** The part of the session API that tokens need. Replicas and clients both have it. */
+/** The part of the session API that `sessionTokens` needs. Embedded regions and remote clients both provide it. */
 import type { Duration } from '@sojourn/core'
 
-/** The fields of a session that its token contains. */
+/** The fields of a session from which its tokens are made. */
 export interface TokenSession {
   /** The secret that opens the session. */
   readonly id: string
-  /** 32 hex digits, which never change and are no secret. */
+  /** The session's public identifier: 32 hex digits that never change. */
   readonly handle: string
   /** Milliseconds since the epoch. */
   readonly expiresAt: number
@@ -25,13 +25,13 @@ interface SessionProof {
 export interface TokenSessions<S extends TokenSession = TokenSession> {
   get(id: string): Promise<S | undefined>
   rotate(id: string, options: { readonly grace?: Duration }): Promise<S>
-  /** True if a session with this handle is live in this region. No network is used. */
+  /** Returns true if a session with this handle is live in this region. It does not contact other regions. */
   isLive(handle: string): Promise<boolean>
-  /** The same, without a promise if memory has the answer. */
+  /** Like `isLive`, but returns synchronously if the answer is in memory. */
   isLiveNow?(handle: string): boolean | Promise<boolean>
   /**
-   * The time by the clock that ends sessions, in milliseconds since the epoch. If undefined, this machine's clock
-   * decides.
+   * Returns the time on the clock by which sessions expire, in milliseconds since the epoch. If it is undefined, this
+   * machine's clock is used.
    */
   now?(): number | undefined
 }

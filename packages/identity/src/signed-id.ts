@@ -1,10 +1,13 @@
-/** Reads session ids that other middleware has signed, for apps that move. */
+/**
+ * Reads the signed cookies of express-session and @fastify/session, so that an app can migrate without logging users
+ * out.
+ */
 import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
 import { valuesIn } from './cookie-header.js'
 import { decode } from './cookie-value.js'
 import { type SecretKeys, verifies } from './hmac.js'
 
-/** The id, and an HMAC in Base64 without padding. express-session writes `s:` in front. */
+/** The id, followed by an HMAC in Base64 without padding. express-session adds the prefix `s:`. */
 const SIGNED = /^(?:s:)?(.+)\.([\w+/]{43})$/
 /** A browser sends several cookies of one name if they differ in domain or path. */
 const MAX_SAME_NAME = 8

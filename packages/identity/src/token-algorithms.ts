@@ -19,24 +19,24 @@ export type TokenAlgorithm =
   | 'PS384'
   | 'PS512'
 
-type Fit = readonly [fits: (key: KeyObject) => boolean, what: string]
+type KeyRequirement = readonly [fits: (key: KeyObject) => boolean, description: string]
 
 const MIN_RSA_BITS = 2_048
 
-const ED25519: Fit = [({ asymmetricKeyType }) => asymmetricKeyType === 'ed25519', 'an Ed25519 key']
-const RSA: Fit = [
+const ED25519: KeyRequirement = [({ asymmetricKeyType }) => asymmetricKeyType === 'ed25519', 'an Ed25519 key']
+const RSA: KeyRequirement = [
   ({ asymmetricKeyType, asymmetricKeyDetails }) =>
     asymmetricKeyType === 'rsa' && (asymmetricKeyDetails?.modulusLength ?? 0) >= MIN_RSA_BITS,
   `an RSA key of ${MIN_RSA_BITS} bits or more`,
 ]
-const curve = (namedCurve: string, name: string): Fit => [
+const curve = (namedCurve: string, name: string): KeyRequirement => [
   ({ asymmetricKeyType, asymmetricKeyDetails }) =>
     asymmetricKeyType === 'ec' && asymmetricKeyDetails?.namedCurve === namedCurve,
   `a ${name} key`,
 ]
 
-/** The type of key for each algorithm. */
-export const FITS: { readonly [alg in TokenAlgorithm]: Fit } = {
+/** The kind of key that each algorithm needs. */
+export const FITS: { readonly [alg in TokenAlgorithm]: KeyRequirement } = {
   EdDSA: ED25519,
   Ed25519: ED25519,
   ES256: curve('prime256v1', 'P-256'),
@@ -52,10 +52,10 @@ export const FITS: { readonly [alg in TokenAlgorithm]: Fit } = {
 
 const nameOf = (alg: unknown): unknown => (alg === 'Ed25519' ? 'EdDSA' : alg)
 
-/** True if both names mean the same algorithm. */
+/** Returns true if both names denote the same algorithm. */
 export const isSameAlgorithm = (one: unknown, other: unknown): boolean => nameOf(one) === nameOf(other)
 
 /** @throws INVALID_OPTION */
-export const refuseKey = (option: string, what: string): never => {
-  throw new SojournError('INVALID_OPTION', `${option} ${what}`, { option })
+export const refuseKey = (option: string, description: string): never => {
+  throw new SojournError('INVALID_OPTION', `${option} ${description}`, { option })
 }

@@ -1,4 +1,4 @@
-/** The claims of a token (RFC 9068), and the reasons to refuse one. */
+/** Validates the claims of a session's access token (RFC 9068), and lists the reasons to reject one. */
 import { SojournError } from '@sojourn/core/internal'
 import type { Audience } from './token-options.js'
 
@@ -20,7 +20,7 @@ export interface TokenClaims {
   readonly amr?: readonly string[]
 }
 
-/** Reasons that apply to all JWTs. */
+/** The reasons that apply to both access tokens and logout tokens. */
 export type JwtReason =
   | 'malformed'
   | 'too-long'
@@ -37,7 +37,7 @@ export type JwtReason =
 
 export type TokenReason = JwtReason | 'ended'
 
-const MEANING: { readonly [reason in TokenReason]: string } = {
+const MESSAGES: { readonly [reason in TokenReason]: string } = {
   malformed: 'the token is not a signed JWT. Send the result of issue unchanged',
   'too-long': 'the token is longer than limits.maxTokenBytes',
   header: 'the header has fields other than alg, kid and typ. Keys in tokens are not accepted',
@@ -53,9 +53,9 @@ const MEANING: { readonly [reason in TokenReason]: string } = {
   ended: 'the session of the token is not live in this region. It ended, or has not arrived yet',
 }
 
-/** The message contains nothing of the token, which may be valid elsewhere. */
+/** Creates the error for a rejected token. It reveals nothing of the token, which may be valid elsewhere. */
 export const refusal = (reason: TokenReason): SojournError =>
-  new SojournError('TOKEN_INVALID', `${MEANING[reason]} (${reason})`, { reason })
+  new SojournError('TOKEN_INVALID', `${MESSAGES[reason]} (${reason})`, { reason })
 
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== ''
 const isTexts = (value: unknown): value is readonly string[] => Array.isArray(value) && value.every(isText)
@@ -63,11 +63,12 @@ const isTime = (value: unknown): value is number => Number.isSafeInteger(value) 
 const isOptional = (value: unknown, is: (value: unknown) => boolean): boolean => value === undefined || is(value)
 
 /**
- * The claims of a payload with a valid signature, frozen. @throws TOKEN_INVALID for claims that `issue` would not write
+ * Returns the frozen claims of a payload whose signature is valid. @throws TOKEN_INVALID for claims that `issue` would
+ * not write
  */
 export const readClaims = (payload: { readonly [claim: string]: unknown }): TokenClaims => {
   const { iss, aud, sub, client_id, sid, iat, exp, jti, auth_time, acr, amr } = payload
-  const isWhole =
+  const isValid =
     [iss, sub, client_id, jti].every(isText) &&
     (isText(aud) || (isTexts(aud) && aud.length > 0)) &&
     typeof sid === 'string' &&
@@ -77,7 +78,7 @@ export const readClaims = (payload: { readonly [claim: string]: unknown }): Toke
     isOptional(auth_time, isTime) &&
     isOptional(acr, isText) &&
     isOptional(amr, isTexts)
-  if (!isWhole) throw refusal('claims')
+  if (!isValid) throw refusal('claims')
   const claims = { iss, aud: frozen(aud), sub, client_id, sid, iat, exp, jti, auth_time, acr, amr: frozen(amr) }
   return Object.freeze(defined(claims)) as unknown as TokenClaims
 }

@@ -1,11 +1,14 @@
-/** The keys of tokens: one signs, all verify, and their public halves are published (RFC 7517). */
+/**
+ * The key ring for session tokens. The active key signs, all keys verify, and their public halves are published as a
+ * JSON Web Key Set (RFC 7517), so keys can be rotated without invalidating tokens.
+ */
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import { type KeyHalf, readKeyHalf } from './key-half.js'
 import { FITS, refuseKey as refuse, type TokenAlgorithm } from './token-algorithms.js'
 
-/** A key with its private half, or with its public half if it only verifies. */
+/** A key for tokens. Give `privateKey`, or only `publicKey` for a key that never signs. */
 export interface TokenKey {
-  /** Its name in the headers of tokens: 1 to 64 letters, digits, and . _ - */
+  /** The key's id in token headers: 1 to 64 letters, digits, dots, underscores or hyphens. */
   readonly kid: string
   /** Default: EdDSA. */
   readonly alg?: TokenAlgorithm
@@ -30,21 +33,21 @@ export interface PublicJwk {
   readonly [parameter: string]: unknown
 }
 
-interface Verifying {
+interface VerifyingKey {
   readonly kid: string
   readonly alg: TokenAlgorithm
   readonly publicKey: KeyObject
 }
-type Signing = Verifying & { readonly privateKey: KeyObject }
+type SigningKey = VerifyingKey & { readonly privateKey: KeyObject }
 
 /** Enough for the active key and a few earlier or later ones. */
 const MAX_KEYS = 16
 const KID = /^[\w.-]{1,64}$/
 
-/** Validated keys. @throws INVALID_OPTION; the message shows nothing of a key */
+/** A validated list of keys. @throws INVALID_OPTION, whose message reveals nothing of a key */
 export class TokenRing {
-  readonly #keys = new Map<string, Verifying>()
-  readonly #active: Signing | undefined
+  readonly #keys = new Map<string, VerifyingKey>()
+  readonly #active: SigningKey | undefined
 
   constructor(given: TokenKeys) {
     const keys = readKeys(given)
@@ -53,17 +56,17 @@ export class TokenRing {
       this.#keys.set(key.kid, key)
     }
     if (given.active === null) return
-    const active = keys.find((key): key is Signing => key.kid === given.active && 'privateKey' in key)
+    const active = keys.find((key): key is SigningKey => key.kid === given.active && 'privateKey' in key)
     this.#active = active ?? refuse('keys.active', 'names no key with a privateKey; give the kid of one')
   }
 
   /** @throws INVALID_OPTION if there is no signing key */
-  get active(): Signing {
+  get active(): SigningKey {
     return this.#active ?? refuse('keys.active', 'is null, so this process cannot sign; give the kid of a private key')
   }
 
-  /** Uses only these keys, even if a token refers to others. */
-  find(kid: string): Verifying | undefined {
+  /** Looks up a configured key. Keys that a token embeds or links to are never used. */
+  find(kid: string): VerifyingKey | undefined {
     return this.#keys.get(kid)
   }
 
@@ -76,7 +79,7 @@ export class TokenRing {
   }
 }
 
-const readKeys = (given: TokenKeys): (Verifying | Signing)[] => {
+const readKeys = (given: TokenKeys): (VerifyingKey | SigningKey)[] => {
   if (typeof given !== 'object' || given === null) return refuse('keys', 'are not set; give { active, keys }')
   const { active: _, keys, ...others } = given
   const [other] = Object.keys(others)
@@ -86,7 +89,7 @@ const readKeys = (given: TokenKeys): (Verifying | Signing)[] => {
     : refuse('keys.keys', `is not a list of 1 to ${MAX_KEYS} keys; give [{ kid, alg, privateKey }]`)
 }
 
-const readKey = (given: TokenKey, path: string): Verifying | Signing => {
+const readKey = (given: TokenKey, path: string): VerifyingKey | SigningKey => {
   if (typeof given !== 'object' || given === null) return refuse(path, 'is not a key; give { kid, alg, privateKey }')
   const { kid, alg = 'EdDSA', privateKey, publicKey, ...others } = given
   const [other] = Object.keys(others)
@@ -100,8 +103,8 @@ const readKey = (given: TokenKey, path: string): Verifying | Signing => {
   const name = privateKey === undefined ? 'publicKey' : 'privateKey'
   const half = name === 'privateKey' ? 'private' : 'public'
   const key = readKeyHalf((privateKey ?? publicKey)!, { half, kid, alg, path: `${path}.${name}` })
-  const [fits, what] = FITS[alg]
-  if (!fits(key)) refuse(`${path}.${name}`, `does not fit ${alg}; give ${what}, or the alg of this key`)
+  const [fits, description] = FITS[alg]
+  if (!fits(key)) refuse(`${path}.${name}`, `does not fit ${alg}; give ${description}, or the alg of this key`)
   return name === 'privateKey'
     ? { kid, alg, privateKey: key, publicKey: createPublicKey(key) }
     : { kid, alg, publicKey: key }

@@ -1,4 +1,4 @@
-/** The options of JWTs, each with its rule, default and description. */
+/** The options of `sessionTokens` and of its methods, each with its rule, default and description. */
 import {
   DURATION_OR_ZERO_RULE,
   DURATION_RULE,

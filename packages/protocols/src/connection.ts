@@ -1,4 +1,9 @@
-/** One client: runs its commands, writes their replies in order, and stops reading while too much is pending. */
+/**
+ * One client connection of the Redis or Memcached listener. It runs pipelined commands concurrently, writes their
+ * replies in order, and stops reading while too much is pending. Parsing and reply formats are left to a `Dialogue`.
+ *
+ * A barrier is a command that must run alone: after all earlier commands of the connection, and before all later ones.
+ */
 import type { Socket } from 'node:net'
 import { attempt, isSojournError, SojournError } from '@sojourn/core/internal'
 import { allows, type TokenBook, type TokenScope } from '@sojourn/region/clients'
@@ -11,14 +16,14 @@ import type { ProtocolLimits } from './options.js'
 import type { RoundParticipant, Rounds } from './rounds.js'
 
 const MAX_UNAUTHENTICATED_BYTES = 4_096
-/** The memory of a waiting request, without its arguments. */
+/** The estimated memory of a pending request, without its arguments. */
 const REQUEST_BYTES = 1_024
-/** After this many commands, other connections get their turn. */
-const MAX_COMMANDS_PER_TURN = 1_024
-/** Longer output does not wait for the end of the round, because it counts for no limit until it is written. */
+/** After this many commands in one tick, the connection yields to the others. */
+const MAX_COMMANDS_PER_TICK = 1_024
+/** Larger output is written before the round ends, because unwritten output counts toward no limit. */
 const MAX_DEFERRED_BYTES = 4_096
 
-/** The listener, as its connections see it. */
+/** The services that the listener provides to its connections. */
 export interface ProtocolHost {
   readonly keyspace: Keyspace
   readonly tokens: TokenBook
@@ -26,11 +31,11 @@ export interface ProtocolHost {
   readonly rounds: Rounds
   readonly dialogue: new (caller: Caller) => Dialogue
   server(): Caller['server']
-  /** @throws OVERLOADED */
+  /** Counts the socket as authenticated. @throws OVERLOADED if there are too many connections */
   admit(socket: Socket): void
-  /** Reports a change of the memory that a connection holds. */
+  /** Reports a change in the memory that a connection holds. `bytes` is negative for a decrease. */
   hold(bytes: number): void
-  /** @param error set if the command was accepted, and then failed */
+  /** Records a finished command. @param error set if the command was accepted, and then failed */
   ran(command: string, ms: number, error?: unknown): void
   failed(error: unknown): void
 }
@@ -43,21 +48,21 @@ export class ProtocolConnection implements Caller, RoundParticipant {
   readonly #socket: Socket
   readonly #dialogue: Dialogue
   readonly #input = new Input()
-  /** Replies that are unknown, or wait for an earlier one. */
+  /** One slot for each command whose reply is not ready yet, or must wait for an earlier reply. */
   readonly #pending: { reply: Bytes | undefined; bytes: number; readonly isBarrier: boolean }[] = []
   #pendingBytes = 0
-  /** A barrier that waits for the pending replies. */
+  /** A parsed barrier that waits until the pending commands have finished. */
   #barrier: Request | undefined
   #output = ''
   #heldBytes = 0
   #login: { readonly token: string; readonly scope: TokenScope } | undefined
-  /** `draining`: the commands that have arrived are still run. `closing`: only pending replies are written. */
+  /** While `draining`, commands that have already arrived still run. While `closing`, only replies are written. */
   #state: 'open' | 'draining' | 'closing' = 'open'
-  /** Since when the client has owed a token, the rest of a command, or its side of the close. Monotonic. */
-  #owingSince: number | undefined
+  /** The monotonic time since which the server has waited for a token, the rest of a command, or the client's close. */
+  #waitingSince: number | undefined
   #isScheduled = false
-  /** True if the last run of commands stopped because none was complete. */
-  #isStarved = false
+  /** True if command processing last stopped because the input held no complete command. */
+  #needsInput = false
 
   constructor(id: number, socket: Socket, host: ProtocolHost) {
     this.id = id
@@ -66,11 +71,11 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     this.#host = host
     this.#socket = socket
     this.#dialogue = new host.dialogue(this)
-    this.#owingSince = host.keyspace.clock.monotonic()
+    this.#waitingSince = host.keyspace.clock.monotonic()
     socket.on('data', (chunk: Buffer) => {
       if (this.#state !== 'open') return
       this.#input.push(chunk)
-      // It is faster to read from all sockets first, and then to answer all. Larger input is checked at once.
+      // Reading all sockets before replying to any is faster. Large input is processed at once, to enforce limits.
       if (this.#input.length > MAX_UNAUTHENTICATED_BYTES) this.#advance()
       else this.#schedule()
     })
@@ -101,7 +106,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     if (bearer === undefined) throw new SojournError('TOKEN_REFUSED', 'the server does not know the token')
     if (this.#login === undefined) this.#host.admit(this.#socket)
     this.#login = { token, scope: bearer.scope }
-    this.#owingSince = undefined
+    this.#waitingSince = undefined
   }
 
   need(scope: TokenScope): void {
@@ -119,10 +124,10 @@ export class ProtocolConnection implements Caller, RoundParticipant {
       this.abort(new SojournError('TOKEN_REFUSED', 'the token is no longer valid'))
   }
 
-  /** Closes the connection if the client is overdue. An idle one may stay, because pools keep theirs. */
+  /** Closes the connection if the client is overdue. An idle client may stay, because pools keep connections open. */
   checkSilence(now: number): void {
     const { maxSilenceMs } = this.limits
-    if (now - (this.#owingSince ?? now) < maxSilenceMs) return
+    if (now - (this.#waitingSince ?? now) < maxSilenceMs) return
     const missing = this.#login ? 'complete command' : 'token'
     this.abort(new SojournError('TIMEOUT', `no ${missing} within ${maxSilenceMs} ms (limits.maxSilenceMs)`))
   }
@@ -136,13 +141,13 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     this.#state = 'closing'
   }
 
-  /** Answers the commands that have arrived, and closes. */
+  /** Replies to the commands that have already arrived, and then closes. */
   drain(): void {
     if (this.#state === 'open') this.#state = 'draining'
     this.#advance()
   }
 
-  /** Closes at once. The client gets the reason only if it cannot take it for the reply to a command that ran. */
+  /** Closes at once. The error is sent only if the client cannot mistake it for the reply to a command that ran. */
   abort(error: unknown): void {
     if (this.#socket.destroyed) return
     const reply = this.failed(error)
@@ -168,45 +173,45 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     this.flush()
   }
 
-  /** Moves the replies that are due to the output, and runs further commands. */
+  /** Moves finished replies to the output, in order, and runs further commands. */
   #collect(): void {
     while (this.#pending[0]?.reply !== undefined) {
       const { reply, bytes } = this.#pending.shift()!
       this.#output += reply
       this.#pendingBytes -= bytes
     }
-    if (!this.#socket.destroyed) this.#isStarved = this.#runCommands()
+    if (!this.#socket.destroyed) this.#needsInput = this.#runCommands()
   }
 
   flush(): void {
     const socket = this.#socket
-    const isStarved = this.#isStarved
+    const needsInput = this.#needsInput
     if (socket.destroyed) this.keys.close()
     else {
       if (this.#output !== '') socket.write(this.#output, 'latin1')
-      if (isStarved && this.#state === 'draining') this.quit()
+      if (needsInput && this.#state === 'draining') this.quit()
       if (this.#state === 'closing' && this.#pending.length === 0) socket.destroySoon()
-      if (socket.writableEnded || (isStarved && (this.#input.length > 0 || this.#dialogue.isPartial)))
-        this.#owingSince ??= this.#host.keyspace.clock.monotonic()
-      if (isStarved || this.#input.length === 0) socket.resume()
+      if (socket.writableEnded || (needsInput && (this.#input.length > 0 || this.#dialogue.isPartial)))
+        this.#waitingSince ??= this.#host.keyspace.clock.monotonic()
+      if (needsInput || this.#input.length === 0) socket.resume()
       else socket.pause()
     }
     this.#output = ''
     this.#account()
   }
 
-  /** Returns true if it stops because no command is complete. */
+  /** Runs commands until a limit is reached. Returns true if it stopped because it needs more input. */
   #runCommands(): boolean {
     const { maxInFlight } = this.limits
     const maxBytes = this.#login ? this.limits.maxBufferedBytes : MAX_UNAUTHENTICATED_BYTES
     const pending = this.#pending
-    for (let count = 0; count < MAX_COMMANDS_PER_TURN && this.#output.length < maxBytes; count++) {
+    for (let count = 0; count < MAX_COMMANDS_PER_TICK && this.#output.length < maxBytes; count++) {
       const isUnread = this.#socket.writableNeedDrain && this.#socket.writableLength >= maxBytes
       const isBusy = pending.length >= maxInFlight || this.#pendingBytes >= maxBytes || pending[0]?.isBarrier
       if (isUnread || isBusy || this.#state === 'closing') return false
       const request = this.#barrier ?? this.#parse()
       if (request === undefined) return true
-      if (this.#login) this.#owingSince = undefined
+      if (this.#login) this.#waitingSince = undefined
       this.#barrier = request.isBarrier && pending.length > 0 ? request : undefined
       if (this.#barrier) return false
       this.#run(request)
@@ -247,7 +252,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     else result.then(settle, (error: unknown) => settle(this.failed(error), error))
   }
 
-  /** Pending commands count until they finish, even if the client is gone. */
+  /** Reports the held memory to the listener. Pending commands count until they finish, even if the client is gone. */
   #account(): void {
     const before = this.#heldBytes
     const unparsed = this.#input.capacity + this.#dialogue.heldBytes + (this.#barrier?.bytes ?? 0)

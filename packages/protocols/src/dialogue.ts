@@ -1,4 +1,7 @@
-/** The contract between a connection and the protocol that it speaks. */
+/**
+ * The interface between a `Connection` and its wire protocol. A `Dialogue` parses input into requests and formats
+ * errors. The connection, which the dialogue sees as its `Caller`, schedules the requests and checks tokens.
+ */
 import { type MaybePromise, SojournError } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
 import type { Input } from './input.js'
@@ -7,7 +10,7 @@ import type { Keys } from './keyspace/keys.js'
 import type { Bytes } from './keyspace/values.js'
 import type { ProtocolLimits } from './options.js'
 
-/** The memory of an argument or a part of a reply, in addition to its bytes. */
+/** The estimated memory overhead of one argument, or of one part of a reply. */
 export const PART_BYTES = 32
 
 export interface Request {
@@ -15,43 +18,43 @@ export interface Request {
   readonly name: string
   readonly bytes: number
   readonly keys: readonly Key[]
-  /** Runs after all earlier requests of the connection, and before all later ones. */
+  /** If true, it runs after all earlier requests of the connection, and before all later ones. */
   readonly isBarrier: boolean
   run(): MaybePromise<Bytes>
 }
 
-/** A connection, as its protocol sees it. */
+/** The parts of a connection that its protocol may use. */
 export interface Caller {
   readonly id: number
   readonly keys: Keys
   readonly limits: ProtocolLimits
-  /** The limit for the next command, which is low before authentication. */
+  /** The size limit for the next command, which is low before authentication. */
   readonly maxCommandBytes: number
   readonly isAuthenticated: boolean
-  /** `accepted` connections and `commands` are totals. */
+  /** Statistics for `INFO` and `stats`. `accepted` connections and `commands` are totals since the start. */
   readonly server: { readonly [figure in 'connections' | 'accepted' | 'commands' | 'uptimeSeconds']: number }
   /** @throws TOKEN_REFUSED, OVERLOADED */
   authenticate(token: Bytes): void
-  /** @throws TOKEN_REFUSED, SCOPE_REFUSED */
+  /** Requires a token with this scope. @throws TOKEN_REFUSED, SCOPE_REFUSED */
   need(scope: TokenScope): void
-  /** Reports an error to the server, and returns its reply. */
+  /** Reports an error to the listener, and returns the error reply for the client. */
   failed(error: unknown): Bytes
   /** Closes the connection after the pending replies. */
   quit(): void
 }
 
 export interface Dialogue {
-  /** True if a part of a command has been taken from the input. */
+  /** True if part of a command has been consumed, and the rest has not arrived. */
   readonly isPartial: boolean
-  /** The memory of that part, and of an open transaction. */
+  /** The memory used by that partial command, and by an open transaction. */
   readonly heldBytes: number
-  /** Takes the next command, if it is complete. @throws if the input is invalid, which closes the connection */
+  /** Parses the next command, if it is complete. @throws if the input is invalid, which closes the connection */
   next(input: Input): Request | undefined
-  /** The reply for an error; undefined stands for a bug. */
+  /** Formats an error reply. Undefined stands for an unexpected internal error. */
   printError(error: SojournError | undefined): Bytes
 }
 
-/** A request whose reply is already known. */
+/** Creates a request whose reply is already known. */
 export const answered = (name: string, reply: Bytes): Request => ({
   name,
   bytes: 0,
@@ -60,10 +63,13 @@ export const answered = (name: string, reply: Bytes): Request => ({
   run: () => reply,
 })
 
-/** Keeps the text of a client within one line of a reply. */
+/** Replaces line breaks, so that text from a client cannot inject a reply. */
 export const oneLine = (text: Bytes): Bytes => text.replace(/[\r\n]/g, ' ')
 
-/** A web page can make a browser send commands to a local port, in the body of a request. @throws FRAME_INVALID */
+/**
+ * Rejects an HTTP request line, because a web page could make a browser send commands to a local port in a request
+ * body. @throws FRAME_INVALID
+ */
 export const refuseHttp = (line: Bytes): void => {
   if (/^[A-Z]+ \S+ HTTP\/\d/.test(line)) throw new SojournError('FRAME_INVALID', 'this port does not speak HTTP')
 }
@@ -75,7 +81,7 @@ export const checkCommandSize = (bytes: number, { maxCommandBytes: limit, isAuth
   throw new SojournError('FRAME_TOO_LARGE', `a command of more than ${limit} bytes ${why}`, { limit })
 }
 
-/** Returns a function that counts the parts of a reply, and throws FRAME_TOO_LARGE beyond the limit. */
+/** Returns a function that adds up the parts of a reply, and throws FRAME_TOO_LARGE when they exceed the limit. */
 export const replyMeter = ({ limits: { maxReplyBytes: limit } }: Caller) => {
   let bytes = 0
   return <T extends Bytes | null>(part: T): T => {
@@ -85,7 +91,7 @@ export const replyMeter = ({ limits: { maxReplyBytes: limit } }: Caller) => {
   }
 }
 
-/** Maps one item after the other, because a command may name a key twice. */
+/** Maps the items sequentially, not in parallel, because a command may name the same key twice. */
 export const mapSerially = async <T, R>(
   items: readonly T[],
   each: (item: T, index: number) => MaybePromise<R>,

@@ -1,4 +1,7 @@
-/** The unparsed bytes of a connection. Time and memory are linear in them, however they are split. */
+/**
+ * Buffers the unparsed input of a connection. Time and memory stay linear in the input, however it is split into
+ * chunks.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import type { Bytes } from './keyspace/values.js'
 
@@ -9,14 +12,14 @@ export class Input {
   #buffer = EMPTY
   #start = 0
   #end = 0
-  /** Bytes after the start that contain no line feed. */
+  /** The number of bytes after `#start` that are known to contain no line feed. */
   #searched = 0
 
   get length(): number {
     return this.#end - this.#start
   }
 
-  /** The memory in use. */
+  /** The size of the underlying buffer, for memory accounting. */
   get capacity(): number {
     return this.#buffer.length
   }
@@ -39,7 +42,7 @@ export class Input {
     this.#end += chunk.length
   }
 
-  /** Takes a line without its end; undefined if it is incomplete. @throws FRAME_TOO_LARGE */
+  /** Consumes a line and returns it without its line ending, or undefined if incomplete. @throws FRAME_TOO_LARGE */
   line(maxBytes: number): Bytes | undefined {
     const buffer = this.#buffer
     let at = this.#start + this.#searched
@@ -50,7 +53,7 @@ export class Input {
     return at === this.#end ? undefined : this.#take(count > 0 && buffer[at - 1] === CR ? count - 1 : count, count + 1)
   }
 
-  /** Takes bytes and the CR LF after them; undefined if they are incomplete. @throws FRAME_INVALID */
+  /** Consumes `count` bytes and the CR LF after them. Returns undefined if incomplete. @throws FRAME_INVALID */
   block(count: number): Bytes | undefined {
     if (this.length < count + 2) return undefined
     const end = this.#start + count
@@ -59,7 +62,7 @@ export class Input {
     return this.#take(count, count + 2)
   }
 
-  /** Takes bytes; undefined if they are incomplete. */
+  /** Consumes `count` bytes. Returns undefined if they have not all arrived. */
   bytes(count: number): Bytes | undefined {
     return this.length < count ? undefined : this.#take(count, count)
   }
@@ -79,5 +82,5 @@ export class Input {
   }
 }
 
-/** Copies a part of a line. A slice would keep the whole line in memory for as long as it is stored. */
+/** Copies a substring. V8 would otherwise keep the whole line in memory for as long as the substring is stored. */
 export const detached = (part: Bytes): Bytes => Buffer.from(part, 'latin1').toString('latin1')

@@ -1,4 +1,7 @@
-/** Accepts the connections of one protocol, and limits their number and their memory. */
+/**
+ * The TCP or TLS listener for one protocol, Redis or Memcached. It accepts connections, limits their number and total
+ * memory, and counts commands and errors for the metrics.
+ */
 import type { Server, Socket } from 'node:net'
 import { defaultsOf, isSojournError, SojournError, type Timer } from '@sojourn/core/internal'
 import { ConnectionBudget, listenOn, TlsFiles } from '@sojourn/net'
@@ -9,18 +12,18 @@ import { Rounds } from './rounds.js'
 const SWEEP_MS = 1_000
 
 export interface ListenerOptions extends Pick<ProtocolHost, 'keyspace' | 'tokens' | 'dialogue'> {
-  /** The name in the settings. */
+  /** The listener's name in the settings, for error messages. */
   readonly name: string
   readonly limits?: ProtocolLimits
   readonly tls?: TlsFiles
   /** Called after each command. */
   readonly ran?: ProtocolHost['ran']
-  /** Called for each refused command or connection, and for bugs. */
+  /** Called for each rejected command or connection, and for internal errors. */
   readonly failed?: (error: unknown) => void
 }
 
 /**
- * If `tokens` accepts the empty token, clients need none.
+ * Serves one protocol on one port. If `tokens` accepts the empty token, clients need not authenticate.
  * @example
  * const listener = new ProtocolListener({ name: 'redis', dialogue: RedisDialogue, keyspace, tokens })
  * await listener.listen({ host: '127.0.0.1', port: 6379 })
@@ -30,7 +33,7 @@ export class ProtocolListener {
   readonly #host: ProtocolHost
   readonly #server: Server
   readonly #budget: ConnectionBudget
-  /** Including those in a TLS handshake. */
+  /** All open sockets, including those still in the TLS handshake. */
   readonly #sockets = new Set<Socket>()
   readonly #connections = new Set<ProtocolConnection>()
   readonly #commands = new Map<string, number>()
@@ -73,7 +76,7 @@ export class ProtocolListener {
     this.#budget.watch(this.#server)
     this.#server.on('connection', (socket) => {
       this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)))
-      // Within a TLS handshake, only the log can have the reason.
+      // During a TLS handshake, the reason cannot be sent to the client, so it is only logged.
       this.#budget.refuseWith(socket, () => {
         this.#host.failed(this.#tooManyHandshakes())
         socket.destroy()
@@ -82,7 +85,7 @@ export class ProtocolListener {
     this.#server.on(files.credentials.cert ? 'secureConnection' : 'connection', (socket) => this.#accept(socket))
   }
 
-  /** Undefined before `listen`. */
+  /** The bound address. Undefined before `listen`. */
   get address() {
     return this.#address
   }
@@ -112,23 +115,23 @@ export class ProtocolListener {
     for (const connection of this.#connections) connection.recheck()
   }
 
-  /** Answers the commands that have arrived, for `drainMs` at most. */
+  /** Stops listening, and gives the commands that have already arrived up to `drainMs` to finish. */
   async close(drainMs = 0): Promise<void> {
     this.#timer?.cancel()
     const closed = new Promise((resolve) => this.#server.close(resolve))
     for (const connection of this.#connections) connection.drain()
-    const cut = this.#host.keyspace.clock.after(drainMs, () => {
+    const deadline = this.#host.keyspace.clock.after(drainMs, () => {
       for (const socket of this.#sockets) socket.destroy()
     })
     await closed
-    cut.cancel()
+    deadline.cancel()
   }
 
   #accept(socket: Socket): void {
     const connection = new ProtocolConnection(++this.#accepted, socket, this.#host)
     this.#connections.add(connection)
     this.#budget.refuseWith(socket, () => connection.abort(this.#tooManyHandshakes()))
-    // A reset is the usual end of a client's process. `close` follows.
+    // Resets are normal when a client process exits, and `close` follows anyway.
     socket.on('error', () => {}).once('close', () => this.#connections.delete(connection))
     try {
       if (this.#host.tokens.check('')) connection.authenticate('')

@@ -1,4 +1,4 @@
-/** Declares the settings of the keyspace, and the limits of a listener. */
+/** Declares the `keyspace.*` settings of `sojourn serve`, and the limits of its Redis and Memcached listeners. */
 import { DURATION_RULE, limit, listRule, option, type SettingsOf, textRule } from '@sojourn/core/internal'
 
 const MB = 1024 * 1024

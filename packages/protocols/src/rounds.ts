@@ -1,4 +1,4 @@
-/** Serves all connections that have work in one step of the event loop. */
+/** Batches the work of all connections of a listener into rounds, one per tick of the event loop. */
 import type { Clock } from '@sojourn/core/internal'
 
 export interface RoundParticipant {
@@ -9,8 +9,8 @@ export interface RoundParticipant {
 }
 
 /**
- * A write to a socket evicts much of the processor's caches. So a round first runs the commands of all connections, and
- * then writes to all. A connection is in a round at most once, which bounds its length.
+ * A socket write evicts much of the CPU's caches. So a round first runs the commands of all connections, and only then
+ * writes to their sockets. A connection joins a round at most once, which bounds the round's length.
  */
 export class Rounds {
   readonly #clock: Pick<Clock, 'soon'>

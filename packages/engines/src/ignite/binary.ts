@@ -1,11 +1,11 @@
-/** The data types of Ignite's binary client protocol. Numbers are little-endian. */
+/** Encodes and decodes the data types of Apache Ignite's binary client protocol. All numbers are little-endian. */
 import { SojournError } from '@sojourn/core/internal'
 
 const STRING = 9
 const BYTE_ARRAY = 12
 const NULL = 101
 
-/** Writes an integer of 1, 2, 4 or 8 bytes, whose value fits into 32 bits. */
+/** Returns an encoder for integers of 1, 2, 4 or 8 bytes. The values themselves must fit into 32 bits. */
 const integer =
   (size: number) =>
   (value: number): Buffer => {
@@ -18,10 +18,10 @@ export const short = integer(2)
 export const int = integer(4)
 export const long = integer(8)
 
-/** The parts of a message. */
+/** The chunks of a message, which are concatenated only when it is sent. */
 export type MessageParts = readonly Uint8Array[]
 
-/** Puts the length in front. */
+/** Prefixes the parts with their total length. */
 export const sized = (parts: MessageParts): MessageParts => [
   int(parts.reduce((sum, { length }) => sum + length, 0)),
   ...parts,
@@ -29,7 +29,7 @@ export const sized = (parts: MessageParts): MessageParts => [
 export const string = (text: string): MessageParts => [byte(STRING), ...sized([Buffer.from(text)])]
 export const byteArray = (bytes: Uint8Array): MessageParts => [byte(BYTE_ARRAY), ...sized([bytes])]
 
-/** Java's `String.hashCode`, which is the id of a cache. */
+/** Java's `String.hashCode`. Ignite identifies a cache by this hash of its name. */
 export const hashCode = (text: string): number => {
   let hash = 0
   for (let at = 0; at < text.length; at++) hash = (Math.imul(hash, 31) + text.charCodeAt(at)) | 0
@@ -39,26 +39,26 @@ export const hashCode = (text: string): number => {
 const malformed = () =>
   new SojournError('STORE_FAILED', 'an answer of Ignite is malformed, or has a value of another program')
 
-/** Reads an answer. @throws STORE_FAILED */
+/** Reads the fields of a response in order. @throws STORE_FAILED if the response is malformed */
 export class AnswerReader {
   readonly #bytes: Buffer
-  #at = 0
+  #offset = 0
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes
   }
 
   raw(size: number): Buffer {
-    if (size < 0 || this.#at + size > this.#bytes.length) throw malformed()
-    this.#at += size
-    return this.#bytes.subarray(this.#at - size, this.#at)
+    if (size < 0 || this.#offset + size > this.#bytes.length) throw malformed()
+    this.#offset += size
+    return this.#bytes.subarray(this.#offset - size, this.#offset)
   }
 
   integer(size: 1 | 2 | 4 | 8): number {
     return this.raw(size).readIntLE(0, Math.min(size, 4))
   }
 
-  /** A string or an array of bytes. Empty for null. */
+  /** Reads a string or a byte array. Returns an empty buffer for null. */
   object(): Buffer {
     const type = this.integer(1)
     if (type !== STRING && type !== BYTE_ARRAY && type !== NULL) throw malformed()

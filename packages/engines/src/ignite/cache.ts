@@ -1,4 +1,7 @@
-/** The operations on a cache of Ignite: creating it, and reading and writing keys in transactions. */
+/**
+ * The cache operations that the Ignite engine needs: creating the cache, reading keys, and changing keys in optimistic
+ * transactions. Keys get the region's prefix here, and large values are split and rejoined (see `values.ts`).
+ */
 import { failure } from '../shared/failure.js'
 import { byte, byteArray, hashCode, int, long, type MessageParts, short, sized, string } from './binary.js'
 import { type IgniteConnection, isConflict } from './connection.js'
@@ -21,9 +24,12 @@ const FULL_SYNC = 0
 const OPTIMISTIC = 0
 const SERIALIZABLE = 2
 const IN_TRANSACTION = 2
-/** In a configuration, four strings lie between atomicity and synchronization. These are the bytes before each. */
+/**
+ * In a cache configuration, four strings lie between the atomicity mode and the synchronization mode. These are the
+ * numbers of bytes to skip before each string.
+ */
 const CONFIGURATION_GAPS = [9, 2, 16, 63]
-/** Immediate attempts at a transaction that conflicts with others. */
+/** How often a transaction is attempted, without a delay, while it conflicts with others. */
 const MAX_ATTEMPTS = 8
 
 export type IgniteTransaction<T> = (read: ReadValues, changes: ValueChanges) => Promise<T>
@@ -32,8 +38,8 @@ export class IgniteCache {
   readonly #location: IgniteLocation
   readonly #id: Buffer
   readonly #timeoutMs: number
-  /** The last transaction of each connection. They take turns, because a node limits the open ones. */
-  readonly #turns = new WeakMap<IgniteConnection, Promise<unknown>>()
+  /** The latest transaction of each connection. They run one at a time, because a node limits open transactions. */
+  readonly #lastTransactions = new WeakMap<IgniteConnection, Promise<unknown>>()
 
   constructor(location: IgniteLocation, timeoutMs: number) {
     this.#location = location
@@ -41,7 +47,7 @@ export class IgniteCache {
     this.#timeoutMs = Math.min(Math.ceil(timeoutMs), 2 ** 31 - 1)
   }
 
-  /** Creates a missing cache. @throws STORE_FAILED if the existing one can lose confirmed writes */
+  /** Creates the cache if it is missing. @throws STORE_FAILED if an existing cache could lose confirmed writes */
   async prepare(connection: IgniteConnection): Promise<void> {
     const { cache } = this.#location
     const properties = [
@@ -71,7 +77,7 @@ export class IgniteCache {
     flags: MessageParts = [byte(0)],
   ): ReturnType<ReadValues> {
     if (keys.length === 0) return []
-    const answer = await this.#each(
+    const answer = await this.#requestWithKeys(
       connection,
       OPERATIONS.getAll,
       flags,
@@ -85,20 +91,23 @@ export class IgniteCache {
     return values
   }
 
-  #each(
+  #requestWithKeys(
     connection: IgniteConnection,
     operation: number,
     flags: MessageParts,
-    all: readonly (readonly [string, Uint8Array | undefined])[],
+    entries: readonly (readonly [string, Uint8Array | undefined])[],
   ) {
-    const parts = all.flatMap(([key, value]) => [
+    const parts = entries.flatMap(([key, value]) => [
       ...string(this.#location.prefix + key),
       ...(value ? byteArray(value) : []),
     ])
-    return connection.request(operation, [this.#id, ...flags, int(all.length), ...parts])
+    return connection.request(operation, [this.#id, ...flags, int(entries.length), ...parts])
   }
 
-  /** Commits the changes if the keys that were read are unchanged. It holds no locks, so a paused process blocks nobody. */
+  /**
+   * Runs a transaction that commits only if the keys it has read are unchanged, and retries after a conflict. It holds
+   * no locks, so a paused process cannot block the others.
+   */
   transact<T>(connection: IgniteConnection, transaction: IgniteTransaction<T>): Promise<T> {
     const attempts = async () => {
       for (let attempt = 1; ; attempt++)
@@ -110,9 +119,9 @@ export class IgniteCache {
           throw error
         }
     }
-    const turn = this.#turns.get(connection)?.then(attempts, attempts) ?? attempts()
-    this.#turns.set(connection, turn)
-    return turn
+    const result = this.#lastTransactions.get(connection)?.then(attempts, attempts) ?? attempts()
+    this.#lastTransactions.set(connection, result)
+    return result
   }
 
   async #attempt<T>(connection: IgniteConnection, transaction: IgniteTransaction<T>): Promise<T> {
@@ -124,8 +133,8 @@ export class IgniteCache {
     cut(changes)
     const put = [...changes].filter(([, value]) => value !== undefined)
     const removed = [...changes].filter(([, value]) => value === undefined)
-    if (put.length > 0) await this.#each(connection, OPERATIONS.putAll, flags, put)
-    if (removed.length > 0) await this.#each(connection, OPERATIONS.removeKeys, flags, removed)
+    if (put.length > 0) await this.#requestWithKeys(connection, OPERATIONS.putAll, flags, put)
+    if (removed.length > 0) await this.#requestWithKeys(connection, OPERATIONS.removeKeys, flags, removed)
     await connection.request(OPERATIONS.end, [id, byte(1)])
     return result
   }

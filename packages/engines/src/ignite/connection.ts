@@ -1,4 +1,7 @@
-/** A connection to a node of Ignite, in version 1.5 of the binary client protocol: the first with transactions. */
+/**
+ * A connection to one Ignite node. It speaks version 1.5 of the thin client protocol, the first with transactions, and
+ * matches responses to concurrent requests by their ids.
+ */
 import type { Socket } from 'node:net'
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import { dialStream } from '@sojourn/net'
@@ -8,24 +11,24 @@ import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import { AnswerReader, byte, long, type MessageParts, short, sized, string } from './binary.js'
 import type { IgniteLocation } from './location.js'
 
-/** A handshake, for version 1.5.0, of a thin client. */
+/** The start of the handshake: its opcode, the protocol version 1.5.0, and the code for a thin client. */
 const HANDSHAKE = [byte(1), short(1), short(5), short(0), byte(2)]
-/** Its answer has no id. Requests begin with 1. */
+/** The handshake response carries no request id, so it is filed under 0. Real ids start at 1. */
 const HANDSHAKE_ID = 0
 const MAX_ID = 2 ** 31 - 1
 const FLAGS = { error: 1, topologyChanged: 2 }
 const MAX_HANDSHAKE_BYTES = 2 ** 16
 const MAX_ANSWER_BYTES = 2 ** 30
 
-/** Ignite has one status for nearly all errors, so only the text tells them apart. */
+/** Ignite uses one status code for nearly all errors, so they are classified by their message. */
 const CONFLICT = /conflict/i
-const PASSING =
+const TRANSIENT =
   /topology|node (has )?left|stopp|timed? ?out|rolled back|inactive|not active|recovery|node is not ready|failed to (commit|prepare|send)/i
 
-/** True if a transaction was rolled back in favour of another one. */
+/** Returns true if a transaction was rolled back because it conflicted with another one. */
 export const isConflict = (error: unknown): boolean => isSojournError(error) && CONFLICT.test(error.message)
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: (answer: AnswerReader) => void
   readonly reject: (error: SojournError) => void
 }
@@ -33,11 +36,11 @@ interface Waiting {
 export class IgniteConnection implements DatabaseSession {
   readonly name: string
   readonly #socket: Socket
-  readonly #waiting = new Map<number, Waiting>()
+  readonly #pending = new Map<number, PendingRequest>()
   #lastId = HANDSHAKE_ID
-  /** The size of the answer that is arriving. */
-  #expected: number | undefined
-  #closed: SojournError | undefined
+  /** The size of the response being received. Undefined until its length prefix has arrived. */
+  #expectedBytes: number | undefined
+  #closeReason: SojournError | undefined
   #node = ''
 
   private constructor(host: ServerAddress, { tls }: IgniteLocation) {
@@ -60,7 +63,7 @@ export class IgniteConnection implements DatabaseSession {
     const connection = new IgniteConnection(host, location)
     const timer = clock.after(timeoutMs, () => connection.abort())
     try {
-      await connection.#greet(location)
+      await connection.#handshake(location)
       return connection
     } catch (error) {
       connection.abort()
@@ -70,20 +73,20 @@ export class IgniteConnection implements DatabaseSession {
     }
   }
 
-  async #greet({ user, password = '' }: IgniteLocation): Promise<void> {
+  async #handshake({ user, password = '' }: IgniteLocation): Promise<void> {
     const answer = await this.#send(HANDSHAKE_ID, [
       ...HANDSHAKE,
       ...(user === undefined ? [] : [user, password].flatMap(string)),
     ])
     if (answer.integer(1) !== 1) {
-      // The version of the server.
+      // Skip the server's protocol version.
       answer.raw(6)
-      throw this.#refusal(answer)
+      throw this.#errorIn(answer)
     }
     this.#node = answer.raw(17).toString('hex', 1)
   }
 
-  /** The id of the node, which is new after each restart. */
+  /** The node's id, which changes with each restart. */
   get node(): string {
     return this.#node
   }
@@ -95,59 +98,60 @@ export class IgniteConnection implements DatabaseSession {
     const flags = answer.integer(2)
     if (flags & FLAGS.topologyChanged) answer.raw(12)
     if (!(flags & FLAGS.error)) return answer
-    // The status.
+    // Skip the status code.
     answer.raw(4)
-    throw this.#refusal(answer)
+    throw this.#errorIn(answer)
   }
 
-  #refusal(answer: AnswerReader): SojournError {
-    // The details in brackets contain keys and values.
+  #errorIn(answer: AnswerReader): SojournError {
+    // Strip the details in brackets, because they contain keys and values.
     const message = `${answer.object()}`.replace(/\s*\[.*/s, '')
-    const error = failure(this.name, message, CONFLICT.test(message) || PASSING.test(message))
-    // Ends the open transaction, and lets the next attempt wait, and choose a node again.
+    const error = failure(this.name, message, CONFLICT.test(message) || TRANSIENT.test(message))
+    // Closing the connection ends the open transaction, and makes the retry back off and choose a node again.
     if (!CONFLICT.test(message)) this.abort()
     return error
   }
 
   #send(id: number, parts: MessageParts): Promise<AnswerReader> {
     return new Promise((resolve, reject) => {
-      if (this.#closed) return reject(this.#closed)
-      this.#waiting.set(id, { resolve, reject })
+      if (this.#closeReason) return reject(this.#closeReason)
+      this.#pending.set(id, { resolve, reject })
       this.#socket.write(Buffer.concat(sized(parts)))
     })
   }
 
   #receive(): void {
     for (;;) {
-      const size = this.#expected ?? 4
+      const size = this.#expectedBytes ?? 4
       const bytes: Buffer | null = this.#socket.read(size)
       if (bytes?.length !== size) return
       const isHandshake = this.#node === ''
-      if (this.#expected === undefined) {
-        this.#expected = bytes.readInt32LE()
-        if (this.#expected >= 8 && this.#expected <= (isHandshake ? MAX_HANDSHAKE_BYTES : MAX_ANSWER_BYTES)) continue
+      if (this.#expectedBytes === undefined) {
+        this.#expectedBytes = bytes.readInt32LE()
+        if (this.#expectedBytes >= 8 && this.#expectedBytes <= (isHandshake ? MAX_HANDSHAKE_BYTES : MAX_ANSWER_BYTES))
+          continue
         this.#close(
           failure(this.name, 'the answer is not in the protocol of thin clients. Check the port (10800), and TLS'),
         )
         return
       }
-      this.#expected = undefined
+      this.#expectedBytes = undefined
       const answer = new AnswerReader(bytes)
       const id = isHandshake ? HANDSHAKE_ID : answer.integer(8)
-      this.#waiting.get(id)?.resolve(answer)
-      this.#waiting.delete(id)
+      this.#pending.get(id)?.resolve(answer)
+      this.#pending.delete(id)
     }
   }
 
   #close(reason: SojournError): void {
-    this.#closed ??= reason
+    this.#closeReason ??= reason
     this.#socket.destroy()
-    for (const { reject } of this.#waiting.values()) reject(this.#closed)
-    this.#waiting.clear()
+    for (const { reject } of this.#pending.values()) reject(this.#closeReason)
+    this.#pending.clear()
   }
 
   get isOpen(): boolean {
-    return this.#closed === undefined
+    return this.#closeReason === undefined
   }
 
   async end(): Promise<void> {

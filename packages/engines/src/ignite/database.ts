@@ -1,4 +1,10 @@
-/** A region in a cache of Ignite. Each write is a transaction that checks the end of its log. */
+/**
+ * Stores a region in one Apache Ignite cache, by implementing the `Database` interface.
+ *
+ * Each shard has two logs: its journal, and the sequence of its row writes. A small record per log stores where the log
+ * ends and which run (one opening of the shard) may write. Every write is a transaction that first checks this record,
+ * which fences previous owners.
+ */
 import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
 import { hostsText, type ServerAddress } from '../shared/address.js'
 import { hex } from '../shared/bytes.js'
@@ -26,13 +32,13 @@ import type { IgniteLocation } from './location.js'
 import { listedKeys, updateLists } from './row-lists.js'
 import { type ReadValues, removePieces, type ValueChanges } from './values.js'
 
-/** Entries or rows in one answer. Their size is not known in advance. */
+/** Journal entries or rows per response. Pages are limited by count, because sizes are not known in advance. */
 const PAGE_KEYS = 256
 
-/** The end of the journal, of the writes of rows, or of the dropped entries. */
+/** The end of the journal, of the row writes, or of the dropped part of the journal. */
 interface End extends LogEnd {
   readonly run: string
-  /** The size of all entries up to here. */
+  /** The total size of all entries up to this point. */
   readonly bytes: number
 }
 
@@ -83,7 +89,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   ): Promise<T> {
     const call = (connection: IgniteConnection, isRepeat: boolean) =>
       this.#cache.transact(connection, (read, changes) => body(read, changes, isRepeat))
-    // A commit can fail after some nodes have executed it.
+    // A commit can fail after some nodes have applied it, so the outcome of a failure is unknown.
     return this.#lanes.run(lane, call, timeoutMs).catch((error) => Promise.reject(uncertain(error)))
   }
 
@@ -119,7 +125,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
       }),
   }
 
-  /** Each heartbeat has its own key, so that processes conflict only when the list of terms changes. */
+  /** Each heartbeat has its own key, so that transactions conflict only when the list of terms changes. */
   async post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
     const post = async (read: ReadValues, changes: ValueChanges) => {
       const [list, stored] = await read(own ? ['terms', termKey(own.term)] : ['terms'])
@@ -240,7 +246,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
         'bulk',
         keys.map((key) => rowKey(shard, key)),
       )
-      // The store reports an empty row as corrupt, and asks its peers for the record.
+      // A missing row is returned empty. The store then treats it as corrupt, and fetches the record from its peers.
       yield keys.map((key, at) => [Buffer.from(key, 'hex'), values[at] ?? Buffer.alloc(0)])
     }
   }

@@ -1,4 +1,4 @@
-/** The entry point of `@sojourn/engines/ignite`: a region whose processes share Apache Ignite 2. Experimental. */
+/** The entry point of `@sojourn/engines/ignite`, which stores a region in Apache Ignite 2. Experimental. */
 import type { SharedEngine } from '@sojourn/core/internal'
 import { type EngineOptions, resolveEngine } from '../shared/options.js'
 import { engineOf } from '../shared/region.js'
@@ -8,7 +8,7 @@ import { parseLocation } from './location.js'
 export type { EngineOptions }
 
 /**
- * An engine with other options than the default ones.
+ * Creates an Ignite engine with custom options.
  * @example
  * await openRegion({ region: 'eu', location, secret, ports: { shared: igniteEngine({ timeout: '5s' }) } })
  * @throws INVALID_OPTION, which names the option

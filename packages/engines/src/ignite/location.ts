@@ -1,4 +1,4 @@
-/** Parses the URL of an Ignite cluster. */
+/** Parses an `ignite://` or `ignites://` URL into the settings of the Ignite engine. */
 import { type Address, hostOf, KEY_PREFIX, parseAddress, type ServerAddress } from '../shared/address.js'
 import { TLS_PARAMETERS, type TlsFor, tlsOf } from '../shared/tls.js'
 
@@ -9,7 +9,7 @@ export interface IgniteLocation extends Pick<Address, 'user' | 'password' | 'pre
   readonly tls: TlsFor
 }
 
-const STANDARD_PORT = 10_800
+const DEFAULT_PORT = 10_800
 
 /**
  * @example parseLocation('ignite://app:secret@grid1,grid2:10801/sessions')
@@ -21,6 +21,6 @@ export const parseLocation = (location: string): IgniteLocation => {
     prefixRule: KEY_PREFIX,
   })
   const { user, password, prefix, authority, path: cache = 'sojourn' } = address
-  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
+  const hosts = authority.split(',').map((host) => hostOf(host, DEFAULT_PORT))
   return { user, password, prefix, hosts, cache, tls: tlsOf(address, 'ignites', hosts) }
 }

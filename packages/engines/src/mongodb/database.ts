@@ -1,4 +1,7 @@
-/** A region in MongoDB: its notes and heartbeats, and two logs for each shard. */
+/**
+ * Stores a region in MongoDB, by implementing the `Database` interface. It uses no transactions: each shard has two
+ * insert-only logs, one for its journal and one for its row writes (see `log.ts` and `rows.ts`). Leases use heartbeats.
+ */
 import {
   type JournalEntry,
   type Row,
@@ -45,13 +48,17 @@ const notes = (session: MongoSession) => session.collection<Note>('notes')
 const journalOf = (shard: number) => `${shard}/journal`
 const rowsOf = (shard: number) => `${shard}/rows`
 
-const unfinished = () => new SojournError('STORE_FENCED', 'an earlier write has failed, and may still be executed')
+const earlierWriteFailed = () =>
+  new SojournError('STORE_FENCED', 'an earlier write has failed, and may still be executed')
 
 export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<MongoOpening> {
   readonly name: string
   readonly leases: Leases<MongoOpening>
   readonly #lanes: ConnectionPool<MongoSession>
-  /** A position is tried with one content only, or parts of two writes could mix. So these must be opened again. */
+  /**
+   * Openings with a failed write, which accept no further writes until the shard is reopened. Otherwise a log position
+   * would be tried with two different contents, whose parts could mix.
+   */
   readonly #failed = new WeakSet<OpenedShard>()
 
   constructor(
@@ -104,14 +111,14 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
       }),
   }
 
-  /** The write comes first, because it proves that the server which is read has not been replaced. */
+  /** Writes before it reads, because a successful write proves that this server is still the primary. */
   post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
     const post = async (session: MongoSession) => {
       const all = () => session.collection<ProcessHeartbeat & { _id: string }>('heartbeats')
       if (own) {
         const update = () => all().updateOne({ _id: own.term, beat: { $lte: own.beat } }, { $set: own })
         const isNew = (await update()).matchedCount === 0
-        // A delayed heartbeat can arrive in between.
+        // A delayed heartbeat of this process may have been inserted since the update.
         if (isNew && (await session.insert('heartbeats', [{ _id: own.term, ...own }])).size > 0) await update()
       }
       if (expired.length > 0) await all().deleteMany({ _id: { $in: expired } })
@@ -126,7 +133,7 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
 
   take(shard: number, former: string, run: string): Promise<MongoOpening | undefined> {
     return this.#run('bulk', async (session) => {
-      // Read first and sealed last, so that successful openings have the same order in both logs.
+      // The row log is read first and fenced last, so that successful openings have the same order in both logs.
       const rowsEnd = await lastStep(session, rowsOf(shard))
       const name = journalOf(shard)
       const end = await lastStep(session, name)
@@ -144,7 +151,7 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
     })
   }
 
-  /** One query finds the confirmed steps of all shards. Only if one is missing, its log is searched. */
+  /** Fetches the confirmed steps of all shards in one query, and searches a log only if its step is missing. */
   ends(open: readonly Confirmed<MongoOpening>[], timeoutMs: number): Promise<ShardEnd[]> {
     const ids = open.flatMap(({ opening, head, written }) => [
       idAt(opening.journal, head),
@@ -171,11 +178,13 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
       content: { bytes: write.bytes, size: write.bytes.length },
     }))
     const refusals = await this.#write('appends', allowed, (session, isRepeat) => advance(session, next, isRepeat))
-    return appends.map((append) => (allowed.includes(append) ? refusals[allowed.indexOf(append)] : unfinished()))
+    return appends.map((append) =>
+      allowed.includes(append) ? refusals[allowed.indexOf(append)] : earlierWriteFailed(),
+    )
   }
 
   async write(write: LogWrite<MongoOpening>, rows: readonly RowWrite[]): Promise<void> {
-    if (this.#failed.has(write.opening)) throw unfinished()
+    if (this.#failed.has(write.opening)) throw earlierWriteFailed()
     await this.#write('bulk', [write], (session, isRepeat) => write.opening.rows.write(session, write, rows, isRepeat))
   }
 
@@ -198,7 +207,10 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
     )
   }
 
-  /** A drop that a pause delays past its check is harmless: the rows have these entries, also for the next owner. */
+  /**
+   * A drop that a pause delays past its ownership check is harmless: the rows already contain these entries, for the
+   * next owner too.
+   */
   drop({ journal, run }: MongoOpening, _first: number, last: number): Promise<number | undefined> {
     return this.#run('bulk', async (session) =>
       (await lastStep(session, journal.name)).run === run ? dropEntries(session, journal, last) : undefined,

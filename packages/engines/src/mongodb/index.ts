@@ -1,4 +1,4 @@
-/** The entry point of `@sojourn/engines/mongodb`: a region whose processes share a MongoDB database. */
+/** The entry point of `@sojourn/engines/mongodb`, which stores a region in a MongoDB database. */
 import type { SharedEngine } from '@sojourn/core/internal'
 import { type EngineOptions, resolveEngine } from '../shared/options.js'
 import { engineOf } from '../shared/region.js'
@@ -9,7 +9,7 @@ import { loadDriver } from './session.js'
 export type { EngineOptions }
 
 /**
- * An engine with other options than the default ones.
+ * Creates a MongoDB engine with custom options.
  * @example
  * await openRegion({ region: 'eu', location, secret, ports: { shared: mongodbEngine({ timeout: '5s' }) } })
  * @throws INVALID_OPTION, which names the option

@@ -1,20 +1,20 @@
-/** Parses the URL of a MongoDB database. Most parameters belong to the driver. */
+/** Parses a MongoDB URL into the settings of the engine. Most URL parameters are passed on to the driver. */
 import { hostOf, parseAddress, type ServerAddress } from '../shared/address.js'
 import type { DatabaseLogin } from '../shared/login.js'
 
 export interface MongoLocation extends DatabaseLogin {
-  /** For the driver. */
+  /** Builds the URL for the driver, with the current credentials. */
   readonly urlFor: (login: DatabaseLogin) => string
   readonly hosts: readonly ServerAddress[]
-  /** The servers, without user and password. */
+  /** Names the servers in error messages, without user and password. */
   readonly name: string
   readonly database: string
   readonly prefix: string
 }
 
-const STANDARD_PORT = 27_017
+const DEFAULT_PORT = 27_017
 
-/** An app's choices of pool, timeouts, reads and writes. The engine makes its own, which they could contradict. */
+/** An app's pool, timeout, read and write settings. They are dropped, because they could override the engine's own. */
 const IGNORED =
   /^((min|max)PoolSize|(waitQueue|w)?TimeoutMS|readPreference(Tags)?|maxStalenessSeconds|readConcernLevel|w|j|journal)$/i
 
@@ -25,8 +25,8 @@ const IGNORED =
 export const parseLocation = (location: string): MongoLocation => {
   const address = parseAddress(location, ['mongodb', 'mongodb+srv'], { ignored: IGNORED })
   const { scheme, user, password, authority, path, parameters, prefix } = address
-  // Checked here, because the driver would quote the whole URL.
-  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
+  // Hosts are validated here, because the driver's error would quote the whole URL with its password.
+  const hosts = authority.split(',').map((host) => hostOf(host, DEFAULT_PORT))
   const servers = authority || 'localhost'
   const query = new URLSearchParams([...parameters].filter(([name]) => name !== 'prefix'))
   const urlFor = ({ user, password }: DatabaseLogin): string => {

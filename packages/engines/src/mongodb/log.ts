@@ -1,6 +1,10 @@
 /**
- * A log that rests on unique ids alone, because not every server with MongoDB's protocol updates atomically (ADR 32).
- * A write inserts the position after the previous one. A new owner inserts a seal there, which blocks the former one.
+ * An append-only log with fencing, built on unique document ids alone, because not every server that speaks MongoDB's
+ * protocol updates documents atomically (ADR 32).
+ *
+ * Each document is a step, and its id encodes its position. A write inserts the position after the previous step. A new
+ * owner inserts a fence at that position instead, so the previous owner's next insert fails with a duplicate key. The
+ * stored documents call a fence a seal (`isSeal`, `seals`).
  */
 import type { SojournError } from '@sojourn/core/internal'
 import type { LogWrite } from '../shared/database.js'
@@ -8,22 +12,22 @@ import { type LogEnd, refusalOf } from '../shared/fencing.js'
 import { below, cut, type PieceHead, padded } from './pieces.js'
 import type { MongoSession } from './session.js'
 
-/** A seal is needed while its former owner may be paused between two statements: for this many further openings. */
-const KEPT_SEALS = 100
+/** A fence is needed while the previous owner might still be paused mid-write. It is kept for this many openings. */
+const KEPT_FENCES = 100
 
-/** A write or a seal. A seal repeats the number and the id of the last write. */
+/** A write or a fence. A fence repeats the number and the id of the last write. */
 export interface LogStep extends PieceHead, LogEnd {
   readonly run: string
-  /** The count of seals so far. The position of a step is its number plus its epoch. */
+  /** The number of fences so far. A step's position is its number plus its epoch. */
   readonly epoch: number
   readonly isSeal: boolean
-  /** In the journal: the size of an entry that is not dropped. */
+  /** The size of a journal entry. Absent once the entry is dropped. */
   readonly size?: number
-  /** The positions of the last seals. Only the log of rows passes them on with each write. */
+  /** The positions of the latest fences. Only the row log copies them into each write. */
   readonly seals?: readonly number[]
 }
 
-/** A log as its owner has sealed it. */
+/** A log, with the epoch of its owner's fence. */
 export interface Log {
   readonly name: string
   readonly epoch: number
@@ -42,11 +46,11 @@ export const steps = (session: MongoSession) => session.collection<LogStep>('log
 
 export const idAt = ({ name, epoch }: Log, number: number): string => `${name}/${padded(number + epoch)}`
 
-/** The last step is never deleted. */
+/** Returns the end of a log. The last step is never deleted, so only a new log is empty. */
 export const lastStep = async (session: MongoSession, name: string): Promise<LogStep> =>
   (await steps(session).findOne({ _id: below(name) }, { sort: { _id: -1 }, projection: { bytes: 0 } })) ?? EMPTY
 
-/** Seals a log after a step. Returns the seal, or undefined if the step was no longer the last. */
+/** Fences a log after the step `end`. Returns the fence, or undefined if `end` was no longer the last step. */
 export const fenceLog = async (
   session: MongoSession,
   name: string,
@@ -56,17 +60,17 @@ export const fenceLog = async (
   if (end.run === run) return end
   const { number, last } = end
   const epoch = end.epoch + 1
-  const seals = [...(end.seals ?? []), number + epoch].slice(-KEPT_SEALS)
+  const seals = [...(end.seals ?? []), number + epoch].slice(-KEPT_FENCES)
   await session.insert('logs', [{ _id: idAt({ name, epoch }, number), run, number, last, epoch, isSeal: true, seals }])
-  // The position is also free if its write was dropped meanwhile.
+  // The insert also succeeds if a write at this position has since been dropped, so check the end again.
   const now = await lastStep(session, name)
   if (now.run !== run) return undefined
-  if (epoch > KEPT_SEALS)
-    await steps(session).deleteMany({ _id: below(name), isSeal: true, epoch: { $lte: epoch - KEPT_SEALS } })
+  if (epoch > KEPT_FENCES)
+    await steps(session).deleteMany({ _id: below(name), isSeal: true, epoch: { $lte: epoch - KEPT_FENCES } })
   return now
 }
 
-/** The steps with these ids, without their content. */
+/** Fetches the steps with these ids, without their content. */
 export const stepsAt = async (session: MongoSession, ids: readonly string[]): Promise<Map<string, LogEnd>> => {
   const filter = { _id: ids.length === 1 ? ids[0]! : { $in: ids } }
   const found = await steps(session).find(filter, WITHOUT_CONTENT).toArray()
@@ -74,21 +78,21 @@ export const stepsAt = async (session: MongoSession, ids: readonly string[]): Pr
 }
 
 /**
- * Writes to several logs, and returns the refusal, if any, of each.
+ * Appends one step to each of several logs. Returns an error for each rejected write, and undefined for the others.
  * @param stage inserts documents that the writes commit
  */
 export const advance = async (
   session: MongoSession,
-  all: readonly NextStep[],
+  writes: readonly NextStep[],
   isRepeat: boolean,
   stage?: () => Promise<unknown>,
 ): Promise<(SojournError | undefined)[]> => {
   // An insert alone would not notice that the database has lost the previous step.
   const previous = await stepsAt(
     session,
-    all.map(({ log, write }) => idAt(log, write.after)),
+    writes.map(({ log, write }) => idAt(log, write.after)),
   )
-  const next = all.map(
+  const next = writes.map(
     ({
       log,
       write: {
@@ -106,7 +110,7 @@ export const advance = async (
   if (ready.length > 0) await stage?.()
   const taken = await session.insert('logs', await cut(session, ready))
   return Promise.all(
-    all.map(async ({ log, write }, at) =>
+    writes.map(async ({ log, write }, at) =>
       next[at] && !taken.has(next[at]._id) ? undefined : refusalOf(write, await lastStep(session, log.name), isRepeat),
     ),
   )

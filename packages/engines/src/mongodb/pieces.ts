@@ -1,9 +1,12 @@
-/** Stores byte strings that exceed the 16 MB of a document. */
+/**
+ * Splits byte strings that exceed MongoDB's 16 MB document limit. The document keeps the first piece, and the rest goes
+ * to the collection `pieces`. Also has the helpers for the hierarchical ids that all collections use.
+ */
 import type { MongoSession } from './session.js'
 
 const PIECE_BYTES = 2 ** 23
 
-/** A document with a byte string, or with its beginning. */
+/** A document that holds a byte string, or its first piece. */
 export interface PieceHead {
   readonly _id: string
   readonly bytes?: Uint8Array
@@ -11,28 +14,28 @@ export interface PieceHead {
   readonly isCut?: boolean
 }
 
-/** All ids that begin with `name/`. */
+/** A range filter for all ids that begin with `name/`. */
 export const below = (name: string) => ({ $gt: `${name}/`, $lt: `${name}0` })
 
-/** A number in an id, which sorts as text. */
+/** Pads a number with zeros, so that ids sort in numeric order. */
 export const padded = (number: number): string => `${number}`.padStart(16, '0')
 
-/** Inserts the pieces of large documents, and returns documents that fit. */
-export const cut = async <H extends PieceHead>(session: MongoSession, holders: readonly H[]): Promise<H[]> => {
+/** Inserts the extra pieces of large documents, and returns the documents cut to their first piece. */
+export const cut = async <H extends PieceHead>(session: MongoSession, documents: readonly H[]): Promise<H[]> => {
   const pieces: PieceHead[] = []
-  const fitting = holders.map((holder) => {
-    const { _id, bytes } = holder
-    if (bytes === undefined || bytes.length <= PIECE_BYTES) return holder
-    // A piece has the other fields of its document, so that the same filter deletes both.
+  const fitting = documents.map((document) => {
+    const { _id, bytes } = document
+    if (bytes === undefined || bytes.length <= PIECE_BYTES) return document
+    // A piece copies the other fields of its document, so that one filter deletes both.
     for (let at = PIECE_BYTES; at < bytes.length; at += PIECE_BYTES)
-      pieces.push({ ...holder, _id: `${_id}/${padded(at)}`, bytes: bytes.subarray(at, at + PIECE_BYTES) })
-    return { ...holder, bytes: bytes.subarray(0, PIECE_BYTES), isCut: true }
+      pieces.push({ ...document, _id: `${_id}/${padded(at)}`, bytes: bytes.subarray(at, at + PIECE_BYTES) })
+    return { ...document, bytes: bytes.subarray(0, PIECE_BYTES), isCut: true }
   })
   await session.insert('pieces', pieces)
   return fitting
 }
 
-/** The whole byte string of a document. */
+/** Returns the whole byte string of a document. */
 export const joined = async (
   session: MongoSession,
   { _id, bytes, isCut }: PieceHead,

@@ -1,6 +1,7 @@
 /**
- * The rows of a shard in MongoDB, without transactions. A write inserts new versions, commits them with one step in
- * its log, and deletes the previous versions. If a seal has taken the place of that step, its versions never count.
+ * Atomic writes of a shard's rows in MongoDB, without transactions. A write inserts new versions of its rows, commits
+ * them all with one step in the shard's row log, and then deletes the previous versions. If a new owner's fence took
+ * the position of that step, the versions stay uncommitted and are never read.
  */
 import type { Row, RowWrite } from '@sojourn/core/internal'
 import { hex } from '../shared/bytes.js'
@@ -11,11 +12,11 @@ import { advance, idAt, type Log, type LogStep, steps } from './log.js'
 import { below, cut, joined, type PieceHead, padded } from './pieces.js'
 import type { MongoSession } from './session.js'
 
-/** A value of a row. Without bytes, the row is deleted. */
+/** One version of a row. A version without bytes is a deletion. */
 export interface RowVersion extends PieceHead {
   /** The shard and the key of the row. */
   readonly key: string
-  /** The id of the step that commits it. */
+  /** The id of the log step that commits this version. */
   readonly step: string
 }
 
@@ -26,16 +27,16 @@ const remove = (session: MongoSession, filter: object) =>
 
 export class VersionedRows {
   readonly log: Log
-  readonly #seals: readonly number[]
-  readonly #sealed: ReadonlySet<string>
-  /** The id of the last step. Later versions do not count yet. */
+  readonly #fencePositions: readonly number[]
+  readonly #fenceIds: ReadonlySet<string>
+  /** The id of the last committed step. Versions of later steps are not visible yet. */
   #committed: string
 
-  constructor(name: string, seal: LogStep) {
-    this.log = { name, epoch: seal.epoch }
-    this.#seals = seal.seals!
-    this.#sealed = new Set(this.#seals.map((position) => this.#stepAt(position)))
-    this.#committed = seal._id
+  constructor(name: string, fence: LogStep) {
+    this.log = { name, epoch: fence.epoch }
+    this.#fencePositions = fence.seals!
+    this.#fenceIds = new Set(this.#fencePositions.map((position) => this.#stepAt(position)))
+    this.#committed = fence._id
   }
 
   #stepAt(position: number): string {
@@ -46,11 +47,11 @@ export class VersionedRows {
     return `${this.log.name}/${hex(key)}`
   }
 
-  /** Finishes the work of former owners: deletes uncommitted versions, and those that the last commit replaced. */
+  /** Cleans up after previous owners: deletes uncommitted versions, and those that the last commit replaced. */
   async recover(session: MongoSession): Promise<void> {
-    await remove(session, { step: { $in: [...this.#sealed] } })
-    let position = this.#seals.at(-1)!
-    while (this.#seals.includes(position)) position--
+    await remove(session, { step: { $in: [...this.#fenceIds] } })
+    let position = this.#fencePositions.at(-1)!
+    while (this.#fencePositions.includes(position)) position--
     const step = this.#stepAt(position)
     const last = await versions(session)
       .find({ step }, { projection: { key: 1 } })
@@ -69,9 +70,14 @@ export class VersionedRows {
     })
     if (this.#committed < step) {
       const stage = async () => session.insert('rows', await cut(session, staged))
-      const [refusal] = await advance(session, [{ log, write, content: { seals: this.#seals } }], isRepeat, stage)
+      const [refusal] = await advance(
+        session,
+        [{ log, write, content: { seals: this.#fencePositions } }],
+        isRepeat,
+        stage,
+      )
       if (refusal) throw refusal
-      // An abandoned attempt may get its answer after later writes.
+      // The response to an abandoned attempt can arrive after later writes, so check again.
       if (this.#committed < step) this.#committed = step
     }
     await this.#removeReplaced(session, step, staged)
@@ -88,21 +94,21 @@ export class VersionedRows {
     ])
   }
 
-  #counts({ step }: RowVersion): boolean {
-    return step <= this.#committed && !this.#sealed.has(step)
+  #isCommitted({ step }: RowVersion): boolean {
+    return step <= this.#committed && !this.#fenceIds.has(step)
   }
 
-  /** The value of a row among its versions. */
+  /** Returns the value of a row, which is its latest committed version. */
   async valueAmong(session: MongoSession, all: readonly RowVersion[] = []): Promise<Uint8Array | undefined> {
-    const [latest] = all.filter((version) => this.#counts(version)).sort((a, b) => (a.step < b.step ? 1 : -1))
+    const [latest] = all.filter((version) => this.#isCommitted(version)).sort((a, b) => (a.step < b.step ? 1 : -1))
     return latest && joined(session, latest)
   }
 
-  /** The next rows. Between {@link recover} and a write, each has one version that counts. */
+  /** Returns the page of rows after `last`. After {@link recover} and between writes, each row has one version. */
   async after(session: MongoSession, last: Row | undefined): Promise<Row[]> {
     const { name } = this.log
     const ids = { ...below(name), ...(last && { $gt: below(this.keyOf(last[0])).$lt }) }
-    const filter = { _id: ids, step: { $nin: [...this.#sealed] }, bytes: { $exists: true } }
+    const filter = { _id: ids, step: { $nin: [...this.#fenceIds] }, bytes: { $exists: true } }
     const page = await versions(session)
       .find(filter, { ...ONE_PAGE, hint: { _id: 1 } })
       .toArray()

@@ -1,4 +1,7 @@
-/** A client of MongoDB that reads from the primary, and whose writes wait for the disks of a majority. */
+/**
+ * Wraps the MongoDB driver for the engine. Reads go to the primary, writes wait until a majority has them on disk, and
+ * driver errors become STORE_FAILED, marked as transient if a retry can succeed.
+ */
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import type { Collection, Db, MongoBulkWriteError, MongoClient } from 'mongodb'
 import { refuse } from '../shared/address.js'
@@ -10,7 +13,7 @@ import type { MongoLocation } from './location.js'
 
 export type MongoDriver = typeof MongoClient
 
-/** @throws INVALID_OPTION if it is not installed */
+/** Imports the optional driver. @throws INVALID_OPTION if it is not installed */
 export const loadDriver = async (): Promise<MongoDriver> =>
   (await import('mongodb').catch(missingDriver('mongodb', 'mongodb', '6 or 7'))).MongoClient
 
@@ -20,11 +23,11 @@ const DUPLICATE_KEY = 11_000
 const WRONG_PASSWORD = 18
 const MAX_CONNECTIONS = 8
 
-/** The server is unreachable, shuts down, or is no longer the primary. */
-const PASSING_CODES: readonly unknown[] = [
+/** Errors that mean the server is unreachable, is shutting down, or is no longer the primary. */
+const TRANSIENT_CODES: readonly unknown[] = [
   6, 7, 43, 64, 89, 91, 133, 175, 189, 262, 9001, 10_107, 11_600, 11_602, 13_435, 13_436,
 ]
-const PASSING_NAMES = /Network|ServerSelection|Pool|Closed|NotConnected|ExpiredSession/
+const TRANSIENT_NAMES = /Network|ServerSelection|Pool|Closed|NotConnected|ExpiredSession/
 
 const ADVICE: Readonly<Record<string, string>> = {
   13: 'the user lacks a right. Grant the role readWrite on the database',
@@ -37,7 +40,9 @@ export class MongoSession implements DatabaseSession {
   readonly #database: Db
   readonly #location: MongoLocation
   readonly #clock: Clock
-  /** Shorter than a call, which can then try again, or name the reason of its failure. */
+  /**
+   * The timeout of a first attempt. It is shorter than the call's, which leaves time to retry or to learn the cause.
+   */
   readonly #attemptMs: number
   #isOpen = true
 
@@ -53,7 +58,7 @@ export class MongoSession implements DatabaseSession {
     this.#location = location
     try {
       this.#client = new driver(location.urlFor(location), {
-        // `Line` repeats, because it must know of every attempt.
+        // The engine retries by itself, because it must know about every attempt.
         ...{ retryWrites: false, retryReads: false },
         ...{ connectTimeoutMS: connectTimeoutMs, socketTimeoutMS: timeoutMs },
         serverSelectionTimeoutMS: this.#attemptMs,
@@ -79,16 +84,16 @@ export class MongoSession implements DatabaseSession {
   }
 
   /**
-   * Turns the errors of the driver into STORE_FAILED. Gives a first attempt up early, because the driver waits forever
-   * if a socket closes just before it writes.
+   * Awaits a driver call, and converts its errors to STORE_FAILED. A first attempt times out early, because the driver
+   * hangs forever if a socket closes just before it writes.
    */
-  async guard<T>(calling: Promise<T>, isRepeat: boolean): Promise<T> {
+  async guard<T>(pending: Promise<T>, isRepeat: boolean): Promise<T> {
     try {
-      const result = await (isRepeat ? calling : within(this.#clock, this.#attemptMs, calling))
+      const result = await (isRepeat ? pending : within(this.#clock, this.#attemptMs, pending))
       if (result === LATE) throw failure(this.#location.name, 'no answer', true)
       return result
     } catch (error) {
-      // The driver opens connections with the password of its start. The next client has the current one.
+      // The driver keeps using the password that it was created with. A new client gets the current one.
       if ((error as MongoBulkWriteError).code === WRONG_PASSWORD) this.abort()
       const failed = this.#failure(error)
       if (mayPass(failed)) this.abort()
@@ -99,19 +104,19 @@ export class MongoSession implements DatabaseSession {
   #failure(error: unknown): SojournError {
     if (isSojournError(error)) return error
     const { name, message, code, errorResponse } = error as MongoBulkWriteError
-    // A bulk write wraps the error of the connection.
+    // A bulk write wraps the connection's error in its own.
     const isLost =
-      !this.#isOpen || PASSING_NAMES.test(`${name} ${errorResponse?.name}`) || LOST_CONNECTION.test(codeOf(error))
-    return failure(this.#location.name, message, isLost || PASSING_CODES.includes(code), ADVICE[`${code}`])
+      !this.#isOpen || TRANSIENT_NAMES.test(`${name} ${errorResponse?.name}`) || LOST_CONNECTION.test(codeOf(error))
+    return failure(this.#location.name, message, isLost || TRANSIENT_CODES.includes(code), ADVICE[`${code}`])
   }
 
   collection<D extends { readonly _id: string }>(name: CollectionName): Collection<D> {
-    // The driver would connect again.
+    // Without this check, the driver would silently reconnect.
     if (!this.#isOpen) throw failure(this.#location.name, 'the connection is closed', true)
     return this.#database.collection(this.#location.prefix + name)
   }
 
-  /** Inserts the documents whose ids are free, and returns the other ids. */
+  /** Inserts the documents whose ids are unused, and returns the ids that already existed. */
   async insert<D extends { readonly _id: string }>(
     name: CollectionName,
     documents: readonly D[],
@@ -129,7 +134,7 @@ export class MongoSession implements DatabaseSession {
     }
   }
 
-  /** Differs after each restart and failover. Undefined if the server does not tell it. */
+  /** Identifies the server process, so it changes with each restart and failover. Undefined if not reported. */
   async place(): Promise<string | undefined> {
     const { topologyVersion } = await this.#database.command({ isMaster: 1 })
     return topologyVersion && `${topologyVersion.processId} ${this.#location.database} ${this.#location.prefix}`

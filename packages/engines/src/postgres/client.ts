@@ -1,4 +1,7 @@
-/** Connects the driver to one server, and logs in. */
+/**
+ * Opens a `pg` client to one server. It adds the libpq behavior that the driver lacks: the fallback between TLS and
+ * plain text, `require_auth`, and `channel_binding=require`.
+ */
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Client, ClientConfig } from 'pg'
@@ -10,19 +13,19 @@ import { transportsOf } from './tls.js'
 
 export type PostgresDriver = Pick<typeof import('pg'), 'Client' | 'Query'>
 
-/** @throws INVALID_OPTION if it is not installed */
+/** Imports the optional driver. @throws INVALID_OPTION if it is not installed */
 export const loadDriver = async (): Promise<PostgresDriver> =>
   (await import('pg').catch(missingDriver('postgres', 'pg', '8'))).default
 
-/** With the members that the driver's types lack. */
+/** The driver's client, with the members that its type declarations omit. */
 export type PostgresClient = Client & {
   readonly connection: { readonly stream: Socket }
-  /** The process that the other side has named as the one of this connection. */
+  /** The backend process id that the server, or a pooler, reported at login. */
   readonly processID: number
   readonly saslSession?: { readonly mechanism: string }
 }
 
-/** Tries TLS and plain text as `sslmode` allows. @throws the errors of the driver */
+/** Connects with TLS or in plain text, in the order that `sslmode` allows. @throws the driver's errors */
 export const connectClient = async (
   driver: PostgresDriver,
   location: PostgresLocation,
@@ -32,7 +35,7 @@ export const connectClient = async (
   const errors: Error[] = []
   for (const ssl of transportsOf(location, server.host)) {
     const client = new driver.Client({ ...configOf(location, ssl, timeoutMs), ...server }) as PostgresClient
-    // Without a listener, a lost connection would end the process.
+    // Without an error listener, a lost connection would crash the process.
     client.on('error', () => {})
     if (location.channelBinding === 'require') requireBinding(client)
     if (location.authMethods) requireMethods(client, location.authMethods)
@@ -67,7 +70,7 @@ const refuseLogin = ({ connection }: PostgresClient, why: string): void => {
   connection.emit('error', new Error(why))
 }
 
-/** The methods of `require_auth`, by a message of the server. */
+/** Maps the server's authentication messages to the method names of `require_auth`. */
 const METHODS = {
   authenticationCleartextPassword: 'password',
   authenticationMD5Password: 'md5',
@@ -94,8 +97,8 @@ const UNBOUND =
   'channel_binding=require needs TLS, a server that asks for a SCRAM password, and pg 8.14 or later. This login was not bound'
 
 /**
- * The driver binds a login to its TLS connection only if the other side offers that, which an impostor would not. A
- * server on this machine may ask for no password at all, because no network is in between.
+ * Enforces channel binding. The driver binds a login to its TLS connection only if the server offers that, which an
+ * impostor would not. A server on this machine may skip the password altogether, because no network is in between.
  */
 const requireBinding = (client: PostgresClient): void => {
   const { connection } = client

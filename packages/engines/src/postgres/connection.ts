@@ -1,4 +1,4 @@
-/** A plain connection to PostgreSQL, so that the archive understands the same URLs as a region. */
+/** A plain PostgreSQL connection for the session archive, so that the archive accepts the same URLs as a region. */
 import type { Clock } from '@sojourn/core/internal'
 import { loadDriver } from './client.js'
 import { parseLocation } from './location.js'
@@ -7,13 +7,13 @@ import { PostgresSession } from './session.js'
 import { makePrivate, tableOf } from './tables.js'
 
 export interface PostgresConnection {
-  /** From the parameters of the URL. */
+  /** The schema and table prefix that the URL specifies. */
   readonly schema: string | undefined
   readonly prefix: string
-  /** The quoted name of a table, with that schema and prefix. */
+  /** Returns the quoted name of a table, with that schema and prefix. */
   table(name: string): string
   query<R extends object>(text: string, values: readonly unknown[]): Promise<R[]>
-  /** Executes several statements in one transaction. @param created tables that only their owner may use afterwards */
+  /** Executes several statements in one transaction. @param created new tables to make private to their owner */
   execute(text: string, created?: readonly string[]): Promise<void>
   close(): void
 }

@@ -1,4 +1,7 @@
-/** A region in PostgreSQL: the journals and rows of its shards. */
+/**
+ * Stores a region in PostgreSQL, by implementing the `Database` interface. Each write is a single statement from
+ * `statements.ts`, which also checks that this process still owns the shard.
+ */
 import type { Clock, JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
 import { Batcher } from '../shared/batcher.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
@@ -17,7 +20,7 @@ import { PostgresSession } from './session.js'
 import { JOURNAL, ROWS, type Statement, type Statements, statementsFor } from './statements.js'
 import { type TableNames, tablesOf } from './tables.js'
 
-/** Ends a compaction that hangs. */
+/** Aborts a VACUUM that hangs. */
 const VACUUM_TIMEOUT_MS = 3_600_000
 
 export class PostgresDatabase implements Database {
@@ -29,7 +32,7 @@ export class PostgresDatabase implements Database {
   readonly #compactions: Batcher<undefined, undefined>
   readonly #open: () => Promise<PostgresSession>
   readonly #clock: Clock
-  /** Where the last append has left the head of each shard. */
+  /** The physical location (ctid) of each shard's head row after its last append. It saves an index lookup. */
   readonly #hints = new WeakMap<OpenedShard, string | undefined>()
   readonly #closed = new AbortController()
 
@@ -91,7 +94,7 @@ export class PostgresDatabase implements Database {
     const [statement, values] =
       appends.length === 1
         ? [this.#sql.append, [...rows[0]!, appends[0]!.bytes]]
-        : [this.#sql.appendAll, joined(rows, appends)]
+        : [this.#sql.appendAll, columnsOf(rows, appends)]
     return this.#lanes.run('appends', async (session, isRepeat) => {
       const written = await session.query<{ shard: number; hint: string }>(statement, values)
       const done = new Map(written.map(({ shard, hint }) => [shard, hint]))
@@ -155,12 +158,12 @@ export class PostgresDatabase implements Database {
     })
   }
 
-  /** Removes deleted and replaced rows from the tables. Shards that ask at the same time share the work. */
+  /** Vacuums deleted and replaced rows from the tables. Concurrent requests of several shards share one VACUUM. */
   compact(): Promise<void> {
     return this.#compactions.add(undefined)
   }
 
-  /** Over a connection of its own, because it can take minutes. Ends early if the database is closed. */
+  /** Uses a separate connection, because VACUUM can take minutes. Stops early if the database is closed. */
   async #vacuum(): Promise<void> {
     const session = await this.#open()
     const abort = () => session.abort()
@@ -188,8 +191,8 @@ export class PostgresDatabase implements Database {
 
 const valuesOf = ({ opening, after, id }: LogWrite): unknown[] => [opening.shard, opening.run, after, id]
 
-/** An array for each value of the appends. */
-const joined = (rows: readonly unknown[][], appends: readonly Append[]): unknown[] => {
+/** Transposes the appends' parameters into one array per column, as `unnest` expects them. */
+const columnsOf = (rows: readonly unknown[][], appends: readonly Append[]): unknown[] => {
   const { bytes, starts, sizes } = packed(appends.map((append) => append.bytes))
   const columns = rows[0]!.map((_, column) => rows.map((row) => row[column]))
   return [...columns, starts, sizes, bytes]

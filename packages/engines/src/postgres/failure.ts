@@ -1,8 +1,8 @@
-/** Turns errors of PostgreSQL and its driver into errors that say what to do. */
+/** Classifies errors of PostgreSQL and its driver, and converts them to errors that tell the operator what to do. */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { codeOf, LOST_CONNECTION, mayPass } from '../shared/failure.js'
 
-/** The advice for an error, by its code. */
+/** Advice by SQLSTATE code. */
 const ADVICE: Readonly<Record<string, string>> = {
   '28P01': 'the password is wrong. Check the location',
   '28000': "the server refuses this user. Check the location, and the server's pg_hba.conf",
@@ -15,34 +15,37 @@ const ADVICE: Readonly<Record<string, string>> = {
   '57014': 'the statement took too long',
 }
 
-/** Errors that a later attempt may not have: the connection was lost, or the server starts, stops or is busy. */
-const PASSING = /^(08|57P|53300|40P01|40001|25006)/
+/** SQLSTATE codes worth a retry: the connection was lost, or the server is starting, stopping or busy. */
+const TRANSIENT = /^(08|57P|53300|40P01|40001|25006)/
 
+/** Returns true if a later attempt may succeed. */
 export const isPassing = (error: unknown): boolean => {
-  // The cause of a missing certificate file has the code of a missing Unix socket.
+  // A missing certificate file has the same code (ENOENT) as a missing Unix socket, but is not transient.
   if (isSojournError(error, 'INVALID_OPTION')) return false
   if (isSojournError(error)) return mayPass(error) || (error.cause !== undefined && isPassing(error.cause))
   const code = codeOf(error)
   // The driver reports a lost connection without a code.
   return code === ''
     ? error instanceof Error && /^Connection terminated|not queryable|timeout expired/.test(error.message)
-    : PASSING.test(code) || LOST_CONNECTION.test(code)
+    : TRANSIENT.test(code) || LOST_CONNECTION.test(code)
 }
 
-/** Poolers have no code for it. */
+/** Returns true if the server has no free connection. Poolers have no code for this, so their message is matched. */
 export const isAtLimit = (error: unknown): boolean =>
   isSojournError(error) && (codeOf(error.cause) === '53300' || /max.?client/i.test(error.message))
 
-/** True if the handshake has failed, or `pg_hba.conf` refuses the connection with or without TLS. */
+/**
+ * Returns true if the TLS handshake failed or `pg_hba.conf` refused the connection, so the other transport may work.
+ */
 export const mayNeedOtherTransport = (error: unknown): boolean =>
   codeOf(error) === '28000' || !(isPassing(error) || 'severity' in Object(error))
 
-/** @param name the server, such as `PostgreSQL at db.example.net:5432` */
+/** Converts a driver error to STORE_FAILED. @param name the server, such as `PostgreSQL at db.example.net:5432` */
 export const failureOf = (error: unknown, name: string): SojournError => {
   if (isSojournError(error)) return error
   const message = error instanceof Error ? error.message : String(error)
   const advice = ADVICE[codeOf(error)]
-  // The driver's error has details that may contain ids.
+  // Copy only the message and code, because the details of the driver's error may contain ids.
   const cause = Object.assign(new Error(message), { code: codeOf(error) })
   return new SojournError('STORE_FAILED', `${name}: ${advice ? `${advice} (${message})` : message}`, { cause })
 }

@@ -1,4 +1,4 @@
-/** The entry point of `@sojourn/engines/postgres`: a region whose processes share a PostgreSQL database. */
+/** The entry point of `@sojourn/engines/postgres`, which stores a region in a PostgreSQL database. */
 import type { SharedEngine } from '@sojourn/core/internal'
 import { engineOf } from '../shared/region.js'
 import { loadDriver } from './client.js'
@@ -10,7 +10,7 @@ export { openPostgres } from './connection.js'
 export { POSTGRES_OPTIONS, type PostgresOptions } from './options.js'
 
 /**
- * An engine with other options than the default ones.
+ * Creates a PostgreSQL engine with custom options.
  * @example
  * await openRegion({ region: 'eu', location, secret, ports: { shared: postgresEngine({ timeout: '5s' }) } })
  * @throws INVALID_OPTION, which names the option

@@ -1,18 +1,21 @@
-/** Leases in PostgreSQL, which expire by the clock of the server. */
+/**
+ * Shard leases in PostgreSQL. A lease is the right of one process to run a shard, and expires by the database server's
+ * clock. It belongs to a run, which is the random name of one opening of the shard.
+ */
 import type { Member, SharedStorageOptions } from '@sojourn/core/internal'
 import type { ConnectionPool } from '../shared/connection-pool.js'
 import type { LeaseRenewal, Leases, OpenedShard, ShardEnd } from '../shared/database.js'
 import type { PostgresSession } from './session.js'
 import type { Statements } from './statements.js'
 
-/** A member, or the owner of a shard. */
+/** A row of the `renew` statement: a live member if `shard` is null, and otherwise the owner of that shard. */
 type RosterRow = Member & (ShardEnd | { readonly shard: null })
 
 export class PostgresLeases implements Leases {
   readonly #lanes: ConnectionPool<PostgresSession>
   readonly #sql: Statements
   readonly #region: SharedStorageOptions
-  /** The runs of the shards that are open or opening. Only their leases are renewed, so any other one expires. */
+  /** The runs of the shards that are open or opening here. Only these leases are renewed, so any others expire. */
   readonly #runs = new Set<string>()
 
   constructor(lanes: ConnectionPool<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
@@ -49,7 +52,7 @@ export class PostgresLeases implements Leases {
       if (opening === undefined) this.#runs.delete(run)
       return opening
     } catch (error) {
-      // Not awaited: if the database does not answer, the lease expires.
+      // The release is not awaited: if the database does not respond, the lease simply expires.
       this.release({ shard, run }).catch(() => {})
       throw error
     }

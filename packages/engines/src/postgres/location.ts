@@ -1,4 +1,4 @@
-/** Parses the URL of a PostgreSQL database. */
+/** Parses a PostgreSQL URL into connection settings, with the same parameters and environment variables as psql. */
 import { hostOf, hostsText, parseAddress, refuse, type ServerAddress } from '../shared/address.js'
 import { IGNORED, Parameters, USED } from './parameters.js'
 import { type PostgresTls, tlsSettingsOf } from './tls.js'
@@ -6,28 +6,28 @@ import { type PostgresTls, tlsSettingsOf } from './tls.js'
 export interface PostgresLocation extends PostgresTls {
   /** The servers, in the order in which they are tried. */
   readonly hosts: readonly ServerAddress[]
-  /** Undefined values come from the environment, as for psql: PGUSER, PGPASSWORD, PGDATABASE, PGOPTIONS. */
+  /** If undefined, the driver reads these four from PGUSER, PGPASSWORD, PGDATABASE and PGOPTIONS, as psql does. */
   readonly user: string | undefined
   readonly password: string | undefined
   readonly database: string | undefined
   readonly options: string | undefined
-  /** The ways to log in that the server may choose. Undefined for all. */
+  /** The authentication methods that the server may choose from. Undefined allows all. */
   readonly authMethods: readonly string[] | undefined
-  /** The schema of the tables. Undefined for the first one of the search path. */
+  /** The schema of the tables. Undefined selects the first schema in the search path. */
   readonly schema: string | undefined
-  /** The beginning of all table names. */
+  /** The prefix of all table names. */
   readonly prefix: string
   readonly applicationName: string
-  /** True if the URL says that it leads to a pooler. Others are recognized when connecting. */
+  /** True if the URL declares a pooler. Undeclared poolers are detected when connecting. */
   readonly isPooled: boolean
-  /** Undefined for the engine's options. */
+  /** If set, these two override the engine's options. */
   readonly connections: number | undefined
   readonly connectTimeoutMs: number | undefined
 }
 
 const AUTH_METHODS = ['password', 'md5', 'scram-sha-256', 'gss', 'sspi', 'oauth', 'none']
-const STANDARD_PORT = 5432
-/** PostgreSQL cuts longer names. Bytes. */
+const DEFAULT_PORT = 5432
+/** PostgreSQL truncates longer identifiers. */
 const MAX_NAME_BYTES = 63
 
 /**
@@ -62,7 +62,7 @@ export const parseLocation = (location: string): PostgresLocation => {
   }
 }
 
-/** `scram-sha-256,md5` allows these methods, and `!password,!none` all others. */
+/** Parses `require_auth`: `scram-sha-256,md5` allows these two methods, and `!password,!none` allows all others. */
 const authMethodsOf = (parameters: Parameters): PostgresLocation['authMethods'] => {
   const text = parameters.text('require_auth')
   if (!text) return undefined
@@ -73,14 +73,14 @@ const authMethodsOf = (parameters: Parameters): PostgresLocation['authMethods'] 
   return sign ? AUTH_METHODS.filter((method) => !given.includes(sign + method)) : given
 }
 
-/** `db1:5432,db2`, `[::1]:5432`, `%2Fvar%2Frun%2Fpostgresql`, or `?host=/var/run/postgresql&port=5433`. */
+/** Accepts `db1:5432,db2`, `[::1]:5432`, `%2Fvar%2Frun%2Fpostgresql` and `?host=/var/run/postgresql&port=5433`. */
 const hostsOf = (authority: string, parameters: Parameters): PostgresLocation['hosts'] => {
   const ports = (parameters.text('port') ?? '').split(',')
   const names = (parameters.text('host') ?? authority).split(',')
   return names.map((name, at) =>
-    hostOf(name, ports[at] || ports[0] || process.env.PGPORT || STANDARD_PORT, process.env.PGHOST),
+    hostOf(name, ports[at] || ports[0] || process.env.PGPORT || DEFAULT_PORT, process.env.PGHOST),
   )
 }
 
-/** The servers, without user and password. */
+/** Names the servers in error messages, without user and password. */
 export const nameOf = ({ hosts }: Pick<PostgresLocation, 'hosts'>): string => `PostgreSQL at ${hostsText(hosts)}`

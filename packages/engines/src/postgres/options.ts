@@ -1,4 +1,4 @@
-/** The options of the PostgreSQL engine. */
+/** The options of `postgresEngine`: those of all engines, plus the number of connections. */
 import { option, settingsReader, wholeRule } from '@sojourn/core/internal'
 import { ENGINE_OPTIONS, type EngineSettings, settingsOf } from '../shared/options.js'
 
@@ -15,7 +15,7 @@ export const POSTGRES_OPTIONS = {
   ...ENGINE_OPTIONS,
 }
 
-/** Validated and complete, in milliseconds. */
+/** The validated options with their defaults. Durations are in milliseconds. */
 export interface PostgresSettings extends EngineSettings {
   readonly connections: number
 }

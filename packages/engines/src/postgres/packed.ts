@@ -1,8 +1,11 @@
-/** Passes many byte strings as one. An array of them would be encoded as text, which takes the server twice the time. */
+/**
+ * Packs many byte strings into one query parameter, which the SQL splits again with `substring`. A `bytea[]` parameter
+ * would be sent as text, which takes the server twice as long.
+ */
 
 export interface Packed {
   readonly bytes: Uint8Array
-  /** The position of each byte string, from 1 on, as SQL counts. */
+  /** The offset of each byte string, counted from 1 as in SQL. */
   readonly starts: readonly number[]
   readonly sizes: readonly number[]
 }

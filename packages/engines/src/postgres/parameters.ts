@@ -1,4 +1,4 @@
-/** The parameters of a PostgreSQL URL, and the variables that stand in for them, as for psql. */
+/** Reads the parameters of a PostgreSQL URL. As in psql, a missing parameter falls back to its environment variable. */
 import { refuse } from '../shared/address.js'
 
 const VARIABLES = {
@@ -19,13 +19,17 @@ const VARIABLES = {
   connect_timeout: 'PGCONNECT_TIMEOUT',
 }
 
+/** The parameters that the engine understands. Any other is an error, unless it matches `IGNORED`. */
 export const USED = [
   ...(Object.keys(VARIABLES) as (keyof typeof VARIABLES)[]),
   ...(['ssl', 'sslpassword', 'host', 'port', 'user', 'password', 'dbname', 'options'] as const),
   ...(['pgbouncer', 'schema', 'prefix', 'connections'] as const),
 ]
 
-/** They tune an app's pool, or choose what the engine always does: it finds the primary, and keeps connections alive. */
+/**
+ * Parameters that are accepted and ignored. They tune an app's own pool, or ask for something that the engine always
+ * does, such as finding the primary and keeping connections alive.
+ */
 export const IGNORED =
   /^(target_session_attrs|load_balance_hosts|keepalives\w*|tcp_user_timeout|client_encoding|fallback_application_name|sslcompression|sslnegotiation|sslsni|uselibpqcompat|connection_limit|pool_timeout|socket_timeout|statement_cache_size|pool|supa)$/
 
@@ -38,20 +42,20 @@ export class Parameters {
     this.#given = given
   }
 
-  /** From the URL, or otherwise from the environment. */
+  /** Returns the value from the URL, or otherwise from the environment. */
   text(name: Name): string | undefined {
     const variable = this.#variable(name)
     return variable === undefined ? this.#given.get(name) : process.env[variable] || undefined
   }
 
-  /** @throws INVALID_OPTION, which names the parameter or its variable */
+  /** Returns a value that must be one of `choices`. @throws INVALID_OPTION, which names the parameter or variable */
   choice<C extends string>(name: Name, choices: readonly C[]): C | undefined {
     const text = this.text(name) as C | undefined
     if (text === undefined || choices.includes(text)) return text
     throw this.refusal(name, `must be one of ${choices.join(', ')}`)
   }
 
-  /** An error that names the parameter, or the variable that stands in for it. */
+  /** Creates an error that names the parameter, or the environment variable if the value came from there. */
   refusal(name: Name, why: string): Error {
     return refuse(`${this.#variable(name) ?? name} ${why}`)
   }

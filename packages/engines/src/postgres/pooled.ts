@@ -1,4 +1,7 @@
-/** Sends statements through a connection pooler, and leaves nothing behind in the server's connection. */
+/**
+ * Sends statements through a transaction pooler such as PgBouncer. The pooler shares its server connections with the
+ * app, so each statement carries its own transaction-local settings and leaves no state behind.
+ */
 import type { Client, Connection, QueryConfig, QueryResult } from 'pg'
 import type { PostgresDriver } from './client.js'
 
@@ -8,19 +11,19 @@ export class Pooled {
   readonly #settings: string
   #idle: Promise<unknown> = Promise.resolve()
 
-  /** @param settings a statement without result rows, which begins each transaction */
+  /** @param settings a statement that returns no rows, and is run at the start of each transaction */
   constructor(driver: PostgresDriver, client: Client, settings: string) {
     this.#driver = driver
     this.#client = client
     this.#settings = settings
   }
 
-  /** Resolves when all statements are answered. */
+  /** Resolves when all statements sent so far have completed. */
   get idle(): Promise<unknown> {
     return this.#idle
   }
 
-  /** One at a time, because poolers can mix up the answers of transactions that overlap. */
+  /** Sends one statement at a time, because poolers can mix up the results of pipelined transactions. */
   query({ text, values }: QueryConfig): Promise<QueryResult> {
     const answered = this.#idle.then(() =>
       values?.length ? this.#withValues(text, values) : this.#client.query(`${this.#settings}; ${text}`),
@@ -30,8 +33,8 @@ export class Pooled {
   }
 
   /**
-   * Messages before one Sync form one transaction. Unlike with BEGIN and COMMIT, that takes a single round trip, and no
-   * lock waits for a process that is paused.
+   * Sends the settings and the statement before a single Sync message, which makes them one transaction. Unlike BEGIN
+   * and COMMIT, this takes one round trip, so a paused process never holds a lock.
    */
   #withValues(text: string, values: unknown[]): Promise<QueryResult> {
     return new Promise((resolve, reject) => {

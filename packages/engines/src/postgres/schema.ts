@@ -1,18 +1,21 @@
-/** The tables of a region, and their creation. */
+/** Creates the PostgreSQL tables of a region, and reads the row that describes the region. */
 import type { RegionNote } from '../shared/database.js'
 import type { PostgresSession } from './session.js'
 import { literal, makePrivate, TABLES, type TableNames } from './tables.js'
 
-/** An advisory lock, taken while tables are created. Any constant. */
+/** The key of the advisory lock that serializes table creation. Its value is arbitrary. */
 const CREATION_LOCK = 0x50_4a_52_4e
 
 /**
- * A row of `heads` is the end of a log: part 0 of a shard is its journal, part 1 the writes of its rows. Whoever opens
- * the shard sets `run`, and every write names it, so a former owner cannot write. `last` identifies the last write.
+ * Returns the SQL that creates all tables.
  *
- * The note `timeline` tells since when the present server is the primary: see `open` in `statements.ts`.
+ * Each row of `heads` is the end of a log: part 0 of a shard is its journal, and part 1 its row writes. The process
+ * that opens the shard sets `run`, and every write must match it, which fences previous owners. `last` is the id of the
+ * last write.
+ *
+ * The note `timeline` records since when the current server has been the primary: see `open` in `statements.ts`.
  */
-const creation = (
+const creationSql = (
   tables: TableNames,
   isSchemaMissing: boolean,
   { format, region, shards, server }: RegionNote,
@@ -46,7 +49,7 @@ const creation = (
   insert into ${tables.notes} values ('timeline', ${timeline}, '-infinity') on conflict do nothing;`
 
 /**
- * Creates missing tables. Any number of processes may do it at the same time.
+ * Creates missing tables, and returns the stored description of the region. Processes may call it concurrently.
  * @throws STORE_FAILED
  */
 export const prepareTables = async (
@@ -59,21 +62,21 @@ export const prepareTables = async (
       text: `select to_regclass($1) is not null as any, to_regclass($2) is not null as all,
         to_regnamespace($3) is not null as schema`,
     },
-    // Older versions have not created the notes.
+    // Older versions did not create the table `notes`, so it shows whether all tables exist.
     [tables.region, tables.notes, tables.schema],
   )
-  // Even `if not exists` needs the right to create a schema.
+  // Even `create schema if not exists` needs the CREATE privilege, so it runs only if the schema is missing.
   const isSchemaMissing = tables.schema !== undefined && !found!.schema
-  // Other roles may depend on their rights to existing tables.
+  // Only new tables are made private, because other roles may depend on their access to existing ones.
   const privacy = found!.any ? '' : makePrivate(TABLES.map((name) => tables[name]))
-  if (!found!.all) await session.execute(creation(tables, isSchemaMissing, wanted, session.timeline) + privacy)
+  if (!found!.all) await session.execute(creationSql(tables, isSchemaMissing, wanted, session.timeline) + privacy)
   return (await noteIn(session, tables))!
 }
 
 const noteIn = async (session: PostgresSession, { region }: TableNames): Promise<RegionNote | undefined> =>
   (await session.query<RegionNote>({ text: `select format, region, shards, server from ${region}` }, []))[0]
 
-/** Undefined if the tables do not exist. @throws STORE_FAILED */
+/** Returns the description of the region, or undefined if its tables do not exist. @throws STORE_FAILED */
 export const findRegion = async (session: PostgresSession, tables: TableNames): Promise<RegionNote | undefined> => {
   const text = 'select to_regclass($1) is not null as any'
   const [found] = await session.query<{ any: boolean }>({ text }, [tables.region])

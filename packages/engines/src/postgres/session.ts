@@ -1,8 +1,8 @@
 /**
- * A connection to the primary server of a PostgreSQL database, with safe settings.
+ * One connection to the primary server of a PostgreSQL database, with settings that make commits durable.
  *
- * A pooler may give each transaction another server connection, which the app uses next. So behind one, the settings
- * last for one transaction, and statements have no names (ADR 40).
+ * A pooler may run each transaction on a different server connection, which the app then reuses. Behind a pooler,
+ * settings therefore last for one transaction only, and statements are not prepared by name (ADR 40).
  */
 import { type Clock, SojournError } from '@sojourn/core/internal'
 import type { QueryConfig, QueryResult } from 'pg'
@@ -29,14 +29,14 @@ export class PostgresSession implements DatabaseSession {
   /** Undefined for a direct connection. */
   #pooled: Pooled | undefined
   #isOpen = true
-  /** The server has stopped waiting for its synchronous standby, and still reports a success. */
+  /** Set when the server stopped waiting for its synchronous standby, in which case it still reports success. */
   #isUnreplicated = false
   #timeline = "''"
 
   private constructor(client: PostgresClient, name: string) {
     this.#client = client
     this.#name = name
-    // Open calls have timers that keep the process alive.
+    // An idle connection must not keep the process alive. Pending calls do that with their timers.
     client.connection.stream.unref()
     client.on('error', () => this.abort())
     client.on('end', () => {
@@ -65,7 +65,7 @@ export class PostgresSession implements DatabaseSession {
     return firstReady(clock, attempts, isPassing)
   }
 
-  /** @throws STORE_FAILED if the server takes no writes, or could lose them after it has confirmed them */
+  /** Checks and configures the server. @throws STORE_FAILED if it is read-only, or could lose confirmed writes */
   async #begin({ driver, location, limits }: SessionOptions): Promise<void> {
     const [state] = await this.query<ServerState>(CHECK, [])
     const { pid, standby, readonly, durable } = state!
@@ -79,16 +79,16 @@ export class PostgresSession implements DatabaseSession {
       await this.execute(`select ${TIMELINE}`)
       this.#timeline = TIMELINE
     } catch (error) {
-      // Some services do not have it, since their standbys share the storage of the primary.
+      // Some hosted services lack this function, because their standbys share the primary's storage.
       if (isPassing(error)) throw error
     }
-    // A pooler names a process of its own invention, because it has no fixed one.
+    // A pooler reports a made-up process id at login, because it has no fixed backend.
     if (location.isPooled || pid !== this.#client.processID)
       this.#pooled = new Pooled(driver, this.#client, settingsOf(limits.timeoutMs, 'transaction'))
     else await this.execute(settingsOf(limits.timeoutMs, 'connection'))
   }
 
-  /** An SQL expression whose value changes when a standby becomes the primary; empty if the server does not tell. */
+  /** An SQL expression whose value changes when a standby is promoted. It is the empty string if unsupported. */
   get timeline(): string {
     return this.#timeline
   }
@@ -97,7 +97,7 @@ export class PostgresSession implements DatabaseSession {
     return this.#isOpen
   }
 
-  /** Executes a statement in a transaction of its own. Several can be on their way at the same time. */
+  /** Executes a statement in its own transaction. Several statements can be in flight at once. */
   async query<R extends object>(statement: Statement, values: readonly unknown[]): Promise<R[]> {
     return (await this.#send({ ...statement, values: [...values] })).rows
   }
@@ -107,7 +107,7 @@ export class PostgresSession implements DatabaseSession {
     await this.#send({ text })
   }
 
-  /** Executes a statement that no transaction may contain. Behind a pooler, the timeout of the role applies. */
+  /** Executes a statement that cannot run in a transaction. Behind a pooler, the role's own timeout applies. */
   async maintain(text: string, timeoutMs: number): Promise<void> {
     if (!this.#pooled) await this.execute(`set statement_timeout = ${timeoutMs}`)
     await this.#client.query(text).catch((error) => Promise.reject(failureOf(error, this.#name)))
@@ -119,7 +119,7 @@ export class PostgresSession implements DatabaseSession {
       if (this.#isUnreplicated) throw failure(this.#name, 'stopped waiting for its synchronous standby', true)
       return result
     } catch (error) {
-      // The next attempt pauses, and looks for the primary again.
+      // Closing makes the retry back off, and look for the primary again.
       if (isPassing(error)) this.abort()
       throw failureOf(error, this.#name)
     }
@@ -133,7 +133,7 @@ export class PostgresSession implements DatabaseSession {
 
   abort(): void {
     this.#isOpen = false
-    // The driver's end() would wait for the answers that are missing.
+    // The driver's end() would wait for the outstanding results.
     this.#client.connection.stream.destroy()
   }
 }
@@ -145,7 +145,7 @@ interface ServerState {
   readonly durable: boolean
 }
 
-/** Neon runs with `fsync=off`, because a commit is durable in its storage service. */
+/** Reads the server's state. Neon counts as durable despite `fsync=off`, because its storage service keeps commits. */
 const CHECK: Statement = {
   text: `select pg_backend_pid() as pid, pg_is_in_recovery() as standby,
     current_setting('transaction_read_only')::bool as readonly,
@@ -155,8 +155,8 @@ const CHECK: Statement = {
 const TIMELINE = 'left(pg_walfile_name(pg_current_wal_insert_lsn()), 8)'
 
 /**
- * Statements are planned while the tables may be empty, and must also be fast when they are large: they read rows in
- * the order of the index. The planner takes that for expensive, and would compile such statements to machine code.
+ * Statements may be planned while the tables are empty, but must stay fast when they are large, so index scans are
+ * forced. The planner then overestimates their cost and would compile them, so JIT is turned off too.
  */
 const PLANNING = {
   enable_seqscan: "'off'",
@@ -166,12 +166,12 @@ const PLANNING = {
   plan_cache_mode: "'force_generic_plan'",
 }
 
-/** A statement without result rows. Not options of the login, because poolers refuse those that they do not know. */
+/** Returns a statement that applies the settings. They are not startup options, which poolers reject if unknown. */
 const settingsOf = (timeoutMs: number, scope: 'connection' | 'transaction'): string => {
   const calls = Object.entries({
     ...PLANNING,
     statement_timeout: `'${timeoutMs}'`,
-    // The other values already wait for the disk and for a synchronous standby.
+    // All other values already wait for the disk and for a synchronous standby.
     synchronous_commit: "regexp_replace(current_setting('synchronous_commit'), 'off|local', 'on')",
     client_min_messages: "'warning'",
   }).map(([name, value]) => `set_config('${name}', ${value}, ${scope === 'transaction'})`)

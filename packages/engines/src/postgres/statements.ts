@@ -1,27 +1,31 @@
-/** The SQL statements of a region. */
+/**
+ * The SQL statements of the PostgreSQL engine. `schema.ts` describes the tables. Each operation is one statement, so it
+ * takes one round trip and holds no lock while the client is paused.
+ */
 import { PAGE_BYTES, PAGE_ROWS } from '../shared/pages.js'
 import type { TableNames } from './tables.js'
 
 export interface Statement {
-  /** A direct connection prepares a statement with a name only once. */
+  /** On a direct connection, a named statement is prepared only once. */
   readonly name?: string
   readonly text: string
 }
 
-/** A shard has two logs, whose ends are in the table `heads`. */
+/** The values of `heads.part` for a shard's two logs: its journal, and its row writes. */
 export const JOURNAL = 0
 export const ROWS = 1
 
-/** Reads the next rows of a table. The row that exceeds the size of a chunk is the last one. */
-const chunk = (table: string, key: string, value: string, after: string): string =>
+/** Selects the next page of a table. The page ends with the first row that takes it past `PAGE_BYTES`. */
+const pageOf = (table: string, key: string, value: string, after: string): string =>
   `select ${key}, ${value} from (
     select ${key}, ${value}, sum(octet_length(${value})) over (order by ${key}) - octet_length(${value}) as before
     from (select ${key}, ${value} from ${table} where shard = $1 ${after} order by ${key} limit ${PAGE_ROWS}) next
   ) chunk where before < ${PAGE_BYTES} order by ${key}`
 
 /**
- * The row with the end of a shard's journal. While any old snapshot is open, such as that of pg_dump, the index leads
- * through every version of the row since then. So the writer says where it has left the row, and mostly needs no index.
+ * Finds the row that stores the end of a shard's journal. While an old snapshot is open, such as pg_dump's, an index
+ * lookup visits every version of the row since then. So the writer passes the row's last ctid as a hint, and the index
+ * is only a fallback.
  */
 const headOf = (heads: string, shard: string, hint: string): string =>
   `coalesce(
@@ -29,13 +33,13 @@ const headOf = (heads: string, shard: string, hint: string): string =>
     (select ctid from ${heads} h where h.shard = ${shard} and part = ${JOURNAL}))`
 
 const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
-  /** An entry of one shard. Changes nothing if its journal does not end as the writer expects. Returns the next hint. */
+  /** Appends to one journal, but only if it ends where the writer expects. Returns the next hint. */
   append: `with step as (
       update ${heads} set number = number + 1, last = $4
       where ctid = ${headOf(heads, '$1', '$5::tid')} and run = $2 and number = $3 returning shard, number, ctid as hint),
     entry as (insert into ${journal} select shard, number, $6 from step)
     select shard, hint from step`,
-  /** Entries of several shards. Returns those that were written. For one shard, it takes a third more time. */
+  /** Appends to several journals, and returns the shards written. For one shard, it is a third slower than `append`. */
   appendAll: `with given as materialized (
       select *, ${headOf(heads, 'given.shard', 'given.hint')} as found
       from unnest($1::int[], $2::text[], $3::bigint[], $4::text[], $5::tid[], $6::int[], $7::int[])
@@ -56,42 +60,43 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
       on conflict (shard, key) do update set value = excluded.value)
     select shard from step`,
   /**
-   * A write that finds its own id was committed, but its wait for the synchronous standby may have been cut off. So
-   * this touches its row: that commit waits until the standby has both.
+   * Reads the ends of logs after a write was not applied. A write that finds its own id here was committed earlier, but
+   * its wait for the synchronous standby may have been interrupted. So this statement touches that row, and its own
+   * commit waits until the standby has both.
    */
   ends: `with own as (
       update ${heads} set last = last where shard = any($1::int[]) and part = $2 and last = any($3::text[]))
     select shard, run, number::float8 as number, last from ${heads} where shard = any($1::int[]) and part = $2`,
   entries: `select number::float8 as number, bytes from (
-    ${chunk(journal, 'number', 'bytes', 'and number > $2')}) entry order by 1`,
+    ${pageOf(journal, 'number', 'bytes', 'and number > $2')}) entry order by 1`,
   drop: `with owner as (select shard from ${heads} where shard = $1 and part = ${JOURNAL} and run = $2),
     dropped as (
       delete from ${journal} j using owner where j.shard = owner.shard and number <= $3
       returning octet_length(bytes) as bytes)
     select (select count(*) from owner)::int as owners, coalesce(sum(bytes), 0)::float8 as bytes from dropped`,
   get: `select value from ${rows} where shard = $1 and key = $2`,
-  /** Values of several shards, in the order of the keys. A subquery always uses the index. */
+  /** Reads rows of several shards, in the order of the given keys. The subquery makes sure that the index is used. */
   getAll: `select (select value from ${rows} r where r.shard = given.shard and r.key = given.key) as value
     from unnest($1::int[], $2::bytea[]) with ordinality given(shard, key, at) order by at`,
-  firstRows: chunk(rows, 'key', 'value', ''),
-  nextRows: chunk(rows, 'key', 'value', 'and key > $2'),
+  firstRows: pageOf(rows, 'key', 'value', ''),
+  nextRows: pageOf(rows, 'key', 'value', 'and key > $2'),
   release: `update ${leases} set member = null where shard = $1 and run = $2`,
 })
 
 /**
- * Notes since when the server is the primary. Each statement asks for the timeline itself, because the connection to a
- * pooler outlives a failover.
+ * Records when a new server became the primary. Each statement queries the timeline itself, because a connection to a
+ * pooler survives a failover.
  */
 const noteFailover = ({ notes }: TableNames, timeline: string): string =>
   `update ${notes} set text = ${timeline}, since = clock_timestamp() where name = 'timeline' and text <> ${timeline}`
 
 const regionStatements = (tables: TableNames, { members, leases, heads, journal, notes } = tables) => ({
   /**
-   * Takes a free lease, and excludes the former owner, in one step. Has the same effect if it is repeated. Also takes a
-   * lease that this process has already, because the answer of the first attempt can be lost.
+   * Takes a free lease and fences the previous owner, atomically. It is idempotent: it also takes a lease that this
+   * process already holds, because the response to the first attempt can be lost.
    *
-   * A standby may lack the last leases, on which their owners still rely. So after a failover, it gives none until they
-   * have expired.
+   * A promoted standby may lack the latest leases, on which their owners still rely. So after a failover, no lease is
+   * granted until those have expired.
    */
   open: (timeline: string) => `with failover as (${noteFailover(tables, timeline)}),
     lease as (
@@ -108,8 +113,8 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
   size: `select min(number)::float8 as first, coalesce(sum(octet_length(bytes)), 0)::float8 as bytes
     from ${journal} where shard = $1`,
   /**
-   * Renews the leases of the given runs. Returns the live members, and the owners of the shards. Those of this process
-   * have the ends of their logs.
+   * Renews the leases of the given runs. Returns the live members and the owner of each shard. The rows for this
+   * process's own shards also have the ends of their logs.
    */
   renew: (timeline: string) => `with failover as (${noteFailover(tables, timeline)}),
     me as (
@@ -127,7 +132,7 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
       from mine join ${heads} j using (shard) join ${heads} r using (shard) where j.part = ${JOURNAL} and r.part = ${ROWS}`,
   readNote: `select text from ${notes} where name = $1`,
   writeNote: `insert into ${notes} values ($1, $2) on conflict (name) do update set text = excluded.text`,
-  /** The update changes nothing, and waits for a concurrent insert. */
+  /** The no-op update waits for a concurrent insert, and makes the statement return the stored text. */
   claimNote: `insert into ${notes} as note values ($1, $2) on conflict (name) do update set text = note.text returning text`,
   removeNote: `delete from ${notes} where name = $1`,
   leave: `delete from ${members} where id = $1 or expires < clock_timestamp()`,
@@ -135,7 +140,7 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
 
 type Texts = ReturnType<typeof storageStatements> & ReturnType<typeof regionStatements>
 
-/** Some depend on the session's expression for the timeline. */
+/** A statement that needs the connection's timeline expression is a function of it. */
 export type Statements = {
   readonly [name in keyof Texts]: Texts[name] extends string ? Statement : (timeline: string) => Statement
 }

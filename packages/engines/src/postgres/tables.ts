@@ -1,9 +1,9 @@
-/** The names of the tables of a region, and the SQL that the region and the archive need to create theirs. */
+/** The names of a region's tables, and the SQL helpers that both the region and the archive use to create tables. */
 import type { PostgresLocation } from './location.js'
 
 export const TABLES = ['region', 'members', 'leases', 'heads', 'journal', 'rows', 'notes'] as const
 
-/** Quoted. The schema is undefined for the first one of the search path. */
+/** The quoted table names. `schema` is undefined if the tables are in the first schema of the search path. */
 export type TableNames = { readonly [name in (typeof TABLES)[number]]: string } & {
   readonly schema: string | undefined
 }
@@ -12,7 +12,7 @@ const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`
 
 export const literal = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`
 
-/** The quoted name of a table, with its schema and prefix. */
+/** Returns the quoted name of a table, with its schema and prefix. */
 export const tableOf = ({ schema, prefix }: PostgresLocation, name: string): string =>
   `${schema === undefined ? '' : `${quoted(schema)}.`}${quoted(prefix + name)}`
 
@@ -22,8 +22,8 @@ export const tablesOf = (location: PostgresLocation): TableNames => ({
 })
 
 /**
- * Revokes the rights that default privileges have given to other roles than the owner. Some hosts serve such a role to
- * the public over HTTP.
+ * Returns SQL that revokes the access that default privileges gave to roles other than the owner. Some hosting
+ * providers expose such a role to the public over HTTP.
  */
 export const makePrivate = (tables: readonly string[]): string =>
   `do ${literal(`declare granted record; begin

@@ -1,24 +1,26 @@
-/** The TLS settings of a PostgreSQL location, with the meaning that they have for psql. */
+/**
+ * Translates the TLS parameters of a PostgreSQL URL into Node.js TLS options, with the meaning that they have in psql.
+ */
 import type { ConnectionOptions, SecureVersion } from 'node:tls'
 import { readText } from '@sojourn/net'
 import { refuse } from '../shared/address.js'
 import type { Parameters } from './parameters.js'
 
-/** `no-verify` is the driver's name for `require` without authorities. */
+/** `no-verify` is the driver's name for `require` without checking the certificate. */
 const MODES = ['disable', 'allow', 'prefer', 'require', 'no-verify', 'verify-ca', 'verify-full'] as const
 const VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3'] as const
 
-/** A file has a list for each authority of the chain, and Node.js reads only the first one of a text. */
+/** Splits a CRL file, which has one list per authority in the chain. Node.js reads only the first list of a string. */
 const NEXT_CRL = /(?<=-----END X509 CRL-----\s*)(?=-----BEGIN)/
 
 export interface PostgresTls {
   readonly sslmode: (typeof MODES)[number]
-  /** A file with trusted authorities. Undefined for those of Node.js. */
+  /** The file with trusted certificate authorities. Undefined selects those built into Node.js. */
   readonly sslrootcert: string | undefined
   readonly sslcert: string | undefined
   readonly sslkey: string | undefined
   readonly sslpassword: string | undefined
-  /** A file with revoked certificates. */
+  /** The file with certificate revocation lists. */
   readonly sslcrl: string | undefined
   readonly minVersion: SecureVersion | undefined
   readonly maxVersion: SecureVersion | undefined
@@ -34,18 +36,18 @@ export const tlsSettingsOf = (parameters: Parameters): PostgresTls => {
   const given = parameters.choice('sslmode', MODES)
   const flag = parameters.choice('ssl', ['true', '1', 'false', '0'])
   const isFlagged = flag === 'true' || flag === '1'
-  // Unlike psql, never fall back to plain text where another setting asks for TLS.
+  // Unlike psql, never fall back to plain text if another setting asks for TLS.
   const isRequired = isFlagged || channelBinding === 'require' || parameters.choice('requiressl', ['0', '1']) === '1'
   const isWanted = isRequired || root !== undefined || sslcert !== undefined
-  const standard = isSystem ? 'verify-full' : isWanted ? 'require' : flag === undefined ? 'prefer' : 'disable'
-  const sslmode = given ?? standard
+  const defaultMode = isSystem ? 'verify-full' : isWanted ? 'require' : flag === undefined ? 'prefer' : 'disable'
+  const sslmode = given ?? defaultMode
   if (isFlagged && ['disable', 'allow', 'prefer'].includes(sslmode))
     throw refuse(`ssl=${flag} asks for TLS, but sslmode or PGSSLMODE is ${sslmode}. Set sslmode=require`)
-  // Anybody can get a certificate of a public authority, so only its name proves anything.
+  // Anyone can get a certificate from a public authority, so only the host name in it proves anything.
   if (isSystem && sslmode !== 'verify-full') throw refuse('sslrootcert=system needs sslmode=verify-full')
   if (sslmode === 'verify-ca' && root === undefined)
     throw refuse('sslmode=verify-ca needs sslrootcert, a file with your authority. For a public one, use verify-full')
-  // The driver can do nothing that the other values demand.
+  // These calls only validate: the driver cannot provide what the other values demand.
   parameters.choice('gssencmode', ['disable', 'prefer'])
   parameters.choice('sslcertmode', sslcert === undefined ? ['allow', 'disable'] : ['allow'])
   return {
@@ -57,7 +59,7 @@ export const tlsSettingsOf = (parameters: Parameters): PostgresTls => {
   }
 }
 
-/** The ways to connect, in the order in which they are tried; false is plain text. Reads the files anew. */
+/** Returns the transports to try in order, where false means plain text. Rereads the certificate files each time. */
 export const transportsOf = (settings: PostgresTls, host: string): (ConnectionOptions | false)[] => {
   const { sslmode, sslrootcert, sslcert, sslkey, sslpassword, sslcrl, minVersion, maxVersion } = settings
   if (sslmode === 'disable' || host.startsWith('/')) return [false]

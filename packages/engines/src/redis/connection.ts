@@ -1,4 +1,7 @@
-/** A connection to one Redis server, whose settings are safe for sessions. */
+/**
+ * A connection to one Redis server. It checks that the server is safe for sessions (a primary that does not evict
+ * them), runs the engine's Lua scripts, and converts driver errors to STORE_FAILED.
+ */
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import type { Redis } from 'ioredis'
 import { hostsText, type ServerAddress } from '../shared/address.js'
@@ -10,7 +13,7 @@ import type { Script } from './scripts.js'
 
 export type RedisDriver = typeof Redis
 
-/** @throws INVALID_OPTION if it is not installed */
+/** Imports the optional driver. @throws INVALID_OPTION if it is not installed */
 export const loadDriver = async (): Promise<RedisDriver> =>
   (await import('ioredis').catch(missingDriver('redis', 'ioredis', '5 or 6'))).default.default
 
@@ -23,19 +26,19 @@ export interface ConnectionOptions {
 
 export interface ScriptCall {
   readonly script: Script
-  /** The hash tag of its keys: a shard, or the region. */
+  /** The hash tag of the script's keys, which keeps them on one cluster node: a shard number, or 'region'. */
   readonly tag: number | 'region'
   readonly values: readonly (string | number | Buffer)[]
 }
 
-/** The result of a script, or the node of a cluster that has its keys. */
+/** The result of a script, or a redirection to the cluster node that has its keys. */
 export type ScriptReply = { readonly result: unknown } | { readonly movedTo: ServerAddress }
 
-/** How long WAIT may block a connection before the write is repeated. Milliseconds. */
+/** How long WAIT may block a connection before the write is retried. */
 const WAIT_MS = 1_000
 
-/** The server starts, is busy or fails over, or the keys are moving to another node. */
-const PASSING =
+/** Errors worth a retry: the server is starting, busy or failing over, or the keys are moving to another node. */
+const TRANSIENT =
   /\b(LOADING|BUSY|READONLY|MASTERDOWN|CLUSTERDOWN|TRYAGAIN|ASK|NOREPLICAS|UNBLOCKED)\b|Connection is closed|Stream isn't writeable|max number of clients|with replica instances/
 
 const ADVICE: readonly (readonly [RegExp, string])[] = [
@@ -55,7 +58,7 @@ export class RedisConnection implements DatabaseSession {
   readonly #client: Redis
   readonly #name: string
   readonly #location: RedisLocation
-  /** The driver emits the reason of a failed connection, and rejects its calls with a general error. */
+  /** Why the connection failed. The driver only emits that cause, and rejects its calls with a generic error. */
   #reason: unknown
 
   private constructor(host: ServerAddress, { driver, location, limits }: ConnectionOptions) {
@@ -69,9 +72,9 @@ export class RedisConnection implements DatabaseSession {
       tls: location.tls(host.host),
       connectTimeout: limits.connectTimeoutMs,
       protocol: 2,
-      // IPv4 or IPv6.
+      // Allow both IPv4 and IPv6.
       family: 0,
-      // `Line` reconnects and repeats, because it must know of every attempt.
+      // The engine reconnects and retries by itself, because it must know about every attempt.
       ...{ lazyConnect: true, retryStrategy: null, enableOfflineQueue: false, enableReadyCheck: false },
     })
     this.#client.on('error', (error) => {
@@ -79,7 +82,7 @@ export class RedisConnection implements DatabaseSession {
     })
   }
 
-  /** @throws STORE_FAILED, also for a replica outside a cluster */
+  /** @throws STORE_FAILED if the server is unreachable or unsuitable, such as a replica outside a cluster */
   static async open(host: ServerAddress, options: ConnectionOptions): Promise<RedisConnection> {
     const connection = new RedisConnection(host, options)
     const timer = options.clock.after(options.limits.connectTimeoutMs, () => connection.abort())
@@ -96,14 +99,14 @@ export class RedisConnection implements DatabaseSession {
 
   async #begin(): Promise<void> {
     await this.#client.connect()
-    // Open calls have timers that keep the process alive.
+    // An idle connection must not keep the process alive. Pending calls do that with their timers.
     this.#client.stream.unref()
-    // Managed services forbid CONFIG.
+    // INFO is used because managed services forbid CONFIG.
     const info = await this.#client.info()
     if (/^redis_mode:sentinel/m.test(info))
       throw failure(this.#name, 'is a sentinel. List the primary and its replicas instead')
     if (/^role:slave/m.test(info) && !/^cluster_enabled:1/m.test(info)) throw failure(this.#name, 'is a replica', true)
-    // The policies named volatile-… spare keys without an expiry, such as these.
+    // The volatile-… policies are safe: they never evict keys without an expiry, and the engine sets none.
     const policy = /^maxmemory_policy:(allkeys\S*)/m.exec(info)?.[1]
     if (policy !== undefined)
       throw failure(
@@ -113,7 +116,7 @@ export class RedisConnection implements DatabaseSession {
     if (this.#location.database !== 0) await this.#client.select(this.#location.database)
   }
 
-  /** Sends scripts in one packet, and waits for the replicas once. @throws STORE_FAILED */
+  /** Pipelines the scripts in one packet, and then waits once for the replicas. @throws STORE_FAILED */
   async run(calls: readonly ScriptCall[]): Promise<ScriptReply[]> {
     const { wait } = this.#location
     try {
@@ -150,9 +153,9 @@ export class RedisConnection implements DatabaseSession {
   #failure(thrown: unknown): SojournError {
     if (isSojournError(thrown)) return thrown
     const error = (this.#reason ?? thrown) as Error
-    // The server quotes the arguments of a command that it does not know.
+    // Strip the arguments that the server quotes for an unknown command, because they contain data.
     const message = error.message.replace(/, with args.*/s, '') || codeOf(error)
-    const isPassing = PASSING.test(message) || LOST_CONNECTION.test(codeOf(error))
+    const isPassing = TRANSIENT.test(message) || LOST_CONNECTION.test(codeOf(error))
     return failure(this.#name, message, isPassing, ADVICE.find(([pattern]) => pattern.test(message))?.[1])
   }
 

@@ -1,4 +1,7 @@
-/** A region in Redis: one hash tag for each shard, and one script for each write. */
+/**
+ * Stores a region in Redis, by implementing the `Database` interface. Each write is one Lua script from `scripts.ts`,
+ * and each shard has its own hash tag, so shards spread over a cluster. Leases use heartbeats.
+ */
 import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
 import { hostsText } from '../shared/address.js'
 import { bufferOf } from '../shared/bytes.js'
@@ -33,7 +36,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly leases: Leases
   readonly #lanes: ConnectionPool<RedisSession>
   readonly #leaseMs: number
-  /** The stored note of the region. */
+  /** The region's stored description. Each heartbeat carries it, to restore it on a server that has lost its data. */
   #note = ''
 
   constructor(
@@ -130,7 +133,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
       return { script, tag: opening.shard, values: [opening.run, after, id, ...contentOf(write)] }
     })
     return this.#lanes.run(lane, async (session, isRepeat) => {
-      // If one script fails, the others may have run.
+      // If one script fails, the others may still have run.
       const ends = await session.run<Buffer[] | null>(calls).catch((error) => Promise.reject(uncertain(error)))
       return ends.map((end, at) =>
         end

@@ -1,4 +1,4 @@
-/** The entry point of `@sojourn/engines/redis`: a region whose processes share Redis or Valkey. */
+/** The entry point of `@sojourn/engines/redis`, which stores a region in Redis or Valkey. */
 import type { SharedEngine } from '@sojourn/core/internal'
 import { type EngineOptions, resolveEngine } from '../shared/options.js'
 import { engineOf } from '../shared/region.js'
@@ -9,7 +9,7 @@ import { parseLocation } from './location.js'
 export type { EngineOptions }
 
 /**
- * An engine with other options than the default ones.
+ * Creates a Redis engine with custom options.
  * @example
  * await openRegion({ region: 'eu', location, secret, ports: { shared: redisEngine({ timeout: '5s' }) } })
  * @throws INVALID_OPTION, which names the option

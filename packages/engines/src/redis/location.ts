@@ -1,4 +1,4 @@
-/** Parses the URL of a Redis server or cluster. */
+/** Parses the URL of a Redis or Valkey server or cluster into the settings of the engine. */
 import { type Address, hostOf, KEY_PREFIX, parseAddress, refuse, type ServerAddress } from '../shared/address.js'
 import { TLS_PARAMETERS, type TlsFor, tlsOf } from '../shared/tls.js'
 
@@ -7,11 +7,11 @@ export interface RedisLocation extends Pick<Address, 'user' | 'password' | 'pref
   readonly hosts: readonly ServerAddress[]
   readonly database: number
   readonly tls: TlsFor
-  /** Replicas that must have a write before it is confirmed. */
+  /** The number of replicas that must have a write before it is confirmed. */
   readonly wait: number
 }
 
-const STANDARD_PORT = 6379
+const DEFAULT_PORT = 6379
 
 /**
  * @example parseLocation('rediss://app:secret@cache1,cache2:6380/2?wait=1')
@@ -29,9 +29,9 @@ export const parseLocation = (location: string, hasPassword = false): RedisLocat
   if (!/^\d{1,5}$/.test(database))
     throw refuse('the database of Redis is a number, as in redis://host/0. For a name, use ?prefix=')
   if (!/^\d$/.test(wait)) throw refuse('wait must be a number of replicas from 0 to 9')
-  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
+  const hosts = authority.split(',').map((host) => hostOf(host, DEFAULT_PORT))
   return {
-    // As for redis-cli, a login without a colon is a password.
+    // As in redis-cli, credentials without a colon are a password, not a user name.
     ...(password === undefined && !hasPassword ? { user: undefined, password: user } : { user, password }),
     prefix,
     hosts,

@@ -1,18 +1,25 @@
-/** The Lua scripts of a region, and their keys. Each script has the same effect if it is repeated. */
+/**
+ * The Lua scripts of the Redis engine, and the keys that they use. Every script is idempotent, so it can be retried
+ * after a lost response. A run is the random name of one opening of a shard; only the latest run may write.
+ */
 import { createHash } from 'node:crypto'
 import { PAGE_BYTES, PAGE_ROWS } from '../shared/pages.js'
 
 export interface Script {
   readonly text: string
   readonly sha: string
-  /** The last parts of the names of its keys, which are variables in the text. */
+  /** The suffixes of the script's key names. The script refers to each key by a Lua variable of that name. */
   readonly keys: readonly string[]
   readonly writes: boolean
 }
 
 /**
- * The keys of a shard: `ends` has the run, the ends of both logs and the size of the journal; `journal` and `rows` are
- * hashes; `order` is a sorted set with the keys of the rows. The keys of the region: `notes` and `heartbeats`.
+ * Each shard has four keys:
+ * - `ends`: the current run, the ends of the journal and of the row writes, and the size of the journal
+ * - `journal` and `rows`: hashes with the data
+ * - `order`: a sorted set of the row keys, for scans
+ *
+ * The region has the keys `notes` and `heartbeats`.
  */
 type Key = 'ends' | 'journal' | 'rows' | 'order' | 'notes' | 'heartbeats'
 
@@ -22,8 +29,9 @@ const script = (access: 'reads' | 'writes', keys: readonly Key[], body: string):
 }
 
 /**
- * Takes run, previous number and id. Advances a log, or returns its end. A repeated write stores its id again, so that
- * WAIT has something to wait for. A full server refuses only the first write of a script, so scripts stay atomic.
+ * The common start of both writes, whose first arguments are the run, the previous number and the write's id. It
+ * advances the log, or returns the log's end if that does not match. A retried write stores its id again, so that WAIT
+ * has a write to wait for. A full server rejects only the first write of a script, so scripts stay atomic.
  */
 const advance = (log: 'head' | 'written') => `
   local run, number, last, size = unpack(call('HMGET', ends, 'run', '${log}', '${log}:id', 'bytes'))
@@ -33,7 +41,7 @@ const advance = (log: 'head' | 'written') => `
   end
   call('HSET', ends, '${log}', number + 1, '${log}:id', ARGV[3]${log === 'head' ? ", 'bytes', size + #ARGV[4]" : ''})`
 
-/** Differs after each restart and failover. Empty if the service does not tell it. */
+/** Sets `server` to an id that changes with each restart and failover, or to '' if the service hides it. */
 const SERVER = `
   local info = redis.pcall('INFO', 'server')
   local server = type(info) == 'string' and info:match('run_id:(%x+)') or ''`
@@ -45,7 +53,7 @@ export const SCRIPTS = {
     `${advance('head')}
     call('HSET', journal, number + 1, ARGV[4])`,
   ),
-  /** Also takes the number of deleted keys, these keys, and pairs of key and value. */
+  /** Further arguments: the number of keys to delete, those keys, and then pairs of key and value. */
   write: script(
     'writes',
     ['ends', 'rows', 'order'],
@@ -58,7 +66,7 @@ export const SCRIPTS = {
       if call('HSET', rows, ARGV[at], ARGV[at + 1]) == 1 then call('ZADD', order, 0, ARGV[at]) end
     end`,
   ),
-  /** Takes run, first and last entry. */
+  /** Arguments: the run, and the numbers of the first and last entry. */
   drop: script(
     'writes',
     ['ends', 'journal'],
@@ -98,7 +106,7 @@ export const SCRIPTS = {
     return page`,
   ),
   end: script('reads', ['ends'], `return call('HMGET', ends, 'run', 'head', 'written')`),
-  /** Takes the former run and the new one. */
+  /** Opens a shard. Arguments: the previous run and the new one. */
   take: script(
     'writes',
     ['ends'],
@@ -117,8 +125,9 @@ export const SCRIPTS = {
     return call('HGET', notes, 'region')`,
   ),
   /**
-   * Takes the note of the region, a heartbeat, and expired terms. Returns the milliseconds since this server took over,
-   * and all heartbeats. A server that has lost everything gets the note back.
+   * Posts a heartbeat. Arguments: the region's description, the heartbeat, and the expired terms. Returns the
+   * milliseconds since this server took over, and all heartbeats. A server that has lost its data gets the description
+   * back.
    */
   post: script(
     'writes',
@@ -144,7 +153,7 @@ export const SCRIPTS = {
   ),
   find: script('reads', ['notes'], `return call('HGET', notes, 'region')`),
   readNote: script('reads', ['notes'], `return call('HGET', notes, 'note:' .. ARGV[1])`),
-  /** Always writes, so that WAIT has something to wait for. */
+  /** Writes even if the note exists, so that WAIT has a write to wait for. */
   claimNote: script(
     'writes',
     ['notes'],

@@ -1,6 +1,6 @@
 /**
- * The connections to a primary, or to the primaries of a cluster. A region has few hash tags, so it learns the node of
- * each from the first redirection, and needs no table of slots.
+ * Routes script calls to a Redis primary, or to the primaries of a cluster. A region has few hash tags, so it learns
+ * each tag's node from the first MOVED reply, and needs no slot table.
  */
 import { hostsText, type ServerAddress } from '../shared/address.js'
 import { failure, mayPass } from '../shared/failure.js'
@@ -9,7 +9,7 @@ import { groupBy } from '../shared/group-by.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import { type ConnectionOptions, RedisConnection, type ScriptCall } from './connection.js'
 
-/** Nodes can disagree for a moment after a failover. */
+/** Nodes can redirect to each other for a moment after a failover. */
 const MAX_REDIRECTIONS = 4
 
 /** The last known node of each hash tag. */
@@ -30,7 +30,7 @@ export class RedisSession implements DatabaseSession {
     this.#byAddress.set(hostsText([first.host]), this.#first)
   }
 
-  /** @param known outlives the session, so that the cluster is found when the nodes in the location are down */
+  /** @param known outlives the session, so that the cluster is still found when the nodes in the URL are down */
   static async open(options: ConnectionOptions, known: Routes): Promise<RedisSession> {
     const hosts = new Map([...options.location.hosts, ...known.values()].map((host) => [hostsText([host]), host]))
     const attempts = [...hosts.values()].map((host) => () => RedisConnection.open(host, options))
@@ -49,7 +49,7 @@ export class RedisSession implements DatabaseSession {
         )
       }
     } catch (error) {
-      // The next session looks for the primaries again.
+      // Closing makes the retry open a new session, which looks for the primaries again.
       if (mayPass(error)) this.abort()
       throw error
     }
@@ -59,10 +59,10 @@ export class RedisSession implements DatabaseSession {
   async #round(calls: readonly ScriptCall[], results: Map<ScriptCall, unknown>): Promise<void> {
     const groups = groupBy(calls, ({ tag }) => this.#byTag.get(tag) ?? this.#first)
     await Promise.all(
-      [...groups].map(async ([connection, some]) => {
-        for (const [at, reply] of (await (await connection).run(some)).entries())
-          if ('result' in reply) results.set(some[at]!, reply.result)
-          else this.#redirect(some[at]!.tag, reply.movedTo)
+      [...groups].map(async ([connection, group]) => {
+        for (const [at, reply] of (await (await connection).run(group)).entries())
+          if ('result' in reply) results.set(group[at]!, reply.result)
+          else this.#redirect(group[at]!.tag, reply.movedTo)
       }),
     )
   }

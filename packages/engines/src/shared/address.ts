@@ -1,4 +1,4 @@
-/** Parses the URL of a database. Not done by `URL`, which refuses several hosts. */
+/** Parses the parts that all database URLs share. The standard `URL` class cannot, because it rejects several hosts. */
 import { SojournError } from '@sojourn/core/internal'
 
 export interface ServerAddress {
@@ -11,25 +11,25 @@ export interface Address {
   readonly scheme: string
   readonly user: string | undefined
   readonly password: string | undefined
-  /** The hosts, with commas. */
+  /** The hosts, separated by commas. */
   readonly authority: string
   readonly path: string | undefined
   readonly parameters: ReadonlyMap<string, string>
-  /** The beginning of the names of all tables, collections or keys. */
+  /** The prefix of all table, collection or key names. */
   readonly prefix: string
 }
 
 const ADDRESS = /^([a-z+]+):\/\/(?:([^/?#]*)@)?([^/?#]*)(?:\/([^?#@]*))?(?:\?(?![^=]*@)([^#]*))?$/i
 
-/** The prefixes of tables and collections, and those of keys. */
+/** The default prefix, and the allowed ones, for tables and collections. `KEY_PREFIX` is the same for keys. */
 const NAME_PREFIX = {
-  standard: 'sojourn_',
+  fallback: 'sojourn_',
   pattern: /^[a-z_][a-z0-9_]{0,39}$/,
   allowed: 'a-z, 0-9 and _, and not begin with a digit',
 }
-export const KEY_PREFIX = { standard: 'sojourn:', pattern: /^[\w:.-]{1,40}$/, allowed: 'a-z, A-Z, 0-9 and _:.-' }
+export const KEY_PREFIX = { fallback: 'sojourn:', pattern: /^[\w:.-]{1,40}$/, allowed: 'a-z, A-Z, 0-9 and _:.-' }
 
-/** Never contains the location, because that has a password. */
+/** Creates an INVALID_OPTION error. Its message must never quote the location, which contains a password. */
 export const refuse = (what: string): SojournError =>
   new SojournError('INVALID_OPTION', `location: ${what}`, { option: 'location' })
 
@@ -42,9 +42,9 @@ const decoded = (text: string, what: string): string => {
 }
 
 interface Dialect {
-  /** The names of parameters; undefined if the driver checks them. */
+  /** The allowed parameter names. Undefined if the driver validates them. */
   readonly known?: readonly string[]
-  /** Parameters that an app's address may have, and that are left out. */
+  /** Parameters that an app's own URL may contain, and that are silently dropped. */
   readonly ignored?: RegExp
   readonly prefixRule?: typeof NAME_PREFIX
 }
@@ -63,7 +63,7 @@ export const parseAddress = (
     )
   const [user = '', ...password] = login.split(':')
   const parameters = parametersOf(query, dialect)
-  const prefix = parameters.get('prefix') ?? prefixRule.standard
+  const prefix = parameters.get('prefix') ?? prefixRule.fallback
   if (!prefixRule.pattern.test(prefix)) throw refuse(`prefix must be 1 to 40 of ${prefixRule.allowed}`)
   return {
     scheme,
@@ -90,12 +90,12 @@ const parametersOf = (query: string, { known, ignored }: Dialect): Map<string, s
 }
 
 /** Parses `db1`, `db1:5432` or `[::1]:5432`. @throws INVALID_OPTION */
-export const hostOf = (text: string, standardPort: number | string, standardHost?: string): ServerAddress => {
+export const hostOf = (text: string, defaultPort: number | string, defaultHost?: string): ServerAddress => {
   const [, host = '', ownPort] = /^(\[[^\]]*\]|[^:]*)(?::(\d*))?$/.exec(text) ?? []
   if (host === '' && text !== '') throw refuse('a host must be written as host, host:port or [IPv6 address]:port')
-  const port = Number(ownPort || standardPort)
+  const port = Number(ownPort || defaultPort)
   if (!Number.isInteger(port) || port < 1 || port > 65_535) throw refuse('a port must be a number from 1 to 65535')
-  return { host: decoded(host.replace(/^\[|\]$/g, ''), 'host') || standardHost || 'localhost', port }
+  return { host: decoded(host.replace(/^\[|\]$/g, ''), 'host') || defaultHost || 'localhost', port }
 }
 
 export const hostsText = (hosts: readonly ServerAddress[]): string =>

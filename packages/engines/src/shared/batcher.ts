@@ -1,17 +1,20 @@
-/** Sends the requests of many callers together, because a round trip costs more than its content. */
+/**
+ * Batches the requests of many callers into one database round trip, because a round trip costs more than its content.
+ * The engines use it for appends, row reads, heartbeats and compactions.
+ */
 import { type Clock, SojournError } from '@sojourn/core/internal'
 
 export interface BatcherOptions<Item, Answer> {
   readonly clock: Clock
-  /** Returns an answer or an error for each item, in their order. */
+  /** Sends one batch. Returns a result or an error for each item, in the same order. */
   readonly send: (items: readonly Item[]) => Promise<readonly (Answer | SojournError)[]>
-  /** Trips that are under way at the same time. */
+  /** The maximum number of round trips in flight. */
   readonly maxTrips: number
-  /** Items of one trip. */
+  /** The maximum number of items in a batch. */
   readonly maxItems: number
-  /** The size of one trip, unless a single item is larger. Bytes. */
+  /** The maximum size of a batch. A single larger item is sent alone. */
   readonly maxBytes: number
-  /** Items that wait for a trip. Further ones are refused with OVERLOADED. */
+  /** The maximum number of queued items. Further ones are rejected with OVERLOADED. */
   readonly maxWaiting: number
   readonly sizeOf: (item: Item) => number
 }
@@ -25,14 +28,14 @@ interface Waiting<Item, Answer> {
 export class Batcher<Item, Answer> {
   readonly #options: BatcherOptions<Item, Answer>
   #waiting: Waiting<Item, Answer>[] = []
-  #trips = 0
-  #isDue = false
+  #tripsInFlight = 0
+  #isScheduled = false
 
   constructor(options: BatcherOptions<Item, Answer>) {
     this.#options = options
   }
 
-  /** @throws OVERLOADED; the error of the item */
+  /** Queues an item, and resolves with its result. @throws OVERLOADED, or the item's own error */
   add(item: Item): Promise<Answer> {
     const { maxWaiting } = this.#options
     return new Promise((resolve, reject) => {
@@ -45,22 +48,22 @@ export class Batcher<Item, Answer> {
     })
   }
 
-  /** Leaves at the end of this turn, so that the requests of all shards can join. */
+  /** Sends at the end of this tick, so that the requests of all shards can join the batch. */
   #schedule(): void {
-    if (this.#isDue || this.#waiting.length === 0 || this.#trips >= this.#options.maxTrips) return
-    this.#isDue = true
+    if (this.#isScheduled || this.#waiting.length === 0 || this.#tripsInFlight >= this.#options.maxTrips) return
+    this.#isScheduled = true
     this.#options.clock.soon(() => {
-      this.#isDue = false
-      this.#trips++
-      void this.#travel(this.#next()).then(() => {
-        this.#trips--
+      this.#isScheduled = false
+      this.#tripsInFlight++
+      void this.#send(this.#takeBatch()).then(() => {
+        this.#tripsInFlight--
         this.#schedule()
       })
       this.#schedule()
     })
   }
 
-  #next(): Waiting<Item, Answer>[] {
+  #takeBatch(): Waiting<Item, Answer>[] {
     const { maxItems, maxBytes, sizeOf } = this.#options
     let count = 0
     for (let bytes = 0; count < Math.min(maxItems, this.#waiting.length); count++) {
@@ -70,16 +73,16 @@ export class Batcher<Item, Answer> {
     return this.#waiting.splice(0, count)
   }
 
-  async #travel(some: readonly Waiting<Item, Answer>[]): Promise<void> {
+  async #send(batch: readonly Waiting<Item, Answer>[]): Promise<void> {
     try {
-      const answers = await this.#options.send(some.map(({ item }) => item))
-      for (const [at, { resolve, reject }] of some.entries()) {
+      const answers = await this.#options.send(batch.map(({ item }) => item))
+      for (const [at, { resolve, reject }] of batch.entries()) {
         const answer = answers[at] as Answer | SojournError
         if (answer instanceof SojournError) reject(answer)
         else resolve(answer)
       }
     } catch (error) {
-      for (const { reject } of some) reject(error)
+      for (const { reject } of batch) reject(error)
     }
   }
 }

@@ -1,6 +1,6 @@
-/** Bytes in the forms that drivers take. */
+/** Converts byte arrays to the forms that database drivers accept. */
 
-/** Without a copy. */
+/** Returns a Buffer over the same memory, without copying. */
 export const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
 export const hex = (bytes: Uint8Array): string => bufferOf(bytes).toString('hex')

@@ -1,4 +1,7 @@
-/** The connections of a process to a database, by purpose, so that a commit does not wait for a checkpoint. */
+/**
+ * A process's connections to a database, one for each kind of work (a lane), so that a commit never waits behind a
+ * checkpoint.
+ */
 import {
   type DatabaseCall,
   type DatabaseSession,
@@ -6,21 +9,21 @@ import {
   ReconnectingConnection,
 } from './reconnecting-connection.js'
 
-/** Leases use the lane of reads. */
+/** Lease renewals share the lane `reads`. */
 const LANES = ['appends', 'reads', 'bulk'] as const
 export type ConnectionPurpose = (typeof LANES)[number]
 
 interface LanesOptions<S extends DatabaseSession> extends LineOptions<S> {
-  /** True if the server has refused a connection because it has too many. */
+  /** Returns true if the server refused a connection because it has too many. */
   readonly isAtLimit?: (error: unknown) => boolean
 }
 
 export class ConnectionPool<S extends DatabaseSession> {
   readonly #lines: readonly ReconnectingConnection<S>[]
 
-  /** @param connections with fewer than three, the last lanes share one */
+  /** @param connections with fewer than three, the last lanes share a connection */
   constructor(options: LanesOptions<S>, connections: number = LANES.length) {
-    // One connection is enough for all lanes, so a process that can take shards can also run them.
+    // At the server's limit, lanes share an open connection, so any process that can lease shards can also run them.
     const share = (error: unknown): S => {
       const shared = options.isAtLimit?.(error) ? this.#lines.find(({ session }) => session)?.session : undefined
       if (shared === undefined) throw error

@@ -1,41 +1,47 @@
-/** The operations that each kind of database implements. `region.ts` and `storage.ts` make an engine of them. */
+/**
+ * The interface that each kind of database (PostgreSQL, Redis, MongoDB, Ignite) implements. `region.ts` and
+ * `storage.ts` build a complete engine on top of it.
+ *
+ * A shard has two logs: its journal, and the sequence of its row writes. Each opening of a shard gets a random name,
+ * its run, and the database accepts writes only from the latest run.
+ */
 import type { JournalEntry, Member, Row, RowWrite, SharedStorage, SojournError } from '@sojourn/core/internal'
 
-/** The facts that all processes of a region must agree on. */
+/** The stored description of a region, on which all its processes must agree. */
 export interface RegionNote {
   readonly format: number
   readonly region: string
   readonly shards: number
-  /** Which one of several servers this is. */
+  /** This server's position if the region is spread over several, such as `1 of 2`. */
   readonly server: string
 }
 
-/** The ends of the two logs of a shard: the journal, and the writes of rows. */
+/** The ends of a shard's two logs. `head` is the number of the last journal entry. */
 export interface ShardEnd {
   readonly shard: number
-  /** A random name for the last opening of the shard, which alone may write. */
+  /** The random name of the shard's latest opening. Only that opening may write. */
   readonly run: string
   readonly head: number
-  /** The number of the last write of rows. */
+  /** The number of the last row write. */
   readonly written: number
 }
 
-/** A shard at the moment when this process opened it. A database may add its own state. */
+/** The state of a shard when this process opened it. A database may extend it with its own state. */
 export interface OpenedShard extends ShardEnd {
-  /** Differs in a copy of the database. Undefined if the database cannot tell. */
+  /** Identifies the physical database, so it differs in a copy. Undefined if the database offers no such id. */
   readonly place: string | undefined
-  /** The first entry that is not dropped. */
+  /** The number of the first journal entry that has not been dropped. */
   readonly first: number
   /** The size of the journal. */
   readonly bytes: number
 }
 
-/** A write to a log. It is executed at most once, and only if the log still ends as the writer expects. */
+/** A write to a log. It is applied at most once, and only if the log still ends where the writer expects. */
 export interface LogWrite<O = OpenedShard> {
   readonly opening: O
   /** The number of the previous write. */
   readonly after: number
-  /** Unique. Identifies the write if its answer is lost. */
+  /** A unique id, by which a retry recognizes the write if its response was lost. */
   readonly id: string
 }
 
@@ -48,7 +54,7 @@ export interface RowKey<O = OpenedShard> {
   readonly key: Uint8Array
 }
 
-/** A shard that is open here, with the writes that the database has confirmed. */
+/** A shard that is open in this process, with the last writes that the database has confirmed. */
 export interface Confirmed<O = OpenedShard> extends ShardEnd {
   readonly opening: O
 }
@@ -56,36 +62,36 @@ export interface Confirmed<O = OpenedShard> extends ShardEnd {
 export interface LeaseRenewal {
   readonly members: readonly Member[]
   readonly owners: ReadonlyMap<number, Member>
-  /** The present ends of at least those shards whose leases were renewed. */
+  /** The current log ends of at least those shards whose leases were renewed. */
   readonly ends: readonly ShardEnd[]
 }
 
-/** The leases of this process. */
+/** Manages this process's leases. A lease is the right to run a shard. */
 export interface Leases<O = OpenedShard> {
   renew(open: readonly Confirmed<O>[], timeoutMs: number): Promise<LeaseRenewal>
-  /** Takes a free lease, and excludes the former owner. */
+  /** Takes the shard's lease and fences the previous owner. Returns undefined if the lease is not free. */
   open(shard: number, run: string): Promise<O | undefined>
   release(opening: O): Promise<void>
   leave(): Promise<void>
 }
 
-/** Every call can fail with STORE_FAILED, and writes with STORE_FENCED. */
+/** Every method can fail with STORE_FAILED, and writes also with STORE_FENCED. */
 export interface Database<O extends OpenedShard = OpenedShard> {
-  /** The data of the region, for messages: `the tables sojourn_…`. */
+  /** Names the region's data in error messages, such as `the tables sojourn_…`. */
   readonly name: string
   readonly leases: Leases<O>
   readonly notes: Required<NonNullable<SharedStorage['notes']>>
-  /** The note of the region; undefined if there is none. Creates nothing. */
+  /** Returns the region's description, or undefined if there is none. Creates nothing. */
   find(): Promise<RegionNote | undefined>
-  /** Creates the region unless it exists, and returns the stored note. Many processes may call it at once. */
+  /** Creates the region unless it exists, and returns the stored description. Safe to call concurrently. */
   prepare(wanted: RegionNote): Promise<RegionNote>
-  /** Appends to several shards. Returns the refusal, if any, of each. */
+  /** Appends to several journals. Returns an error for each rejected append, and undefined for the others. */
   append(appends: readonly Append<O>[]): Promise<readonly (SojournError | undefined)[]>
-  /** The next entries; none at the end. */
+  /** Returns the next page of journal entries, which is empty at the end. */
   entries(opening: O, after: number): Promise<readonly JournalEntry[]>
-  /** Deletes entries, and returns their size. Undefined if another process has opened the shard. */
+  /** Deletes journal entries and returns their size, or undefined if another process has opened the shard. */
   drop(opening: O, first: number, last: number): Promise<number | undefined>
-  /** Writes rows atomically. Each key occurs once. */
+  /** Writes rows atomically. Each key must occur only once. */
   write(write: LogWrite<O>, rows: readonly RowWrite[]): Promise<void>
   read(keys: readonly RowKey<O>[]): Promise<readonly (Uint8Array | undefined)[]>
   scan(opening: O): AsyncIterable<readonly Row[]>

@@ -1,7 +1,7 @@
-/** Time limits for promises, by the clock of the ports. */
+/** Timeouts and delays on the injected clock, so that the engines also run in virtual time. */
 import type { Clock } from '@sojourn/core/internal'
 
-/** The result of {@link within} if the time is over. */
+/** The result of {@link within} after a timeout. */
 export const LATE = Symbol('late')
 
 /** Resolves with the promise, or with {@link LATE} after `limitMs`. The promise may still settle later. */

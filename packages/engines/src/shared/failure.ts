@@ -1,31 +1,33 @@
-/** The errors of databases and their drivers. */
+/** Creates and classifies the errors of database drivers. An error is transient if a retry can succeed. */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 
-/** The code of a system error, or of an error of PostgreSQL. Empty for others. */
+/** Returns the string code of a system or PostgreSQL error, or '' if the error has none. */
 export const codeOf = (error: unknown): string => {
   const code = error instanceof Error && 'code' in error ? error.code : undefined
   return typeof code === 'string' ? code : ''
 }
 
-/** The name of a container is unknown while the container restarts. */
+/** Network errors. ENOTFOUND is among them, because a container's name does not resolve while it restarts. */
 export const LOST_CONNECTION = /^(ECONN|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EAI_AGAIN|ENOTFOUND|ENOENT)/
 
-const PASSING = 'EAGAIN'
+const TRANSIENT = 'EAGAIN'
 
 /**
- * Has the message of the driver's error only: its details may contain passwords and data.
+ * Creates a STORE_FAILED error. It keeps only the driver's message, because details may contain passwords and data.
  * @param server such as `Redis at cache.example.net:6379`
  * @param mayPass true if a later attempt can succeed
  */
 export const failure = (server: string, message: string, mayPass = false, advice?: string): SojournError =>
   new SojournError('STORE_FAILED', `${server}: ${advice ? `${advice} (${message})` : message}`, {
-    cause: Object.assign(new Error(message), mayPass && { code: PASSING }),
+    cause: Object.assign(new Error(message), mayPass && { code: TRANSIENT }),
   })
 
-/** True for a {@link failure} that may pass. */
-export const mayPass = (error: unknown): boolean => isSojournError(error) && codeOf(error.cause) === PASSING
+/** Returns true for a {@link failure} that was marked as transient. */
+export const mayPass = (error: unknown): boolean => isSojournError(error) && codeOf(error.cause) === TRANSIENT
 
-/** Drivers are loaded on first use, because most apps need none. */
+/**
+ * Returns a handler for a failed import that says what to install. Drivers are optional, because most apps need none.
+ */
 export const missingDriver =
   (scheme: string, name: string, versions: string) =>
   (cause: unknown): never => {

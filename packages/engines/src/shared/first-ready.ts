@@ -1,12 +1,14 @@
-/** Tries several servers in turn, without waiting long for one that is silent. */
+/**
+ * Connects to the first usable server of a list. Attempts are staggered, so an unresponsive server costs little time.
+ */
 import { type Clock, messageOf, SojournError } from '@sojourn/core/internal'
 import type { DatabaseSession } from './reconnecting-connection.js'
 
-/** How long the next server waits for an answer of the previous one. Milliseconds. */
+/** How long an attempt runs alone before the next server is tried as well. */
 const STAGGER_MS = 250
 
 /**
- * Resolves with the first connection, and closes later ones.
+ * Resolves with the first connection that opens, and closes any that open later.
  * @throws one error that names the failures of all attempts
  */
 export const firstReady = <S extends DatabaseSession>(
@@ -17,24 +19,24 @@ export const firstReady = <S extends DatabaseSession>(
   new Promise((resolve, reject) => {
     const errors: SojournError[] = []
     const fail = () => {
-      // If one server may accept writes soon, its error decides whether to try again.
+      // Prefer a transient error as the cause, so that the caller retries if any server may recover.
       const { code, cause } = errors.find(isPassing) ?? errors[0]!
       reject(new SojournError(code, errors.map(messageOf).join('; '), { cause }))
     }
     let started = 0
     let failed = 0
-    let isOver = false
+    let isSettled = false
     const next = () => {
       const at = started
       const attempt = attempts[at]
-      if (isOver || attempt === undefined) return
+      if (isSettled || attempt === undefined) return
       started++
       const timer = clock.after(STAGGER_MS, next)
       attempt().then(
         (ready) => {
           timer.cancel()
-          if (isOver) return ready.abort()
-          isOver = true
+          if (isSettled) return ready.abort()
+          isSettled = true
           resolve(ready)
         },
         (error: SojournError) => {

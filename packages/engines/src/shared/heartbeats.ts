@@ -1,6 +1,9 @@
 /**
- * Leases that need no clock in the database (ADR 32). Each process keeps posting a heartbeat with the shards that it
- * claims. Others take it for dead when they have seen the same heartbeat for the time of a lease.
+ * Shard leases for databases without a usable clock (ADR 32). Each process keeps posting a heartbeat that lists the
+ * shards it has leased. The others consider it dead once they have seen the same heartbeat for a whole lease period.
+ *
+ * A run is the random name of one opening of a shard. The database accepts writes only from the latest run, so a
+ * process that was wrongly presumed dead cannot corrupt the shard.
  */
 import type { Member, SharedStorageOptions } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
@@ -9,34 +12,34 @@ import type { Confirmed, LeaseRenewal, Leases, OpenedShard, ShardEnd } from './d
 import type { EngineSettings } from './options.js'
 
 export interface ProcessHeartbeat {
-  /** A random name for a period without a late heartbeat. A term that has expired never becomes valid again. */
+  /** A random name for a period in which no heartbeat was late. An expired term never becomes valid again. */
   readonly term: string
-  /** Grows with each heartbeat. */
+  /** A counter that increases with each heartbeat. */
   readonly beat: number
   readonly member: Member
   readonly leaseMs: number
-  /** The run of each shard that the process has opened, or is opening. */
+  /** The process's leases: the run of each shard that it has opened or is opening. */
   readonly claims: { readonly [shard: number]: string }
 }
 
 export interface Posted {
   readonly heartbeats: readonly ProcessHeartbeat[]
-  /** True for one lease after a failover that may have lost heartbeats. */
+  /** True for one lease period after a failover, which may have lost heartbeats. */
   readonly mayBeIncomplete?: boolean
 }
 
-/** The operations of a database on which these leases rest. */
+/** The database operations that these leases need. */
 export interface HeartbeatStore<O> {
-  /** Stores a heartbeat unless its term has a later one, deletes the expired terms, and then reads all others. */
+  /** Stores a heartbeat unless its term has a later one, deletes the expired terms, and then reads all heartbeats. */
   post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted>
-  /** The run that last opened a shard; empty if there was none. */
+  /** Returns the run that last opened a shard, or '' if none has. */
   runOf(shard: number): Promise<string>
-  /** Opens a shard, unless another run than `former` has opened it last. From then on, `former` cannot write. */
+  /** Opens a shard if `former` is still its latest run. From then on, `former` cannot write. */
   take(shard: number, former: string, run: string): Promise<O | undefined>
   ends(open: readonly Confirmed<O>[], timeoutMs: number): Promise<readonly ShardEnd[]>
 }
 
-/** When this process first saw a heartbeat of another one, monotonic. */
+/** Another process's latest heartbeat, and the monotonic time at which this process first saw it. */
 interface Sighting {
   readonly beat: number
   readonly since: number
@@ -46,12 +49,12 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
   readonly #store: HeartbeatStore<O>
   readonly #region: SharedStorageOptions
   readonly #timeoutMs: number
-  /** One heartbeat at a time, for all callers that wait. Each gives its time limit, and gets the live heartbeats. */
+  /** Posts one heartbeat at a time for all waiting callers. Each passes its timeout, and gets the live heartbeats. */
   readonly #beats: Batcher<number, Posted>
-  readonly #claims = new Map<number, string>()
+  readonly #leasedRuns = new Map<number, string>()
   #term: string
   #beat = 0
-  /** Before this time, nobody can take the term for expired. Monotonic; undefined before its first heartbeat. */
+  /** The monotonic time before which no process can consider this term expired. Undefined before its first beat. */
   #validUntil: number | undefined
   #sightings = new Map<string, Sighting>()
   #expired: string[] = []
@@ -79,7 +82,7 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
     ])
     const members = new Map<string, Member>()
     const owners = new Map<number, Member>()
-    // This process comes last, because the claim of another one to its shard is an attempt that will fail.
+    // This process comes last so that it wins: another process that lists one of its shards will fail to open it.
     for (const { member, claims } of [...heartbeats, this.#heartbeat]) {
       members.set(member.id, member)
       for (const shard of Object.keys(claims)) owners.set(Number(shard), member)
@@ -88,14 +91,14 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
   }
 
   async open(shard: number, run: string): Promise<O | undefined> {
-    // An owner posts its claim before it takes a shard. So heartbeats that are read after its run have the claim.
+    // An owner announces its lease before it takes a shard, so heartbeats read after its run include that lease.
     const former = await this.#store.runOf(shard)
-    // Any claim counts, because a failover may have lost the run of the owner.
+    // Any announced lease blocks the opening, because a failover may have lost the owner's run.
     const { heartbeats, mayBeIncomplete } = await this.#beats.add(this.#timeoutMs)
     if (mayBeIncomplete || heartbeats.some(({ claims }) => shard in claims)) return undefined
     let opening: O | undefined
     try {
-      this.#claims.set(shard, run)
+      this.#leasedRuns.set(shard, run)
       await this.#beats.add(this.#timeoutMs)
       opening = await this.#store.take(shard, former, run)
       return opening
@@ -105,7 +108,7 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
   }
 
   async release({ shard, run }: Pick<OpenedShard, 'shard' | 'run'>): Promise<void> {
-    if (this.#claims.get(shard) === run) this.#claims.delete(shard)
+    if (this.#leasedRuns.get(shard) === run) this.#leasedRuns.delete(shard)
     await this.#beats.add(this.#timeoutMs)
   }
 
@@ -116,7 +119,7 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
 
   get #heartbeat(): ProcessHeartbeat {
     const { member, leaseMs } = this.#region
-    return { term: this.#term, beat: this.#beat, member, leaseMs, claims: Object.fromEntries(this.#claims) }
+    return { term: this.#term, beat: this.#beat, member, leaseMs, claims: Object.fromEntries(this.#leasedRuns) }
   }
 
   async #post(timeoutMs: number): Promise<Posted> {
@@ -127,7 +130,7 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
     this.#beat++
     const posted = await this.#store.post(this.#heartbeat, this.#expired, timeoutMs)
     const heartbeats = this.#liveAmong(posted, askedAt)
-    // The time of the answer counts: until then, others may have seen the previous heartbeat.
+    // Check the time of the response: until then, other processes may still have seen the previous heartbeat.
     if (clock.monotonic() < this.#validUntil) this.#validUntil = askedAt + leaseMs
     else this.#endTerm()
     return { ...posted, heartbeats }
@@ -135,12 +138,15 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
 
   #endTerm(): void {
     this.#expired.push(this.#term)
-    this.#claims.clear()
+    this.#leasedRuns.clear()
     this.#term = hex(this.#region.random.bytes(12))
     this.#validUntil = undefined
   }
 
-  /** A heartbeat is known to be unchanged from the first answer that had it to the last request. */
+  /**
+   * Filters out expired heartbeats. A heartbeat's age runs from the first response that contained it to the start of
+   * the latest request, because only for that span is it certain to have been unchanged.
+   */
   #liveAmong({ heartbeats, mayBeIncomplete }: Posted, askedAt: number): ProcessHeartbeat[] {
     const now = this.#region.clock.monotonic()
     const before = mayBeIncomplete ? undefined : this.#sightings

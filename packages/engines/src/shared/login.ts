@@ -1,4 +1,4 @@
-/** Finds user and password for each new connection, because hosted databases rotate them. */
+/** Looks up the user and password again for each new connection, because hosted databases rotate credentials. */
 import { type Clock, isSojournError, messageOf } from '@sojourn/core/internal'
 import { LATE, within } from './deadline.js'
 import { failure } from './failure.js'
@@ -9,18 +9,18 @@ export interface DatabaseLogin {
   readonly password: string | undefined
 }
 
-/** A location, whose servers and names stay as they were at the start. */
+/** A parsed location. Its servers and names are fixed at the start, and only its credentials can change. */
 export interface DatabaseLocation<L> {
   readonly location: L
-  /** The location with the current login. @throws STORE_FAILED, which may pass */
+  /** Returns the location with the current credentials. @throws STORE_FAILED, marked as transient */
   readonly current: () => Promise<L>
 }
 
-/** @param latest reads the location again */
+/** @param latest rereads the location, whose credentials may have changed */
 export const databaseLocationOf = <L extends DatabaseLogin>(
   location: L,
   latest: () => DatabaseLogin,
-  { password: ask, connectTimeoutMs }: EngineSettings,
+  { password: getPassword, connectTimeoutMs }: EngineSettings,
   clock: Clock,
 ): DatabaseLocation<L> => ({
   location,
@@ -30,11 +30,11 @@ export const databaseLocationOf = <L extends DatabaseLogin>(
     let answer: unknown
     try {
       login = latest()
-      answer = ask && (await within(clock, connectTimeoutMs, Promise.resolve(ask())))
+      answer = getPassword && (await within(clock, connectTimeoutMs, Promise.resolve(getPassword())))
     } catch (error) {
       throw unknown(isSojournError(error) ? messageOf(error) : String(error))
     }
-    if (ask && typeof answer !== 'string')
+    if (getPassword && typeof answer !== 'string')
       throw unknown(`password() gave no ${answer === LATE ? `answer within ${connectTimeoutMs} ms` : 'string'}`)
     return { ...location, user: login.user, password: (answer as string | undefined) ?? login.password }
   },

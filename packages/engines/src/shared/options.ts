@@ -1,4 +1,4 @@
-/** The options that all engines have. */
+/** The options that all database engines share: the password function, timeouts, and the limit on pending requests. */
 import {
   DURATION_RULE,
   FUNCTION_RULE,
@@ -35,7 +35,7 @@ export const ENGINE_OPTIONS = {
   maxWaiting: limit(10_000, 'Requests waiting for an answer. Beyond it: `OVERLOADED`'),
 }
 
-/** Validated and complete, in milliseconds. */
+/** The validated options with their defaults. Durations are in milliseconds. */
 export interface EngineSettings extends LineLimits {
   readonly connectTimeoutMs: number
   readonly password: Password | undefined
@@ -50,6 +50,6 @@ export const settingsOf = (options: SettingsOf<typeof ENGINE_OPTIONS>): EngineSe
   maxWaiting: options.maxWaiting,
 })
 
-/** @param owner the function that takes the options @throws INVALID_OPTION, which names the option */
+/** Validates the options. @param owner the function to name in errors @throws INVALID_OPTION, which names the option */
 export const resolveEngine = (given: EngineOptions, owner: string): EngineSettings =>
   settingsOf(settingsReader(ENGINE_OPTIONS, owner)(given))

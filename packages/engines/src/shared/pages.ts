@@ -1,10 +1,10 @@
-/** Reads a long result in pages. */
+/** Paging for long reads from a database, such as a scan of a shard's rows. */
 
-/** The limits of a page, of which the first one reached counts. */
+/** A page ends at whichever of these limits it reaches first. */
 export const PAGE_ROWS = 2_000
 export const PAGE_BYTES = 2 ** 22
 
-/** Yields pages until one is empty. Reads the next page while the caller uses the current one. */
+/** Yields pages until one is empty. Prefetches the next page while the caller processes the current one. */
 export const pages = async function* <T>(after: (last: T | undefined) => Promise<T[]>): AsyncGenerator<T[]> {
   for (let page = await after(undefined); page.length > 0; ) {
     const next = after(page.at(-1))

@@ -1,27 +1,27 @@
-/** A connection to a database that is opened when it is needed, and opened again after it was lost. */
+/** A database connection that opens on demand, reconnects with backoff, and retries calls until their timeout. */
 import { type Clock, isSojournError, messageOf, type Random, SojournError } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net'
 import { LATE, pause, within } from './deadline.js'
 
-/** An open connection. */
+/** One open connection of a driver. */
 export interface DatabaseSession {
   /** False if the connection was lost or closed. */
   readonly isOpen: boolean
-  /** Closes the connection after the answers of the statements that were sent. */
+  /** Closes the connection after all pending statements have completed. */
   end(): Promise<void>
-  /** Closes the connection now. Statements without an answer fail, and may still be executed. */
+  /** Closes the connection at once. Pending statements fail, but the database may still execute them. */
   abort(): void
 }
 
-/** Bounds of a connection. */
+/** The timeouts and limits of a connection. */
 export interface LineLimits {
-  /** The longest time for a call, with all reconnections. Milliseconds. */
+  /** The longest time for a call, including all reconnections. */
   readonly timeoutMs: number
-  /** The longest delay before the second attempt to connect. It doubles with each further one. Milliseconds. */
+  /** The longest delay before the second attempt to connect. It doubles with each further attempt. */
   readonly minBackoffMs: number
-  /** The longest delay between two attempts to connect. Milliseconds. */
+  /** The longest delay between two attempts to connect. */
   readonly maxBackoffMs: number
-  /** Calls that wait for an answer. Further ones are refused with OVERLOADED. */
+  /** The maximum number of pending calls. Further ones are rejected with OVERLOADED. */
   readonly maxWaiting: number
 }
 
@@ -29,10 +29,10 @@ export interface LineOptions<S extends DatabaseSession> {
   readonly limits: LineLimits
   readonly clock: Clock
   readonly random: Random
-  /** The database, for messages: `PostgreSQL at db.example.net`. */
+  /** Names the database in error messages, such as `PostgreSQL at db.example.net`. */
   readonly name: string
   readonly open: () => Promise<S>
-  /** True for errors after which the same call can succeed, over a new connection if this one is closed. */
+  /** Returns true for a transient error, after which the call is retried, on a new connection if necessary. */
   readonly isPassing: (error: unknown) => boolean
 }
 
@@ -53,14 +53,14 @@ export class ReconnectingConnection<S extends DatabaseSession> {
     this.#backoff = new Backoff({ random, minMs: limits.minBackoffMs, maxMs: limits.maxBackoffMs, leastShare: 0.5 })
   }
 
-  /** Undefined unless it is connected. */
+  /** The open connection, or undefined while disconnected. */
   get session(): S | undefined {
     return this.#session?.isOpen ? this.#session : undefined
   }
 
   /**
-   * Calls with an open connection, and again after a passing error. So a call must have the same effect if it is
-   * executed several times, or once more after it has failed.
+   * Runs `call` on an open connection, and retries it after a transient error. The call must therefore be idempotent,
+   * even if an earlier attempt is executed after it was reported as failed.
    * @throws OVERLOADED; STORE_FAILED if there is no answer in time; the error of the call
    */
   async run<T>(call: DatabaseCall<S, T>, timeoutMs = this.#options.limits.timeoutMs): Promise<T> {
@@ -77,36 +77,36 @@ export class ReconnectingConnection<S extends DatabaseSession> {
     }
   }
 
-  async #attempts<T>(call: DatabaseCall<S, T>, until: number, timeoutMs: number): Promise<T> {
+  async #attempts<T>(call: DatabaseCall<S, T>, deadline: number, timeoutMs: number): Promise<T> {
     const { clock, name, isPassing } = this.#options
-    let last: unknown
+    let lastError: unknown
     let isSent = false
     let isUnanswered = false
-    for (let left = timeoutMs; left > 0; left = until - clock.monotonic())
+    for (let leftMs = timeoutMs; leftMs > 0; leftMs = deadline - clock.monotonic())
       try {
-        const session = this.session ?? (await within(clock, left, this.#open()))
+        const session = this.session ?? (await within(clock, leftMs, this.#open()))
         if (session === LATE) break
         const answering = call(session, isSent)
         isSent = true
-        const answer = await within(clock, until - clock.monotonic(), answering)
+        const answer = await within(clock, deadline - clock.monotonic(), answering)
         if (answer !== LATE) {
           this.#backoff.reset()
           return answer
         }
-        // Answers come in order, so those of later statements would be late, too.
+        // Responses arrive in order, so those of all later statements would be late too.
         session.abort()
         break
       } catch (error) {
         if (this.#isClosed || !isPassing(error)) throw isUnanswered ? uncertain(error) : error
         isUnanswered = isSent
-        last = error
+        lastError = error
       }
-    const reason = last instanceof SojournError ? ` (${messageOf(last)})` : ''
+    const reason = lastError instanceof SojournError ? ` (${messageOf(lastError)})` : ''
     const message = `${name} did not answer within ${timeoutMs} ms${reason}`
-    throw new SojournError('STORE_FAILED', message, { cause: last, ...(isSent && { mayHaveApplied: true }) })
+    throw new SojournError('STORE_FAILED', message, { cause: lastError, ...(isSent && { mayHaveApplied: true }) })
   }
 
-  /** The next connection. All callers wait for the same attempt. */
+  /** Opens the next connection. Concurrent callers share one attempt. */
   #open(): Promise<S> {
     this.#opening ??= this.#connect().finally(() => {
       this.#opening = undefined
@@ -129,7 +129,7 @@ export class ReconnectingConnection<S extends DatabaseSession> {
     return session
   }
 
-  /** Closes the connection. Calls without an answer fail at the end of their time. */
+  /** Closes the connection. Calls that get no response fail at their timeout. */
   async close(): Promise<void> {
     this.#isClosed = true
     const session = this.#session
@@ -139,7 +139,7 @@ export class ReconnectingConnection<S extends DatabaseSession> {
   }
 }
 
-/** Marks the failure of a call that the database may have executed. */
+/** Sets `mayHaveApplied` on the error of a call that the database may have executed. */
 export const uncertain = (error: unknown): unknown =>
   isSojournError(error, 'STORE_FAILED')
     ? new SojournError('STORE_FAILED', messageOf(error), { cause: error.cause, mayHaveApplied: true })

@@ -1,4 +1,7 @@
-/** A region in a database: its members, and the shards that this process has opened. */
+/**
+ * Builds a `SharedEngine`, the port through which `openRegion` uses a database, from a `Database` implementation. It
+ * creates or validates the stored region, renews leases, and opens shards.
+ */
 import type { OpenedStorage, Roster, SharedEngine, SharedStorage, SharedStorageOptions } from '@sojourn/core/internal'
 import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { sourceAddress } from '@sojourn/net'
@@ -11,27 +14,27 @@ import type { EngineSettings } from './options.js'
 import { spreadOver } from './spread.js'
 import { type Requests, requestsTo, ShardStorage } from './storage.js'
 
-/** Raised when the layout in a database changes. */
+/** The version of the stored layout. Increase it when the layout changes. */
 const FORMAT = 1
-/** For a new region, if no number is given. */
+/** The number of shards of a new region, if the options give none. */
 const NEW_REGION_SHARDS = 16
 const MAX_SHARDS = 256
 
-/** Attempts to renew a lease before it expires. */
+/** How many attempts to renew a lease fit into one lease period. */
 const RENEWALS = 3
-/** Enough to connect. Shorter leases are only useful in tests. Milliseconds. */
+/** A renewal gets at least enough time to connect. Leases so short that this matters occur only in tests. */
 const MIN_RENEWAL_MS = 500
 
-/** For a connection that joins no region. */
-const NOBODY = { region: '', member: { id: '', address: '' }, shards: undefined, leaseMs: 60_000 }
+/** Placeholder options for a connection that only inspects the database, and joins no region. */
+const NO_REGION = { region: '', member: { id: '', address: '' }, shards: undefined, leaseMs: 60_000 }
 
-/** Several addresses are joined with commas, which also separate the hosts of one address. */
+/** Splits a location into its URLs. A comma also separates the hosts of one URL, so a scheme must follow it. */
 const NEXT_ADDRESS = /,(?=[a-z+]+:\/\/)/i
 
-/** Follows the location of a region that was split. No address has a fragment. */
+/** The suffix `#shards` that a split adds to a location. It is unambiguous, because database URLs have no fragment. */
 const SPLIT = /#(\d{1,3})$/
 
-/** The addresses in a location, and the end of their prefix. */
+/** Returns the URLs in a location, and the text that a split appends to their table prefix. */
 const partsOf = (location: string) => {
   const split = SPLIT.exec(location)?.[1]
   return { addresses: location.replace(SPLIT, '').split(NEXT_ADDRESS), infix: split === undefined ? '' : `${split}_` }
@@ -42,6 +45,7 @@ const withInfix = <L extends { readonly prefix: string }>(location: L, infix: st
   prefix: location.prefix + infix,
 })
 
+/** Creates an engine from a URL parser, and a function that opens a `Database` at a parsed URL. */
 export const engineOf = <
   L extends DatabaseLogin & { readonly hosts: readonly ServerAddress[]; readonly prefix: string },
 >(
@@ -50,7 +54,7 @@ export const engineOf = <
   databaseAt: (place: DatabaseLocation<L>, region: SharedStorageOptions) => Promise<Database>,
 ): SharedEngine => ({
   async sourceAddress(location, clock) {
-    // A path names a Unix socket.
+    // A host that is a path is a Unix socket, which has no network address.
     const first = parse(location.split(NEXT_ADDRESS)[0]!).hosts.find(({ host }) => !host.startsWith('/'))
     const address = first && (await within(clock, limits.connectTimeoutMs, sourceAddress(first.host, first.port)))
     return address === LATE ? undefined : address
@@ -61,7 +65,7 @@ export const engineOf = <
     const place = withInfix(parse(addresses[0]!), infix)
     const database = await databaseAt(
       databaseLocationOf(place, () => place, limits, ports.clock),
-      { ...NOBODY, ...ports },
+      { ...NO_REGION, ...ports },
     )
     return (await database.find().finally(() => database.close()))?.region
   },
@@ -73,16 +77,16 @@ export const engineOf = <
     if (!Number.isInteger(Math.log2(shards)) || shards > MAX_SHARDS)
       throw wrongShards(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
     const { addresses, infix } = partsOf(location)
-    let known: number | undefined
+    let storedShards: number | undefined
     return spreadOver(addresses.length, shards, async ({ index, count }) => {
       const latest = () => parse(partsOf(options.currentLocation?.() ?? location).addresses[index] ?? '')
       const place = databaseLocationOf(withInfix(parse(addresses[index]!), infix), latest, limits, options.clock)
       const database = await databaseAt(place, options)
       try {
-        const wanted = { format: FORMAT, region, shards: known ?? shards, server: `${index + 1} of ${count}` }
+        const wanted = { format: FORMAT, region, shards: storedShards ?? shards, server: `${index + 1} of ${count}` }
         const stored = await database.prepare(wanted)
-        known ??= stored.shards
-        checkNote(database.name, stored, { ...wanted, shards: known })
+        storedShards ??= stored.shards
+        checkNote(database.name, stored, { ...wanted, shards: storedShards })
         return new DatabaseRegion(database, stored.shards, options, limits)
       } catch (error) {
         await database.close()
@@ -94,7 +98,7 @@ export const engineOf = <
 
 const wrongShards = (what: string) => new SojournError('INVALID_OPTION', `shards ${what}`, { option: 'shards' })
 
-/** @throws STORE_FORMAT, STORE_FOREIGN, INVALID_OPTION */
+/** Checks that the stored region is the expected one. @throws STORE_FORMAT, STORE_FOREIGN, INVALID_OPTION */
 const checkNote = (name: string, { format, region, shards, server }: RegionNote, wanted: RegionNote): void => {
   if (format !== FORMAT)
     throw new SojournError('STORE_FORMAT', `${name} have format ${format}, and this version of Sojourn reads ${FORMAT}`)
@@ -118,9 +122,9 @@ class DatabaseRegion implements SharedStorage {
   readonly #options: SharedStorageOptions
   readonly #database: Database
   readonly #requests: Requests
-  /** The last opening of each shard in this process. */
+  /** The latest opening of each shard in this process. */
   readonly #opened = new Map<number, ShardStorage>()
-  /** The longest time for one attempt to renew the leases. */
+  /** The timeout of one attempt to renew the leases. */
   readonly #renewalMs: number
 
   constructor(database: Database, shards: number, options: SharedStorageOptions, limits: EngineSettings) {
@@ -142,7 +146,7 @@ class DatabaseRegion implements SharedStorage {
       const { shard, run } = confirmed
       const end = ends.find((each) => each.shard === shard)
       const isIntact = end !== undefined && !open[at]!.noticeLoss(end, confirmed) && end.run === run
-      // This process must read the shard again.
+      // The shard has lost writes or was taken over. Report it as free, so that this process reopens it.
       if (!isIntact && owners[shard]?.id === this.#options.member.id) owners[shard] = undefined
     }
     return { members: members.toSorted((a, b) => (a.id < b.id ? -1 : 1)), owners }

@@ -1,8 +1,8 @@
-/** A region on several servers: shard k is on server k modulo their number. */
+/** Spreads a region over several database servers: shard k is stored on server k modulo their number. */
 import type { Member, OpenedStorage, Roster, SharedStorage } from '@sojourn/core/internal'
 import { isSojournError, refuseOption, SojournError } from '@sojourn/core/internal'
 
-/** One of the servers. Each records it, so that a changed order or number is noticed. */
+/** A server's position in the list. Each server stores it, so that a changed order or count is detected. */
 export interface ServerPart {
   readonly index: number
   readonly count: number
@@ -11,7 +11,7 @@ export interface ServerPart {
 type Connect = (part: ServerPart) => Promise<SharedStorage>
 
 /**
- * Connects to all servers. Those that fail are tried again while the others work.
+ * Connects to all servers. An unreachable one is retried later, while the others are already in use.
  * @param shards the number for a new region
  * @throws the first error if no server can be reached, or if one refuses the region
  */
@@ -52,14 +52,14 @@ class Server {
     return this.#connecting
   }
 
-  /** @throws STORE_FAILED if the server was not reached yet */
+  /** Returns the server's storage. @throws STORE_FAILED if it is not connected yet, and starts another attempt */
   get reached(): SharedStorage {
     if (this.storage) return this.storage
     this.connect().catch(() => {})
     throw new SojournError('STORE_FAILED', 'the server of this shard has not been reached yet')
   }
 
-  /** Also ends an attempt to connect. */
+  /** Waits for a pending attempt to connect, so that its connection is closed too. */
   async close(): Promise<void> {
     await this.#connecting?.catch(() => {})
     await this.storage?.close()
@@ -77,7 +77,7 @@ class SpreadStorage implements SharedStorage {
     this.leaseMs = leaseMs
   }
 
-  /** The shards of a server that does not answer appear as free. @throws the first error if no server answers */
+  /** Reports the shards of an unreachable server as free. @throws the first error if no server responds */
   async renew(): Promise<Roster> {
     const results = await Promise.allSettled(this.#servers.map(async (server) => server.reached.renew()))
     const rosters = results.map((result) => (result.status === 'fulfilled' ? result.value : undefined))
@@ -94,7 +94,7 @@ class SpreadStorage implements SharedStorage {
     return this.#servers[shard % this.#servers.length]!.reached.open(shard)
   }
 
-  /** On the first server. */
+  /** Notes are stored on the first server. */
   get notes(): SharedStorage['notes'] {
     return this.#servers[0]!.reached.notes
   }

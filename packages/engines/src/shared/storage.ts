@@ -1,4 +1,7 @@
-/** A shard in a database: its journal and its rows. */
+/**
+ * Implements the storage ports of one shard, its journal and its rows, on top of a `Database`. Appends and row reads of
+ * all shards in a process are batched into common requests.
+ */
 import type {
   Journal,
   JournalEntry,
@@ -15,13 +18,13 @@ import type { Append, Confirmed, Database, OpenedShard, RowKey, ShardEnd } from 
 import { lossOf, TAKEN_OVER } from './fencing.js'
 import { PAGE_BYTES, PAGE_ROWS } from './pages.js'
 
-/** The limits of a request for several shards. */
+/** The largest batches, counted over all shards. */
 const MAX_APPENDS = 256
 const MAX_READS = 1_024
-/** Reads that are under way at the same time. Appends go one after the other, since each waits for the disk. */
+/** Read batches in flight at once. Append batches go one at a time, because each waits for the disk. */
 const MAX_READ_TRIPS = 4
 
-/** The access to the database that all shards of a process share. */
+/** The database and the batchers, which all shards of a process share. */
 export interface Requests {
   readonly database: Database
   readonly appends: Batcher<Append, undefined>
@@ -81,7 +84,7 @@ export class ShardStorage implements OpenedStorage {
     return { opening, shard: opening.shard, run: opening.run, head: this.journal.head, written: this.rows.written }
   }
 
-  /** True if the database lacks writes that it had confirmed before `end` was read. Reports that once. */
+  /** Returns true if the database lacks writes that it confirmed before `end` was read. Reports the loss only once. */
   noticeLoss(end: ShardEnd, { head, written } = this.confirmed): boolean {
     const missing = Math.max(0, head - end.head) + Math.max(0, written - end.written)
     if (missing === 0) return false
@@ -91,7 +94,7 @@ export class ShardStorage implements OpenedStorage {
     return true
   }
 
-  /** Releases the lease. If that fails, it expires. */
+  /** Releases the lease. If that fails, the lease expires by itself. */
   async close(): Promise<void> {
     this.#isOpen = false
     await this.#requests.database.leases.release(this.#opening).catch(() => {})
@@ -137,7 +140,7 @@ class ShardJournal implements Journal {
     }
   }
 
-  /** A confirmed append is as durable as the database makes it. */
+  /** Does nothing, because a confirmed append is already as durable as the database can make it. */
   async sync(): Promise<void> {}
 
   async *read(after: number): AsyncGenerator<readonly JournalEntry[]> {
@@ -164,7 +167,7 @@ class ShardRows implements Rows {
   readonly #opening: OpenedShard
   readonly #requests: Requests
   #written: number
-  /** Writes are sent one after the other, so that one whose answer was lost can be recognised. */
+  /** Writes are sent one at a time, so that a retry can recognize a write whose response was lost. */
   #writing: Promise<unknown> = Promise.resolve()
 
   constructor(opening: OpenedShard, requests: Requests) {

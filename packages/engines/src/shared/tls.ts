@@ -1,12 +1,12 @@
-/** The TLS parameters of a location. */
+/** Translates the TLS parameters of a Redis or Ignite URL into Node.js TLS options. */
 import type { ConnectionOptions } from 'node:tls'
 import { checkIdentityOr, readText } from '@sojourn/net'
 import { type Address, refuse, type ServerAddress } from './address.js'
 
-/** Files: trusted authorities, and the certificate and key of this client. */
+/** Paths of files: the trusted authorities, and this client's certificate and key. */
 export const TLS_PARAMETERS = ['ca', 'cert', 'key'] as const
 
-/** Reads the files anew for each connection, because certificates are renewed. Undefined without TLS. */
+/** Returns the options for a host, or undefined without TLS. It rereads the files, because certificates are renewed. */
 export type TlsFor = (host: string) => ConnectionOptions | undefined
 
 /**
@@ -23,9 +23,9 @@ export const tlsOf = ({ scheme, parameters }: Address, secure: string, listed: r
   const names = listed.map(({ host }) => host)
   return (host) => ({
     ...Object.fromEntries(given.map((name) => [name, readText(parameters.get(name)!, name)])),
-    // A cluster may redirect to addresses that its certificate lacks.
+    // A cluster may redirect to addresses that are not in its certificate, so also accept the listed names.
     ...(!names.includes(host) && { checkServerIdentity: checkIdentityOr(names) }),
-    // A server name must not be an IP address.
+    // The SNI server name must not be an IP address.
     ...(!/^[\d.]+$|:/.test(host) && { servername: host }),
   })
 }

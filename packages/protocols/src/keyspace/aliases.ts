@@ -1,4 +1,7 @@
-/** Reads keys by the aliases that `SCAN` returns. */
+/**
+ * Reads keys by alias. Key names are never stored, so `SCAN` lists each key as an alias that contains its session's
+ * handle (see `listing.ts`). Aliases can be read and deleted, but not written.
+ */
 import { hash } from 'node:crypto'
 import { dataFromJson, SojournError } from '@sojourn/core/internal'
 import type { EntryStore } from './entry.js'
@@ -6,7 +9,9 @@ import type { Keyspace } from './keyspace.js'
 import { handleIn } from './listing.js'
 import { type Stored, valueIn } from './values.js'
 
-/** @param needAdmin throws for other tokens: handles are public, so knowing one must not open a session */
+/**
+ * @param needAdmin throws unless the client is an admin. Handles are public, so one alone must not reveal a session.
+ */
 export const aliasStore = (space: Keyspace, needAdmin: () => void): EntryStore => ({
   async find({ db, name }) {
     needAdmin()

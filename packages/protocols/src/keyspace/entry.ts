@@ -1,14 +1,17 @@
-/** Keys, their entries, and the changes that commands decide on. */
+/**
+ * The data model that the Redis and Memcached commands share. A command looks up the `Entry` of a `Key`, decides on a
+ * `Change`, and an `EntryStore` applies it.
+ */
 import { type MaybePromise, SojournError } from '@sojourn/core/internal'
 import type { Bytes, KeyItem } from './values.js'
 
-/** Leaves room for a database and a generation in the id of a session. */
+/** Leaves space in the session id for the database number and a generation. */
 export const MAX_KEY_BYTES = 480
 
 export interface Key {
   readonly db: number
   readonly name: Bytes
-  /** The id of the key's first session. It is as secret as the name. */
+  /** The id of the key's first session. It contains the name, so it is just as secret. */
   readonly id: string
 }
 
@@ -24,21 +27,21 @@ export const FOREVER = Number.POSITIVE_INFINITY
 
 export interface KeyEntry extends KeyItem {
   readonly ttlMs: number
-  /** Differs for each session that the key has had, and is the same in all regions. */
+  /** Identifies the key's current session. It differs after the key is reused, and is the same in all regions. */
   readonly handle: string
-  /** Changes with the value and the expiry. */
+  /** Changes whenever the value or the expiry does. */
   readonly version: string
 }
 
 export interface KeyWrite extends KeyItem {
   /**
-   * `save` stores the result of a request, and is dropped if it is late. `swap` stores a value only if the entry is
-   * still the one on which the command decided.
+   * `save` stores the result of a web request, and is dropped if it arrives after a logout. `swap` is a
+   * compare-and-set, which applies only if the entry is still the one that the command read.
    */
   readonly kind: 'save' | 'swap'
-  /** Without it, the expiry stays. */
+  /** If undefined, the expiry is unchanged. */
   readonly ttlMs?: number | undefined
-  /** True if it also replaces the fields that others have written since the connection's read. */
+  /** True to also overwrite the fields that other clients have written since this connection's read. */
   readonly isWhole?: boolean
 }
 
@@ -46,15 +49,17 @@ export type KeyChange = KeyWrite | { readonly kind: 'expire'; readonly ttlMs: nu
 
 export const DELETE: KeyChange = { kind: 'delete' }
 
-/** A pure function. It is called again if another server changes the entry in the meantime. */
+/** Computes a command's reply and change. It must be pure, because it runs again if the entry changes concurrently. */
 export type DecideKeyChange<R> = (entry: KeyEntry | undefined) => readonly [reply: R, change?: KeyChange | undefined]
 
-/** With `read`, the client receives the value. With `peek`, it learns only that the key exists. */
+/**
+ * Why a key is looked up. With `read`, the client receives the value. With `peek`, it learns only that the key exists.
+ */
 export type Purpose = 'read' | 'peek' | 'change'
 
-/** Sessions or locks. */
+/** The storage behind a key: sessions, locks or aliases. */
 export interface EntryStore<E extends KeyEntry = KeyEntry> {
   find(key: Key, purpose: Purpose): MaybePromise<E | undefined>
-  /** Returns false if `entry` is outdated, and nothing was changed. */
+  /** Applies a change. Returns false, and changes nothing, if `entry` is outdated. */
   apply(key: Key, entry: E | undefined, change: KeyChange): MaybePromise<boolean>
 }

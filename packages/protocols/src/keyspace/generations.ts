@@ -1,6 +1,7 @@
 /**
- * The sessions that a key has had. No session can use the id of an ended one, so only the first has the key as its id.
- * Later ones add a random part, and are found through a subject that is a hash of the key (ADR 33).
+ * Maps a key to its successive sessions (generations). A Redis key can be set again after it was deleted, but the id of
+ * an ended session cannot be reused. So only the first session has the key as its id. Later ones add a random part, and
+ * are found through a subject that is a hash of the key (ADR 33).
  */
 import {
   type AtOnce,
@@ -24,7 +25,7 @@ export type KeySessions = SessionApi & AtOnce
 export type KeySession = Session<Stored> & { readonly idleTimeoutMs?: number | undefined }
 
 const GENERATION_BYTES = 12
-const LOCKED_MS = 10_000
+const LOCK_TTL_MS = 10_000
 const RETRY_MS = 50
 
 const subjectOf = ({ id }: Key): string => KEY_SUBJECT + sessionKey(id)
@@ -46,12 +47,12 @@ export class Generations {
     this.#options = options
   }
 
-  /** The live session of a key. */
+  /** Returns the key's live session, if any. */
   find(key: Key): MaybePromise<KeySession | undefined> {
     return andThen(this.#sessions.getNow<Stored>(key.id), (first) => first ?? this.#findLater(key))
   }
 
-  /** The ids of the live later sessions, the newest last. */
+  /** Returns the ids of the key's live later sessions, with the newest last. */
   async #laterIds(key: Key): Promise<string[]> {
     const ids: string[] = []
     for await (const { device } of this.#sessions.sessionsOf(subjectOf(key))) ids.push(`${device}:${key.id}`)
@@ -61,12 +62,14 @@ export class Generations {
   async #findLater(key: Key): Promise<KeySession | undefined> {
     const ids = await this.#laterIds(key)
     const newest = ids.pop()
-    // Regions have reused the key at the same time. The older sessions must not show when the newest expires.
+    // Several regions reused the key concurrently. End the older sessions, or they would reappear after the newest.
     for (const id of ids) await this.#sessions.end(id, { reason: 'displaced', write: 'local' })
     return newest === undefined ? undefined : this.#sessions.getNow<Stored>(newest)
   }
 
-  /** Returns `live` if another server has created a session or is about to, and `ended` for a deleted final key. */
+  /**
+   * Returns `live` if another server has created a session or is about to, and `ended` if the key is deleted and final.
+   */
   async create(key: Key, data: Stored, idleTimeout: Duration): Promise<KeySession | 'live' | 'ended'> {
     try {
       return await this.#sessions.create(data, { id: key.id, idleTimeout })
@@ -78,13 +81,13 @@ export class Generations {
     return this.#createLater(key, data, idleTimeout)
   }
 
-  /** Under a lock, because servers of the region that reuse a key at the same time would each create a session. */
+  /** Takes a lock, because servers of one region that reuse a key concurrently would each create a session. */
   async #createLater(key: Key, data: Stored, idleTimeout: Duration): Promise<KeySession | 'live'> {
     const { locks, random, clock } = this.#options
     const subject = subjectOf(key)
     const lock = { ...key, id: subject }
     const device = Buffer.from(random.bytes(GENERATION_BYTES)).toString('base64url')
-    if (!(await locks.apply(lock, undefined, { kind: 'swap', value: device, ttlMs: LOCKED_MS })))
+    if (!(await locks.apply(lock, undefined, { kind: 'swap', value: device, ttlMs: LOCK_TTL_MS })))
       return new Promise((resolve) => clock.after(RETRY_MS, () => resolve('live')))
     try {
       if ((await this.#laterIds(key)).length > 0) return 'live'
@@ -95,11 +98,11 @@ export class Generations {
     }
   }
 
-  /** Ends all sessions of a key, including those that have not arrived. Returns true if one was live here. */
+  /** Ends all sessions of a key, including those not yet replicated here. Returns true if one was live here. */
   async end(key: Key): Promise<boolean> {
     const later = await this.#laterIds(key)
     if (later.length > 0 && this.#options.isFinal(key.name)) await this.#restoreFirst(key)
-    // An unmet quorum of one end must not prevent the others.
+    // Start all ends together, so that an unmet quorum for one does not prevent the others.
     const ends = Promise.all([key.id, ...later].map((id) => this.#sessions.end(id)))
     const [wasFirstLive] = await ends.catch(() => [])
     const mayBeReused =
@@ -109,7 +112,10 @@ export class Generations {
     return (await ends).includes(true)
   }
 
-  /** The end of its first session makes a key final. If that has expired and was purged, there is nothing to end. */
+  /**
+   * Recreates the first session if it has expired and was purged. A key is final only through that session's end, so
+   * there must be a session to end.
+   */
   async #restoreFirst({ id }: Key): Promise<void> {
     await this.#sessions.create({ value: '' }, { id, write: 'local' }).catch((error: unknown) => {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
@@ -120,7 +126,7 @@ export class Generations {
     return (await this.#options.ask({ call: 'inspect', handle })).state === 'ended'
   }
 
-  /** False if the session has only expired, or has given way to another region's session of the same key. */
+  /** Returns false if the session merely expired, or was displaced by another region's session for the same key. */
   async wasDeleted(handle: string): Promise<boolean> {
     const { state, cause } = await this.#options.ask({ call: 'inspect', handle })
     return state === 'ended' && cause !== 'displaced'

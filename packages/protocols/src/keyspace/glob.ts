@@ -1,4 +1,4 @@
-/** Matches keys against the patterns of Redis: `*`, `?`, `[a-z]`, `[^a]` and `\`. */
+/** Redis-style glob patterns (`*`, `?`, `[a-z]`, `[^a]` and `\`), for `KEYS`, `SCAN` and the keyspace settings. */
 import { type Bytes, bytesOf } from './values.js'
 
 export type Matcher = (key: Bytes) => boolean
@@ -6,7 +6,7 @@ export type Matcher = (key: Bytes) => boolean
 const TOKENS = /\\.|\[(?:\\.|[^\]\\])*\]?|./gs
 const RANGES = /\\(.)|([^\]])(?:-([^\]]))?/gs
 
-/** Matches one character; undefined for a star. */
+/** Returns the matcher for a token that stands for one character, or undefined for `*`. */
 const matcherOf = (token: string): Matcher | undefined => {
   if (token === '*') return undefined
   if (token === '?') return () => true
@@ -18,7 +18,7 @@ const matcherOf = (token: string): Matcher | undefined => {
   return (char) => ranges.some(([from, to]) => from! <= char && char <= to!) !== isNegated
 }
 
-/** Backtracks to the last star only. A regular expression could take exponential time. */
+/** Compiles a pattern. It backtracks only to the last `*`, whereas a regular expression could take exponential time. */
 export const glob = (pattern: Bytes): Matcher => {
   const [isSimple, head = '', tail = ''] = /^([^*?[\\]*)\*([^*?[\\]*)$/.exec(pattern) ?? []
   if (isSimple) return (key) => key.length >= head.length + tail.length && key.startsWith(head) && key.endsWith(tail)
@@ -35,7 +35,7 @@ export const glob = (pattern: Bytes): Matcher => {
   }
 }
 
-/** @param patterns from the settings */
+/** Matches keys that fit any of the patterns. These come from the settings, so they are text rather than bytes. */
 export const anyOf = (patterns: readonly string[]): Matcher => {
   const matchers = patterns.map((pattern) => glob(bytesOf(pattern)))
   return (key) => matchers.some((matches) => matches(key))

@@ -1,9 +1,9 @@
-/** Runs the commands of a key one after the other, and those of different keys concurrently. */
+/** Serializes the commands for each key across all connections of a server. Different keys run concurrently. */
 import type { MaybePromise } from '@sojourn/core/internal'
 import type { Key } from './entry.js'
 
 export class KeyOrder {
-  /** The last unfinished command of each key. A command joins all its queues at once, so there is no deadlock. */
+  /** The last unfinished command of each key. A command queues for all its keys at once, so it cannot deadlock. */
   readonly #last = new Map<string, Promise<void>>()
 
   run<T>(keys: readonly Key[], command: () => MaybePromise<T>): MaybePromise<T> {

@@ -1,4 +1,7 @@
-/** The keyspace as the commands of one connection use it. */
+/**
+ * One connection's view of the keyspace, through which all Redis and Memcached commands read and change keys. It picks
+ * the store for each key (sessions, locks or aliases), and retries a change that lost a race with another server.
+ */
 import { andThen, type MaybePromise, SojournError } from '@sojourn/core/internal'
 import { aliasStore } from './aliases.js'
 import { DELETE, type DecideKeyChange, type EntryStore, type Key, type KeyEntry } from './entry.js'
@@ -9,8 +12,8 @@ import { Replacements } from './replacements.js'
 import { SessionStore } from './session-store.js'
 
 const MAX_ATTEMPTS = 100
-/** Deleting a key may take a round trip to other regions, so many are deleted at a time. */
-const DELETED_AT_ONCE = 128
+/** A deletion may take a round trip to other regions, so this many run in parallel. */
+const DELETE_BATCH_SIZE = 128
 
 export class Keys {
   readonly space: Keyspace
@@ -31,7 +34,7 @@ export class Keys {
     return this.space.isLock(name) ? this.space.locks : (this.#transaction ?? this.#sessions)
   }
 
-  /** For commands that give the value to the client, which may save it later. */
+  /** Reads a key for a command that returns the value to the client, which may later save a modified version. */
   read<R>(key: Key, reply: (entry: KeyEntry | undefined) => R): MaybePromise<R> {
     return andThen(this.#storeOf(key).find(key, 'read'), reply)
   }
@@ -40,7 +43,7 @@ export class Keys {
     return andThen(this.#storeOf(key).find(key, 'peek'), reply)
   }
 
-  /** An expiry that has passed deletes the key. */
+  /** Applies the change that `decide` returns, and retries on a conflict. An expiry in the past deletes the key. */
   change<R>(key: Key, decide: DecideKeyChange<R>, attempts = MAX_ATTEMPTS): MaybePromise<R> {
     if (attempts === 0)
       throw new SojournError('OVERLOADED', `other servers changed the key ${MAX_ATTEMPTS} times in a row`)
@@ -48,32 +51,35 @@ export class Keys {
     return andThen(store.find(key, 'change'), (entry) => {
       const [reply, change] = decide(entry)
       if (change === undefined) return reply
-      const isOver = change.kind !== 'delete' && change.ttlMs !== undefined && change.ttlMs <= 0
-      return andThen(store.apply(key, entry, isOver ? DELETE : change), (isMade) =>
-        isMade ? reply : this.change(key, decide, attempts - 1),
+      const isExpired = change.kind !== 'delete' && change.ttlMs !== undefined && change.ttlMs <= 0
+      return andThen(store.apply(key, entry, isExpired ? DELETE : change), (isApplied) =>
+        isApplied ? reply : this.change(key, decide, attempts - 1),
       )
     })
   }
 
-  /** Renews a key. This is no read, so a late write that follows stays late. */
+  /** Sets a key's expiry. This does not count as a read, so a late write after it is still dropped. */
   touch(key: Key, ttlMs: number): MaybePromise<KeyEntry | undefined> {
     return this.change(key, (entry) => [entry, entry && { kind: 'expire', ttlMs }])
   }
 
-  /** Renews a key and reads it. */
+  /** Sets a key's expiry, and reads the key. */
   async renew(key: Key, ttlMs: number): Promise<KeyEntry | undefined> {
     const found = await this.touch(key, ttlMs)
     return ttlMs > 0 ? this.read(key, (entry) => entry) : found
   }
 
-  /** Also ends a session that has not arrived here yet. Returns true if the key existed. */
+  /** Deletes a key, even if its session has not been replicated here yet. Returns true if the key existed. */
   async delete(key: Key): Promise<boolean> {
     const handle = handleIn(key.name)
     if (handle === undefined) return this.change(key, (entry) => [entry !== undefined, DELETE])
     return (await this.space.sessions.endHandle(handle, { reason: 'revoked' })).ended > 0
   }
 
-  /** Runs commands in which a deletion and a later write of a key are a replacement. No others may run meanwhile. */
+  /**
+   * Runs the commands of a transaction, in which deleting and then writing a key replaces its value. No other command
+   * of this connection may run meanwhile.
+   */
   async transact<R>(commands: () => Promise<R>): Promise<R> {
     const transaction = new Replacements(this.#sessions)
     this.#transaction = transaction
@@ -84,18 +90,18 @@ export class Keys {
     return result
   }
 
-  /** Returns the number of keys that existed. */
+  /** Deletes the keys, and returns how many of them existed. */
   async deleteAll(keys: readonly Key[]): Promise<number> {
     const left = [...new Map(keys.map((key) => [key.id, key])).values()]
     let deleted = 0
     while (left.length > 0) {
-      const existed = await Promise.all(left.splice(0, DELETED_AT_ONCE).map((key) => this.delete(key)))
+      const existed = await Promise.all(left.splice(0, DELETE_BATCH_SIZE).map((key) => this.delete(key)))
       deleted += existed.filter(Boolean).length
     }
     return deleted
   }
 
-  /** @param db undefined for all databases */
+  /** Deletes all keys of a database, or of all databases if `db` is undefined. */
   async flush(db: number | undefined): Promise<void> {
     await this.space.listing.flush(db)
     this.#sessions.forgetReads()

@@ -1,4 +1,7 @@
-/** The state that all connections of a server share, whatever their protocol. */
+/**
+ * Presents a region's sessions as the keys of a Redis or Memcached server (ADR 33). A server has one `Keyspace`, which
+ * holds the state that all its connections share, whatever their protocol.
+ */
 import { type Clock, type Random, readOptions, systemClock, systemRandom } from '@sojourn/core/internal'
 import { KEYSPACE_OPTIONS, type KeyspaceSettings } from '../options.js'
 import type { EntryStore } from './entry.js'
@@ -15,7 +18,7 @@ export interface KeyspaceOptions {
   readonly ask: AskKeyOwner
   /** The number of other regions. */
   readonly peers: () => number
-  /** Called for each late write. */
+  /** Called for each write that is dropped because it arrived after its key was deleted. */
   readonly dropped?: () => void
   readonly settings?: KeyspaceSettings
   readonly clock?: Clock
@@ -23,7 +26,7 @@ export interface KeyspaceOptions {
 }
 
 /**
- * Keys and values on the sessions of a region.
+ * Stores keys and values as the sessions of a region.
  * @example
  * const keyspace = new Keyspace({ sessions: replica, ask: (request) => answerAsOwner(replica, request), peers: () => 0 })
  */
@@ -67,7 +70,7 @@ export class Keyspace {
     this.isUnpooled = (name) => isUnpooled(name) || this.isMerged(name)
   }
 
-  /** The time by the clock that ends sessions. */
+  /** Returns the time on the clock by which sessions expire. */
   now(): number {
     return this.sessions.now?.() ?? this.clock.now()
   }

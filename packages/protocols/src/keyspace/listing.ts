@@ -1,10 +1,13 @@
-/** Lists keys. Their names contain session ids and are not stored, so each is listed by an alias: prefix and handle. */
+/**
+ * Lists keys for `SCAN`, `KEYS` and `FLUSHDB`. Key names contain session ids and are never stored, so each key is
+ * listed under an alias, made of its prefix and its session's handle.
+ */
 import { isHandle, type SessionApi, type StoredSession } from '@sojourn/core/internal'
 import type { KeyspaceSettings } from '../options.js'
 import type { Key } from './entry.js'
 import { type Bytes, bytesOf, type Label, type Stored } from './values.js'
 
-/** Only known prefixes are stored, because any other part of a name could be an id. */
+/** The default prefixes of session libraries. Only known prefixes are stored, as any other part could be an id. */
 const PREFIXES = [
   'sess:',
   'session:',
@@ -18,12 +21,12 @@ const PREFIXES = [
 
 const ALIAS = 'sojourn-handle-'
 const HANDLE_CHARS = 32
-/** A cursor is the beginning of the next handle, so every server can continue a scan. It fits a double. */
+/** A cursor is this many hex digits of the next handle, so any server can continue a scan. It fits into a double. */
 const CURSOR_CHARS = 12
 const MAX_PAUSED_SCANS = 8
 const MAX_PAGE_SESSIONS = 1_000
 
-/** The handle in an alias; undefined for other names. */
+/** Returns the handle in an alias, or undefined if the name is not an alias. */
 export const handleIn = (name: Bytes): string | undefined =>
   name.endsWith(ALIAS, name.length - HANDLE_CHARS) && isHandle(name.slice(-HANDLE_CHARS))
     ? name.slice(-HANDLE_CHARS)
@@ -43,7 +46,7 @@ interface Scan {
 export class Listing {
   readonly #sessions: SessionApi
   readonly #prefixes: readonly Bytes[]
-  /** By their cursor. Without them, each page would begin with the first session. */
+  /** Unfinished scans by their cursor. Without them, each page would have to start over from the first session. */
   readonly #paused = new Map<number, Scan>()
 
   constructor(sessions: SessionApi, { prefixes }: KeyspaceSettings) {
@@ -51,14 +54,14 @@ export class Listing {
     this.#prefixes = [...prefixes.map(bytesOf), ...PREFIXES].sort((a, b) => b.length - a.length)
   }
 
-  /** The fields by which the session of a key is listed. */
+  /** Returns the fields to store in a key's session, so that the key can be listed. */
   labelOf({ db, name }: Key): Label {
     const prefix = this.#prefixes.find((each) => name.startsWith(each))
     return prefix === undefined ? { $db: db } : { $db: db, prefix }
   }
 
   /**
-   * Lists the keys among the next `count` sessions. The first and the last cursor are 0.
+   * Lists the keys among the next `count` sessions. As in Redis, a scan starts and ends with the cursor 0.
    * @param db undefined for all databases
    */
   async page(db: number | undefined, cursor: number, count: number): Promise<{ cursor: number; keys: Listed[] }> {
@@ -89,7 +92,7 @@ export class Listing {
     } while (cursor !== 0)
   }
 
-  /** Ends the sessions of all keys. Those of native clients stay. */
+  /** Ends the sessions of all keys. Sessions that native clients created are kept. */
   async flush(db: number | undefined): Promise<void> {
     for await (const keys of this.pages(db))
       await Promise.all(keys.map(({ handle }) => this.#sessions.endHandle(handle, { reason: 'revoked' })))
@@ -107,7 +110,7 @@ export class Listing {
   }
 
   #abandon(cursor: number): void {
-    // It fails only if its shard is gone, and then nothing is left to release.
+    // Closing the iterator fails only if its shard is gone, and then there is nothing to release.
     this.#paused
       .get(cursor)
       ?.sessions.return?.()

@@ -1,11 +1,11 @@
-/** The locks of one shard, in memory. */
+/** The lock keys of one shard. They live only in the memory of the shard's owner, and change by compare-and-swap. */
 import type { KeyEntry } from './entry.js'
 import type { Bytes } from './values.js'
 
 export type Lock = KeyEntry & { readonly value: Bytes }
 
 export interface LockSwap {
-  /** The version that the lock must have; undefined if it must be free. */
+  /** The version that the lock must have, or undefined if it must be free. */
   readonly expected: string | undefined
   readonly next: Pick<Lock, 'value' | 'flags' | 'ttlMs'> | undefined
   readonly maxLocks: number

@@ -1,4 +1,7 @@
-/** Keys that are locks. PHP sets and deletes one in each request; as a session, each would leave a tombstone. */
+/**
+ * The store for keys that match `keyspace.locks`, which are kept in the memory of the shard's owner. PHP sets and
+ * deletes a lock in every request, and as a session each one would leave a tombstone.
+ */
 import { SojournError, sessionKey } from '@sojourn/core/internal'
 import { type EntryStore, FOREVER, type KeyChange, type KeyEntry } from './entry.js'
 import type { AskKeyOwner } from './owners.js'
@@ -6,6 +9,7 @@ import type { AskKeyOwner } from './owners.js'
 const MAX_LOCK_BYTES = 256
 const MAX_LOCK_MS = 300_000
 
+/** Returns the lock that results from a change, or undefined if the change releases it. */
 const nextLock = (entry: KeyEntry | undefined, change: KeyChange) => {
   if (change.kind === 'delete') return undefined
   const { value, flags } = change.kind === 'expire' ? entry! : change

@@ -1,9 +1,12 @@
-/** Requests that only the server that runs a shard can answer, and that the session API lacks. */
+/**
+ * Keyspace requests that the session API cannot express, and that go to the process that runs the shard: inspecting a
+ * session by its handle, and reading or swapping a lock.
+ */
 import { type SessionKey, SojournError } from '@sojourn/core/internal'
 import type { Inspection } from '@sojourn/wire'
 import { type Lock, type LockSwap, LockTable } from './lock-table.js'
 
-/** Sent as JSON. A handle is a hash, so no key leaves the server. */
+/** Requests are sent as JSON. A handle is a hash, so no key name leaves the server. */
 export type OwnerRequest = { readonly handle: SessionKey } & (
   | { readonly call: 'inspect'; readonly pointers?: readonly string[] }
   | { readonly call: 'lock' }
@@ -16,7 +19,7 @@ interface Answers {
   readonly swap: ReturnType<LockTable['swap']>
 }
 
-/** Takes a request to the shard of its handle. */
+/** Sends a request to the owner of the shard that contains its handle. */
 export type AskKeyOwner = <R extends OwnerRequest>(request: R) => Promise<Answers[R['call']]>
 
 interface Shard {
@@ -24,7 +27,7 @@ interface Shard {
   inspect(handle: SessionKey, pointers?: readonly string[]): Promise<Inspection>
 }
 
-/** A shard that moves to another server leaves its locks behind. */
+/** Locks are not transferred: a shard that moves to another server starts without any. */
 const tables = new WeakMap<Shard, LockTable>()
 
 /**

@@ -1,32 +1,35 @@
-/** The last read of each unpooled key on each connection. Only for these is it known which read a write is based on. */
+/**
+ * Remembers each connection's last read of a key, so that a later write can be merged against it, or dropped if the key
+ * was deleted in between. This works only for unpooled keys, whose apps save a session on the connection that read it.
+ */
 import type { Clock, Data } from '@sojourn/core/internal'
 import type { KeyspaceSettings } from '../options.js'
 
 export interface KeyRead {
-  /** The session that was read. */
+  /** The handle of the session that was read. */
   readonly handle: string
-  /** The base of a merge. The next write uses it up. */
+  /** The fields as they were read, which are the base of a merge. The next write clears them. */
   fields: Data | undefined
-  /** Monotonic. */
+  /** The monotonic time of the read. */
   readonly at: number
   readonly bytes: number
   readonly id: string
   readonly reader: Reader
 }
 
-/** The reads of a connection, by the id of the key. */
+/** The reads of one connection, by key id. */
 export type Reader = Map<string, KeyRead>
 
-/** Estimates of memory. Fields take a multiple of their text. */
+/** Memory estimates: a fixed overhead for each read, and a multiple of the text size for its parsed fields. */
 const READ_BYTES = 384
 const FIELDS_FACTOR = 4
-/** Evicting in bulk keeps the cost per read constant. */
+/** Eviction shrinks the reads to this share of the limit. Doing it in bulk keeps the cost per read constant. */
 const KEPT_SHARE = 0.9
 
 export class KeyReads {
   readonly #settings: KeyspaceSettings
   readonly #clock: Clock
-  /** The oldest first. */
+  /** The reads of all connections, oldest first. */
   readonly #all = new Set<KeyRead>()
   #bytes = 0
   #evicted = 0
@@ -40,7 +43,7 @@ export class KeyReads {
     return { readBytes: this.#bytes, evictedReads: this.#evicted }
   }
 
-  /** Reads before this monotonic time no longer count. */
+  /** Reads before this monotonic time have expired. */
   get #since(): number {
     return this.#clock.monotonic() - this.#settings.readWindow
   }
@@ -61,13 +64,13 @@ export class KeyReads {
     return read && read.at >= this.#since ? read : undefined
   }
 
-  /** Notes that a connection has learnt which session a key has now, if any. */
+  /** Records that the connection has seen the key's current session, if any. Forgets its read of another session. */
   learn(reader: Reader, id: string, handle: string | undefined): void {
     const read = reader.get(id)
     if (read?.handle !== handle) this.forget(read)
   }
 
-  /** Forgets the reads that are too old, and further ones until the rest fits. */
+  /** Forgets expired reads, and then the oldest ones until the rest fits into `maxBytes`. */
   sweep(maxBytes = this.#settings.maxReadBytes): void {
     const since = this.#since
     for (const read of this.#all) {

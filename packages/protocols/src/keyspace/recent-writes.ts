@@ -1,8 +1,10 @@
-/** The sessions that a connection has changed last, for `WAIT`. */
+/**
+ * Implements Redis's `WAIT`: remembers the sessions that a connection changed last, and waits for their replication.
+ */
 import { isSojournError, sessionKey, type WriteOptions } from '@sojourn/core/internal'
 import type { Keyspace } from './keyspace.js'
 
-/** Regions acknowledge the commits of a shard in order, so the last ones also cover earlier ones of their shards. */
+/** Regions acknowledge a shard's commits in order, so the latest writes also cover earlier ones in the same shards. */
 const MAX_WRITES = 128
 
 export class RecentWrites {
@@ -18,13 +20,13 @@ export class RecentWrites {
     this.#ring[this.#count++ % MAX_WRITES] = id
   }
 
-  /** Waits until a number of other regions hold the writes. Returns that number, or a lower one after the timeout. */
+  /** Waits until `peers` other regions have the writes. Returns that number, or a lower one after the timeout. */
   async confirm(peers: number, timeoutMs: number): Promise<number> {
     const { sessions, generations } = this.#space
     const options: WriteOptions = { write: peers + 1, timeout: `${timeoutMs}ms` }
-    const holders = [...new Set(this.#ring)].map(async (id) => {
+    const peerCounts = [...new Set(this.#ring)].map(async (id) => {
       try {
-        // A call that changes nothing waits for the last commit of its session.
+        // A call that changes nothing still waits for the quorum of its session's last commit.
         if (await generations.hasEnded(sessionKey(id))) await sessions.end(id, options)
         else await sessions.update(id, {}, { ...options, touch: false })
       } catch (error) {
@@ -33,6 +35,6 @@ export class RecentWrites {
       }
       return peers
     })
-    return Math.min(peers, ...(await Promise.all(holders)))
+    return Math.min(peers, ...(await Promise.all(peerCounts)))
   }
 }

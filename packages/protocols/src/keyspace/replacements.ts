@@ -1,4 +1,7 @@
-/** Holds back the deletions of a transaction, so that a later write in it replaces the value and keeps the session. */
+/**
+ * Defers the deletions of a Redis transaction. If the transaction then writes the key again, that replaces the value
+ * and keeps the session, instead of counting as a logout.
+ */
 import { andThen, type MaybePromise } from '@sojourn/core/internal'
 import { type EntryStore, FOREVER, type Key, type KeyChange, type KeyEntry, type Purpose } from './entry.js'
 
@@ -10,7 +13,7 @@ export class Replacements implements EntryStore {
     this.#store = store
   }
 
-  /** The keys whose deletion no write has followed. */
+  /** The deleted keys that were not written again. The caller deletes them when the transaction ends. */
   get deleted(): Key[] {
     return [...this.#deleted.values()]
   }
@@ -26,7 +29,7 @@ export class Replacements implements EntryStore {
     }
     if (!this.#deleted.has(key.id)) return this.#store.apply(key, entry, change)
     const whole = { ...change, ttlMs: change.ttlMs ?? FOREVER, isWhole: true }
-    const made = andThen(this.#store.find(key, 'change'), (old) => this.#store.apply(key, old, whole))
-    return andThen(made, (isMade) => isMade && this.#deleted.delete(key.id))
+    const applied = andThen(this.#store.find(key, 'change'), (old) => this.#store.apply(key, old, whole))
+    return andThen(applied, (isApplied) => isApplied && this.#deleted.delete(key.id))
   }
 }

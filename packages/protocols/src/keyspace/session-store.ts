@@ -1,4 +1,8 @@
-/** The keys that are sessions, as one connection reads and writes them. */
+/**
+ * Stores ordinary keys as sessions, for one connection. It translates a command's change into session calls, merges a
+ * write against the connection's last read, and drops late writes. A write is late if the session that its request read
+ * has since been deleted, so applying it would undo a logout.
+ */
 import {
   andThen,
   attempt,
@@ -26,12 +30,13 @@ import type { Reader } from './reads.js'
 import type { RecentWrites } from './recent-writes.js'
 import { type Bytes, type Hash, type Stored, toStored, valueIn } from './values.js'
 
-/** Aborts an update. It never leaves this file. */
+/** Thrown to abort an update, and always caught within this file. */
 const OUTDATED = new Error('another server has changed the key')
 
 /**
- * A base with which both fields of an item count as changed. Flags say how to decode a value, so between regions they
- * must win or lose with it. A field that does change keeps its base, or the write would be reported as a conflict.
+ * Returns a merge base against which both `value` and `flags` count as changed. Flags say how to decode the value, so
+ * between regions the two must win or lose together. A field that really changed keeps its base, or the write would be
+ * reported as a conflict.
  */
 const baseOfItem = (read: Stored, next: Stored) => ({
   ...read,
@@ -39,7 +44,7 @@ const baseOfItem = (read: Stored, next: Stored) => ({
   value: sameValue(read.value, next.value) ? null : read.value,
 })
 
-/** Computes its parts on demand, because most commands need one of them. */
+/** An entry that computes its properties on demand, because most commands need only one of them. */
 class SessionEntry implements KeyEntry {
   readonly session: KeySession
   readonly handle: string
@@ -59,7 +64,7 @@ class SessionEntry implements KeyEntry {
     return this.session.data.flags
   }
 
-  /** A renewal adds the touch granularity to the deadline, but clients never expect more than they asked for. */
+  /** Capped at the idle timeout: a renewal adds the touch granularity, but clients expect at most what they set. */
   get ttlMs(): number {
     const { idleTimeoutMs = FOREVER, livesForMs = FOREVER } = this.session
     return idleTimeoutMs >= this.#maxLifetimeMs ? FOREVER : Math.max(1, Math.round(Math.min(idleTimeoutMs, livesForMs)))
@@ -70,7 +75,7 @@ class SessionEntry implements KeyEntry {
   }
 }
 
-/** Changes objects in place, so that concurrent edits of their other fields stay. */
+/** Makes `draft` equal to `next`. Nested objects are edited in place, so that concurrent edits of them still merge. */
 const overwrite = (draft: Record<string, unknown>, next: Record<string, unknown>): void => {
   for (const name of Object.keys(draft)) if (!Object.hasOwn(next, name)) delete draft[name]
   for (const [name, value] of Object.entries(next)) {
@@ -109,7 +114,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
     const { handle, fields } = read
     read.fields = undefined
     if (handle === entry?.handle) return this.#set(key, entry, change, change.isWhole ? undefined : fields)
-    // The request has read another session. If that was deleted, the write is late.
+    // The connection read a different session of this key. If that one was deleted, the write is late.
     return andThen(change.kind === 'save' && generations.wasDeleted(handle), (isLate) => {
       if (isLate) return this.#drop()
       reads.learn(this.#reader, key.id, undefined)
@@ -132,9 +137,9 @@ export class SessionStore implements EntryStore<SessionEntry> {
     })
   }
 
-  /** @param base the fields that the request has read */
+  /** @param base the fields as the request read them */
   #set(key: Key, entry: SessionEntry | undefined, write: KeyWrite, base: Data | undefined): MaybePromise<boolean> {
-    // Several libraries save in every request, even if nothing has changed.
+    // Several libraries save on every request, even if nothing has changed. That needs only a renewal.
     const isSame = write.kind === 'save' && entry?.value === write.value && (entry.flags ?? 0) === (write.flags ?? 0)
     if (isSame && write.ttlMs !== undefined)
       return andThen(this.#renew(entry, write.ttlMs), (isLive) => isLive || this.#dropIfDeleted(entry))
@@ -143,7 +148,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
 
   #renew({ session }: SessionEntry, ttlMs: number): MaybePromise<boolean> {
     const touched = this.#space.sessions.touchNow(session.id, { idleTimeout: this.#idleTimeout(ttlMs) })
-    return andThen(touched, (renewed) => renewed !== undefined && this.#wrote(renewed))
+    return andThen(touched, (renewed) => renewed !== undefined && this.#recordWrite(renewed))
   }
 
   async #delete(key: Key, entry: SessionEntry | undefined): Promise<boolean> {
@@ -153,18 +158,18 @@ export class SessionStore implements EntryStore<SessionEntry> {
     return wasLive || entry === undefined
   }
 
-  /** The client is told that the write succeeded, as if it had arrived just before the logout. */
+  /** Drops a late write. The client still sees success, as if the write had arrived just before the logout. */
   #drop(): true {
     this.#space.dropped()
     return true
   }
 
-  /** For a session that vanished during a write. If it has only expired, the write is repeated. */
+  /** Handles a session that vanished during a write. If it merely expired, returns false so the write is retried. */
   async #dropIfDeleted({ handle }: KeyEntry): Promise<boolean> {
     return (await this.#space.generations.wasDeleted(handle)) && this.#drop()
   }
 
-  #wrote({ id }: KeySession): true {
+  #recordWrite({ id }: KeySession): true {
     this.#writes.add(id)
     return true
   }
@@ -177,12 +182,12 @@ export class SessionStore implements EntryStore<SessionEntry> {
     isMerged: boolean,
   ): MaybePromise<boolean> {
     const next = toStored(write, this.#space.listing.labelOf(key), isMerged)
-    const made = attempt<KeySession | boolean>(() =>
+    const written = attempt<KeySession | boolean>(() =>
       entry === undefined ? this.#create(key, next, write) : this.#replace(entry.session, next, write, base),
     )
-    const done = (result: KeySession | boolean) => (typeof result === 'boolean' ? result : this.#wrote(result))
-    if (!(made instanceof Promise)) return done(made)
-    return made.then(done, async (error: unknown) => {
+    const done = (result: KeySession | boolean) => (typeof result === 'boolean' ? result : this.#recordWrite(result))
+    if (!(written instanceof Promise)) return done(written)
+    return written.then(done, async (error: unknown) => {
       if (error === OUTDATED) return false
       if (isSojournError(error, 'SESSION_NOT_FOUND')) return write.kind === 'save' && this.#dropIfDeleted(entry!)
       const mayFitWhole = isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA')
@@ -194,7 +199,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
   async #create(key: Key, next: Stored, { kind, ttlMs = FOREVER }: KeyWrite): Promise<boolean> {
     const created = await this.#space.generations.create(key, next, this.#idleTimeout(ttlMs))
     if (created === 'live') return false
-    if (created !== 'ended') return this.#wrote(created)
+    if (created !== 'ended') return this.#recordWrite(created)
     if (kind === 'save') return this.#drop()
     throw new SojournError('SESSION_EXISTS', 'the key was deleted, and cannot be used again (keyspace.final)')
   }
@@ -224,7 +229,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
     return sessions.update(id, swap, { touch, idleTimeout })
   }
 
-  /** The longest timeout marks a key without an expiry. Short ones have a unit, or the store would warn of them. */
+  /** The maximum lifetime stands for a key without expiry. Short timeouts get a unit, or the store would warn. */
   #idleTimeout(ttlMs: number): Duration {
     const { maxLifetimeMs } = this.#space
     const ms = ttlMs === FOREVER ? maxLifetimeMs : Math.min(ttlMs, maxLifetimeMs - 1)

@@ -1,26 +1,28 @@
-/** Converts between the values of keys and the data of sessions. */
+/** Converts between the value of a Redis or Memcached key and the data of the session that stores it. */
 import type { Data, Value } from '@sojourn/core/internal'
 import { fieldsIn, fromField, PARSED_LEAVES, TEXT_LEAVES, toField, withFields } from './json-fields.js'
 
-/** A string with one character for each byte (Latin-1). Unlike buffers, such strings compare and serve as map keys. */
+/**
+ * A binary string with one character per byte (Latin-1). Unlike buffers, these compare by value and work as map keys.
+ */
 export type Bytes = string
 export type Hash = ReadonlyMap<Bytes, Bytes>
 
 export interface KeyItem {
   readonly value: Bytes | Hash
-  /** The number that Memcached's clients store with a value. */
+  /** The opaque number that Memcached clients store with a value. */
   readonly flags?: number | undefined
 }
 
-/** The data of a key's session: see SPEC.md. */
+/** The data of a key's session. SPEC.md specifies this format. */
 export type Stored = {
-  /** Also tells the sessions of keys from those of native clients. */
+  /** The database number. Its presence also distinguishes keys from the sessions of native clients. */
   readonly $db?: number
   readonly prefix?: Bytes
   readonly flags?: number
   /** The bytes of the last write. */
   readonly value?: Value
-  /** For a key in `keyspace.merge`. Where they differ from `value`, they count. */
+  /** The mergeable fields of a key in `keyspace.merge`. They take precedence where they differ from `value`. */
   readonly fields?: Data
   /** Earlier versions wrote this in place of `fields`. */
   readonly json?: Data
@@ -35,13 +37,13 @@ const toRegister = (bytes: Bytes): Value => (isAscii(bytes) ? bytes : Buffer.fro
 const fromRegister = (value: Value): Bytes =>
   value instanceof Uint8Array ? Buffer.from(value).toString('latin1') : bytesOf(String(value))
 
-/** Undefined unless the bytes are UTF-8, which JSON requires. */
+/** Returns undefined unless the bytes are valid UTF-8, which JSON requires. */
 const strictTextOf = (bytes: Bytes): string | undefined => {
   const text = textOf(bytes)
   return bytesOf(text) === bytes ? text : undefined
 }
 
-/** The fields for `SCAN`. */
+/** The stored fields that `SCAN` needs to list a key. */
 export type Label = Pick<Stored, 'prefix'> & { readonly $db: number }
 
 export const toStored = ({ value, flags }: KeyItem, label: Label, isMerged: boolean): Stored => {
@@ -49,7 +51,7 @@ export const toStored = ({ value, flags }: KeyItem, label: Label, isMerged: bool
   if (typeof value !== 'string')
     return { ...label, hash: Object.fromEntries([...value].map(([name, each]) => [toField(name), toRegister(each)])) }
   const fields = isMerged ? fieldsIn(strictTextOf(value) ?? '') : undefined
-  // Field by field, because copying objects into each other is several times slower.
+  // Assigned field by field, because spreading objects is several times slower.
   const stored: { -readonly [name in keyof Stored]: Stored[name] } = { value: toRegister(value), $db }
   if (prefix !== undefined) stored.prefix = prefix
   if (fields) stored.fields = fields
@@ -67,10 +69,10 @@ const decode = ({ value, fields, json, hash }: Stored): Bytes | Hash => {
   return text ? bytesOf(withFields(text, merged, fields ? TEXT_LEAVES : PARSED_LEAVES)) : bytes
 }
 
-/** Lives as long as the store caches the data. */
+/** Caches decoded values for as long as the store caches their data objects. */
 const decoded = new WeakMap<Stored, Bytes | Hash>()
 
-/** The bytes of the last write, unless a merge has changed them. */
+/** Returns a key's value: the bytes of the last write, with any merged fields applied. */
 export const valueIn = (stored: Stored): Bytes | Hash => {
   if (typeof stored.value === 'string' && !(stored.fields ?? stored.json ?? stored.hash)) return bytesOf(stored.value)
   if (!decoded.has(stored)) decoded.set(stored, decode(stored))

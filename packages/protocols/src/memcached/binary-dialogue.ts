@@ -1,4 +1,7 @@
-/** Turns the packets of Memcached's binary protocol into requests. */
+/**
+ * Parses the packets of Memcached's binary protocol into requests, and encodes their responses. The commands themselves
+ * are in `binary.ts`.
+ */
 import { messageOf, SojournError } from '@sojourn/core/internal'
 import { answered, type Caller, checkCommandSize, type Dialogue, type Request } from '../dialogue.js'
 import type { Input } from '../input.js'
@@ -15,14 +18,14 @@ interface Header {
   readonly keyBytes: number
   readonly extraBytes: number
   readonly bodyBytes: number
-  /** The client finds its request by it. */
+  /** Echoed in the response, so that the client can match it to its request. */
   readonly opaque: number
   readonly cas: bigint
 }
 
-/** The part of a body before its value. */
-interface Front extends Pick<Packet, 'extras' | 'name'> {
-  /** The key without its token, if the operation takes a key. */
+/** The part of a packet's body that precedes the value: the extras and the key. */
+interface BodyPrefix extends Pick<Packet, 'extras' | 'name'> {
+  /** The key without its token prefix, if the operation takes a key. */
   readonly bareName: Bytes | undefined
 }
 
@@ -71,7 +74,7 @@ const failureOf = (error: SojournError | undefined): Response => {
   return { ...(STATUS_BY_CODE[error.code] ?? FAILURES.INTERNAL), value }
 }
 
-const fits = ({ extraBytes, name, hasValue }: BinaryOperation, header: Header): boolean =>
+const isWellFormed = ({ extraBytes, name, hasValue }: BinaryOperation, header: Header): boolean =>
   extraBytes.includes(header.extraBytes) &&
   (name === 'any' || header.keyBytes > 0 === (name === 'key')) &&
   (hasValue || header.bodyBytes === header.extraBytes + header.keyBytes)
@@ -79,10 +82,10 @@ const fits = ({ extraBytes, name, hasValue }: BinaryOperation, header: Header): 
 export class BinaryDialogue implements Dialogue {
   readonly #caller: Caller
   readonly #withoutToken: (name: Bytes) => Bytes
-  /** That of the packet whose body is incomplete. */
+  /** The header of the packet whose body has not fully arrived. */
   #header: Header | undefined
-  #front: Front | undefined
-  /** The request that an error answers. */
+  #bodyPrefix: BodyPrefix | undefined
+  /** The request that the next error response refers to. */
   #failing = { opcode: 0, opaque: 0 }
 
   constructor(caller: Caller) {
@@ -95,7 +98,7 @@ export class BinaryDialogue implements Dialogue {
   }
 
   get heldBytes(): number {
-    return this.#front?.name.length ?? 0
+    return this.#bodyPrefix?.name.length ?? 0
   }
 
   printError(error: SojournError | undefined): Bytes {
@@ -110,23 +113,25 @@ export class BinaryDialogue implements Dialogue {
       checkCommandSize(HEADER_BYTES + this.#header.extraBytes + this.#header.keyBytes, this.#caller)
     }
     const header = this.#header
-    this.#front ??= this.#takeFront(header, input)
-    const front = this.#front
-    const value = front && input.bytes(header.bodyBytes - header.extraBytes - header.keyBytes)
-    if (front === undefined || value === undefined) return undefined
-    this.#header = this.#front = undefined
+    this.#bodyPrefix ??= this.#takeBodyPrefix(header, input)
+    const prefix = this.#bodyPrefix
+    const value = prefix && input.bytes(header.bodyBytes - header.extraBytes - header.keyBytes)
+    if (prefix === undefined || value === undefined) return undefined
+    this.#header = this.#bodyPrefix = undefined
     const operation = OPERATIONS.get(header.opcode)
     if (operation === undefined) return answered('unknown', print(header, FAILURES.UNKNOWN))
-    if (!fits(operation, header)) return answered(operation.label, print(header, FAILURES.INVALID))
+    if (!isWellFormed(operation, header)) return answered(operation.label, print(header, FAILURES.INVALID))
     try {
-      return this.#request(header, operation, front, value)
+      return this.#request(header, operation, prefix, value)
     } catch (error) {
       return answered(operation.label, this.#failed(header, error))
     }
   }
 
-  /** A token in the key raises the limit for the value. @throws TOKEN_REFUSED, FRAME_TOO_LARGE */
-  #takeFront({ opcode, extraBytes, keyBytes, bodyBytes }: Header, input: Input): Front | undefined {
+  /**
+   * Reads the key before the value, because a token in it raises the size limit. @throws TOKEN_REFUSED, FRAME_TOO_LARGE
+   */
+  #takeBodyPrefix({ opcode, extraBytes, keyBytes, bodyBytes }: Header, input: Input): BodyPrefix | undefined {
     if (input.length < extraBytes + keyBytes) return undefined
     const [extras, name] = [Buffer.from(input.bytes(extraBytes)!, 'latin1'), input.bytes(keyBytes)!]
     const bareName = OPERATIONS.get(opcode)?.name === 'key' ? this.#withoutToken(name) : undefined
@@ -134,8 +139,8 @@ export class BinaryDialogue implements Dialogue {
     return { extras, name, bareName }
   }
 
-  #request(header: Header, operation: BinaryOperation, { extras, name, bareName }: Front, value: Bytes): Request {
-    const { label, scope, unsaid } = operation
+  #request(header: Header, operation: BinaryOperation, { extras, name, bareName }: BodyPrefix, value: Bytes): Request {
+    const { label, scope, quietStatus } = operation
     const caller = this.#caller
     if (scope) caller.need(scope)
     const keys = bareName === undefined ? [] : [keyNamed(bareName)]
@@ -150,7 +155,7 @@ export class BinaryDialogue implements Dialogue {
         })
         return [responses]
           .flat()
-          .map((each) => ((each.status ?? 0) === unsaid ? '' : print(header, each)))
+          .map((each) => ((each.status ?? 0) === quietStatus ? '' : print(header, each)))
           .join('')
       } catch (error) {
         return this.#failed(header, error)

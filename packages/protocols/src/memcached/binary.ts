@@ -1,4 +1,4 @@
-/** The commands of Memcached's binary protocol. */
+/** Implements the commands of Memcached's binary protocol on the keyspace. `OPERATIONS` maps opcodes to them. */
 import type { MaybePromise } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
 import { DELETE } from '../keyspace/entry.js'
@@ -21,7 +21,7 @@ import {
 
 export interface Packet extends Pick<MemcachedCall, 'key' | 'keys' | 'caller' | 'value'> {
   readonly extras: Buffer
-  /** The key as it was sent. */
+  /** The key as the client sent it, including any token prefix. */
   readonly name: Bytes
   readonly cas: bigint | undefined
 }
@@ -35,16 +35,16 @@ export interface Response {
 }
 
 export interface BinaryOperation {
-  /** For metrics: the name of the like text command. */
+  /** The label for metrics, which is the name of the equivalent text command. */
   readonly label: string
   /** Undefined if the command is allowed before authentication. */
   readonly scope: TokenScope | undefined
   readonly extraBytes: readonly number[]
-  /** The packet's bytes in the place of the key. */
+  /** What the packet's key field must contain: a key, nothing, or arbitrary bytes. */
   readonly name: 'key' | 'none' | 'any'
   readonly hasValue?: boolean
-  /** The status that a quiet command does not send. */
-  readonly unsaid?: number
+  /** For a quiet command, the status whose response is suppressed. */
+  readonly quietStatus?: number
   run(packet: Packet): MaybePromise<Response | readonly Response[]>
 }
 
@@ -60,7 +60,7 @@ export const FAILURES = {
   INTERNAL: { status: 0x84, value: 'internal error; see the log of the server' },
 } as const
 
-/** As the expiry of an increment: the counter is not created. */
+/** An increment with this expiry does not create a missing counter. */
 const NO_INITIAL = 0xffff_ffff
 
 const bigEndian = (number: number | bigint, bytes: number): Bytes =>
@@ -161,22 +161,22 @@ const quit = ({ caller }: Packet) => {
 const stats = async ({ caller, name: group }: Packet) =>
   group === '' ? [...(await statsOf(caller)).map(([name, value]) => ({ name, value })), {}] : FAILURES.NOT_FOUND
 
-/** SASL's PLAIN: two names and the password, with a zero byte between them. */
+/** SASL PLAIN sends two names and the password, separated by zero bytes. The password is the token. */
 const authenticate = ({ caller, name, value }: Packet) => {
   if (name !== 'PLAIN') return FAILURES.AUTH
   caller.authenticate(value.slice(value.lastIndexOf('\0') + 1))
   return { value: 'Authenticated' }
 }
 
-/** A command, and its quiet form. */
+/** Returns the table entries for a command and its quiet variant. */
 const pair = (
   opcode: number,
   quietOpcode: number,
   operation: BinaryOperation,
-  unsaid = 0,
+  quietStatus = 0,
 ): [number, BinaryOperation][] => [
   [opcode, operation],
-  [quietOpcode, { ...operation, unsaid }],
+  [quietOpcode, { ...operation, quietStatus }],
 ]
 
 const MISS = FAILURES.NOT_FOUND.status

@@ -1,4 +1,6 @@
-/** Chooses between Memcached's text and binary protocols, by the first byte of a connection. */
+/**
+ * The Memcached protocol of a listener. It detects text or binary from a connection's first byte, and delegates to it.
+ */
 import type { SojournError } from '@sojourn/core/internal'
 import type { Caller, Dialogue, Request } from '../dialogue.js'
 import type { Input } from '../input.js'
@@ -7,34 +9,34 @@ import { BinaryDialogue, REQUEST_MAGIC } from './binary-dialogue.js'
 import { TextDialogue } from './text-dialogue.js'
 
 /**
- * The text, meta and binary protocols.
+ * Speaks Memcached's text, meta and binary protocols.
  * @example new ProtocolListener({ name: 'memcached', dialogue: MemcachedDialogue, keyspace, tokens })
  */
 export class MemcachedDialogue implements Dialogue {
   readonly #caller: Caller
-  #spoken: Dialogue
+  #delegate: Dialogue
   #isChosen = false
 
   constructor(caller: Caller) {
     this.#caller = caller
-    this.#spoken = new TextDialogue(caller)
+    this.#delegate = new TextDialogue(caller)
   }
 
   get isPartial(): boolean {
-    return this.#spoken.isPartial
+    return this.#delegate.isPartial
   }
 
   get heldBytes(): number {
-    return this.#spoken.heldBytes
+    return this.#delegate.heldBytes
   }
 
   printError(error: SojournError | undefined): Bytes {
-    return this.#spoken.printError(error)
+    return this.#delegate.printError(error)
   }
 
   next(input: Input): Request | undefined {
-    if (!this.#isChosen && input.first === REQUEST_MAGIC) this.#spoken = new BinaryDialogue(this.#caller)
+    if (!this.#isChosen && input.first === REQUEST_MAGIC) this.#delegate = new BinaryDialogue(this.#caller)
     this.#isChosen ||= input.length > 0
-    return this.#spoken.next(input)
+    return this.#delegate.next(input)
   }
 }

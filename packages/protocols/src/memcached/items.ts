@@ -1,4 +1,6 @@
-/** The operations that Memcached's text and meta commands share. */
+/**
+ * The types and operations that Memcached's text, meta and binary commands share: expiries, CAS, storing and counters.
+ */
 import { hash } from 'node:crypto'
 import { type MaybePromise, SojournError, VERSION } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
@@ -8,10 +10,10 @@ import type { Keys } from '../keyspace/keys.js'
 import type { Bytes } from '../keyspace/values.js'
 
 export interface MemcachedCall {
-  /** Without the name and `noreply`. */
+  /** The arguments, without the command name and `noreply`. */
   readonly args: readonly Bytes[]
   readonly value: Bytes
-  /** The keys among the arguments, and the first of them. */
+  /** `all` has the keys among the arguments, and `key` is the first of them. */
   readonly all: readonly Key[]
   readonly key: Key
   readonly keys: Keys
@@ -24,23 +26,23 @@ export interface MemcachedCommand {
   readonly arity: readonly [least: number, most: number]
   /** The slice of the arguments that are keys. */
   readonly range: readonly [start: number, end?: number]
-  /** The argument with the length of the value, if one follows. */
+  /** The index of the argument that gives the value's length, if a value follows the line. */
   readonly lengthAt?: number
   readonly takesNoreply?: boolean
-  /** Returns the reply without its last line end; undefined for none. */
+  /** Returns the reply without its final line ending, or undefined to send none. */
   run(call: MemcachedCall): MaybePromise<Bytes | undefined>
 }
 
 export type MemcachedCommands = { readonly [name: string]: MemcachedCommand }
 
-/** Clients choose their commands by it. */
+/** The version that the server reports. Clients use it to decide which commands to send. */
 export const MEMCACHED_VERSION = '1.6.0'
 export const ANY = Number.POSITIVE_INFINITY
-/** Larger expiries are Unix times. */
+/** Memcached treats larger expiries as Unix timestamps. */
 const MAX_RELATIVE_SECONDS = 30 * 86_400
 export const BAD_FORMAT = 'bad command line format'
 
-/** Fails in the words of Memcached. */
+/** Fails the command with Memcached's own error text. */
 export const refuse = (text: string): never => {
   throw new SojournError('COMMAND_REFUSED', text)
 }
@@ -59,7 +61,7 @@ export const ttlIn = ({ space }: Keys, text: Bytes, otherwise = BAD_FORMAT): num
 export const stringOf = ({ value }: KeyEntry): Bytes =>
   typeof value === 'string' ? value : refuse('the key holds a Redis hash')
 
-/** A hash of the content, so it is the same in every region. It is positive, and fits a double. */
+/** The CAS value is a hash of the content, so it is the same in every region. It is positive, and fits a double. */
 export const casOf = (entry: KeyEntry): bigint =>
   BigInt(`0x1${hash('sha256', `${entry.handle} ${entry.flags ?? 0} ${stringOf(entry)}`).slice(0, 13)}`)
 
@@ -67,8 +69,8 @@ export const retrieve = (keys: Keys, key: Key, ttlMs: number | undefined): Maybe
   ttlMs === undefined ? keys.read(key, (entry) => entry) : keys.renew(key, ttlMs)
 
 /**
- * Also returns the item that was written, if any. It has the command's own value, even if another server has changed
- * the key since: its CAS value must not match a value that the client has never seen.
+ * Changes a key, and also returns the written item, if any. That item has the command's own value even if another
+ * server has changed the key since, because its CAS must not match a value that the client has never seen.
  */
 export const writeItem = async <R>(
   keys: Keys,

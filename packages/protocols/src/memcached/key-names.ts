@@ -1,4 +1,7 @@
-/** The keys of a Memcached client. Not all session libraries can authenticate, but all can put a prefix before keys. */
+/**
+ * Parses Memcached key names. A key may begin with `token=…@` to authenticate the connection, because some session
+ * libraries cannot log in, but all of them can prefix their keys.
+ */
 import type { Caller } from '../dialogue.js'
 import { detached } from '../input.js'
 import { type Key, keyOf } from '../keyspace/entry.js'
@@ -8,7 +11,7 @@ import { BAD_FORMAT, refuse } from './items.js'
 const MAX_KEY_BYTES = 250
 const TOKEN_PREFIX = /^token=([^@]*)@/
 
-/** Returns a function that removes the token from a name, if there is one, and authenticates the caller with it. */
+/** Returns a function that strips the token prefix from a name, if any, and authenticates the caller with it. */
 export const tokenRemover = (caller: Caller): ((name: Bytes) => Bytes) => {
   let last: Bytes | undefined
   return (name) => {

@@ -1,4 +1,4 @@
-/** The commands of Memcached's meta protocol. */
+/** Implements Memcached's meta commands (`mg`, `ms`, `md`, `ma` and `mn`), whose options are single-letter flags. */
 import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
@@ -24,10 +24,10 @@ const MODES = new Map<string, Mode>(
 )
 const SIGNS = new Map(Object.entries({ I: 1n, '+': 1n, D: -1n, '-': -1n }))
 const CODES = { STORED: 'HD', NOT_STORED: 'NS', EXISTS: 'EX', NOT_FOUND: 'NF' }
-/** Flags of all commands. `P` and `L` are hints for proxies. */
+/** Flags that every command accepts. `P` and `L` are hints for proxies. */
 const COMMON_FLAGS = 'bkOqPL'
 
-/** The flags that return something about an item. */
+/** The flags that add a property of the item to the reply. */
 const RETURNED: { readonly [flag: string]: (entry: KeyEntry) => number | bigint } = {
   c: casOf,
   f: ({ flags = 0 }) => flags,
@@ -35,6 +35,7 @@ const RETURNED: { readonly [flag: string]: (entry: KeyEntry) => number | bigint 
   t: ({ ttlMs }) => (ttlMs === FOREVER ? -1 : Math.ceil(ttlMs / 1_000)),
 }
 
+/** The parsed flags of one command. Each is a letter, optionally followed by a value. */
 class Flags {
   readonly #call: MemcachedCall
   readonly #tokens = new Map<string, Bytes>()
@@ -62,12 +63,12 @@ class Flags {
     return token === undefined ? undefined : ttlIn(this.#call.keys, token, BAD_TOKEN)
   }
 
-  /** True if the command names another CAS value than that of the entry. */
+  /** Returns true if the command has a CAS value that differs from the entry's. */
   conflictsWith(entry: KeyEntry): boolean {
     return this.#tokens.has('C') && this.number('C') !== casOf(entry)
   }
 
-  /** @param usual the code that the flag `q` suppresses */
+  /** Formats the reply with the requested flags. @param usual the reply code that the quiet flag `q` suppresses */
   reply(code: string, entry?: KeyEntry, usual = 'HD'): Bytes | undefined {
     const tokens = this.#tokens
     const returned = [...tokens].map(([flag, token]) => {

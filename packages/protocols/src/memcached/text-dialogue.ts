@@ -1,4 +1,4 @@
-/** Turns the lines of Memcached's text and meta protocols into requests. */
+/** Parses the lines of Memcached's text and meta protocols into requests. `text.ts` and `meta.ts` have the commands. */
 import { messageOf, type SojournError } from '@sojourn/core/internal'
 import {
   answered,
@@ -23,7 +23,7 @@ export const COMMANDS: ReadonlyMap<string, MemcachedCommand> = new Map(
 
 const CLIENT_ERRORS = ['TOKEN_REFUSED', 'SCOPE_REFUSED', 'FRAME_INVALID', 'INVALID_DATA']
 
-/** The first line of a command. */
+/** The parsed first line of a command. */
 interface Head {
   readonly name: string
   readonly command: MemcachedCommand
@@ -56,7 +56,7 @@ export class TextDialogue implements Dialogue {
   printError(error: SojournError | undefined): Bytes {
     if (error === undefined) return 'SERVER_ERROR internal error; see the log of the server\r\n'
     if (error.code === 'COMMAND_REFUSED') return `CLIENT_ERROR ${messageOf(error)}\r\n`
-    // Clients recognize these words.
+    // Clients match this exact text.
     if (error.code === 'SESSION_TOO_LARGE') return 'SERVER_ERROR object too large for cache\r\n'
     return `${CLIENT_ERRORS.includes(error.code) ? 'CLIENT' : 'SERVER'}_ERROR ${oneLine(bytesOf(error.message))}\r\n`
   }
@@ -79,7 +79,7 @@ export class TextDialogue implements Dialogue {
     }
   }
 
-  /** @throws if the end of a value is unknown, because its bytes would be taken for commands */
+  /** @throws if the value's length is unknown. That closes the connection, or the value would be run as commands. */
   #parse(line: Bytes): Head | undefined {
     refuseHttp(line)
     const [name = '', ...args] = line.split(' ').filter((word) => word !== '')
@@ -102,7 +102,7 @@ export class TextDialogue implements Dialogue {
   #request(head: Head, value: Bytes): Request {
     const { name, command, args, names, isQuiet, bytes } = head
     const caller = this.#caller
-    // As with `memcached --auth-file`: the value of the first `set` is a user name and a password.
+    // As with `memcached --auth-file`, the value of the first `set` is a user name and a password (the token).
     if (name === 'set' && !caller.isAuthenticated) {
       caller.authenticate(value.slice(value.indexOf(' ') + 1))
       return answered(name, isQuiet ? '' : 'STORED\r\n')
@@ -120,7 +120,7 @@ export class TextDialogue implements Dialogue {
     return { name, bytes: bytes + value.length, keys: all, isBarrier: all.length !== 1, run }
   }
 
-  /** After `noreply`, a client would take an error for the reply to its next command. */
+  /** Sends no error after `noreply`, because the client would take it for the reply to its next command. */
   #failed({ isQuiet }: Head, error: unknown): Bytes {
     const reply = this.#caller.failed(error)
     return isQuiet ? '' : reply

@@ -1,4 +1,4 @@
-/** The commands of Memcached's text protocol. */
+/** Implements the classic commands of Memcached's text protocol (`get`, `set`, `incr` and so on) on the keyspace. */
 import { mapSerially, replyMeter } from '../dialogue.js'
 import {
   ANY,

@@ -1,4 +1,4 @@
-/** The declaration of a Redis command, and the parsing of common arguments. */
+/** The types and helpers for declaring a Redis command, and parsers for common arguments such as integers and times. */
 import type { MaybePromise } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
 import type { Caller } from '../dialogue.js'
@@ -7,7 +7,7 @@ import type { Keys } from '../keyspace/keys.js'
 import type { Bytes } from '../keyspace/values.js'
 import { type RespReply, type RespVersion, refuse } from './replies.js'
 
-/** The settings of a connection. Only barriers change them. */
+/** The state of a connection that commands can set. Only commands that run alone (barriers) change it. */
 export interface ConnectionSettings {
   version: RespVersion
   db: number
@@ -16,9 +16,9 @@ export interface ConnectionSettings {
 
 export interface RedisCall {
   readonly name: string
-  /** Without the name. */
+  /** The arguments, without the command name. */
   readonly args: readonly Bytes[]
-  /** The keys among the arguments, and the first of them. */
+  /** `all` has the keys among the arguments, and `key` is the first of them. */
   readonly all: readonly Key[]
   readonly key: Key
   readonly keys: Keys
@@ -30,12 +30,12 @@ export interface RedisCall {
 export type KeyRange = readonly [first: number, last: number, step: number]
 
 export interface Signature {
-  /** The number of arguments with the name; negative for a minimum. */
+  /** The number of words, including the name. As in Redis, a negative number means at least that many. */
   readonly arity: number
   /** Undefined if the command is allowed before authentication. */
   readonly scope: TokenScope | undefined
   readonly range?: KeyRange | undefined
-  /** In place of `range`: the position of the number of keys, which follow it. */
+  /** An alternative to `range`: the position of an argument that counts the keys that follow it. */
   readonly keyCountAt?: number
 }
 
@@ -60,7 +60,7 @@ export const keyless = (scope: TokenScope | undefined, arity: number, run: Redis
   run,
 })
 
-/** The part of an argument that an error repeats. */
+/** Truncates an argument for use in an error message. */
 export const shown = (arg: Bytes): Bytes => arg.slice(0, 128)
 
 export const syntaxError = (): never => refuse('syntax error')
@@ -69,23 +69,23 @@ export const wrongType = (): never => refuse('Operation against a key holding th
 export const unknownSubcommand = ({ name, args }: RedisCall): never =>
   refuse(`unknown subcommand '${shown(args[0]!)}'. Try ${name.toUpperCase()} HELP.`)
 
-const fits = (value: bigint): boolean => BigInt.asIntN(64, value) === value
+const fitsInt64 = (value: bigint): boolean => BigInt.asIntN(64, value) === value
 
 export const integerIn = (text: Bytes, otherwise = 'value is not an integer or out of range'): bigint =>
-  /^(?:0|-?[1-9]\d{0,18})$/.test(text) && fits(BigInt(text)) ? BigInt(text) : refuse(otherwise)
+  /^(?:0|-?[1-9]\d{0,18})$/.test(text) && fitsInt64(BigInt(text)) ? BigInt(text) : refuse(otherwise)
 
 export const sumOf = (a: bigint, b: bigint): bigint =>
-  fits(a + b) ? a + b : refuse('increment or decrement would overflow')
+  fitsInt64(a + b) ? a + b : refuse('increment or decrement would overflow')
 
 export const pairsOf = (args: readonly Bytes[]): [Bytes, Bytes][] =>
   Array.from({ length: args.length / 2 }, (_, at) => [args[2 * at]!, args[2 * at + 1]!])
 
 export type TimeUnit = 'ex' | 'px' | 'exat' | 'pxat'
 
-/** Needs no check of its range. */
+/** Integers that are short enough to need no range check. */
 const SMALL_INTEGER = /^[1-9]\d{0,14}$/
 
-/** Converts a time to the milliseconds from now. @param least the lowest valid number */
+/** Converts a duration or timestamp to milliseconds from now. @param least the lowest valid number of milliseconds */
 export const ttlIn = ({ name, keys }: RedisCall, unit: TimeUnit, text: Bytes, least = 1): number => {
   const ms = Number(SMALL_INTEGER.test(text) ? text : integerIn(text)) * (unit.startsWith('ex') ? 1_000 : 1)
   if (ms < least || Math.abs(ms) >= 2 ** 63) refuse(`invalid expire time in '${name}' command`)

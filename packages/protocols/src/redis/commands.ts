@@ -1,4 +1,4 @@
-/** The table of all Redis commands. */
+/** The table of all supported Redis commands, and `COMMAND`, which describes that table to clients. */
 import { ALL_KEYS, keyless, type RedisCall, type RedisCommand, type Signature, unknownSubcommand } from './command.js'
 import { DATABASE_COMMANDS } from './databases.js'
 import { HASH_COMMANDS } from './hashes.js'
@@ -23,7 +23,7 @@ const command = (call: RedisCall): RespReply => {
   return subcommand === 'info' ? (asked.length > 0 ? asked : names).map(describe) : unknownSubcommand(call)
 }
 
-/** The commands without `run` are those of `Transaction`. */
+/** The entries without `run` are transaction commands, which `Transaction` implements. */
 export const COMMANDS: ReadonlyMap<string, RedisCommand | Signature> = new Map(
   Object.entries<RedisCommand | Signature>({
     ...STRING_COMMANDS,

@@ -1,4 +1,7 @@
-/** The commands for whole databases. As on the native port, listing or ending all sessions needs the scope `admin`. */
+/**
+ * The Redis commands for whole databases, such as `SELECT`, `SCAN` and `FLUSHDB`. As in the native protocol, listing or
+ * ending all sessions needs the scope `admin`.
+ */
 import { replyMeter } from '../dialogue.js'
 import { MAX_KEY_BYTES } from '../keyspace/entry.js'
 import { glob } from '../keyspace/glob.js'

@@ -1,4 +1,7 @@
-/** Turns the commands of a Redis client into requests. */
+/**
+ * The Redis protocol of a listener. It looks up each parsed command, checks its arity and scope, and turns it into a
+ * request for the connection to run, or queues it in an open transaction.
+ */
 import { andThen } from '@sojourn/core/internal'
 import { answered, type Caller, type Dialogue, type Request } from '../dialogue.js'
 import type { Input } from '../input.js'
@@ -30,7 +33,7 @@ const keysIn = (words: readonly Bytes[], [first, last, step]: KeyRange, db: numb
 }
 
 /**
- * RESP2 and RESP3.
+ * Speaks Redis's protocols RESP2 and RESP3.
  * @example new ProtocolListener({ name: 'redis', dialogue: RedisDialogue, keyspace, tokens })
  */
 export class RedisDialogue implements Dialogue {

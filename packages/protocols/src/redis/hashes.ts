@@ -1,4 +1,4 @@
-/** The commands for hashes. Each field is a field of the session, so regions merge them. */
+/** The Redis commands for hashes. Each hash field is stored as a session field, so edits of different fields merge. */
 import { replyMeter } from '../dialogue.js'
 import { DELETE, type KeyEntry, type KeyWrite } from '../keyspace/entry.js'
 import type { Bytes, Hash } from '../keyspace/values.js'
@@ -20,10 +20,11 @@ export const hashOf = (entry: KeyEntry | undefined): Hash => {
   return typeof value === 'string' ? wrongType() : value
 }
 
+/** Declares a command that only reads a hash. */
 const view = (arity: number, reply: (hash: Hash, call: RedisCall) => RespReply) =>
   reads(arity, (call) => call.keys.read(call.key, (entry) => reply(hashOf(entry), call)))
 
-/** @param change edits a copy, and returns the reply */
+/** Changes a hash, and deletes the key if no field is left. @param change edits a copy, and returns the reply */
 const edit = ({ keys, key }: RedisCall, kind: KeyWrite['kind'], change: (hash: Map<Bytes, Bytes>) => RespReply) =>
   keys.change(key, (entry) => {
     const value = new Map(hashOf(entry))

@@ -1,18 +1,18 @@
-/** `INFO`, with the fields that clients and redis_exporter read. */
+/** Implements Redis's `INFO` command, with the fields that client libraries and redis_exporter read. */
 import { VERSION } from '@sojourn/core/internal'
 import type { Keyspace } from '../keyspace/keyspace.js'
 import type { RedisCall } from './command.js'
 import type { RespReply } from './replies.js'
 
-/** Clients choose their commands by it. */
+/** The version that the server reports. Clients use it to decide which commands to send. */
 export const REDIS_VERSION = '7.0.0'
-/** Clients send `INFO` when they connect, and must not wait for a shard that has no server. */
+/** Clients send `INFO` when they connect, so counting keys must not wait for a shard that has no owner. */
 const MAX_COUNT_MS = 500
 const ALL_SECTIONS = ['all', 'default', 'everything']
 
 type Fields = { readonly [name: string]: string | number }
 
-/** Sessions are not counted by database, and each has a deadline. */
+/** Reports all sessions under `db0`, because they are not counted per database. Every session has an expiry. */
 const keyspaceOf = async ({ sessions, clock }: Keyspace): Promise<Fields> => {
   const keys = await new Promise<number>((resolve) => {
     const timer = clock.after(MAX_COUNT_MS, () => resolve(0))
@@ -35,7 +35,7 @@ const SECTIONS: { readonly [title: string]: (call: RedisCall) => Fields | Promis
   Memory: () => {
     const bytes = process.memoryUsage.rss()
     const human = `${(bytes / 2 ** 20).toFixed(2)}M`
-    // No key is evicted for lack of memory, so there is no `maxmemory` to run into.
+    // Sojourn never evicts keys for lack of memory, so it reports no `maxmemory`.
     return {
       used_memory: bytes,
       used_memory_human: human,

@@ -1,4 +1,7 @@
-/** The effects of the scripts of lock and session libraries, by the SHA-1 of their text or of its normalized form. */
+/**
+ * Native implementations of the Lua scripts that common lock and session libraries send. `KNOWN_SCRIPTS` finds them by
+ * the SHA-1 of the script's text, or of its normalized form (see `scripts.ts`).
+ */
 import { mapSerially } from '../dialogue.js'
 import { DELETE, FOREVER, type KeyChange, type KeyEntry } from '../keyspace/entry.js'
 import { integerIn, type RedisCall, type RedisCommand, ttlIn } from './command.js'
@@ -6,14 +9,14 @@ import { hashOf } from './hashes.js'
 import { OK, type RespReply } from './replies.js'
 import { stringOf } from './strings.js'
 
-/** The `args` of its call are those after the keys, and `arity` is their number. */
+/** A script's `args` are the arguments after its keys, and `arity` is their number. */
 type Script = Pick<RedisCommand, 'arity' | 'run'>
 
 const expiry = (call: RedisCall, text: string) =>
   ({ kind: 'expire', ttlMs: ttlIn(call, 'px', text, -FOREVER) }) as const
 const pttlOf = ({ ttlMs }: KeyEntry): number => (ttlMs === FOREVER ? -1 : ttlMs)
 
-/** Acts on a lock whose value is the first argument. */
+/** Declares a script that acts on a lock only if the lock's value equals the first argument. */
 const ifHeld = (
   arity: number,
   act: (lock: KeyEntry, call: RedisCall) => readonly [RespReply, (KeyChange | undefined)?],
@@ -24,25 +27,28 @@ const ifHeld = (
     call.keys.change(call.key, (entry) => (stringOf(entry) === call.args[0] ? act(entry!, call) : [otherwise])),
 })
 
-/** Newer versions of redis-py leave a lock alone, where older ones let it expire at once. */
-const unlessOver = (change: ReturnType<typeof expiry>, mayEnd: boolean) =>
-  mayEnd || change.ttlMs > 0 ? change : undefined
+/**
+ * Given a time of zero or less, newer versions of redis-py leave the lock alone, while older ones expire it at once.
+ */
+const unlessPast = (change: ReturnType<typeof expiry>, mayExpireNow: boolean) =>
+  mayExpireNow || change.ttlMs > 0 ? change : undefined
 
 const release = ifHeld(1, () => [1, DELETE])
-const refresh = (mayEnd: boolean) => ifHeld(2, (_, call) => [1, unlessOver(expiry(call, call.args[1]!), mayEnd)])
-/** Without a positive number of seconds, the lock no longer expires. */
+const refresh = (mayExpireNow: boolean) =>
+  ifHeld(2, (_, call) => [1, unlessPast(expiry(call, call.args[1]!), mayExpireNow)])
+/** Renews a lock, or removes its expiry if the number of seconds is not positive. */
 const refreshOrPersist = ifHeld(2, (_, call) => {
   const ttlMs = ttlIn(call, 'ex', call.args[1]!, -FOREVER)
   return [1, { kind: 'expire', ttlMs: ttlMs > 0 ? ttlMs : FOREVER }]
 })
-const extend = (mayEnd: boolean) =>
+const extend = (mayExpireNow: boolean) =>
   ifHeld(3, ({ ttlMs: leftMs }, call) => {
     if (leftMs === FOREVER) return [0]
     const ttlMs = expiry(call, call.args[1]!).ttlMs + (call.args[2] === '0' ? leftMs : 0)
-    return [1, unlessOver({ kind: 'expire', ttlMs }, mayEnd)]
+    return [1, unlessPast({ kind: 'expire', ttlMs }, mayExpireNow)]
   })
 
-/** Acts on several locks if all have the first argument as their value. */
+/** Declares a script that acts on several locks only if all their values equal the first argument. */
 const ifAllHeld = (
   arity: number,
   act: (locks: readonly KeyEntry[], call: RedisCall) => Promise<RespReply> | RespReply,
@@ -54,7 +60,7 @@ const ifAllHeld = (
   },
 })
 
-/** Another server may have taken a lock since it was read. */
+/** Checks each lock's value again, because another server may have taken the lock since it was read. */
 const changeAll = async ({ keys, all, args }: RedisCall, change: KeyChange): Promise<RespReply> => {
   await mapSerially(all, (key) => keys.change(key, (entry) => [null, entry?.value === args[0] ? change : undefined]))
   return OK
@@ -65,7 +71,7 @@ const shortestTtl = (locks: readonly KeyEntry[]): number => {
   return shortest === FOREVER ? 0 : shortest
 }
 
-/** Takes locks that are all free, or all begin with the caller's token. The arguments: value, token length, time. */
+/** Takes locks that are all free, or all begin with the caller's token. Arguments: value, token length, TTL. */
 const obtain: Script = {
   arity: 3,
   async run(call) {
@@ -84,7 +90,7 @@ const obtain: Script = {
   },
 }
 
-/** The arguments: absolute expiry, sliding expiry, seconds to live or -1, data. */
+/** ASP.NET Core's cache write. Arguments: absolute expiry, sliding expiry, TTL in seconds or -1, data. */
 const setCacheEntry: Script = {
   arity: 4,
   run(call) {
@@ -98,13 +104,13 @@ const setCacheEntry: Script = {
 }
 
 export const KNOWN_SCRIPTS: ReadonlyMap<string, Script> = new Map([
-  // php-redis, and all normalized copies, such as Laravel's
+  // php-redis, and the normalized form, which also matches copies such as Laravel's
   ['b70c2384248f88e6b75b9f89241a180f856ad852', release],
   ['436c6eb9061c0fd6bb5eb9f0ccd80873a070bd03', release],
-  // Laravel 13, and normalized
+  // Laravel 13, and its normalized form
   ['d5f94f1848f0c54fff99d99dbc4d54184a157c02', refreshOrPersist],
   ['701add8c77bf4a23a075d0a0ace6549736adb113', refreshOrPersist],
-  // redis-py 3.5 to 7, and the two that differ in 8
+  // redis-py 3.5 to 7, followed by the two scripts that changed in 8
   ['c3f8721cbb97f72bc19e972846bd7aaf91901658', release],
   ['a4e8783852e6b949f9ef3a97212805108459a890', extend(true)],
   ['1cac51482acf5858da00f6d685d68f886cd6b6b2', refresh(true)],

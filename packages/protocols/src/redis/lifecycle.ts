@@ -1,4 +1,4 @@
-/** The commands for keys of any type: existence, expiry, renaming and deletion. */
+/** The Redis commands that apply to keys of any type: existence, expiry, renaming and deletion. */
 import { mapSerially } from '../dialogue.js'
 import { FOREVER, type Key } from '../keyspace/entry.js'
 import { ALL_KEYS, type RedisCall, type RedisCommands, reads, shown, type TimeUnit, ttlIn, writes } from './command.js'
@@ -33,7 +33,7 @@ const timeToLive = (unitMs: number) =>
 
 const del = writes(-2, ({ keys, all }) => keys.deleteAll(all), ALL_KEYS)
 
-/** The two keys may be in different shards. The copy is made first, so that a failure in between loses nothing. */
+/** The two keys may be in different shards. Copying before deleting ensures that a failure in between loses nothing. */
 const rename = async ({ keys, all }: RedisCall, mayReplace: boolean): Promise<boolean> => {
   const [from, to] = all as [Key, Key]
   const { value, flags, ttlMs } = await keys.peek(from, (entry) => entry ?? refuse('no such key'))
@@ -42,7 +42,7 @@ const rename = async ({ keys, all }: RedisCall, mayReplace: boolean): Promise<bo
     entry && !mayReplace ? [false] : [true, { kind: 'swap', value, flags, ttlMs }],
   )
   if (!isCopied || (await keys.delete(from))) return isCopied
-  // A logout has arrived in between.
+  // The source was deleted meanwhile, as by a logout, so the copy must not survive.
   await keys.delete(to)
   return refuse('no such key')
 }

@@ -1,4 +1,6 @@
-/** Parses commands: arrays of bulk strings, or lines as people type them. */
+/**
+ * An incremental parser for Redis commands, both RESP arrays of bulk strings and inline commands as people type them.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import { type Caller, checkCommandSize, PART_BYTES, refuseHttp } from '../dialogue.js'
 import { detached, type Input } from '../input.js'
@@ -27,7 +29,7 @@ const wordsOf = (line: Bytes): Bytes[] => {
   return words.map(([, double, single, bare]) => detached(bare ?? single?.replaceAll("\\'", "'") ?? unescaped(double!)))
 }
 
-/** The number after the first character; NaN if there is none. */
+/** Parses the number after a header's type character. Returns NaN if it is missing or malformed. */
 const lengthIn = (header: Bytes): number => {
   let length = header.length > 1 ? 0 : Number.NaN
   for (let at = 1; at < header.length; at++) {
@@ -40,8 +42,8 @@ const lengthIn = (header: Bytes): number => {
 export class Parser {
   readonly #caller: Caller
   #args: Bytes[] = []
-  #missing = 0
-  /** The length of the next argument, once its header is read. */
+  #missingArgs = 0
+  /** The length of the next argument, once its header has been read. */
   #length: number | undefined
   #bytes = 0
 
@@ -50,17 +52,20 @@ export class Parser {
   }
 
   get isPartial(): boolean {
-    return this.#missing > 0
+    return this.#missingArgs > 0
   }
 
-  /** The size of the current command so far, or of the last one. */
+  /** The size of the current command so far, or of the last complete one. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** @throws FRAME_INVALID, FRAME_TOO_LARGE as soon as a header shows it */
+  /**
+   * Returns the words of the next complete command. @throws FRAME_INVALID, or FRAME_TOO_LARGE as soon as a header
+   * announces too much
+   */
   next(input: Input): Bytes[] | undefined {
-    while (this.#missing === 0) {
+    while (this.#missingArgs === 0) {
       if (input.first === TLS_HANDSHAKE) invalid('the client uses TLS, but redis.tls.certFile is not set')
       const line = input.line(Math.min(MAX_INLINE_BYTES, this.#caller.maxCommandBytes))
       if (line === undefined) return undefined
@@ -71,7 +76,7 @@ export class Parser {
         if (words.length > 0) return words
       }
     }
-    for (; this.#missing > 0; this.#missing--) {
+    for (; this.#missingArgs > 0; this.#missingArgs--) {
       this.#length ??= this.#header(input)
       const arg = this.#length === undefined ? undefined : input.block(this.#length)
       if (arg === undefined) return undefined
@@ -88,7 +93,7 @@ export class Parser {
     const count = header === '*-1' ? 0 : lengthIn(header)
     if (Number.isNaN(count)) invalid('invalid multibulk length')
     checkCommandSize(count * PART_BYTES, this.#caller)
-    this.#missing = count
+    this.#missingArgs = count
     this.#bytes = 0
   }
 

@@ -1,4 +1,4 @@
-/** Prints replies and errors in RESP2 and RESP3. */
+/** Encodes replies and errors for Redis clients, in RESP2 or RESP3. */
 import { messageOf, SojournError } from '@sojourn/core/internal'
 import { oneLine } from '../dialogue.js'
 import { type Bytes, bytesOf } from '../keyspace/values.js'
@@ -27,7 +27,7 @@ export const print = (reply: RespReply, version: RespVersion): Bytes => {
   return `${header}\r\n${items.map((item) => print(item, version)).join('')}`
 }
 
-/** Fails in the words of Redis, which some clients compare. */
+/** Fails the command with Redis's own error text, because some clients match it. */
 export const refuse = (text: Bytes, kind = 'ERR'): never => {
   throw new SojournError('COMMAND_REFUSED', `${kind} ${text}`)
 }

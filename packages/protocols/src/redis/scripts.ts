@@ -1,4 +1,7 @@
-/** There is no Lua. The scripts of some libraries are recognized by their hash, and run natively. */
+/**
+ * The Redis commands `EVAL`, `EVALSHA` and `SCRIPT`. Sojourn has no Lua interpreter: it recognizes the scripts of
+ * common libraries by their hash, and runs the native equivalents in `known-scripts.ts`.
+ */
 import { hash } from 'node:crypto'
 import type { Bytes } from '../keyspace/values.js'
 import {
@@ -12,11 +15,11 @@ import {
 import { KNOWN_SCRIPTS } from './known-scripts.js'
 import { refuse } from './replies.js'
 
-/** Copies of a script differ in their indentation and quotes. */
+/** Removes the differences in whitespace, quotes and case between copies of a script. */
 const normalized = (script: Bytes): Bytes => script.replace(/\s/g, '').replaceAll("'", '"').toLowerCase()
 const sha1 = (script: Bytes): string => hash('sha1', Buffer.from(script, 'latin1'))
 
-/** The hash under which every server knows a script. */
+/** Returns the hash under which the script is known. It is the same on every server, so nothing needs to be loaded. */
 const recognize = (script: Bytes): string =>
   [script, normalized(script)].map(sha1).find((each) => KNOWN_SCRIPTS.has(each)) ??
   refuse(`Sojourn runs no Lua, and ${sha1(script)} is not among the scripts that it knows`)

@@ -1,4 +1,4 @@
-/** The commands about the connection and the server. */
+/** The Redis commands about the connection and the server, such as `AUTH`, `HELLO`, `PING`, `CONFIG` and `WAIT`. */
 import { glob } from '../keyspace/glob.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
@@ -17,7 +17,7 @@ import { OK, type RespReply, refuse, status } from './replies.js'
 
 const PONG = status('PONG')
 
-/** The settings that tools ask for. */
+/** Fixed answers to the `CONFIG GET` queries that tools send. */
 const CONFIG = { databases: String(DATABASES), save: '', appendonly: 'yes', 'maxmemory-policy': 'noeviction' }
 
 const nameIn = (text: Bytes): Bytes | null =>

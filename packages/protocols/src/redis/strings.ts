@@ -1,4 +1,4 @@
-/** The commands for strings. */
+/** The Redis commands for string values, such as `GET`, `SET` and `INCR`. */
 import { mapSerially, replyMeter } from '../dialogue.js'
 import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
@@ -33,7 +33,7 @@ const UNITS = ['ex', 'px', 'exat', 'pxat']
 const SET_WORDS = [...UNITS, 'nx', 'xx', 'get', 'keepttl']
 const GETEX_WORDS = [...UNITS, 'persist']
 
-/** @param expiry the word that applies if the command names no expiry */
+/** Parses the options of `SET` and `GETEX`. @param expiry the option that applies if the command gives no expiry */
 const optionsIn = (call: RedisCall, from: number, allowed: readonly string[], expiry: string): SetOptions => {
   let only: string | undefined
   let given: string | undefined

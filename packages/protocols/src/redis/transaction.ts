@@ -1,13 +1,16 @@
-/** `MULTI` and `WATCH`. A transaction is one request with all its keys, so no command of this server comes between. */
+/**
+ * Redis transactions (`MULTI`, `EXEC` and `WATCH`) for one connection. `EXEC` becomes a single request that holds all
+ * the transaction's keys, so no other command on this server can interleave with it.
+ */
 import { answered, type Caller, checkCommandSize, mapSerially, type Request, replyMeter } from '../dialogue.js'
 import type { Key, KeyEntry } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import type { RedisCall } from './command.js'
 import { OK, refuse } from './replies.js'
 
-/** The memory of a queued command or a watched key, without its arguments. */
-const KEPT_BYTES = 256
-/** They would change the keys or scopes of queued commands, or hold keys while they wait. */
+/** The estimated memory of a queued command or a watched key, without its arguments. */
+const OVERHEAD_BYTES = 256
+/** Commands that would change the keys or scopes of queued commands, or would hold keys while they wait. */
 const NOT_QUEUED = ['select', 'auth', 'hello', 'wait']
 
 const versionOf = (entry: KeyEntry | undefined) => entry?.version
@@ -27,7 +30,7 @@ export class RedisTransaction {
     return this.#bytes
   }
 
-  /** Makes `EXEC` fail, because a command could not be queued. */
+  /** Makes the next `EXEC` fail, because a command could not be queued. */
   spoil(): void {
     if (this.#state === 'queueing') this.#state = 'spoilt'
   }
@@ -36,7 +39,7 @@ export class RedisTransaction {
   offer(request: Request): Request {
     if (this.#state === 'idle' || request.name === 'quit') return request
     if (NOT_QUEUED.includes(request.name)) refuse('Command not allowed inside a transaction')
-    this.#keep(KEPT_BYTES + request.bytes)
+    this.#reserve(OVERHEAD_BYTES + request.bytes)
     this.#queue.push(request)
     return answered(request.name, '+QUEUED\r\n')
   }
@@ -66,7 +69,7 @@ export class RedisTransaction {
     return ok
   }
 
-  #keep(bytes: number): void {
+  #reserve(bytes: number): void {
     checkCommandSize(this.#bytes + bytes, this.#caller)
     this.#bytes += bytes
   }
@@ -79,7 +82,7 @@ export class RedisTransaction {
   }
 
   #watch({ name, all, keys }: RedisCall, bytes: number): Request {
-    this.#keep(bytes + all.length * KEPT_BYTES)
+    this.#reserve(bytes + all.length * OVERHEAD_BYTES)
     const run = async () => {
       for (const key of all) this.#watched.push({ key, version: await keys.peek(key, versionOf) })
       return OK.printed
@@ -99,7 +102,7 @@ export class RedisTransaction {
         mapSerially(queue, async (request) => {
           try {
             const reply = await request.run()
-            // A write that has succeeded says so, even beyond the limit.
+            // A successful write is always reported as such, even beyond the reply limit.
             return /^[+:]/.test(reply) ? reply : counted(reply)
           } catch (error) {
             return this.#caller.failed(error)
