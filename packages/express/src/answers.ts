@@ -1,25 +1,28 @@
-/** Answers the store's calls by callback or promise, within a timeout. */
+/**
+ * Delivers the result of a `SojournStore` call by callback or by promise, because session middleware uses both, and
+ * fails a call that makes no progress within the timeout.
+ */
 import { types } from 'node:util'
 import { attempt, type Clock, type MaybePromise, SojournError, type Timer } from '@sojourn/core/internal'
 
 export type StoreCallback<T> = (error: unknown, value?: T) => void
 
-/** Set when a call makes progress, cleared at each check. */
+/** A flag that the call sets when it makes progress, and that each timeout check clears. */
 interface Progress {
-  isMade: boolean
+  hasProgressed: boolean
 }
 
 export interface CallbackOptions {
   /**
-   * Calls the callback in the next turn even if the answer is already there. Requests that arrived in one turn are then
-   * read together and answered together, which costs less than one after the other.
+   * Defers the callback to the next tick even if the result is ready. Requests that arrived in one tick are then read
+   * together and answered together, which is cheaper than handling them one by one.
    */
   readonly isNextTick?: boolean
-  /** False for work that has its own time limits. */
+  /** False for work that enforces its own time limits. */
   readonly isTimed?: boolean
-  /** Called if the callback has to wait for the answer. */
+  /** Called if the result is not ready, so the callback has to wait. */
   readonly waits?: () => void
-  /** Called in its own turn with the error of a failed call. */
+  /** Called with the error of a failed call, in a separate tick. */
   readonly failed?: ((error: unknown) => void) | undefined
 }
 
@@ -27,15 +30,15 @@ export class Answers {
   readonly #clock: Clock
   readonly #timeoutMs: () => number
 
-  /** @param timeoutMs after this time without progress, a call fails with TIMEOUT */
+  /** @param timeoutMs a call fails with TIMEOUT after this long without progress */
   constructor(clock: Clock, timeoutMs: () => number) {
     this.#clock = clock
     this.#timeoutMs = timeoutMs
   }
 
   /**
-   * Answers with the result of `work`, in the same turn if it is already there, so that express-session sends its
-   * response in one piece.
+   * Runs `work` and delivers its result, synchronously if possible, so that express-session sends its response in one
+   * piece.
    * @param work receives a function that restarts the timeout; call it on progress
    */
   answer<T>(
@@ -43,18 +46,18 @@ export class Answers {
     work: (progressed: () => void) => MaybePromise<T>,
     { isNextTick: isNextTurn = false, isTimed = true, waits, failed }: CallbackOptions = {},
   ): Promise<T> {
-    const progress: Progress = { isMade: false }
+    const progress: Progress = { hasProgressed: false }
     const progressed = () => {
-      progress.isMade = true
+      progress.hasProgressed = true
     }
-    const made = attempt(() => work(progressed))
-    if (!types.isPromise(made)) {
-      if (callback && isNextTurn) this.#clock.soon(() => this.#call(callback, null, made))
-      else if (callback) this.#call(callback, null, made)
-      return Promise.resolve(made)
+    const result = attempt(() => work(progressed))
+    if (!types.isPromise(result)) {
+      if (callback && isNextTurn) this.#clock.soon(() => this.#call(callback, null, result))
+      else if (callback) this.#call(callback, null, result)
+      return Promise.resolve(result)
     }
     if (callback) waits?.()
-    const answered = isTimed ? this.#inTime(made, progress) : made
+    const answered = isTimed ? this.#withTimeout(result, progress) : result
     if (failed) answered.catch((error: unknown) => this.#clock.soon(() => failed(error)))
     if (!callback) return answered
     return answered.then(
@@ -70,8 +73,8 @@ export class Answers {
   }
 
   /**
-   * Passes an error that the callback throws to the same callback, as connect-redis does, because frameworks continue
-   * the request in it. A second error is uncaught.
+   * Invokes the callback. If it throws, it is called again with that error, as connect-redis does, because frameworks
+   * continue the request inside it. A second error becomes an uncaught exception.
    */
   #call<T>(callback: StoreCallback<T>, error: unknown, value?: T): void {
     try {
@@ -88,21 +91,21 @@ export class Answers {
     }
   }
 
-  #inTime<T>(made: Promise<T>, progress: Progress): Promise<T> {
+  #withTimeout<T>(result: Promise<T>, progress: Progress): Promise<T> {
     return new Promise((resolve, reject) => {
       let timer: Timer
       const watch = () => {
         const timeoutMs = this.#timeoutMs()
         timer = this.#clock.after(timeoutMs, () => {
-          if (!progress.isMade)
+          if (!progress.hasProgressed)
             return reject(new SojournError('TIMEOUT', `the session store did not answer within ${timeoutMs} ms`))
-          progress.isMade = false
+          progress.hasProgressed = false
           watch()
         })
         timer.hold()
       }
       watch()
-      made.then(
+      result.then(
         (value) => {
           timer.cancel()
           resolve(value)

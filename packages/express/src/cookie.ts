@@ -1,4 +1,7 @@
-/** The lifetime of a session's cookie: as asked, as stored, and as sent to the browser. */
+/**
+ * Converts the `cookie` object in a session of express-session or @fastify/session. Its lifetime has three forms: the
+ * one that the app requests, the one that is stored, and the one that is sent to the browser.
+ */
 import { types } from 'node:util'
 import { type Data, isPlainObject, thaw } from '@sojourn/core/internal'
 import { toPlain } from '@sojourn/middleware'
@@ -6,14 +9,15 @@ import { toPlain } from '@sojourn/middleware'
 type Fields = { readonly [name: string]: unknown }
 
 /**
- * express-session computes `originalMaxAge` anew at each request from two clock readings, so it shrinks by any pause of
- * the process between them. Up to these milliseconds, and a twentieth of the lifetime, that is no choice of the app.
+ * express-session recomputes `originalMaxAge` on each request from two clock readings, so any pause of the process
+ * between them shrinks it. A difference of up to a twentieth of the lifetime, clamped to these bounds, is treated as
+ * such jitter and not as a change by the app.
  */
 const JITTER_MS = { least: 10, most: 1_000 }
 
 /**
- * The cookie for the session's data, or undefined if there is none. The session's own deadline decides when it expires,
- * so `expires` is stored only if the cookie has no `originalMaxAge`.
+ * Returns the form of the cookie to store in the session's data. The session's own deadline decides when it expires, so
+ * `expires` is stored only if the cookie has no `originalMaxAge`.
  *
  * @param before the stored cookie; a lifetime that differs only by clock jitter counts as equal
  */
@@ -30,8 +34,8 @@ export const storedCookie = (cookie: unknown, before: unknown): unknown => {
 }
 
 /**
- * A copy of the cookie as middleware expects it. It expires with the session, unless it is a browser-session cookie or
- * has a fixed expiry time.
+ * Returns a copy of the stored cookie in the form that middleware expects. It expires with the session, unless it is a
+ * browser-session cookie or has a fixed expiry time.
  */
 export const revivedCookie = (stored: unknown, expiresAt: number): unknown => {
   const cookie = thaw(stored)
@@ -41,15 +45,15 @@ export const revivedCookie = (stored: unknown, expiresAt: number): unknown => {
   return cookie
 }
 
-/** True if the cookie has a fixed expiry time that has passed. */
+/** Returns true if the cookie has a fixed expiry time that has passed. */
 export const isCookieOver = ({ cookie }: Data, now: number): boolean => {
   const expires = isPlainObject(cookie) ? timeOf(cookie.expires) : undefined
   return expires !== undefined && expires <= now
 }
 
 /**
- * The lifetime that the cookie asks for, in milliseconds; 0 or less ends the session. Undefined for a browser-session
- * cookie or an invalid value.
+ * Returns the lifetime that the cookie requests, in milliseconds; 0 or less ends the session. Returns undefined for a
+ * browser-session cookie or an invalid value.
  */
 export const askedMs = (cookie: unknown, now: number): number | undefined => {
   if (typeof cookie !== 'object' || cookie === null) return undefined
@@ -60,12 +64,12 @@ export const askedMs = (cookie: unknown, now: number): number | undefined => {
   return isNumber(maxAge) ? maxAge : undefined
 }
 
-/** Returns the stored lifetime if the new one differs only by clock jitter. Otherwise, such a use would be written. */
-export const withoutJitter = (asked: number | undefined, before: unknown): number | undefined => {
-  const known = isPlainObject(before) ? before.originalMaxAge : undefined
-  if (asked === undefined || !isNumber(known)) return asked
-  const pauseMs = Math.max(JITTER_MS.least, Math.min(JITTER_MS.most, known / 20))
-  return asked >= known - pauseMs && asked <= known + JITTER_MS.least ? known : asked
+/** Returns the stored lifetime if the new one differs only by clock jitter, so that jitter causes no write. */
+export const withoutJitter = (requestedMs: number | undefined, before: unknown): number | undefined => {
+  const storedMs = isPlainObject(before) ? before.originalMaxAge : undefined
+  if (requestedMs === undefined || !isNumber(storedMs)) return requestedMs
+  const pauseMs = Math.max(JITTER_MS.least, Math.min(JITTER_MS.most, storedMs / 20))
+  return requestedMs >= storedMs - pauseMs && requestedMs <= storedMs + JITTER_MS.least ? storedMs : requestedMs
 }
 
 const isNumber = (value: unknown): value is number => typeof value === 'number' && Number.isFinite(value)
@@ -76,7 +80,7 @@ const timeOf = (expires: unknown): number | undefined => {
   return Number.isNaN(time) ? undefined : time
 }
 
-/** The ways in which express-session (a getter) and @fastify/session (a method) read the cookie to send. */
+/** How express-session (a getter) and @fastify/session (a method) read the attributes to send. */
 type Sent = { data?: Fields; toJSON?: () => Fields }
 
 /** Returns the latest possible end of the cookie's session, in milliseconds since the epoch. */
@@ -94,39 +98,39 @@ const capped = (cookie: Capped, sent: Fields): Fields => {
   return expires.getTime() > latest ? { ...sent, expires: new Date(latest) } : sent
 }
 
-const sentBy = (cookie: object): Sent => Object.getPrototypeOf(cookie) ?? {}
+const prototypeOf = (cookie: object): Sent => Object.getPrototypeOf(cookie) ?? {}
 
 // Shared by all cookies, because separate functions would give every cookie its own hidden class.
 const CAPPED_DATA: PropertyDescriptor = {
   configurable: true,
   get(this: Capped) {
-    return capped(this, Reflect.get(sentBy(this), 'data', this) as Fields)
+    return capped(this, Reflect.get(prototypeOf(this), 'data', this) as Fields)
   },
 }
 const CAPPED_JSON: PropertyDescriptor = {
   configurable: true,
   value(this: Capped) {
-    return capped(this, sentBy(this).toJSON!.call(this))
+    return capped(this, prototypeOf(this).toJSON!.call(this))
   },
 }
 
 /**
- * Limits the `expires` that the browser receives to the longest life of the session. Changes the object in place,
- * because the middleware owns it.
- * @param latest milliseconds since the epoch
+ * Caps the `expires` that the browser receives at the session's maximum lifetime. Modifies the cookie in place, because
+ * the middleware owns that object.
+ * @param latest returns the latest possible end of the session, in milliseconds since the epoch
  */
 export const capCookie = (cookie: unknown, latest: Latest): void => {
   if (typeof cookie !== 'object' || cookie === null || Object.hasOwn(cookie, 'toJSON') || !Object.isExtensible(cookie))
     return
-  const prototype = sentBy(cookie)
+  const prototype = prototypeOf(cookie)
   Object.defineProperty(cookie, LATEST, { configurable: true, value: latest })
   if ('data' in prototype) Object.defineProperty(cookie, 'data', CAPPED_DATA)
   if (typeof prototype.toJSON === 'function') Object.defineProperty(cookie, 'toJSON', CAPPED_JSON)
 }
 
 /**
- * Does the same for koa-session, which sends its cookie after the save, from options that belong to this request.
- * @param leftMs the longest remaining life of the session
+ * Caps the cookie of koa-session, which sends it after the save, using options that belong to this request.
+ * @param leftMs the longest time that the session can still live
  */
 export const capKoaCookie = (context: object, leftMs: number): void => {
   const { sessionOptions } = context as { sessionOptions?: { maxAge?: unknown } }

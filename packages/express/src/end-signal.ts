@@ -1,4 +1,7 @@
-/** `endSignal`, for the sessions of Sojourn's middleware and those of `SojournStore`. */
+/**
+ * The public `endSignal`, which lets an app close a WebSocket or stream when its session ends. It accepts sessions of
+ * Sojourn's own middleware, and of other middleware that uses a `SojournStore`.
+ */
 import { refuseOption } from '@sojourn/core/internal'
 import { BaseSession, type RequestSession, signalOf, type Watchable } from '@sojourn/middleware'
 import { readIn } from './reads.js'
@@ -23,7 +26,7 @@ const watchableOf = (session: object): Watchable | undefined => {
   // Fastify's request wraps that of Node.js.
   const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)
   if (read) return { ...read.owner.source, handle: read.found?.handle, request: request?.raw ?? request }
-  // koa-session shows neither its request nor its store.
+  // A session of koa-session exposes neither its request nor its store, so a new one is recognized by `isNew`.
   if (request ? request.sessionStore instanceof SojournStore : 'isNew' in session && session.isNew) return undefined
   return refuseOption(
     'session',

@@ -1,11 +1,11 @@
-/** Recognizes the requests of socket libraries. */
+/** Recognizes the requests that socket libraries (Socket.IO and `ws`) pass through session middleware. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isUpgrade } from '@sojourn/middleware'
 
-/** Socket.IO and users of `ws` pass a stand-in for the response, which can neither wait nor carry a later cookie. */
+/** Socket.IO and apps that use `ws` pass a stub as the response, which can neither be delayed nor carry a cookie. */
 export const isHandshake = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   response.flushHeaders === undefined && request.headers.upgrade !== undefined
 
-/** True for any upgrade, and for Socket.IO's polls, which it marks with `_query`. They stay open, so they take no turn. */
+/** Matches upgrades, and Socket.IO's long polls (tagged with `_query`). They stay open, so they never take the lock. */
 export const isSocket = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
   isUpgrade(request) || isHandshake(request, response) || '_query' in request

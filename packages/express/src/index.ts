@@ -1,4 +1,4 @@
-/** The entry point of `@sojourn/express`. */
+/** The entry point of `@sojourn/express`: session middleware for Express, and a store for express-session. */
 
 export {
   type AppSession,

@@ -1,36 +1,37 @@
-/** Reconciles the lifetimes of cookies with those that the store allows. */
+/** Derives a session's idle timeout from its cookie's `maxAge`, and keeps both within the region's maximum lifetime. */
 import type { Clock, Data, Lifetimes } from '@sojourn/core/internal'
 import type { SessionData } from 'express-session'
 import { askedMs, capCookie, withoutJitter } from './cookie.js'
 import type { Warnings } from './warnings.js'
 
 export class CookieLifetimes {
-  readonly #ofStore: () => Lifetimes | undefined
+  readonly #storeLifetimes: () => Lifetimes | undefined
   readonly #clock: Clock
   readonly #warnings: Warnings
 
-  constructor(ofStore: () => Lifetimes | undefined, clock: Clock, warnings: Warnings) {
-    this.#ofStore = ofStore
+  constructor(storeLifetimes: () => Lifetimes | undefined, clock: Clock, warnings: Warnings) {
+    this.#storeLifetimes = storeLifetimes
     this.#clock = clock
     this.#warnings = warnings
   }
 
   /**
-   * The session's idle timeout in milliseconds: from its cookie, from koa-session's argument, or the default, and at
-   * most the longest life. 0 or less ends the session. Undefined if not even the default is known.
+   * Returns the session's idle timeout: from its cookie, from koa-session's argument, or the default, capped at the
+   * maximum lifetime. 0 or less ends the session. Returns undefined if even the default is not known yet.
    */
-  idleMs(data: SessionData, second: unknown, base?: Data): number | undefined {
+  idleMs(data: SessionData, koaMaxAge: unknown, base?: Data): number | undefined {
     const lifetimes = this.#lifetimes()
     const given = withoutJitter(askedMs(data.cookie, this.#clock.now()), base?.cookie)
-    const asked = given ?? (typeof second === 'number' ? second : undefined)
-    if (asked === undefined) return lifetimes?.idleTimeoutMs
-    if (lifetimes === undefined || asked <= lifetimes.maxLifetimeMs) return asked <= 0 ? asked : Math.ceil(asked)
-    this.#warnings.once('SOJOURN_COOKIE_CUT', asked, lifetimes.maxLifetimeMs)
+    const requestedMs = given ?? (typeof koaMaxAge === 'number' ? koaMaxAge : undefined)
+    if (requestedMs === undefined) return lifetimes?.idleTimeoutMs
+    if (lifetimes === undefined || requestedMs <= lifetimes.maxLifetimeMs)
+      return requestedMs <= 0 ? requestedMs : Math.ceil(requestedMs)
+    this.#warnings.once('SOJOURN_COOKIE_CUT', requestedMs, lifetimes.maxLifetimeMs)
     return lifetimes.maxLifetimeMs
   }
 
   #lifetimes(): Lifetimes | undefined {
-    const lifetimes = this.#ofStore()
+    const lifetimes = this.#storeLifetimes()
     return (lifetimes?.maxLifetimeMs ?? 0) > 0 ? lifetimes : undefined
   }
 
@@ -40,8 +41,8 @@ export class CookieLifetimes {
   }
 
   /**
-   * The latest possible end of a session, in milliseconds since the epoch. A session that does not exist yet begins
-   * now.
+   * Returns the latest possible end of a session, in milliseconds since the epoch. A session that has not been created
+   * yet counts as starting now.
    */
   latest(createdAt: number | undefined): number {
     return (createdAt ?? this.#clock.now()) + (this.#lifetimes()?.maxLifetimeMs ?? Number.POSITIVE_INFINITY)

@@ -1,8 +1,10 @@
 /**
- * Lets the requests of express-session take turns.
+ * Implements `store.lock` and `withLock` for `SojournStore`, so that the requests of one session run one at a time (ADR
+ * 50).
  *
- * express-session decides by its first read whether a request has changed the session, so the turn must come before
- * that read. The store's `get` is not told the request. But the middleware calls it at once, so a wrapper can tell.
+ * express-session detects changes by comparing with its first read, so the lock must be taken before that read. The
+ * store's `get` does not receive the request. But the middleware calls `get` synchronously, so a wrapper around the
+ * middleware can record which request is being served.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
@@ -34,15 +36,16 @@ import { requestOf } from './subject.js'
 type Next = (error?: unknown) => void
 
 /** A request whose session is about to be read. */
-interface Arrival {
+interface PendingRequest {
   readonly request: IncomingMessage
   readonly response: ServerResponse
   readonly lockTimeout: number
 }
 
 /**
- * A session that has ended while its request waited keeps its id, even if it has no `data` but its cookie. Otherwise,
- * express-session would begin a guest's session, whose cookie could replace that of a login.
+ * The result of a read under the lock. A session that ended while its request waited keeps its id, even if its `data`
+ * has only the cookie left. Otherwise, express-session would start an anonymous session, whose cookie could replace
+ * that of a login.
  */
 export interface LockedRead {
   readonly found?: Session
@@ -52,8 +55,8 @@ export interface LockedRead {
 const withoutCookie = ({ cookie: _, ...data }: Data): Data => data
 
 /**
- * Removes the cookie of an ended id from the response, where it would replace that of a login. express-session adds its
- * cookie in a wrapper of `writeHead`, so only `setHeader` comes later.
+ * Keeps the cookie of an ended id out of the response, where it would replace that of a login. express-session adds its
+ * cookie in a wrapper of `writeHead`, so `setHeader` is the only later hook.
  */
 const withholdCookie = (response: ServerResponse, id: string): void => {
   const { setHeader } = response
@@ -62,20 +65,20 @@ const withholdCookie = (response: ServerResponse, id: string): void => {
     setHeader.call(response, name, /^set-cookie$/i.test(name) ? ([value].flat().filter(isOther) as string[]) : value)
 }
 
-/** A session of express-session or @fastify/session. */
-type Held = Record<string, unknown> & { save(callback: (error: unknown) => void): void }
+/** A session object of express-session or @fastify/session. */
+type SessionObject = Record<string, unknown> & { save(callback: (error: unknown) => void): void }
 
 const locksByStore = new WeakMap<object, Locks>()
 
 export class Locks {
   readonly #open: () => MaybePromise<SessionCalls>
   readonly #clock: Clock
-  readonly #turns = new WeakMap<object, RequestLock>()
-  /** The turns of `withLock`, while it runs. */
-  readonly #lent = new WeakMap<object, RequestLock | undefined>()
+  readonly #requestLocks = new WeakMap<object, RequestLock>()
+  /** The lock of each request that is inside `withLock`. */
+  readonly #sectionLocks = new WeakMap<object, RequestLock | undefined>()
   readonly #reads: RequestReads
-  #arrival: Arrival | undefined
-  /** For `withLock`. */
+  #pending: PendingRequest | undefined
+  /** The timeout for `withLock`, which follows that of `store.lock`. */
   #lockTimeout = readLockOptions({}).timeout
 
   constructor(store: object, reads: RequestReads, open: () => MaybePromise<SessionCalls>, clock: Clock) {
@@ -85,7 +88,7 @@ export class Locks {
     this.#clock = clock
   }
 
-  /** @throws INVALID_OPTION */
+  /** Wraps express-session's middleware, so that its read waits for the lock. @throws INVALID_OPTION */
   around<M>(middleware: M, options: LockOptions = {}): M {
     if (typeof middleware !== 'function')
       refuseOption('lock', 'takes the middleware of express-session: app.use(store.lock(session({ store, … })))')
@@ -93,28 +96,28 @@ export class Locks {
     this.#lockTimeout = lockTimeout
     const inTurn = (request: IncomingMessage, response: ServerResponse, next: Next): void => {
       if (!isSocket(request, response) && (when === undefined || when(request))) {
-        this.#leaveAtEnd(request, response)
-        this.#arrival = { request, response, lockTimeout }
+        this.#releaseAtEnd(request, response)
+        this.#pending = { request, response, lockTimeout }
       }
       try {
         ;(middleware as typeof inTurn)(request, response, (error) => {
-          // Without a cookie, nothing was read, and the handler runs at once.
-          this.#arrival = undefined
+          // Without a cookie, the middleware reads nothing and runs the handler synchronously.
+          this.#pending = undefined
           this.#mergeAfterStream(request, response)
           next(withStatus(error))
         })
       } finally {
-        this.#arrival = undefined
+        this.#pending = undefined
       }
     }
     return inTurn as M
   }
 
-  /** express-session wraps this method in turn, and calls it after its save. */
-  #leaveAtEnd(request: IncomingMessage, response: ServerResponse): void {
+  /** Releases the lock in `end`. express-session wraps this method again, and calls it after its save. */
+  #releaseAtEnd(request: IncomingMessage, response: ServerResponse): void {
     const { end } = response
     response.end = (...args: unknown[]) => {
-      const turn = this.#turns.get(request)
+      const turn = this.#requestLocks.get(request)
       // `destroy` removes the session from the request, and `regenerate` replaces it.
       if (!('session' in request && request.session)) turn?.destroyed()
       void turn?.leave()
@@ -122,9 +125,9 @@ export class Locks {
     }
   }
 
-  /** This wrapper comes before express-session's, and so before its save. */
+  /** Lets the save of a streamed response merge. This wrapper of `end` runs before express-session's, which saves. */
   #mergeAfterStream(request: IncomingMessage, response: ServerResponse): void {
-    const [turn, { end }] = [this.#turns.get(request), response]
+    const [turn, { end }] = [this.#requestLocks.get(request), response]
     if (turn === undefined) return
     response.end = (...args: unknown[]) => {
       if (response.headersSent) turn.outlast()
@@ -132,84 +135,92 @@ export class Locks {
     }
   }
 
-  /** Reads a session in the turn of its request. Undefined unless a wrapped middleware is reading. */
+  /** Reads a session under its request's lock. Returns undefined unless a wrapped middleware is the caller. */
   read(find: () => MaybePromise<Session | undefined>): Promise<LockedRead> | undefined {
-    const arrival = this.#arrival
-    if (arrival === undefined) return undefined
-    this.#arrival = undefined
-    return this.#read(arrival, find)
+    const pending = this.#pending
+    if (pending === undefined) return undefined
+    this.#pending = undefined
+    return this.#read(pending, find)
   }
 
-  async #read({ request, response, lockTimeout }: Arrival, find: () => MaybePromise<Session | undefined>) {
+  async #read({ request, response, lockTimeout }: PendingRequest, find: () => MaybePromise<Session | undefined>) {
     const first = await find()
     if (first === undefined) return {}
     const settings = { clock: this.#clock, random: systemRandom, lockTimeout }
     const turn = new RequestLock(await this.#open(), first.handle, settings, request, () => response.headersSent)
-    this.#turns.set(request, turn)
+    this.#requestLocks.set(request, turn)
     const found = await turn.take(find)
     if (found) return { found }
     withholdCookie(response, first.id)
     return { found: first, data: (await turn.mayUseFirstRead()) ? first.data : ({ cookie: first.data.cookie } as Data) }
   }
 
-  /** Undefined unless the session belongs to a request, and its store is ours. */
+  /** Adapts a session for `withLock`. Returns undefined unless it belongs to a request and to a `SojournStore`. */
   static lockable(session: object): Lockable | undefined {
     const request = requestOf(session)
     const locks = locksByStore.get(request?.sessionStore as object)
     if (!request || !locks) return undefined
-    // A login or logout gives the request another object.
+    // A login or logout gives the request a new session object, which must then be followed.
     const isCurrent = request.session === session
-    return locks.#lockable(request, () => (isCurrent ? request.session : session) as Held | undefined)
+    return locks.#lockable(request, () => (isCurrent ? request.session : session) as SessionObject | undefined)
   }
 
-  #lockable(request: object, current: () => Held | undefined): Lockable {
-    const readOf = (held: Held | undefined) =>
-      held
-        ? this.#reads.find(String('encryptedSessionId' in held ? held.sessionId : held.id), held, undefined)
+  #lockable(request: object, current: () => SessionObject | undefined): Lockable {
+    const readOf = (sessionObject: SessionObject | undefined) =>
+      sessionObject
+        ? this.#reads.find(
+            String('encryptedSessionId' in sessionObject ? sessionObject.sessionId : sessionObject.id),
+            sessionObject,
+            undefined,
+          )
         : undefined
     const settings = { clock: this.#clock, random: systemRandom, lockTimeout: this.#lockTimeout }
     return {
       request,
-      heldLock: this.#turns.get(request),
+      heldLock: this.#requestLocks.get(request),
       newLock: async () => {
         const found = readOf(current())?.found
         return found && new RequestLock(await this.#open(), found.handle, settings, {})
       },
-      saveIn: (turn) => void this.#lent.set(request, turn),
-      // By the middleware's method, because it decides on later saves by the last one.
+      saveIn: (turn) => void this.#sectionLocks.set(request, turn),
+      // Save through the middleware's method, because it compares later changes with its last save.
       save: async () => {
-        const held = current()
-        if (held && (readOf(held)?.found || Object.keys(held).length > 1)) await promisify(held.save).call(held)
+        const sessionObject = current()
+        if (sessionObject && (readOf(sessionObject)?.found || Object.keys(sessionObject).length > 1))
+          await promisify(sessionObject.save).call(sessionObject)
       },
       hasEnded: async () => {
         const read = readOf(current())
         return read?.found !== undefined && !(await getSession(await this.#open(), read.sid))
       },
       refresh: () => {
-        const held = current()
-        const read = readOf(held)
-        if (!held || !read) throw sessionEnded()
+        const sessionObject = current()
+        const read = readOf(sessionObject)
+        if (!sessionObject || !read) throw sessionEnded()
         return saveInOrder(read, async () => {
           const found = await getSession(await this.#open(), read.sid)
           if (found === undefined) throw sessionEnded()
-          // The request keeps its own cookie, which the middleware has made.
+          // The request keeps its own cookie object, which the middleware created.
           const { cookie } = read.base.data
           read.stored(found)
-          read.base = refreshed(held, read.base, { ...withoutCookie(found.data), ...(cookie ? { cookie } : {}) })
+          read.base = refreshed(sessionObject, read.base, {
+            ...withoutCookie(found.data),
+            ...(cookie ? { cookie } : {}),
+          })
         })
       },
     }
   }
 
-  /** Ends the turn of the session's request, if it has one. */
+  /** Releases the lock of the session's request after a save, if it holds one. */
   saved(session: object): void {
-    this.#turns.get(requestOf(session)!)?.pass()
+    this.#requestLocks.get(requestOf(session)!)?.pass()
   }
 
-  /** Makes a save in the turn of the session's request, if it has one. */
+  /** Runs a save under the lock of the session's request, if it holds one. */
   save(session: object, read: RequestRead, save: () => MaybePromise<void>): MaybePromise<void> {
     const request = requestOf(session)!
-    const turn = this.#lent.get(request) ?? this.#turns.get(request)
+    const turn = this.#sectionLocks.get(request) ?? this.#requestLocks.get(request)
     if (!turn || turn.handle !== read.found?.handle) return save()
     const isUnchanged = async () =>
       andThen(

@@ -1,4 +1,7 @@
-/** The members that apps and libraries written for express-session use: of the session, its cookie, and the request. */
+/**
+ * Compatibility with express-session for Sojourn's own Express middleware: `session.cookie`, `reload`, `touch`,
+ * `request.sessionID` and other members that existing apps and libraries use.
+ */
 import type { IncomingMessage } from 'node:http'
 import { types } from 'node:util'
 import { type Data, isPlainObject, refuseOption, shownValue } from '@sojourn/core/internal'
@@ -6,7 +9,7 @@ import { answer, BaseSession, type Callback, type SessionOwner } from '@sojourn/
 
 const ATTRIBUTES = ['domain', 'path', 'httpOnly', 'secure', 'sameSite', 'partitioned'] as const
 
-/** `session.cookie`. Its lifetime is the idle timeout, which this request renews. */
+/** Emulates `session.cookie`. Its lifetime is the session's idle timeout, which this request renews. */
 class Cookie {
   readonly #owner: SessionOwner
 
@@ -18,7 +21,7 @@ class Cookie {
     return this.#owner.idleTimeoutMs ?? null
   }
 
-  /** `null` and `false` restore the default, and a time that has passed ends the session. */
+  /** `null` and `false` restore the default, and a time in the past ends the session. */
   set maxAge(life: unknown) {
     const ms = types.isDate(life) ? life.getTime() - this.#owner.settings.clock.now() : life
     if (typeof ms === 'number' && ms < 1) answer(this.#owner.destroy(), undefined)
@@ -72,7 +75,7 @@ class Cookie {
 const ownerOf = (session: object) => BaseSession.ownerOf(session)!
 
 export class ExpressSession extends BaseSession {
-  /** `SojournStore` and `sojourn import` keep the cookie of express-session among the data. */
+  /** Hides the express-session cookie that `SojournStore` and `sojourn import` keep in the data. */
   static override visible(data: Data): Data {
     if (!isPlainObject(data.cookie) || !('originalMaxAge' in data.cookie)) return data
     const { cookie: _, ...others } = data
@@ -81,7 +84,7 @@ export class ExpressSession extends BaseSession {
 
   static override readonly adoptsFlash = true
 
-  /** The name of the function that connect-flash and express-flash give the request. */
+  /** Detects connect-flash and express-flash by the name of the function that they add to the request. */
   static override hasFlashField({ flash }: { readonly flash?: { readonly name: string } }): boolean {
     return flash?.name === '_flash'
   }
@@ -94,7 +97,7 @@ export class ExpressSession extends BaseSession {
     return answer(ownerOf(this).reload(), callback)
   }
 
-  /** Each request renews its session anyway. */
+  /** Does nothing, because every request renews its session anyway. */
   touch(): this {
     return this
   }
@@ -108,7 +111,7 @@ const IDS = Symbol('sojourn.ids')
 
 type Ids = Pick<SessionOwner, 'lastingId'>
 
-/** Shared by all requests, so that they keep their hidden class. */
+/** One descriptor for all requests, so that they keep a common hidden class. */
 const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [IDS]: Ids }> = {
   configurable: true,
   get() {
@@ -119,7 +122,7 @@ const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [IDS]: Ids }> = {
   },
 }
 
-/** Defines `request.sessionID`, which makes an id when it is first read. */
+/** Defines `request.sessionID` as a getter, which generates an id when it is first read. */
 export const giveSessionId = (request: IncomingMessage, ids: Ids): void => {
   ;(request as { [IDS]?: Ids })[IDS] = ids
   Object.defineProperty(request, 'sessionID', SESSION_ID)

@@ -1,15 +1,18 @@
-/** Gives the session of an express-session request a new id, as `regenerate` does, and keeps its data. */
+/**
+ * Gives an express-session request a new session id while keeping its data. `SojournStore` does that when an app logs a
+ * user in or out without calling `regenerate` or `destroy`, which prevents session fixation.
+ */
 import type { Cookie, Session } from 'express-session'
 
-const WATCH = Symbol('sojourn.watch')
+const HEADER_HOOK = Symbol('sojourn.watch')
 
 interface Response {
   readonly headersSent: boolean
   writeHead(...args: unknown[]): unknown
-  [WATCH]?: { readonly writeHead: Response['writeHead']; readonly before: () => void }
+  [HEADER_HOOK]?: { readonly writeHead: Response['writeHead']; readonly before: () => void }
 }
 
-/** The fields that express-session adds to a request, and Express to both. */
+/** The fields that express-session and Express add to a request. */
 export interface SessionRequest {
   readonly session?: Session | null
   readonly sessionID: string
@@ -19,11 +22,11 @@ export interface SessionRequest {
 
 export interface Moved {
   readonly session: Session
-  /** Gives the request its previous session again, if the cookie has not left. */
+  /** Restores the request's previous session, unless the headers have been sent. */
   undo(): void
 }
 
-/** Undefined for other middleware, and if the cookie has already left. */
+/** Moves the data to a new session. Returns undefined for other middleware, or if the headers have been sent. */
 export const withNewId = (session: object): Moved | undefined => {
   const { req } = session as { readonly req?: SessionRequest }
   if (req?.session !== session || req.res?.headersSent !== false || !req.sessionStore.generate) return undefined
@@ -33,25 +36,25 @@ export const withNewId = (session: object): Moved | undefined => {
   return { session: Object.assign(req.session!, session), undo }
 }
 
-/** The cookie that the app's options give. Sessions of the session API and of Sojourn's middleware have none. */
+/** Creates a cookie from the app's options, for sessions that the session API or Sojourn's middleware created. */
 export const newCookie = (request: SessionRequest, generate: ((request: never) => void) | undefined): Cookie => {
-  // `store.load` passes no real request.
+  // `store.load` passes a fake request, which has no headers.
   if (!generate || !('headers' in request)) return { originalMaxAge: null }
   const scratch = Object.create(request, { res: { value: undefined } })
   generate(scratch as never)
   return scratch.session.cookie.toJSON()
 }
 
-/** Shared by all responses, so that they keep their hidden class. */
+/** One function for all responses, so that they keep a common hidden class. */
 function writeHead(this: Response, ...args: unknown[]): unknown {
-  const watch = this[WATCH]!
-  watch.before()
-  return watch.writeHead.apply(this, args)
+  const hook = this[HEADER_HOOK]!
+  hook.before()
+  return hook.writeHead.apply(this, args)
 }
 
-/** Calls a function before express-session sets its cookie. A streamed response has it before the save. */
+/** Calls a function just before express-session sets its cookie. In a streamed response, that precedes the save. */
 export const beforeCookie = ({ res }: SessionRequest, before: () => void): void => {
-  if (typeof res?.writeHead !== 'function' || res[WATCH]) return
-  res[WATCH] = { writeHead: res.writeHead, before }
+  if (typeof res?.writeHead !== 'function' || res[HEADER_HOOK]) return
+  res[HEADER_HOOK] = { writeHead: res.writeHead, before }
   res.writeHead = writeHead
 }

@@ -1,4 +1,4 @@
-/** The options of `SojournStore`, and their checks. */
+/** Declares and validates the options of `SojournStore` and `store.lock`, with hints for options of other stores. */
 import {
   type AnyData,
   type Clock,
@@ -29,9 +29,9 @@ import type { SaveFailure } from './save-failure.js'
 export type { LockOptions, SojournStoreOptions } from './options.generated.js'
 
 const MIN_TIMEOUT_MS = 5_000
-/** The store's timeout exceeds that of the session calls by this much. */
+/** The store's default timeout exceeds that of the session calls by this much, so that their errors come first. */
 const MARGIN_MS = 1_000
-/** How long a call waits while the sessions are opened. */
+/** How long a call waits while the region or client is still being opened. */
 const OPENING_MS = 60_000
 
 const USAGE = 'new SojournStore({ sessions: () => openRegion({ … }) })'
@@ -76,26 +76,26 @@ export const LOCK_OPTIONS = {
 
 export const readLockOptions = settingsReader(LOCK_OPTIONS, 'store.lock')
 
-const LIFETIME = "The middleware's cookie.maxAge says how long a session lives"
-const OF_MIDDLEWARE = 'It is an option of the middleware'
-const OPENED = 'Give `sessions`, which connect or openReplica opens'
+const LIFETIME_HINT = "The middleware's cookie.maxAge says how long a session lives"
+const MIDDLEWARE_HINT = 'It is an option of the middleware'
+const SESSIONS_HINT = 'Give `sessions`, which connect or openReplica opens'
 
 const read = settingsReader(STORE_OPTIONS, 'SojournStore', {
   lock: 'Wrap the middleware of express-session: app.use(store.lock(session({ store, … })))',
-  ttl: LIFETIME,
-  maxAge: LIFETIME,
-  cookie: OF_MIDDLEWARE,
-  secret: OF_MIDDLEWARE,
-  client: OPENED,
-  session: OPENED,
+  ttl: LIFETIME_HINT,
+  maxAge: LIFETIME_HINT,
+  cookie: MIDDLEWARE_HINT,
+  secret: MIDDLEWARE_HINT,
+  client: SESSIONS_HINT,
+  session: SESSIONS_HINT,
   replica: 'Give it as `sessions`',
 })
 
 const defaultTimeoutMs = (sessions: SessionApi | undefined): number =>
   sessions ? Math.max(MIN_TIMEOUT_MS, (sessions.answersWithinMs ?? 0) + MARGIN_MS) : OPENING_MS
 
-const refuse = (what: string): never => {
-  throw new SojournError('INVALID_OPTION', what, { option: 'sessions' })
+const refuse = (message: string): never => {
+  throw new SojournError('INVALID_OPTION', message, { option: 'sessions' })
 }
 
 /**

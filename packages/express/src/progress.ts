@@ -1,9 +1,9 @@
-/** Detects the progress of a long operation by a number that changes. */
+/** Detects progress of a long operation by polling a number. `store.clear` uses it to extend its timeout. */
 import type { Clock, Timer } from '@sojourn/core/internal'
 
 /**
- * Reads a number periodically and reports each change. Errors of reading are ignored.
- * @returns a function that stops it
+ * Polls a number, and calls `changed` whenever it differs. Errors while reading it are ignored.
+ * @returns a function that stops the polling
  */
 export const watchNumber = (
   clock: Clock,
@@ -12,18 +12,18 @@ export const watchNumber = (
   changed: () => void,
 ): (() => void) => {
   let timer: Timer | undefined
-  let isOver = false
+  let isStopped = false
   let last: number | undefined
-  const look = async () => {
-    const now = await number().catch(() => last)
-    if (last !== undefined && now !== last) changed()
-    last = now
-    if (isOver) return
-    timer = clock.after(everyMs, () => void look())
+  const poll = async () => {
+    const current = await number().catch(() => last)
+    if (last !== undefined && current !== last) changed()
+    last = current
+    if (isStopped) return
+    timer = clock.after(everyMs, () => void poll())
   }
-  void look()
+  void poll()
   return () => {
-    isOver = true
+    isStopped = true
     timer?.cancel()
   }
 }

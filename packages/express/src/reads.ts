@@ -1,20 +1,25 @@
-/** Remembers the session state that each request has read, even if a framework copies the object. */
+/**
+ * Remembers the state in which each request read its session, so that `SojournStore` can save only the difference.
+ *
+ * The store's `set` receives just an id and an object, which is often the middleware's copy of the one that `get`
+ * returned. So this file links each returned object, and its copies, to a `Read`.
+ */
 
 import { type Data, LazySession, type Session } from '@sojourn/core/internal'
 import { NO_DATA, type SaveOrder, type Snapshot, type Tracked, type Watchable } from '@sojourn/middleware'
 
-/** One request's knowledge of one session. */
+/** The state of one session as one request has read or written it. */
 export class RequestRead implements SaveOrder, Tracked {
-  /** The store that created it: a session may be saved in several. */
+  /** The store that made this read. An app may save one session object in several stores. */
   readonly owner: RequestReads
   readonly sid: string
   base: Snapshot
-  /** The session as the store last reported it; undefined before it is created. */
+  /** The session as the store last reported it. Undefined until it is created. */
   found: Session | undefined
   saving: Promise<void> | undefined
-  /** The data of the last save, which may still wait. */
+  /** The data of the latest save, which may still be queued. */
   latest: Data | undefined
-  /** The session from before a login or logout, which this one replaces. */
+  /** The read of the session that this one replaces, after a login or logout. */
   replaced: RequestRead | undefined
 
   constructor(owner: RequestReads, sid: string, base = NO_DATA, found?: Session) {
@@ -34,7 +39,7 @@ export class RequestRead implements SaveOrder, Tracked {
   }
 }
 
-/** True if a touch would write nothing. Most requests come soon after the last renewal. */
+/** Returns true if a touch would write nothing, as is usual because most requests come soon after a renewal. */
 export const isRenewed = (found: Session | undefined, idleTimeoutMs?: number): boolean =>
   found instanceof LazySession && found.isRenewed(idleTimeoutMs)
 
@@ -47,10 +52,10 @@ class ReturnedObject {
 }
 
 /**
- * Keeps an object's read in a private field, which nobody else sees, prints or copies. A WeakMap would work too, but
- * its three entries per request burden the garbage collector.
+ * Attaches a read to any object as a private field, which cannot be seen, printed or copied. A WeakMap would also work,
+ * but its three entries per request burden the garbage collector.
  */
-class Holder extends ReturnedObject {
+class ReadField extends ReturnedObject {
   #read: RequestRead
 
   private constructor(object: object, read: RequestRead) {
@@ -64,24 +69,24 @@ class Holder extends ReturnedObject {
 
   static give(object: object, read: RequestRead): void {
     if (#read in object) object.#read = read
-    else new Holder(object, read)
+    else new ReadField(object, read)
   }
 }
 
-/** The read on which the next save of a session object builds, in whichever store. */
-export const readIn = (session: object): RequestRead | undefined => Holder.readOf(session)
+/** Returns the read on which the next save of a session object builds, whichever store made it. */
+export const readIn = (session: object): RequestRead | undefined => ReadField.readOf(session)
 
 /**
- * The prototype of the objects that the store returns. @fastify/session and koa-session copy a session with its
- * inherited enumerable keys, and call the copy's `toJSON` at once to detect later changes. So the copy receives this
- * `toJSON`, which links it to the read and then removes itself.
+ * The prototype of the objects that `get` returns. @fastify/session and koa-session copy a session together with its
+ * inherited enumerable keys, and immediately call the copy's `toJSON` to detect later changes. So the copy inherits
+ * this `toJSON`, which links it to the read and then removes itself.
  */
-const GIVEN: object = Object.create(Object.prototype, {
+const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
   toJSON: {
     enumerable: true,
     get(this: object) {
-      const read = Holder.readOf(this)
-      return read && copyNoted(this, read)
+      const read = ReadField.readOf(this)
+      return read && linkingToJson(this, read)
     },
     set(this: object, value: unknown) {
       Object.defineProperty(this, 'toJSON', { value, configurable: true, enumerable: true, writable: true })
@@ -89,16 +94,16 @@ const GIVEN: object = Object.create(Object.prototype, {
   },
 })
 
-const copyNoted = (given: object, read: RequestRead) =>
+const linkingToJson = (given: object, read: RequestRead) =>
   function toJSON(this: { toJSON?: () => object }): object {
     if (this === given) return this
     Reflect.deleteProperty(this, 'toJSON')
     read.owner.note(this, read)
-    const ofClass = this.toJSON
-    if (ofClass === undefined) return this
+    const classToJson = this.toJSON
+    if (classToJson === undefined) return this
     // koa-session saves this result instead of the session.
     const value = () => {
-      const json = ofClass.call(this)
+      const json = classToJson.call(this)
       read.owner.note(json, read)
       return json
     }
@@ -107,71 +112,72 @@ const copyNoted = (given: object, read: RequestRead) =>
   }
 
 /** Returns an empty object for the store to fill and return. */
-export const newGiven = (): Record<string, unknown> => Object.create(GIVEN)
+export const newGiven = (): Record<string, unknown> => Object.create(RESULT_PROTOTYPE)
 
 /**
- * Finds the read that a save builds on: by the saved object, by its cookie, which a spread copy shares, or by the
- * context of koa-session's request. It must match the id, because a regenerated session may carry objects of the
+ * Finds the read that a save builds on: by the saved object, by its cookie (which a shallow copy shares), or by the
+ * context of a koa-session request. The id must match too, because a regenerated session may carry objects of the
  * previous one.
  */
 export class RequestReads {
   readonly source: Pick<Watchable, 'sessions' | 'clock'>
-  /** For objects that hold another store's read, or are not extensible. */
-  readonly #byHolder = new WeakMap<object, RequestRead>()
+  /** The fallback for objects that already carry another store's read, or are not extensible. */
+  readonly #byObject = new WeakMap<object, RequestRead>()
   readonly #byContext = new WeakMap<object, Map<string, RequestRead>>()
 
   constructor(source: RequestReads['source']) {
     this.source = source
   }
 
-  /** @param data filled from {@link newGiven}, and not yet returned to anybody */
+  /** Links a result of `get` to its read. @param data created by {@link newGiven}, and not yet returned to anyone */
   given(data: object, read: RequestRead, context: object | undefined): void {
-    this.#hold(data, read, context)
+    this.#linkWithContext(data, read, context)
     const { cookie } = data as { cookie?: unknown }
     if (typeof cookie === 'object' && cookie !== null) this.note(cookie, read)
   }
 
-  /** Finds the request's read, or starts a new one if it had not read the session. */
+  /** Returns the request's read, or starts an empty one if the request has not read the session. */
   of(sid: string, data: object, context: object | undefined): RequestRead {
     const known = this.find(sid, data, context)
     if (known) return known
-    const begun = new RequestRead(this, sid)
-    this.#hold(data, begun, context)
-    return begun
+    const created = new RequestRead(this, sid)
+    this.#linkWithContext(data, created, context)
+    return created
   }
 
   find(sid: string, data: object, context: object | undefined): RequestRead | undefined {
-    const held = this.#readOf(data)
-    if (held?.sid === sid) return held
-    const named = context && this.#byContext.get(context)?.get(sid)
-    if (named) return named
+    const attached = this.#readOf(data)
+    if (attached?.sid === sid) return attached
+    const byContext = context && this.#byContext.get(context)?.get(sid)
+    if (byContext) return byContext
     const { cookie } = data as { cookie?: unknown }
-    const beside = typeof cookie === 'object' && cookie !== null ? this.#readOf(cookie) : undefined
-    return beside?.sid === sid ? beside : undefined
+    const byCookie = typeof cookie === 'object' && cookie !== null ? this.#readOf(cookie) : undefined
+    return byCookie?.sid === sid ? byCookie : undefined
   }
 
   /**
-   * Called when middleware makes a session of the store's object. Keys that the middleware leaves out must not be
-   * deleted by the next save.
+   * Passes the read on when middleware builds its session object from the store's. Keys that the middleware leaves out
+   * are removed from the base, so that the next save does not delete them.
    */
-  taken(from: object, made: object): void {
+  taken(from: object, sessionObject: object): void {
     const read = this.#readOf(from)
-    if (read) this.note(made, new RequestRead(this, read.sid, partOf(read.base, made), read.found))
+    if (read)
+      this.note(sessionObject, new RequestRead(this, read.sid, restrictTo(read.base, sessionObject), read.found))
   }
 
   /** Links an object to a read, on which its next save will build. */
   note(object: object, read: RequestRead): void {
-    const held = Holder.readOf(object)
-    if (held ? held.owner === this : Object.isExtensible(object)) Holder.give(object, read)
-    else this.#byHolder.set(object, read)
+    const attached = ReadField.readOf(object)
+    if (attached ? attached.owner === this : Object.isExtensible(object)) ReadField.give(object, read)
+    else this.#byObject.set(object, read)
   }
 
   #readOf(object: object): RequestRead | undefined {
-    const held = Holder.readOf(object)
-    return held?.owner === this ? held : this.#byHolder.get(object)
+    const attached = ReadField.readOf(object)
+    return attached?.owner === this ? attached : this.#byObject.get(object)
   }
 
-  #hold(data: object, read: RequestRead, context: object | undefined): void {
+  #linkWithContext(data: object, read: RequestRead, context: object | undefined): void {
     this.note(data, read)
     if (context === undefined) return
     const reads = this.#byContext.get(context) ?? new Map<string, RequestRead>()
@@ -179,8 +185,11 @@ export class RequestReads {
   }
 }
 
-/** The part of a base whose keys are also in the object made from it, or the base itself if that is all. */
-const partOf = (base: Snapshot, made: object): Snapshot =>
-  Object.keys(base.data).every((key) => Object.hasOwn(made, key))
+/** Restricts a base to the keys that the object has. Returns the base itself if none is missing. */
+const restrictTo = (base: Snapshot, sessionObject: object): Snapshot =>
+  Object.keys(base.data).every((key) => Object.hasOwn(sessionObject, key))
     ? base
-    : { ...base, data: Object.fromEntries(Object.entries(base.data).filter(([key]) => Object.hasOwn(made, key))) }
+    : {
+        ...base,
+        data: Object.fromEntries(Object.entries(base.data).filter(([key]) => Object.hasOwn(sessionObject, key))),
+      }

@@ -1,13 +1,13 @@
-/** Reports saves that fail after the response has begun. */
+/** The argument of the option `onSaveError`, which reports saves that fail after the response may have begun. */
 import { type SessionKey, sessionKey } from '@sojourn/core/internal'
 
 export interface SaveFailure {
-  /** The public name of the session, which does not open it. */
+  /** The session's public identifier, which cannot be used to open it. */
   readonly handle: SessionKey
   readonly error: unknown
 }
 
 /** Returns a function that reports errors of one session, or undefined without a listener. */
 export const reporterOf = (sid: string, report: ((failure: SaveFailure) => void) | undefined) =>
-  // A faulty `genid` may return an id that is not a text. It is refused elsewhere, and must not crash the process here.
+  // A faulty `genid` may return an id that is not a string. That is rejected elsewhere, and must not crash here.
   report && ((error: unknown) => report({ handle: sessionKey(String(sid)), error }))

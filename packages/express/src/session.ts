@@ -1,4 +1,4 @@
-/** Sessions for Express, Connect and plain Node.js servers, without express-session. */
+/** Sojourn's own session middleware for Express, Connect and plain Node.js servers. It needs no express-session. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { attempt, refuseOption } from '@sojourn/core/internal'
@@ -25,7 +25,7 @@ export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options, ExpressSession)
   const { counters, atomic, merge, subject, auth, clock, adoptFrom } = options
   const former = { adoptFrom: adoptFrom?.from, adoptTimeout: adoptFrom?.timeoutMs }
-  // For apps that read or end other sessions by their ids.
+  // Becomes `request.sessionStore`, for apps that read or end other sessions by their ids.
   const sessionStore = new SojournStore({
     sessions: middleware.sessions,
     counters,
@@ -37,29 +37,29 @@ export const session = (options: MiddlewareOptions) => {
     ...former,
   })
   return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
-    const held: SessionRequest = request
+    const sessionRequest: SessionRequest = request
     useDictionaryMode(request)
     if (!middleware.tagOnce(request)) {
       next()
       return
     }
-    if (held.sessionStore !== undefined)
+    if (sessionRequest.sessionStore !== undefined)
       refuseOption(
         'adoptFrom',
         'express-session has already given this request a session. Remove it, and take its sessions over with this option',
       )
-    const visited = (visit: RequestSession) => {
-      held.sessionStore = sessionStore
+    const onOpened = (visit: RequestSession) => {
+      sessionRequest.sessionStore = sessionStore
       giveSessionId(request, visit)
-      const save = (isLate: boolean) => visit.close((held.session ?? null) as object | null, isLate)
+      const save = (isLate: boolean) => visit.close((sessionRequest.session ?? null) as object | null, isLate)
       if (!isHandshake(request, response)) holdResponse(response, save, next, () => visit.failureCookies())
       next()
     }
-    const give = (session: unknown) => {
-      held.session = session
+    const setSession = (session: unknown) => {
+      sessionRequest.session = session
     }
-    const opened = attempt(() => middleware.open(request, give, undefined, isSocket(request, response)))
-    if (types.isPromise(opened)) opened.then(visited, next)
-    else visited(opened)
+    const opened = attempt(() => middleware.open(request, setSession, undefined, isSocket(request, response)))
+    if (types.isPromise(opened)) opened.then(onOpened, next)
+    else onOpened(opened)
   }
 }

@@ -1,4 +1,4 @@
-/** The state of a session at the time of a save, and the session made from it again. */
+/** Converts between the session objects of express-session and stored data: a snapshot to save, a copy to return. */
 import { type Copied, type Data, thaw } from '@sojourn/core/internal'
 import { type Snapshot, snapshotOf as snapshotWithout } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
@@ -7,9 +7,9 @@ import { revivedCookie, storedCookie } from './cookie.js'
 /** Copies a session's data as its middleware would serialize it. */
 export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
   const { toJSON } = session as { toJSON?: unknown }
-  const held = (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
-  const snapshot = snapshotWithout(held, 'cookie', base)
-  const cookie = storedCookie(held.cookie, base?.data.cookie)
+  const serialized = (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
+  const snapshot = snapshotWithout(serialized, 'cookie', base)
+  const cookie = storedCookie(serialized.cookie, base?.data.cookie)
   if (cookie !== undefined) Object.assign(snapshot.data, { cookie })
   return snapshot
 }

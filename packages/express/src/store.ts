@@ -1,4 +1,8 @@
-/** The session store for express-session and compatible middleware. */
+/**
+ * `SojournStore`, the session store for express-session and compatible middleware. Their store API saves whole
+ * sessions. This class turns each save into the difference from the request's read (see `reads.ts`), so concurrent
+ * requests merge.
+ */
 
 import type { Clock, CreateOptions, Data, DataOptions, Session as Found, MaybePromise } from '@sojourn/core/internal'
 import { andThen, isPlainObject, isSojournError, promised, SojournError, sameValue } from '@sojourn/core/internal'
@@ -39,7 +43,7 @@ import { isEmpty, revive, snapshotOf } from './snapshot.js'
 import { checkSubject, deviceOf, needsNewId } from './subject.js'
 import { Warnings, watchCookie } from './warnings.js'
 
-type Second<T> = StoreCallback<T> | KoaCall | number | string | undefined
+type SecondArgument<T> = StoreCallback<T> | KoaCall | number | string | undefined
 
 /** Taken from express-session's types, so that this package does not need Express's. */
 type Request = Parameters<session.Store['createSession']>[0]
@@ -58,7 +62,7 @@ type Generate = (request: Request) => void
  */
 export class SojournStore extends session.Store {
   readonly #open: () => MaybePromise<SessionCalls>
-  /** Undefined until a function or a promise has given them. Calls wait for that. */
+  /** Undefined until the function or promise in the option `sessions` has provided them. Calls wait for that. */
   #sessions!: SessionCalls
   readonly #answers: Answers
   readonly #atomic: DataOptions
@@ -72,10 +76,10 @@ export class SojournStore extends session.Store {
   readonly #onSaveError: ((failure: SaveFailure) => void) | undefined
   readonly #onDropped: ((reason: DropReason) => void) | undefined
   readonly #warnings = new Warnings()
-  /** Sessions taken over from `adoptFrom`. */
+  /** Counts the sessions that were taken over from `adoptFrom`. */
   readonly adoption: Adoption
   readonly #adopter: Omit<Adopter, 'sessions'>
-  /** Running ends of logouts, by the id that has replaced the session. At most one for each request. */
+  /** Logouts in progress, by the id that replaced the session. There is at most one for each request. */
   readonly #earlyEnds = new Map<string, Promise<void>>()
   #generate: Generate | undefined
 
@@ -100,8 +104,8 @@ export class SojournStore extends session.Store {
     this.adoption = new Adoption(others.adoptFrom, others.adoptTimeout)
     const dataOf = (legacy: object) => snapshotOf(legacy as SessionData).data
     this.#adopter = { clock, subject, auth: others.auth, dataOf }
-    // express-session sets and calls it for a new session. It is the only place where the store sees a session before
-    // its cookie is sent.
+    // express-session assigns `generate`, and calls it for each new session. That is the store's only chance to see
+    // such a session before its cookie is sent.
     Object.defineProperty(this, 'generate', {
       configurable: true,
       enumerable: true,
@@ -119,18 +123,18 @@ export class SojournStore extends session.Store {
 
   override get(sid: string, callback: StoreCallback<SessionData | null>): Promise<SessionData | null>
   /** `never`, because frameworks use different session types in their callbacks. */
-  override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null>
-  override get(sid: string, callback?: Second<never>, call?: KoaCall): Promise<SessionData | null> {
-    const second = callback as Second<SessionData | null>
-    const give = (found?: Found, data?: Data) => this.#given(sid, found, contextOf(callback, call), data)
-    const inTurn = this.#locks.read(() => this.#answer(undefined, () => this.#find(sid)))
-    if (inTurn)
+  override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null>
+  override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null> {
+    const second = callback as SecondArgument<SessionData | null>
+    const toResult = (found?: Found, data?: Data) => this.#toSessionData(sid, found, contextOf(callback, call), data)
+    const lockedRead = this.#locks.read(() => this.#answer(undefined, () => this.#find(sid)))
+    if (lockedRead)
       return this.#answers.answer(
         second as StoreCallback<SessionData | null>,
-        () => inTurn.then(({ found, data }) => give(found, data)),
+        () => lockedRead.then(({ found, data }) => toResult(found, data)),
         { isTimed: false },
       )
-    return this.#answer(second, () => andThen(this.#find(sid), give), { isNextTick: true })
+    return this.#answer(second, () => andThen(this.#find(sid), toResult), { isNextTick: true })
   }
 
   #find(sid: string): MaybePromise<Found | undefined> {
@@ -139,16 +143,16 @@ export class SojournStore extends session.Store {
   }
 
   /**
-   * Renews the session of a request that begins, so that it cannot expire while the request runs. Apps also call `get`
-   * to look at a session, which is no use of it.
+   * Renews a session at the start of a request, so that it cannot expire while the request runs. `get` cannot always do
+   * this, because apps also call it just to inspect a session, which must not count as a use.
    */
   #renewAhead(found: Found | undefined): void {
-    // The renewal at the end of the request reports a failure.
-    if (found && !isRenewed(found)) void promised(() => touchSession(this.#sessions, found.id, {})).catch(nothing)
+    // A failure is ignored here, because the renewal at the end of the request will report it.
+    if (found && !isRenewed(found)) void promised(() => touchSession(this.#sessions, found.id, {})).catch(noop)
   }
 
   /**
-   * Wraps the middleware of express-session, so that the requests of one session take turns within the region.
+   * Wraps the middleware of express-session, so that the requests of one session run one at a time within the region.
    * @example app.use(store.lock(session({ store, secret }), { when: (req) => req.method !== 'GET' }))
    * @throws INVALID_OPTION
    */
@@ -156,7 +160,12 @@ export class SojournStore extends session.Store {
     return this.#locks.around(middleware, options)
   }
 
-  #given(sid: string, found: Found | undefined, context: object | undefined, data = found?.data): SessionData | null {
+  #toSessionData(
+    sid: string,
+    found: Found | undefined,
+    context: object | undefined,
+    data = found?.data,
+  ): SessionData | null {
     if (!found || !data || isCookieOver(data, this.#clock.now())) return null
     if (context) this.#renewAhead(found)
     const sources = new Map<object, object>()
@@ -165,54 +174,54 @@ export class SojournStore extends session.Store {
     return revived
   }
 
-  /** Called by express-session to make a session object from the result of `get`; both share one base. */
+  /** express-session calls this to build its session object from the result of `get`. Both share one base. */
   override createSession(request: Request, data: SessionData): Session & SessionData {
     useDictionaryMode(request)
-    // The read is passed on by `taken` below, so the `toJSON` of the prototype is not needed.
+    // `taken` below passes the read on, so the prototype's `toJSON` is not needed.
     Object.setPrototypeOf(data, Object.prototype)
     data.cookie ??= newCookie(request as SessionRequest, this.#generate)
-    // Otherwise, it is a call of `load` or `reload`.
+    // A call from `load` or `reload` does not start a request.
     const isBeginning = 'headers' in request && !request.session
-    const made = super.createSession(request, data) as Session & SessionData
+    const created = super.createSession(request, data) as Session & SessionData
     // express-session leaves out keys that a session object inherits, such as `constructor`.
     if (Object.hasOwn(data, 'constructor'))
-      Object.defineProperty(made, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
-    this.#reads.taken(data, made)
-    const found = this.#reads.find(made.id, made, undefined)?.found
+      Object.defineProperty(created, 'constructor', { ...Object.getOwnPropertyDescriptor(data, 'constructor') })
+    this.#reads.taken(data, created)
+    const found = this.#reads.find(created.id, created, undefined)?.found
     if (isBeginning) this.#renewAhead(found)
-    this.#lifetimes.cap(made, found?.createdAt)
+    this.#lifetimes.cap(created, found?.createdAt)
     this.#watchUser(request)
-    return made
+    return created
   }
 
   #watchUser(request: Request): void {
     if (this.#subjectOf) beforeCookie(request as SessionRequest, () => this.#moveEarly(request.session))
   }
 
-  /** Gives an unsaved login or logout its new id. The save at the end of the response completes it. */
+  /** Gives an unsaved login or logout its new id before the headers are sent. The final save completes it. */
   #moveEarly(session: Session | null | undefined): void {
     const read = session && this.#reads.find(session.id, session, undefined)
     if (!read?.data) return
     try {
-      // Most requests keep their user, and need no copy.
+      // Most requests keep their user, and need no snapshot.
       const isSameUser = this.#subjectOf!(session) === this.#subjectOf!(read.data)
       if (isSameUser && !isReauthenticated(session as never, read.data, this.#adopter)) return
       const { data } = snapshotOf(session as unknown as SessionData)
-      const id = this.#moved(read, session!, data)?.session.id
+      const id = this.#moveIfUserChanged(read, session!, data)?.session.id
       if (id === undefined || subjectIn(data, this.#subjectOf) !== undefined) return
-      // The app may now destroy the new session instead of saving it. A save repeats this, and reports a failure.
+      // End the old session now: the app may destroy the new one instead of saving it. A save repeats this step.
       const forget = () => void this.#earlyEnds.delete(id)
       this.#earlyEnds.set(id, promised(() => saveInOrder(read, () => this.#end(read.sid))).then(forget, forget))
     } catch {
-      // The save reports a faulty `subject`.
+      // If the `subject` function throws, the save reports that.
     }
   }
 
   /**
-   * Returns the request's new session, if the data is that of a login without `regenerate`, or of a logout without
-   * `destroy`. A session keeps its subject, so it would still count as a login.
+   * Gives the request a new session if its data shows a login without `regenerate`, or a logout without `destroy`, and
+   * returns it. A session keeps its subject, so the old one would otherwise still count as logged in.
    */
-  #moved(read: RequestRead, session: object, next: Data): Moved | undefined {
+  #moveIfUserChanged(read: RequestRead, session: object, next: Data): Moved | undefined {
     const previous = (read.saving && read.latest) ?? read.data
     if (!previous || !needsNewId(next, previous, this.#adopter)) return undefined
     const moved = withNewId(session)
@@ -220,7 +229,7 @@ export class SojournStore extends session.Store {
     return moved
   }
 
-  override set(sid: string, data: SessionData, callback?: Second<void>, call?: KoaCall): Promise<void> {
+  override set(sid: string, data: SessionData, callback?: SecondArgument<void>, call?: KoaCall): Promise<void> {
     const set = () => andThen(this.#set(sid, data, callback, contextOf(callback, call)), () => this.#locks.saved(data))
     return this.#answer(callback, set, {
       waits: () => corkForTick(data, this.#clock),
@@ -236,18 +245,18 @@ export class SojournStore extends session.Store {
     this.#lifetimes.cap(data, read.found?.createdAt)
     if (context) capKoaCookie(context, this.#lifetimes.latest(read.found?.createdAt) - this.#clock.now())
     const next = snapshotOf(data, read.base)
-    const moved = this.#moved(read, data, next.data)
+    const moved = this.#moveIfUserChanged(read, data, next.data)
     if (moved) return this.#setMoved(moved)
     const { replaced } = read
     read.latest = next.data
     const device = base ? undefined : deviceOf(data, context)
-    // @fastify/session stores a new session before the app can set its user, and a login cannot give it another id.
+    // Skip the empty session that @fastify/session saves before the app sets a user: a login cannot change its id.
     if (this.#subjectOf && 'encryptedSessionId' in data && !base && !read.saving && isEmpty(next.data)) return
     const save = () => this.#locks.save(data, read, () => this.#save(read, next, idleMs, device))
     if (!replaced) return saveInOrder(read, save)
     const end = (reason: 'logout' | 'rotated') =>
       saveInOrder(replaced, () => endTracked(this.#sessions, replaced.sid, reason))
-    // A logout must hold even if the remaining data cannot be stored.
+    // End the old session first, because a logout must hold even if the remaining data cannot be stored.
     if (subjectIn(next.data, this.#subjectOf) === undefined)
       return saveInOrder(read, () => andThen(end('logout'), save))
     return andThen(saveInOrder(read, save), () => end('rotated'))
@@ -275,7 +284,7 @@ export class SojournStore extends session.Store {
   }
 
   /**
-   * Replaces the data if a live session already has the id.
+   * Creates the session, or replaces its data if a live session already has the id.
    * @throws SESSION_EXISTS if a session with this id has ended: a save must not restore a session that was logged out
    */
   async #create(read: RequestRead, next: Snapshot, lifetime: Lifetime, login: CreateOptions): Promise<void> {
@@ -295,18 +304,18 @@ export class SojournStore extends session.Store {
     await writeTracked(read, next, () => sessions.replace(id, next.data, { ...lifetime, ...this.#dataOptions }))
   }
 
-  /** Writes the difference from what the request has read. A session that has gone meanwhile must not come back. */
+  /** Writes the difference from the request's read. A session that has ended meanwhile is not revived. */
   #change(read: RequestRead, next: Snapshot, lifetime: Lifetime): MaybePromise<void> {
     const options = Object.assign({}, lifetime, this.#dataOptions)
     return andThen(changeTracked(this.#sessions, read, read.sid, next, options, '/cookie'), (isWritten) => {
-      if (isWritten) return this.#agree(read.found, next.data.cookie)
+      if (isWritten) return this.#syncLifetime(read.found, next.data.cookie)
       if (!sameValue(next.data, read.data)) reportDrop('ended', this.#onDropped)
       read.base = next
     })
   }
 
   /** Renews the session, and writes its cookie if the request changed it. */
-  override touch(sid: string, data: SessionData, callback?: Second<void>): Promise<void> {
+  override touch(sid: string, data: SessionData, callback?: SecondArgument<void>): Promise<void> {
     return this.#answer(
       callback,
       () => {
@@ -329,7 +338,7 @@ export class SojournStore extends session.Store {
       const cookie = storedCookie(data.cookie, base.cookie)
       if (cookie === undefined || sameValue(cookie, base.cookie)) {
         if (isRenewed(read?.found, lifetime.idleTimeout)) return
-        return andThen(touchSession(this.#sessions, sid, lifetime), (found) => this.#agree(found, cookie))
+        return andThen(touchSession(this.#sessions, sid, lifetime), (found) => this.#syncLifetime(found, cookie))
       }
       const tracked = read && known ? read : new RequestRead(this.#reads, sid, { ...NO_DATA, data: base })
       return this.#change(tracked, { ...tracked.base, data: { ...base, cookie } as Data }, lifetime)
@@ -337,20 +346,20 @@ export class SojournStore extends session.Store {
   }
 
   /**
-   * Corrects the lifetime if another request has changed it meanwhile, for example by a login with "remember me". This
-   * request has just renewed the session with the old one.
-   * @param cookie the cookie as the request knows it
+   * Restores the idle timeout if another request has changed it meanwhile, for example by a login with "remember me".
+   * This request has just renewed the session with the old value.
+   * @param cookie the request's version of the cookie
    */
-  #agree(found: Found | undefined, cookie: unknown): MaybePromise<void> {
+  #syncLifetime(found: Found | undefined, cookie: unknown): MaybePromise<void> {
     if (!isPlainObject(cookie)) return
     const stored = found?.data.cookie
     if (!isPlainObject(stored) || stored.originalMaxAge === cookie.originalMaxAge) return
     const idleTimeout = this.#lifetimes.idleMs({ cookie: stored } as unknown as SessionData, undefined)
     if (idleTimeout !== undefined && idleTimeout > 0)
-      return andThen(touchSession(this.#sessions, found!.id, { idleTimeout }), nothing)
+      return andThen(touchSession(this.#sessions, found!.id, { idleTimeout }), noop)
   }
 
-  override destroy(sid: string, callback?: Second<void>): Promise<void> {
+  override destroy(sid: string, callback?: SecondArgument<void>): Promise<void> {
     return this.#answer(callback, () => andThen(this.#earlyEnds.get(sid), () => this.#end(sid)))
   }
 
@@ -359,7 +368,7 @@ export class SojournStore extends session.Store {
   }
 
   /** Returns the data of all live sessions, without ids, which the store does not keep. */
-  override all(callback?: Second<SessionData[]>): Promise<SessionData[]> {
+  override all(callback?: SecondArgument<SessionData[]>): Promise<SessionData[]> {
     return this.#answer(callback, async (progressed) => {
       const out: SessionData[] = []
       for await (const { data, expiresAt } of this.#sessions.sessions()) {
@@ -370,12 +379,12 @@ export class SojournStore extends session.Store {
     })
   }
 
-  override length(callback?: Second<number>): Promise<number> {
+  override length(callback?: SecondArgument<number>): Promise<number> {
     return this.#answer(callback, () => this.#sessions.count())
   }
 
   /** Ends all sessions in this region. The timeout restarts as long as their number falls. */
-  override clear(callback?: Second<void>): Promise<void> {
+  override clear(callback?: SecondArgument<void>): Promise<void> {
     return this.#answer(callback, async (progressed) => {
       if (this.adoption.from) this.#warnings.once('SOJOURN_PARTLY_CLEARED')
       const stop = watchNumber(this.#clock, this.#timeoutMs() / 2, () => this.#sessions.count(), progressed)
@@ -384,7 +393,7 @@ export class SojournStore extends session.Store {
   }
 
   #answer<T>(
-    callback: Second<T>,
+    callback: SecondArgument<T>,
     work: (progressed: () => void) => MaybePromise<T>,
     options?: CallbackOptions,
   ): Promise<T> {
@@ -397,4 +406,4 @@ export class SojournStore extends session.Store {
   }
 }
 
-const nothing = () => {}
+const noop = () => {}

@@ -1,19 +1,19 @@
-/** Finds the device of a session, and refuses a second user in it. */
+/** Detects logins and logouts in a session's data for `SojournStore`, and finds the request and device of a session. */
 import { type Data, SojournError } from '@sojourn/core/internal'
 import { deviceNamed, isReauthenticated, type LoginOptions, type SubjectOf, subjectIn } from '@sojourn/middleware'
 
-/** True if the data names a user who was not logged in before. */
+/** Returns true if the data names a user who was not logged in before. */
 const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): boolean => {
   const subject = subjectIn(next, subjectOf)
   return subject !== undefined && subject !== subjectIn(base, subjectOf)
 }
 
-/** True if the data is that of a login or a logout. */
+/** Returns true if the change is a login or a logout, either of which needs a new session id. */
 export const needsNewId = (next: Data, base: Data, logins: LoginOptions): boolean =>
   subjectIn(next, logins.subject) !== subjectIn(base, logins.subject) || isReauthenticated(next, base, logins)
 
 /**
- * Refuses another user in the same session: somebody who knew its id before the login would be logged in, too.
+ * Rejects a login to an existing session, because anyone who knew its id beforehand would be logged in too.
  * @throws INVALID_DATA if the session belongs to another user
  */
 export const checkSubject = (next: Data, base: Data, subjectOf: SubjectOf | undefined): void => {
@@ -24,22 +24,22 @@ export const checkSubject = (next: Data, base: Data, subjectOf: SubjectOf | unde
   )
 }
 
-/** The common part of all frameworks' requests. */
+/** The fields that the requests of all supported frameworks have. */
 interface Request {
   readonly headers?: { readonly 'user-agent'?: string }
   readonly session?: object | null
   readonly sessionStore?: object
 }
 
-/** express-session keeps the request in `req`, @fastify/session under its own symbol. */
+/** Returns a session's request. express-session keeps it in `req`, and @fastify/session under a symbol. */
 export const requestOf = (session: { readonly req?: Request }): Request | undefined => {
   if (session.req !== undefined) return session.req
-  const noted = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'request')
-  return noted && Reflect.get(session, noted)
+  const symbol = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'request')
+  return symbol && Reflect.get(session, symbol)
 }
 
 /**
- * The User-Agent of the browser that starts a session.
+ * Returns the User-Agent of the browser that starts a session.
  * @param context the request of koa-session
  */
 export const deviceOf = (session: object, context: Request | undefined): string | undefined =>

@@ -1,4 +1,6 @@
-/** Warnings of a store, each given once. */
+/**
+ * The process warnings with which `SojournStore` points out likely mistakes in an app. Each is emitted once per store.
+ */
 
 const TEXTS = {
   SOJOURN_COOKIE_CUT: (asked: number, longest: number) =>
@@ -13,18 +15,18 @@ const TEXTS = {
 }
 
 export class Warnings {
-  readonly #said = new Set<string>()
+  readonly #emitted = new Set<string>()
 
-  once<C extends keyof typeof TEXTS>(code: C, ...about: Parameters<(typeof TEXTS)[C]>): void {
-    if (this.#said.has(code)) return
-    this.#said.add(code)
-    const text = TEXTS[code] as (...about: readonly unknown[]) => string
-    process.emitWarning(text(...about), { type: 'SojournWarning', code })
+  once<C extends keyof typeof TEXTS>(code: C, ...args: Parameters<(typeof TEXTS)[C]>): void {
+    if (this.#emitted.has(code)) return
+    this.#emitted.add(code)
+    const text = TEXTS[code] as (...args: readonly unknown[]) => string
+    process.emitWarning(text(...args), { type: 'SojournWarning', code })
   }
 }
 
 /** The fields that express-session adds to a session, and Express to a request. */
-interface Requested {
+interface SessionWithRequest {
   readonly cookie?: { readonly secure?: unknown }
   readonly req?: {
     readonly secure?: boolean
@@ -36,11 +38,11 @@ interface Requested {
 }
 
 /**
- * Warns if express-session sends no cookie for a new session because the connection is not secure. Only the response
- * knows if Express trusts a proxy.
+ * Warns if express-session sends no cookie for a new session because the connection is not secure. It checks the
+ * finished response, because only that shows whether Express trusted a proxy.
  */
 export const watchCookie = (sid: string, session: object, warnings: Warnings): void => {
-  const { cookie, req } = session as Requested
+  const { cookie, req } = session as SessionWithRequest
   if (cookie?.secure !== true || req?.secure !== false || !req.res) return
   const { res } = req
   res.once('finish', () => {

@@ -1,4 +1,7 @@
-/** `withLock`, for the sessions of Sojourn's middleware and those of `SojournStore`. */
+/**
+ * The public `withLock`, which runs part of a request under the session's lock. It accepts sessions of Sojourn's own
+ * middleware, and of other middleware that uses a `SojournStore`.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import { BaseSession, runLocked, withStatus } from '@sojourn/middleware'
 import { Locks } from './locks.js'

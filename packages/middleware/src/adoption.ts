@@ -1,4 +1,7 @@
-/** Takes over sessions that only a previous store has, when a request first asks for them. */
+/**
+ * Migrates sessions from an app's previous store (the option `adoptFrom`). A session is copied to Sojourn when a
+ * request first asks for it, so switching stores logs nobody out.
+ */
 import { types } from 'node:util'
 import {
   type Clock,
@@ -16,70 +19,70 @@ import { endTracked } from './tracking.js'
 
 /** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */
 export interface LegacyStore {
-  /** Answers by callback, or with a promise. */
+  /** Delivers the session by callback or as a promise. */
   get(sid: string, callback: (error: unknown, session?: object | null) => void): unknown
 }
 
-/** Sessions of other middleware, which the cookies of requests name. */
+/** The sessions of an app's previous middleware, which requests identify by that middleware's cookie. */
 export interface FormerSessions {
-  /** Sessions taken over. */
+  /** The number of sessions that were taken over. */
   readonly adopted: number
-  /** Reads of the previous store that failed, and sessions that do not fit into Sojourn. */
+  /** The number of failed reads of the previous store, and of sessions that Sojourn could not store. */
   readonly failed: number
   /** @internal The previous store, for `request.sessionStore`. */
   readonly from: LegacyStore | undefined
   /** @internal How long a request waits for it. */
   readonly timeoutMs: number
-  /** @internal Returns the id that the cookie of a request names. */
+  /** @internal Returns the session id in the request's previous cookie. */
   idIn(headers: RequestHeaders): string | undefined
-  /** @internal Returns the session of that id, from Sojourn or from the previous store. */
+  /** @internal Returns the session with that id, from Sojourn or from the previous store. */
   find(id: string, adopter: Adopter): MaybePromise<Session | undefined>
 }
 
-/** Where the sessions go. */
+/** The destination of adopted sessions. */
 export interface Adopter extends LoginOptions {
   readonly sessions: SessionApi
   readonly clock: Clock
-  /** Gives the data of a legacy session the form that the adapter stores. */
+  /** Converts a session of the previous store to the form that the adapter stores. */
   readonly dataOf: (legacy: object) => Data
 }
 
-/** Faults of one session, which must not fail every request of its user. */
-const UNFIT = ['SESSION_TOO_LARGE', 'INVALID_DATA', 'SUBJECT_LIMIT'] as const
+/** Errors that concern just one session. It is left behind, so that they do not fail every request of its user. */
+const UNSTORABLE = ['SESSION_TOO_LARGE', 'INVALID_DATA', 'SUBJECT_LIMIT'] as const
 
 export class Adoption {
   /** @internal */
   readonly from: LegacyStore | undefined
   /** @internal */
   readonly timeoutMs: number
-  /** By id, so that concurrent requests ask once. */
-  readonly #underWay = new Map<string, Promise<Session | undefined>>()
-  /** Sessions taken over. */
+  /** The adoptions in progress by id, so that concurrent requests read the previous store once. */
+  readonly #inProgress = new Map<string, Promise<Session | undefined>>()
+  /** The number of sessions that were taken over. */
   adopted = 0
-  /** Reads of the previous store that failed, and sessions that do not fit into Sojourn. */
+  /** The number of failed reads of the previous store, and of sessions that Sojourn could not store. */
   failed = 0
 
-  /** @param timeoutMs how long a request waits for the store */
+  /** @param timeoutMs how long a request waits for the previous store */
   constructor(from: LegacyStore | undefined, timeoutMs: number) {
     this.from = from
     this.timeoutMs = timeoutMs
   }
 
   /**
-   * Returns the session if the previous store has it, and it has neither ended nor expired here.
-   * @throws UNAVAILABLE if that store fails. A request that went on as a guest would replace the user's cookie
+   * Adopts and returns the session if the previous store has it, and it has neither ended nor expired here.
+   * @throws UNAVAILABLE if that store fails. A request that continued anonymously would replace the user's cookie
    */
   take(sid: string, adopter: Adopter): MaybePromise<Session | undefined> {
-    const known = this.#underWay.get(sid)
+    const known = this.#inProgress.get(sid)
     if (known || !this.from) return known
-    const taken = this.#take(sid, this.from, adopter).finally(() => this.#underWay.delete(sid))
-    this.#underWay.set(sid, taken)
+    const taken = this.#take(sid, this.from, adopter).finally(() => this.#inProgress.delete(sid))
+    this.#inProgress.set(sid, taken)
     return taken
   }
 
   /**
-   * Ends a session, also if it has not moved yet, so that no request or import can bring it. Sojourn remembers the end
-   * only of a session that it has, so an empty one takes the id first.
+   * Ends a session even if it has not been adopted yet, so that no later request or import can revive it. Sojourn only
+   * records the end of a session that it has, so an empty session is created with the id first.
    */
   async end(sid: string, sessions: SessionApi): Promise<void> {
     await endTracked(sessions, sid, 'logout')
@@ -88,33 +91,33 @@ export class Adoption {
       await sessions.create({}, { id: sid, write: 'local' })
     } catch (error) {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
-      // If it is live, a request has just taken it over.
+      // If the session is live, a request has just adopted it, and it must still be ended.
       if (error.state !== 'live') return
     }
     await endTracked(sessions, sid, 'logout')
   }
 
   async #take(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
-    const legacy = await this.#read(sid, from, adopter.clock).catch((error: unknown) => this.#unread(error))
+    const legacy = await this.#read(sid, from, adopter.clock).catch((error: unknown) => this.#onReadError(error))
     if (!legacy) return undefined
     try {
-      // Another region may have taken or ended it a moment ago.
-      const known = await elsewhere(sid, adopter.sessions)
+      // Another region may have adopted or ended it a moment ago.
+      const known = await findInAllRegions(sid, adopter.sessions)
       if (known) return known
       const session = await create(sid, legacy, adopter)
       if (session) this.adopted++
       return session
     } catch (error) {
-      // Another process has just taken it, or it has ended since.
+      // Another process has just adopted it, or it has ended since.
       if (isSojournError(error, 'SESSION_EXISTS')) return error.state === 'live' ? adopter.sessions.get(sid) : undefined
-      if (UNFIT.some((code) => isSojournError(error, code))) return this.#leaveBehind(error)
+      if (UNSTORABLE.some((code) => isSojournError(error, code))) return this.#leaveBehind(error)
       throw error
     }
   }
 
-  #unread(cause: unknown): undefined {
+  #onReadError(cause: unknown): undefined {
     const reason = reasonOf(cause)
-    // express-session takes this code for a missing session, and stores in files rely on that.
+    // express-session treats ENOENT as a missing session, and file-based stores rely on that.
     if (reason === 'ENOENT') return
     if (reason === 'SyntaxError') return this.#leaveBehind(cause)
     this.failed++
@@ -135,9 +138,9 @@ export class Adoption {
 
   #read(sid: string, from: LegacyStore, clock: Clock): Promise<object | null | undefined> {
     return new Promise((resolve, reject) => {
-      let isPromisedNothing = false
+      let hasResolvedEmpty = false
       const timer = clock.after(this.timeoutMs, () => {
-        if (isPromisedNothing) resolve(undefined)
+        if (hasResolvedEmpty) resolve(undefined)
         else reject(new SojournError('TIMEOUT', `the previous store did not answer within ${this.timeoutMs} ms`))
       })
       timer.hold()
@@ -150,9 +153,9 @@ export class Adoption {
         const promised = from.get(sid, answer)
         if (!types.isPromise(promised)) return
         promised.then((session) => {
-          // A store that takes a callback may return a promise of nothing, and call back later.
+          // An async `get` that takes a callback may resolve to undefined, and call back later.
           if (session !== undefined || from.get.length === 1) answer(null, session)
-          else isPromisedNothing = true
+          else hasResolvedEmpty = true
         }, answer)
       } catch (error) {
         answer(error)
@@ -161,20 +164,20 @@ export class Adoption {
   }
 }
 
-/** Without the message, which may repeat data of the session. */
+/** Returns an error's code or name, but not its message, which may quote session data. */
 const reasonOf = (error: unknown): unknown => {
   const { code, name } = Object(error) as { readonly code?: unknown; readonly name?: unknown }
   return code ?? name
 }
 
-/** Asks all regions for a session. Undefined if it has ended, or if some cannot be reached. */
-const elsewhere = (id: string, sessions: SessionApi): Promise<Session | undefined> =>
+/** Asks all regions for a session. Returns undefined if none has it live, or if some cannot be reached. */
+const findInAllRegions = (id: string, sessions: SessionApi): Promise<Session | undefined> =>
   sessions.get(id, { read: 'all' }).catch((error: unknown) => {
     if (isSojournError(error, 'QUORUM_UNMET')) return undefined
     throw error
   })
 
-/** Returns undefined for a session that is over. @throws SESSION_EXISTS, SESSION_TOO_LARGE, INVALID_DATA */
+/** Stores an adopted session, unless it has expired. @throws SESSION_EXISTS, SESSION_TOO_LARGE, INVALID_DATA */
 const create = async (
   id: string,
   legacy: object,
@@ -187,16 +190,17 @@ const create = async (
     id,
     idleTimeout,
     ...loginIn(data, logins),
-    // Before every logout of the user that Sojourn knows.
+    // The login time is unknown, so it counts as earlier than any logout of this user that Sojourn has recorded.
     loggedInAt: 0,
-    // No other region has to confirm what the previous store still has.
+    // No other region has to confirm the write, because the previous store still has the session.
     write: 'local',
   })
 }
 
 /**
- * The previous store has extended its own deadline at each use, but not that of the stored cookie. This request is a
- * use, too, so the session gets its whole idle timeout. Only a cookie without one has a fixed end.
+ * Returns the idle timeout of an adopted session. The previous store extended its own deadline on each use, but not the
+ * stored cookie's. This request is a use too, so the session gets its full idle timeout. Only a cookie without one has
+ * a fixed end.
  */
 export const idleTimeoutOf = (legacy: object, now: number): number | undefined => {
   const { cookie, _maxAge } = legacy as { cookie?: { originalMaxAge?: unknown; expires?: unknown }; _maxAge?: unknown }

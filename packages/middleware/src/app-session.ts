@@ -1,37 +1,40 @@
-/** The session object that an application reads and changes. */
+/**
+ * The session object that an app sees, such as `request.session`. Its own properties are the session's data, and its
+ * methods live on the prototype. This file also handles clashes between the two, such as data named `id` or `flash`.
+ */
 import type { Duration, SessionKey } from '@sojourn/core'
 import { type AnyData, type Data, SojournError, warnOnce } from '@sojourn/core/internal'
 import { addFlash, type FlashMessages, flashKinds, isMessages, methodWithFields, takeFlash } from './flash.js'
 import type { Lockable } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
 
-/** As Node.js calls it; without one, the method returns a promise. */
+/** An error-first callback. Without one, a method returns a promise. */
 export type Callback = (error?: unknown) => void
 
-/** The members of a session beside its data. None is enumerable, and a field of the same name hides it. */
+/** The members that a session has besides its data. None is enumerable, and a field of the same name hides it. */
 export interface SessionMethods {
-  /** The secret that opens the session. A session whose id was read is stored, even without data. */
+  /** The secret that opens the session. Once it has been read, the session is stored even if it has no data. */
   readonly id: string
-  /** The public name of the session, as in lists of devices. Undefined until it is stored. */
+  /** The session's public identifier, as used in lists of devices. Undefined until the session is stored. */
   readonly handle: SessionKey | undefined
   /** Saves now, instead of when the response is sent. */
   save(callback?: Callback): Promise<void>
-  /** Ends the session in all regions, for good. The request goes on with an empty one, at once. */
+  /** Ends the session permanently, in all regions. The request continues with an empty session at once. */
   destroy(callback?: Callback): Promise<void>
   /**
-   * Does the same, and keeps some fields. Login libraries such as Passport call it. A login through the option `subject`
-   * needs no call.
+   * Ends the session and starts a new one, which keeps the listed fields. Login libraries such as Passport call it. It
+   * is not needed for a login that the option `subject` detects.
    * @example await session.regenerate(['cart'])
    */
   regenerate(keep: readonly string[], callback?: Callback): Promise<void>
   regenerate(callback?: Callback): Promise<void>
   /**
-   * Keeps the session for this long after its last use, such as for "remember me".
+   * Keeps the session for this long after its last use, for example for "remember me".
    * @example session.remember('30 days')
    */
   remember(duration: Duration): void
   /**
-   * Keeps messages for the next page, or returns them and removes them. It takes the arguments of connect-flash.
+   * Stores messages for the next page, or returns and removes them. It takes the same arguments as connect-flash.
    * @example
    * session.flash('info', 'Your order is on its way')
    * session.flash('info') // ['Your order is on its way']
@@ -44,7 +47,7 @@ export interface SessionMethods {
 /** The session of a request: its data, to change in place, and {@link SessionMethods}. */
 export type AppSession<T extends object = { [key: string]: AnyData }> = T & SessionMethods
 
-/** The part of a request that its session object calls. */
+/** The per-request state to which a session object delegates its methods. */
 export interface SessionOwner {
   readonly settings: MiddlewareSettings
   readonly request: object
@@ -52,19 +55,19 @@ export interface SessionOwner {
   /** The id of the stored session, if there is one. */
   readonly id: string | undefined
   readonly handle: SessionKey | undefined
-  /** Undefined if not even the store's default is known. */
+  /** Undefined if even the store's default is not known yet. */
   readonly idleTimeoutMs: number | undefined
-  /** Returns the id that the browser has after this request. */
+  /** Returns the id that the browser will have after this request. */
   lastingId(): string
   save(): Promise<void>
   reload(): Promise<void>
   lockable(): Lockable
-  /** @param keep given by `regenerate`: the names of fields that the new session has, too */
+  /** @param keep set by `regenerate`: the names of the fields to carry over to the new session */
   destroy(keep?: readonly string[]): Promise<void>
   remember(duration: Duration | 'default'): void
 }
 
-/** Answers by callback or by promise. If nobody waits, a failure is left to the save before the response. */
+/** Reports a result by callback or promise. If nobody awaits a failure, the save before the response handles it. */
 export const answer = (work: Promise<void>, callback: Callback | undefined): Promise<void> => {
   if (typeof callback === 'function') return work.then(() => callback(), callback)
   work.catch(() => {})
@@ -73,7 +76,7 @@ export const answer = (work: Promise<void>, callback: Callback | undefined): Pro
 
 type Fields = Record<string, unknown>
 
-/** Its own fields are the data. Frameworks add members in subclasses. */
+/** The base class of session objects. Its own properties are the data, and adapters add members in subclasses. */
 export class BaseSession {
   readonly #owner: SessionOwner
 
@@ -81,20 +84,20 @@ export class BaseSession {
     this.#owner = owner
   }
 
-  /** Undefined for the session of other middleware. */
+  /** Returns undefined for a session of other middleware. */
   static ownerOf(session: unknown): SessionOwner | undefined {
     return typeof session === 'object' && session !== null && #owner in session ? session.#owner : undefined
   }
 
-  /** The part of the stored data that the app sees. */
+  /** Returns the part of the stored data that the app sees. */
   static visible(data: Data): Data {
     return data
   }
 
-  /** True if the field `flash` may be from a library that the app has replaced by the method. */
+  /** True if a stored field `flash` may come from connect-flash, which the app may have replaced with the method. */
   static readonly adoptsFlash: boolean = false
 
-  /** True if a library of this request keeps its messages in the field `flash`. */
+  /** Returns true if this request uses a library that keeps its messages in the field `flash`. */
   static hasFlashField(_request: object): boolean {
     return false
   }
@@ -140,10 +143,12 @@ const setField = (session: object, key: string, value: unknown): void => {
   Object.defineProperty(session, key, { value, configurable: true, enumerable: true, writable: true })
 }
 
-/** The object for which each value of `session.flash` stands. */
+/** Maps each value of `session.flash`, which is both a function and an object, to the plain object behind it. */
 const flashFields = new WeakMap<object, Fields>()
 
-/** @param stored the field `flash`, if it holds messages as connect-flash leaves them */
+/**
+ * Returns the value of `session.flash`. @param stored the field `flash`, if it has messages in connect-flash's format
+ */
 const flashOf = (session: object, stored: FlashMessages | undefined): unknown => {
   if (hasFlashField(session)) return stored
   const fields = stored ?? {}
@@ -151,7 +156,7 @@ const flashOf = (session: object, stored: FlashMessages | undefined): unknown =>
     const { settings, session: current } = ownerOf(session)
     const add = (to: string, values: unknown[]) => addFlash(current, to, values, settings.clock.now(), settings.random)
     if (stored && Object.hasOwn(session, 'flash')) {
-      // An app that calls the method has replaced connect-flash.
+      // An app that calls the method no longer uses connect-flash, so convert the stored messages.
       delete (session as Fields).flash
       for (const [to, messages] of Object.entries(stored)) if (messages.length > 0) add(to, [messages])
     }
@@ -164,7 +169,7 @@ const flashOf = (session: object, stored: FlashMessages | undefined): unknown =>
   return member
 }
 
-/** The app's data wins over a member of the same name. */
+/** Sets a field that has the name of a member. The app's data wins, with a warning. */
 const assign = (session: object, key: string, value: unknown): void => {
   const field = flashFields.get(value as object) ?? value
   setField(session, key, field)
@@ -175,7 +180,7 @@ const assign = (session: object, key: string, value: unknown): void => {
   )
 }
 
-/** Code without "use strict" would lose what it adds to a method, in silence. */
+/** Makes assignments to a method's properties throw. In code without "use strict", they would be lost silently. */
 const refusingFields = (method: object, key: string): object =>
   new Proxy(method, {
     set() {
@@ -185,7 +190,7 @@ const refusingFields = (method: object, key: string): object =>
   })
 
 /**
- * Returns a subclass whose members the app can replace by its data.
+ * Returns a subclass whose members the app can overwrite with data of the same name.
  * @param fields the names of members to leave out
  */
 export const withFields = (Base: SessionClass, fields: readonly string[]): SessionClass => {
@@ -204,7 +209,8 @@ export const withFields = (Base: SessionClass, fields: readonly string[]): Sessi
 }
 
 /**
- * @param data belongs to the session from now on
+ * Creates a session object from data.
+ * @param data becomes part of the session, and is not copied
  * @param reused an object to empty and fill, instead of a new one
  */
 export const appSession = (Session: SessionClass, owner: SessionOwner, data: Fields, reused?: object): AppSession => {
@@ -221,7 +227,9 @@ export const appSession = (Session: SessionClass, owner: SessionOwner, data: Fie
   return session as unknown as AppSession
 }
 
-/** Only the app's use tells if it still has the library that stored these messages. */
+/**
+ * Keeps connect-flash's stored messages behind an accessor. Only its use shows whether the app still has that library.
+ */
 const keepMessages = (session: object, messages: FlashMessages): void => {
   Object.defineProperty(session, 'flash', {
     configurable: true,

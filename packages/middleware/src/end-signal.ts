@@ -1,9 +1,12 @@
-/** Gives the socket of a request a signal for the end of its session, and releases it with the socket (ADR 66). */
+/**
+ * Creates the AbortSignal behind `endSignal`, which aborts when a request's session ends (ADR 66). A signal is tied to
+ * the request's socket, so it is garbage collected with it, and its session is then no longer watched.
+ */
 import { type Clock, type MaybePromise, refuseOption, type SessionKey, SojournError } from '@sojourn/core/internal'
 import { EndWatch } from './end-watch.js'
 import type { SessionCalls } from './sessions.js'
 
-/** One request's session, in the middleware or in the store. */
+/** The session of one request, whether it comes from the middleware or from `SojournStore`. */
 export interface Watchable {
   readonly sessions: () => MaybePromise<SessionCalls>
   readonly clock: Clock
@@ -14,7 +17,7 @@ export interface Watchable {
 
 class EndController extends AbortController {
   readonly handle: SessionKey
-  /** The holder's controller for another session. */
+  /** The previous controller of the same socket or request, which watches another session. */
   readonly earlier: EndController | undefined
 
   constructor(handle: SessionKey, earlier: EndController | undefined) {
@@ -24,13 +27,13 @@ class EndController extends AbortController {
   }
 }
 
-/** By region or client. */
+/** One watch for each region or client. */
 const watches = new WeakMap<object, EndWatch>()
 
-/** The only strong references to controllers, by socket and by request. */
-const held = new WeakMap<object, EndController>()
+/** The only strong references to the controllers, keyed by socket and by request. */
+const controllers = new WeakMap<object, EndController>()
 
-/** @param session undefined if no store has seen it yet @throws INVALID_OPTION */
+/** @param session undefined if it has not been stored yet @throws INVALID_OPTION */
 export const signalOf = (session: Watchable | undefined, socket?: object): AbortSignal => {
   if (socket !== undefined && Object(socket) !== socket)
     refuseOption('socket', 'is not an object. Give the socket or stream that the signal closes, or nothing')
@@ -42,11 +45,12 @@ export const signalOf = (session: Watchable | undefined, socket?: object): Abort
   watches.set(opened, watch)
   const connection = socket ?? (request as { readonly socket?: object } | undefined)?.socket
   if (!connection) return watch.lasting(handle)
-  // Socket.IO keeps the request after its connection has closed, and `ws` keeps the connection without the request.
-  const holder = socket ?? request!
-  for (let known = held.get(holder); known; known = known.earlier) if (known.handle === handle) return known.signal
-  const controller = new EndController(handle, held.get(holder))
-  held.set(holder, controller).set(connection, controller)
+  // Socket.IO keeps the request after its connection closes, and `ws` keeps only the connection, so use both as keys.
+  const anchor = socket ?? request!
+  for (let known = controllers.get(anchor); known; known = known.earlier)
+    if (known.handle === handle) return known.signal
+  const controller = new EndController(handle, controllers.get(anchor))
+  controllers.set(anchor, controller).set(connection, controller)
   watch.add(handle, controller)
   return controller.signal
 }

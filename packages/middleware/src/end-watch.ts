@@ -1,4 +1,7 @@
-/** Tells the signals of a process when their sessions end, with one call to the store for all of them (ADR 66). */
+/**
+ * Aborts the `endSignal`s of a process when their sessions end (ADR 66). It polls `recentEnds` once for all of them,
+ * and confirms each reported end with `isLive`.
+ */
 import {
   type Clock,
   isSojournError,
@@ -11,12 +14,12 @@ import {
 } from '@sojourn/core/internal'
 import type { SessionCalls } from './sessions.js'
 
-/** Leaves more than half of the promised second to the way from another region. */
+/** Signals are promised to abort within a second. This leaves more than half of it for replication between regions. */
 const PAUSE_MS = 400
-/** Without `recentEnds`, the pause grows by this for each session, which bounds the load on the store. */
-const PAUSE_A_SESSION_MS = 1
-/** Leaves room for the app's own calls. */
-const CHECKS_AT_ONCE = 128
+/** Without `recentEnds`, each session is polled, so the pause grows by this much per session to bound the load. */
+const PAUSE_PER_SESSION_MS = 1
+/** Limits concurrent `isLive` calls, to leave capacity for the app's own calls. */
+const MAX_CONCURRENT_CHECKS = 128
 
 type Open = () => MaybePromise<SessionCalls>
 
@@ -25,11 +28,11 @@ export class EndWatch {
   readonly #clock: Clock
   readonly #controllers = new Map<SessionKey, readonly WeakRef<AbortController>[]>()
   readonly #lasting = new Map<SessionKey, AbortController>()
-  /** Watched sessions that may have ended. Only `isLive` decides. */
+  /** Watched sessions that may have ended, and that `isLive` still has to confirm. */
   readonly #unchecked = new Set<SessionKey>()
   readonly #released = new FinalizationRegistry<SessionKey>((handle) => {
-    const left = this.#controllers.get(handle)?.filter((each) => each.deref())
-    if (left?.length) this.#controllers.set(handle, left)
+    const remaining = this.#controllers.get(handle)?.filter((each) => each.deref())
+    if (remaining?.length) this.#controllers.set(handle, remaining)
     else this.#forget(handle)
   })
   #isRunning = false
@@ -39,16 +42,16 @@ export class EndWatch {
     this.#clock = clock
   }
 
-  /** The session is watched until it ends, or until nothing else refers to the controller. */
+  /** Watches a session until it ends, or until the controller is garbage collected. */
   add(handle: SessionKey, controller: AbortController): void {
-    // `concat` leaves no spare room in the array.
+    // Unlike `push`, `concat` allocates no spare capacity.
     this.#controllers.set(handle, (this.#controllers.get(handle) ?? []).concat(new WeakRef(controller)))
     this.#released.register(controller, handle)
     this.#unchecked.add(handle)
     if (!this.#isRunning) void this.#run()
   }
 
-  /** Returns the signal that all callers without a socket share, which is kept until the session ends. */
+  /** Returns the signal that all callers without a socket share. It is kept until the session ends. */
   lasting(handle: SessionKey): AbortSignal {
     const controller = this.#lasting.get(handle) ?? new AbortController()
     if (!this.#lasting.has(handle)) this.add(handle, controller)
@@ -72,21 +75,23 @@ export class EndWatch {
         since = ends?.positions ?? []
         for (const handle of ends?.handles ?? this.#controllers.keys())
           if (this.#controllers.has(handle)) this.#unchecked.add(handle)
-        if (!ends) pauseMs = Math.max(PAUSE_MS, this.#controllers.size * PAUSE_A_SESSION_MS)
+        if (!ends) pauseMs = Math.max(PAUSE_MS, this.#controllers.size * PAUSE_PER_SESSION_MS)
         await this.#checkAll(sessions)
       } catch {
-        // An outage is no logout. The next round goes on from the same positions, and requests report the error.
+        // An outage must not look like a logout. The next round resumes from the same positions.
       }
       await sleep(this.#clock, pauseMs)
     }
     this.#isRunning = false
   }
 
-  /** A session whose check fails stays unchecked, and does not stop the others. */
+  /** A session whose check fails is retried in the next round, and does not stop the others. */
   async #checkAll(sessions: SessionCalls): Promise<void> {
     const handles = [...this.#unchecked]
-    for (let at = 0; at < handles.length; at += CHECKS_AT_ONCE)
-      await Promise.allSettled(handles.slice(at, at + CHECKS_AT_ONCE).map((handle) => this.#check(sessions, handle)))
+    for (let at = 0; at < handles.length; at += MAX_CONCURRENT_CHECKS)
+      await Promise.allSettled(
+        handles.slice(at, at + MAX_CONCURRENT_CHECKS).map((handle) => this.#check(sessions, handle)),
+      )
   }
 
   async #check(sessions: SessionCalls, handle: SessionKey): Promise<void> {
@@ -98,7 +103,7 @@ export class EndWatch {
   }
 }
 
-/** Undefined if the store has no such call. */
+/** Returns undefined if the store is too old to support the call. */
 const recentEnds = async (sessions: SessionCalls, since: readonly string[]): Promise<RecentEnds | undefined> =>
   sessions.recentEnds?.({ since }).catch((error: unknown) => {
     if (!isSojournError(error, 'LINK_VERSION')) throw error

@@ -1,15 +1,18 @@
-/** Messages for the next page. Each has its own field, so that concurrent requests keep each other's. */
+/**
+ * Flash messages, which a request stores for the next page. Each message is a separate field of the session, so
+ * concurrent requests do not overwrite each other's.
+ */
 import { format } from 'node:util'
 import { isPlainObject, type Random } from '@sojourn/core/internal'
 
 const FIELD = '_flash'
-/** Keys sort by time. */
+/** A message's key is its time in base 36 plus a random suffix, so keys sort by time. */
 const TIME_CHARS = 9
 const RANDOM_BYTES = 6
 
 type Fields = Record<string, unknown>
 
-/** Messages by kind, as connect-flash keeps them. */
+/** Messages by kind, in the format of connect-flash. */
 export type FlashMessages = Record<string, unknown[]>
 
 export const isMessages = (value: unknown): value is FlashMessages =>
@@ -19,7 +22,7 @@ const objectIn = (fields: Fields | undefined, key: string): Fields | undefined =
   fields && Object.hasOwn(fields, key) && isPlainObject(fields[key]) ? fields[key] : undefined
 
 /**
- * Adds a message, a list of them, or a format with its values.
+ * Adds a message, a list of messages, or a format string with its values.
  * @returns the number of messages of that kind
  */
 export const addFlash = (
@@ -32,7 +35,7 @@ export const addFlash = (
   const kinds = objectIn(data, FIELD) ?? {}
   const messages = objectIn(kinds, kind) ?? {}
   const latest = Object.keys(messages).sort().at(-1)
-  // Messages of one millisecond keep their order, and so do those of a process whose clock is behind.
+  // Go past the latest key, so that order holds within one millisecond, and on a process whose clock is behind.
   let time = Math.max(Math.floor(now), Number.parseInt(latest?.slice(0, TIME_CHARS) ?? '0', 36) + 1 || 0)
   const suffix = Buffer.from(random.bytes(RANDOM_BYTES)).toString('hex')
   for (const message of given.length > 1 ? [format(...given)] : given.flat())
@@ -46,7 +49,7 @@ export const addFlash = (
   return Object.keys(messages).length
 }
 
-/** Returns the messages of a kind, oldest first, and removes them. Their object stays: others may be adding to it. */
+/** Removes and returns the messages of a kind, oldest first. Their object stays, since others may be adding to it. */
 export const takeFlash = (data: Fields, kind: string): unknown[] => {
   const messages = objectIn(objectIn(data, FIELD), kind) ?? {}
   return Object.keys(messages)
@@ -58,14 +61,14 @@ export const takeFlash = (data: Fields, kind: string): unknown[] => {
     })
 }
 
-/** The kinds that have had messages. */
+/** Returns the kinds that have or have had messages. */
 export const flashKinds = (data: Fields): string[] => Object.keys(objectIn(data, FIELD) ?? {})
 
-const OF_FUNCTIONS = new Set<unknown>(['call', 'apply', 'bind'])
+const FUNCTION_METHODS = new Set<unknown>(['call', 'apply', 'bind'])
 
 /**
- * Returns a function that also stands for an object. `session.flash` is a method for some apps, and for others the
- * object with their messages, which they create by `session.flash ||= {}`.
+ * Returns a proxy that acts as both a function and an object. Some apps call `session.flash` as a method, while others
+ * keep their messages in it, after `session.flash ||= {}`.
  * @param changed called before a field of the object is set
  */
 export const methodWithFields = (
@@ -81,7 +84,7 @@ export const methodWithFields = (
     get(_, key) {
       if (key in fields) return fields[key as string]
       if (key === 'toJSON') return () => fields
-      return OF_FUNCTIONS.has(key) ? Reflect.get(method, key) : undefined
+      return FUNCTION_METHODS.has(key) ? Reflect.get(method, key) : undefined
     },
     set: (_, key, value) => setField(key, { value, configurable: true, enumerable: true, writable: true }),
     defineProperty: (_, key, descriptor) => setField(key, descriptor),

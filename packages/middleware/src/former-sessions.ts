@@ -1,4 +1,7 @@
-/** Finds the sessions that an app kept with express-session or @fastify/session before. */
+/**
+ * Implements `formerSessions`, with which an app moves from express-session or @fastify/session to Sojourn's own
+ * middleware. It reads the old signed cookie, and adopts that session from the previous store.
+ */
 import {
   andThen,
   isPlainObject,
@@ -39,8 +42,8 @@ class SignedSessions extends Adoption implements FormerSessions {
 }
 
 /**
- * Finishes the move of a session that `sojourn import` or a `SojournStore` created. It still has the previous cookie in
- * its data, and after an import only its remaining time as the idle timeout.
+ * Completes the migration of a session that `sojourn import` or a `SojournStore` created. Its data still contains the
+ * previous middleware's cookie and, after an import, its idle timeout is only the time that it had left.
  */
 const withoutFormerCookie = async (found: Session, { sessions, clock }: Adopter): Promise<Session | undefined> => {
   const { cookie, ...data } = found.data
@@ -54,8 +57,8 @@ const withoutFormerCookie = async (found: Session, { sessions, clock }: Adopter)
 }
 
 /**
- * Names the sessions of express-session or @fastify/session, for the option `adoptFrom`. Its result counts those that
- * were taken over (`adopted`), and those that could not be (`failed`).
+ * Describes the sessions of express-session or @fastify/session, for the option `adoptFrom`. The result counts those
+ * that were taken over (`adopted`), and those that could not be (`failed`).
  * @example session({ sessions, adoptFrom: formerSessions({ store: new RedisStore({ client }), secret: 'as before' }) })
  * @throws INVALID_OPTION
  */

@@ -1,28 +1,34 @@
-/** Delays a response of Node.js until its session is saved: its headers, which carry the cookie, and its end. */
+/**
+ * Holds back a Node.js response until its session is saved, so the browser's next request sees the changes.
+ *
+ * The response's sending methods are replaced. The app's first call of one starts the save, and all calls are queued
+ * until it finishes. Then the cookies are added and the calls replayed. A streamed response is held a second time, at
+ * its end. If a save fails, the queued calls are dropped so that an error handler can respond instead.
+ */
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { attempt, type MaybePromise, systemClock } from '@sojourn/core/internal'
 import { withStatus } from './middleware.js'
 import { makePrivate, type ResponseHeaders, skipsCookies } from './shared-caches.js'
 
-/** The methods that send headers, or need them to be sent. */
+/** The methods that send the headers, directly or implicitly. */
 const SENDING = ['writeHead', 'flushHeaders', 'write', 'end'] as const
 
-/** Headers that describe the app's body, and not the answer to an error. */
+/** Headers that describe the app's body, and must not be sent with an error response. */
 const BODY_HEADERS = ['content-encoding', 'content-length', 'content-disposition']
 
 const HOLD = Symbol('sojourn.hold')
 
 type Send = (...args: unknown[]) => unknown
 type Sending = Record<(typeof SENDING)[number], Send>
-/** `flush` is the method of compression. */
-type Held = ServerResponse & { [HOLD]: Hold; flush?: Send }
+/** `flush` is added by the compression middleware. */
+type HeldResponse = ServerResponse & { [HOLD]: Hold; flush?: Send }
 
-/** All responses share these functions: closures would give each response its own shape, which slows down its framework. */
-const HOLDING = Object.fromEntries(
+/** All responses share these functions. Closures would give each its own hidden class, which slows frameworks down. */
+const INTERCEPTORS = Object.fromEntries(
   SENDING.map((name) => [
     name,
-    function (this: Held, ...args: unknown[]) {
+    function (this: HeldResponse, ...args: unknown[]) {
       return this[HOLD].call(name, args)
     },
   ]),
@@ -30,11 +36,11 @@ const HOLDING = Object.fromEntries(
 
 type Call = [name: keyof Sending | 'flush', args: unknown[]]
 
-function flush(this: Held, ...args: unknown[]) {
+function flush(this: HeldResponse, ...args: unknown[]) {
   this[HOLD].call('flush', args)
 }
 
-/** Apps know this error of Node.js by its code. */
+/** Mimics Node.js's own error, which apps recognize by its code. */
 class HeadersSent extends Error {
   readonly code = 'ERR_HTTP_HEADERS_SENT'
 }
@@ -43,7 +49,7 @@ const refuseHeaders = (): never => {
   throw new HeadersSent('Cannot set headers after they are sent to the client')
 }
 
-const HEADERS_SENT: PropertyDescriptor & ThisType<Held> = {
+const HEADERS_SENT: PropertyDescriptor & ThisType<HeldResponse> = {
   configurable: true,
   get() {
     return this[HOLD].isHeld || Reflect.get(Object.getPrototypeOf(this), 'headersSent', this)
@@ -51,10 +57,10 @@ const HEADERS_SENT: PropertyDescriptor & ThisType<Held> = {
 }
 
 /**
- * Lets a response look as if it had begun, so that the app does not answer a second time.
- * @returns a function that ends this
+ * Makes a held response look as if its headers were sent, so that the app does not respond a second time.
+ * @returns a function that undoes this
  */
-const showAsBegun = (response: Held): (() => void) => {
+const showAsBegun = (response: HeldResponse): (() => void) => {
   const { setHeader, removeHeader, flush: inner } = response
   if (!Object.hasOwn(response, 'headersSent')) Object.defineProperty(response, 'headersSent', HEADERS_SENT)
   Object.assign(response, { setHeader: refuseHeaders, removeHeader: refuseHeaders }, inner && { flush })
@@ -69,17 +75,17 @@ interface HoldOptions {
 }
 
 type State =
-  /** The app has sent nothing. `saved` is the result of an early save. */
+  /** The app has sent nothing yet. `saved` is the result of an early save, if there was one. */
   | { readonly name: 'open'; readonly saved?: MaybePromise<readonly string[]> }
-  /** The app's calls wait for a save. */
+  /** The app's calls are queued until a save finishes. */
   | { readonly name: 'held'; readonly status: number; readonly calls: Call[]; bytes: number }
-  /** The cookies are final, and the end will save again. */
+  /** The headers and cookies are sent, and `end` will save again. */
   | { readonly name: 'streaming' }
-  /** Our methods stay in place and pass calls on, because later middleware may have wrapped them. */
+  /** Calls pass through. The replaced methods stay in place, because later middleware may have wrapped them. */
   | { readonly name: 'released' }
-  /** The save has failed, and the app may still be writing its body. `status` is the one that it had chosen. */
+  /** The save failed, and the app may still be writing its body. `status` is the one that the app had chosen. */
   | { readonly name: 'failed'; readonly status: number; isAppWriting: boolean }
-  /** An error handler has begun to answer the failure. */
+  /** An error handler has begun to respond to the failure. */
   | { readonly name: 'answering' }
 
 const OPEN: State = { name: 'open' }
@@ -87,25 +93,25 @@ const STREAMING: State = { name: 'streaming' }
 const RELEASED: State = { name: 'released' }
 
 class Hold {
-  readonly #response: Held
+  readonly #response: HeldResponse
   readonly #options: HoldOptions
-  /** The methods that the response had before. */
-  readonly #inner: Sending
+  /** The response's original methods. */
+  readonly #original: Sending
   #state = OPEN
-  /** The error of a save. No further one follows it. */
+  /** The error of a failed save. No further save is attempted. */
   #failure: unknown
 
   constructor(response: ServerResponse, options: HoldOptions) {
-    this.#response = response as Held
+    this.#response = response as HeldResponse
     this.#options = options
     const sending = response as unknown as Sending & { [HOLD]: Hold }
     const { writeHead, flushHeaders, write, end } = sending
-    this.#inner = { writeHead, flushHeaders, write, end }
+    this.#original = { writeHead, flushHeaders, write, end }
     sending[HOLD] = this
-    sending.writeHead = HOLDING.writeHead
-    sending.flushHeaders = HOLDING.flushHeaders
-    sending.write = HOLDING.write
-    sending.end = HOLDING.end
+    sending.writeHead = INTERCEPTORS.writeHead
+    sending.flushHeaders = INTERCEPTORS.flushHeaders
+    sending.write = INTERCEPTORS.write
+    sending.end = INTERCEPTORS.end
   }
 
   get isHeld(): boolean {
@@ -114,7 +120,7 @@ class Hold {
 
   call(name: Call[0], args: unknown[]): unknown {
     const response = this.#response
-    // As Node.js would, and not after the save: later middleware decides there how it treats the next call.
+    // Call writeHead now, as Node.js would, because later middleware decides there how to treat the next call.
     if (this.#state.name === 'open' && (name === 'write' || name === 'flushHeaders') && !response.headersSent)
       response.writeHead(response.statusCode)
     const state = this.#state
@@ -128,7 +134,7 @@ class Hold {
       case 'streaming':
         return name === 'end' ? this.#after(this.#save(true), RELEASED, name, args) : this.#pass(name, args)
       case 'held':
-        // Before 1.8, compression repeats this call at each write until Node.js has made the headers.
+        // Before version 1.8, compression repeats this call on each write until Node.js has created the headers.
         if (name === 'writeHead' && state.calls.length > 0)
           return args.length === 1 && args[0] === state.status ? response : refuseHeaders()
         state.calls.push([name, args])
@@ -136,7 +142,7 @@ class Hold {
         state.bytes += Buffer.byteLength(args[0] as string)
         return state.bytes < response.writableHighWaterMark
       case 'failed':
-        // Error handlers set a status or a length. The rest of the app's body must not pass for a whole one.
+        // An error handler sets a status or a length. Other calls are the rest of the app's body, and are dropped.
         if (!state.isAppWriting || response.statusCode !== state.status || response.hasHeader('content-length'))
           return this.#release({ name: 'answering' }, this.#options.cookies(), name, args)
         state.isAppWriting = name !== 'end'
@@ -147,20 +153,20 @@ class Hold {
   }
 
   #pass(name: Call[0], args: unknown[]): unknown {
-    return (name === 'flush' ? this.#response.flush! : this.#inner[name]).apply(this.#response, args)
+    return (name === 'flush' ? this.#response.flush! : this.#original[name]).apply(this.#response, args)
   }
 
   #save(isLate: boolean): MaybePromise<readonly string[]> {
     return attempt(() => this.#options.save(isLate))
   }
 
-  /** Makes a call when a save has ended. */
+  /** Makes a call once a save has finished, and holds the response until then. */
   #after(cookies: MaybePromise<readonly string[]>, next: State, name: Call[0], args: unknown[]): unknown {
     if (!types.isPromise(cookies)) return this.#release(next, cookies, name, args)
     if (name === 'writeHead') this.#response.statusCode = args[0] as number
     const held: State = { name: 'held', status: this.#response.statusCode, calls: [], bytes: 0 }
     this.#state = held
-    // Also an error that the application would have got from its call, such as for an invalid header.
+    // This also catches errors that the app's own call would have thrown, such as for an invalid header.
     this.#releaseAfter(cookies, held, next).catch((error: unknown) => this.#fail(error, held.calls))
     return this.call(name, args)
   }
@@ -169,9 +175,9 @@ class Hold {
     this.#state = state
     const response = this.#response
     if (cookies.length === 0 || response.headersSent) return this.call(name, args)
-    const others = name === 'writeHead' ? setHeaders(response, args) : args
+    const rest = name === 'writeHead' ? setHeaders(response, args) : args
     addCookies(response, cookies)
-    return this.call(name, others)
+    return this.call(name, rest)
   }
 
   async #releaseAfter(saving: Promise<readonly string[]>, held: State & { name: 'held' }, next: State): Promise<void> {
@@ -181,7 +187,7 @@ class Hold {
     try {
       cookies = await saving
     } catch (error) {
-      // The answer may come from the app's error handler, and Express would not call that again.
+      // A 5xx response may come from the app's error handler, which Express would not call again, so let it through.
       if (held.status < 500) throw error
       this.#failure = error
       this.#options.report(error)
@@ -195,9 +201,9 @@ class Hold {
     if (held.bytes >= response.writableHighWaterMark) response.emit('drain')
   }
 
-  /** The answer to the error bypasses later middleware, such as a compression that has already ended its body. */
+  /** The error response bypasses later middleware, such as a compression stream that has already ended. */
   #fail(error: unknown, calls: readonly Call[]): void {
-    const response = Object.assign(this.#response, HOLDING)
+    const response = Object.assign(this.#response, INTERCEPTORS)
     const state: State = { name: 'failed', status: response.statusCode, isAppWriting: false }
     this.#state = state
     this.#failure = error
@@ -209,14 +215,14 @@ class Hold {
     try {
       this.#options.failed(withStatus(error))
     } finally {
-      // Only a broken body can still tell the browser.
+      // Once the headers are sent, aborting the body is the only way to signal the failure.
       if (headersSent) response.destroy()
       state.isAppWriting = calls.every(([name]) => name !== 'end')
       for (const [name, args] of calls) this.#drop(name, args)
     }
   }
 
-  /** Acts as a response whose connection is closed. */
+  /** Discards a call, as a response with a closed connection would. */
   #drop(name: Call[0], args: unknown[]): unknown {
     const callback = args.at(-1)
     if (typeof callback === 'function') systemClock.endOfTurn(() => callback(this.#failure))
@@ -242,13 +248,13 @@ class Hold {
 }
 
 /**
- * Runs `save` before the response begins, and again before a streamed one ends. The app's calls that send something wait.
+ * Runs `save` before the response begins, and again before a streamed one ends. The app's output waits meanwhile.
  * @param save returns `Set-Cookie` headers
- * @param failed called if it fails. Usually, nothing has been sent by then, so that the app can still answer. Errors
+ * @param failed called if it fails. Usually, nothing has been sent by then, so that the app can still respond. Errors
  * have the HTTP status as `status`
- * @param cookies returns the `Set-Cookie` headers that the answer to a failure needs
+ * @param cookies returns the `Set-Cookie` headers that an error response needs
  * @param report called instead of `failed` if the response reports a server error itself
- * @returns a function that saves earlier, so that a framework can handle a failure before it answers
+ * @returns a function that saves earlier, so that a framework can handle a failure before it responds
  */
 export const holdResponse = (
   response: ServerResponse,
@@ -268,23 +274,23 @@ const headersOf = (response: ServerResponse): ResponseHeaders => ({
   keys: () => response.getHeaderNames(),
 })
 
-/** Adds session cookies to a response, which no shared cache may keep then. */
+/** Adds session cookies to a response, and makes it private so that no shared cache keeps them. */
 export const addCookies = (response: ServerResponse, cookies: readonly string[]): void => {
   const headers = headersOf(response)
   if (skipsCookies(headers, cookies)) return
   makePrivate(headers)
-  const others = response.getHeader('set-cookie')
-  // `appendHeader` would change the array that the application may have given.
-  response.setHeader('set-cookie', others === undefined ? [...cookies] : ([others, cookies].flat(2) as string[]))
+  const rest = response.getHeader('set-cookie')
+  // `appendHeader` would modify an array that the app may have passed in.
+  response.setHeader('set-cookie', rest === undefined ? [...cookies] : ([rest, cookies].flat(2) as string[]))
 }
 
-/** Answers with the status of a failed save, where no framework does. */
+/** Responds with the status of a failed save, where no framework handles errors. */
 export const answerFailure = (response: ServerResponse, error: unknown): void => {
   if (response.headersSent) response.destroy()
   else response.writeHead((error as { status?: number }).status ?? 500, { 'content-length': 0 }).end()
 }
 
-/** Sets the headers among the arguments of `writeHead`, which would replace the cookies, and returns the others. */
+/** Applies the headers passed to `writeHead`, which would overwrite the cookies. Returns the remaining arguments. */
 const setHeaders = (response: ServerResponse, args: unknown[]): unknown[] => {
   const headers = args.find((arg) => typeof arg === 'object' && arg !== null)
   if (headers === undefined) return args

@@ -1,4 +1,7 @@
-/** The entry point of `@sojourn/middleware`: sessions for the adapters of web frameworks. */
+/**
+ * The entry point of `@sojourn/middleware`: the framework-independent handling of a request's session, on which all
+ * adapters and `SojournStore` are built.
+ */
 export { type Adopter, Adoption, type FormerSessions, type LegacyStore } from './adoption.js'
 export {
   type AppSession,

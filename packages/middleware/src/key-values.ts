@@ -1,4 +1,7 @@
-/** Values by key, for frameworks that choose the keys, and that set a deleted key again. */
+/**
+ * A key-value store on top of sessions, for auth libraries and frameworks that choose their own keys, and that set a
+ * key again after deleting it.
+ */
 import { type Data, isPlainObject, isSojournError, SojournError } from '@sojourn/core/internal'
 import { openOnce } from './opening.js'
 import { type KeyValueOptions, readKeyValueOptions } from './options.js'
@@ -6,10 +9,10 @@ import { timeOf, type ValueSession, type ValueSessionData, ValueSessions } from 
 
 const MAX_LISTED = 10_000
 
-/** Numbers by name, such as the expiry of each of a user's logins. */
+/** Numbers by name, such as the expiry time of each of a user's logins. */
 export type Entries = ReadonlyMap<string, number>
 
-const heldIn = (text: string): ValueSessionData => {
+const valueIn = (text: string): ValueSessionData => {
   try {
     const fields: unknown = JSON.parse(text)
     if (isPlainObject(fields)) return { fields: fields as Data }
@@ -21,15 +24,15 @@ const textOf = ({ data }: ValueSession): string | null =>
   data.fields ? JSON.stringify(data.fields) : (data.text ?? null)
 
 /**
- * Writers that both find no value each create a session for it. The newest holds the value, and each write ends the
- * others, so that none of them comes back.
+ * Concurrent writers that find no value each create a session for it. The newest one holds the value, and each write
+ * ends the others, so that an older value never reappears.
  */
 export class KeyValues {
   readonly #settings
   readonly #open
 
   /**
-   * @param base goes before each key, if the options give none
+   * @param base the default prefix of all keys
    * @throws INVALID_OPTION
    */
   constructor(options: KeyValueOptions, base: string) {
@@ -42,93 +45,93 @@ export class KeyValues {
     return `${this.#settings.base}:${key}`
   }
 
-  async #holdersOf(key: string): Promise<ValueSessions> {
+  async #sessionsOf(key: string): Promise<ValueSessions> {
     return new ValueSessions(await this.#open(), this.#subjectOf(key))
   }
 
   async get(key: string): Promise<string | null> {
-    const holders = await this.#holdersOf(key)
-    const { values, isDeleted } = await holders.read()
+    const valueSessions = await this.#sessionsOf(key)
+    const { values, isDeleted } = await valueSessions.read()
     const found = values.at(-1)
     if (found === undefined || isDeleted) return null
-    if (!found.data.isTimed) await holders.sessions.touch(found.id)
+    if (!found.data.isTimed) await valueSessions.sessions.touch(found.id)
     return textOf(found)
   }
 
   /**
-   * Replaces the whole value. Only other regions keep their concurrent changes to other fields.
+   * Replaces the whole value. Concurrent changes to different fields merge only between regions.
    * @param ttl in seconds
    */
   async set(key: string, value: string, ttl = this.#settings.ttl): Promise<void> {
-    const holders = await this.#holdersOf(key)
-    const { values, isDeleted } = await holders.read()
+    const valueSessions = await this.#sessionsOf(key)
+    const { values, isDeleted } = await valueSessions.read()
     if (isDeleted) return
     const name = this.#settings.listed && { key: this.#subjectOf(key) }
-    const next: ValueSessionData = { ...heldIn(value), ...name, ...(ttl !== undefined && { isTimed: true }) }
+    const next: ValueSessionData = { ...valueIn(value), ...name, ...(ttl !== undefined && { isTimed: true }) }
     const found = values.at(-1)
-    if (found && (await holders.replace(found, next, ttl))) return holders.end(values.slice(0, -1))
-    await holders.create(next, ttl)
-    await holders.end(values)
-    await holders.settle()
+    if (found && (await valueSessions.replace(found, next, ttl))) return valueSessions.end(values.slice(0, -1))
+    await valueSessions.create(next, ttl)
+    await valueSessions.end(values)
+    await valueSessions.settle()
   }
 
-  /** @param deletedFor how long the key refuses new values, in milliseconds */
+  /** @param deletedFor how long the key rejects new values, in milliseconds */
   async delete(key: string, deletedFor = this.#settings.deletedFor): Promise<void> {
-    const holders = await this.#holdersOf(key)
-    const { values } = await holders.read()
-    await holders.end(values)
+    const valueSessions = await this.#sessionsOf(key)
+    const { values } = await valueSessions.read()
+    await valueSessions.end(values)
     if (deletedFor === 0 || values.length === 0) return
-    await holders.create({ deletedUntil: timeOf(holders.sessions) + deletedFor }, deletedFor / 1_000)
-    await holders.settle()
+    await valueSessions.create({ deletedUntil: timeOf(valueSessions.sessions) + deletedFor }, deletedFor / 1_000)
+    await valueSessions.settle()
   }
 
-  /** True while a deleted key refuses new values. */
+  /** Returns true while a deleted key rejects new values. */
   async isDeleted(key: string): Promise<boolean> {
-    return (await (await this.#holdersOf(key)).read()).isDeleted
+    return (await (await this.#sessionsOf(key)).read()).isDeleted
   }
 
-  /** Returns a value and deletes it. Of several callers, one gets it. */
+  /** Returns a value and deletes it. Of several concurrent callers, only one gets it. */
   async take(key: string): Promise<string | null> {
-    const holders = await this.#holdersOf(key)
-    const { values, isDeleted } = await holders.read()
+    const valueSessions = await this.#sessionsOf(key)
+    const { values, isDeleted } = await valueSessions.read()
     const found = values.at(-1)
     if (found === undefined || isDeleted) return null
-    await holders.end(values.slice(0, -1))
-    return (await holders.sessions.end(found.id)) ? textOf(found) : null
+    await valueSessions.end(values.slice(0, -1))
+    return (await valueSessions.sessions.end(found.id)) ? textOf(found) : null
   }
 
-  /** Reads a key that holds entries instead of a value. If a name was added twice, the larger number counts. */
+  /** Reads a key that holds entries instead of a value. If a name was added twice, the larger number wins. */
   async entries(key: string): Promise<Entries> {
     const entries = new Map<string, number>()
-    for (const { data } of (await (await this.#holdersOf(key)).read()).values)
+    for (const { data } of (await (await this.#sessionsOf(key)).read()).values)
       for (const [name, number] of Object.entries(data.fields ?? {}) as [string, number][])
         entries.set(name, Math.max(number, entries.get(name) ?? number))
     return entries
   }
 
   /**
-   * Adds entries, or raises their numbers. They get a session of their own, so that no concurrent write of any region
-   * can drop them or shorten their life.
+   * Adds entries, or raises their numbers. They are stored in a new session, so that no concurrent write in any region
+   * can drop them or shorten their lifetime.
    * @param ttl in seconds
    */
   async addEntries(key: string, added: Entries, ttl = this.#settings.ttl): Promise<void> {
     if (added.size === 0) return
-    await (await this.#holdersOf(key)).create({ fields: Object.fromEntries(added) }, ttl)
+    await (await this.#sessionsOf(key)).create({ fields: Object.fromEntries(added) }, ttl)
   }
 
-  /** @param isRemoved chooses the entries */
+  /** Removes the entries for which `isRemoved` returns true. */
   async removeEntries(key: string, isRemoved: (name: string, number: number) => boolean): Promise<void> {
-    const holders = await this.#holdersOf(key)
-    for (const holder of (await holders.read()).values) {
-      const entries = Object.entries(holder.data.fields ?? {}) as [string, number][]
+    const valueSessions = await this.#sessionsOf(key)
+    for (const session of (await valueSessions.read()).values) {
+      const entries = Object.entries(session.data.fields ?? {}) as [string, number][]
       const kept = entries.filter((entry) => !isRemoved(...entry))
-      if (kept.length === 0) await holders.end([holder])
-      else if (kept.length < entries.length) await holders.reduce(holder, Object.fromEntries(kept))
+      if (kept.length === 0) await valueSessions.end([session])
+      else if (kept.length < entries.length) await valueSessions.reduce(session, Object.fromEntries(kept))
     }
   }
 
   /**
-   * Counts up, and returns the count of this window of time. The increments of all regions add up.
+   * Increments a counter for the current time window, and returns it. The increments of all regions add up.
    * @param ttl the length of the window, in seconds
    */
   async increment(key: string, ttl: number): Promise<number> {
@@ -147,7 +150,7 @@ export class KeyValues {
     return add()
   }
 
-  /** @throws INVALID_OPTION if names are not stored, OVERLOADED if there are more than 10,000 */
+  /** Lists keys by prefix. @throws INVALID_OPTION if key names are not stored, OVERLOADED if there are over 10,000 */
   async keys(base = ''): Promise<string[]> {
     if (!this.#settings.listed)
       throw new SojournError('INVALID_OPTION', 'listed: names of keys are not stored; set it to list them')

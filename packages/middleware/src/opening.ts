@@ -1,4 +1,7 @@
-/** The option `sessions`, and when it is opened. */
+/**
+ * Resolves the option `sessions`, which may be a region or client, a promise of one, or a function that opens one at
+ * the first request. It also handles hot reloads, which open the same region again.
+ */
 import {
   attempt,
   isThenable,
@@ -29,10 +32,10 @@ export const SESSIONS_RULE = typedOption<SessionsOption>('SessionsOption', {
   takes: (value, name, owner) => typeof value === 'function' || isThenable(value) || OPENED.takes(value, name, owner),
 })
 
-/** Results of `openOnce`, which adapters may give as `sessions` again. */
+/** The results of `openOnce`, which adapters may pass as `sessions` again. */
 const openers = new WeakSet<object>()
 
-/** Opens the sessions at the first call. After a failure, the next call tries again. */
+/** Returns a function that opens the sessions on its first call. After a failure, the next call tries again. */
 export const openOnce = (option: SessionsOption): Opener => {
   if (openers.has(option)) return option as Opener
   const open = openerOf(option)
@@ -54,14 +57,14 @@ interface Opened {
   sessions: SessionCalls & { readonly member?: Member; readonly roster?: Roster; close?(): Promise<void> }
 }
 
-/** @param isOurs false if the app holds the sessions, too, so that no hot reload may close them */
+/** @param isOurs false if the app also holds the sessions, in which case a hot reload must not close them */
 const calledOnce = (open: () => MaybePromise<SessionApi>, isOurs = true): Opener => {
   let opened: Opened | undefined
   let opening: Promise<SessionCalls> | undefined
   const keep = async (sessions: SessionApi) => {
     if (!OPENED.takes(sessions, 'sessions', 'session'))
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')
-    opened = isOurs ? await succeed(open, sessions) : { sessions }
+    opened = isOurs ? await replaceAfterReload(open, sessions) : { sessions }
     return opened.sessions
   }
   return () => {
@@ -75,24 +78,24 @@ const calledOnce = (open: () => MaybePromise<SessionApi>, isOurs = true): Opener
   }
 }
 
-/** So many regions or clients from one function are taken for a mistake. */
+/** This many regions or clients from one function are considered a mistake, and cause a warning. */
 const MANY_OPENINGS = 10
 
-/** By the source text of each function: what it gave last, and how often it has opened the same sessions again. */
+/** For each function's source text: its latest result, and how often it has reopened the same sessions. */
 const latest = new Map<string, { readonly opened: Opened; readonly repeats: number }>()
 
 /**
- * A hot reload evaluates the app's module again, whose function then joins the same region once more. In development,
- * the new member replaces the previous one, also for requests that still run in the previous module.
+ * A hot reload evaluates the app's module again, and its function joins the same region a second time. In development,
+ * the new member replaces the previous one, even for requests that still run in the previous module.
  */
-const succeed = async (open: { readonly name: string }, sessions: Opened['sessions']): Promise<Opened> => {
+const replaceAfterReload = async (open: { readonly name: string }, sessions: Opened['sessions']): Promise<Opened> => {
   const source = String(open)
   const known = latest.get(source)
   const previous = known?.opened.sessions
   const isSameRegion = sessions.roster?.members.some(({ id }) => id === previous?.member?.id)
   const isReload = known && isSameRegion && node?.env.NODE_ENV === 'development'
   const opened = isReload ? Object.assign(known.opened, { sessions }) : { sessions }
-  // A client does not tell which region it belongs to.
+  // A client has no roster, so it is assumed to connect to the same region.
   const isRepeat = known && previous !== sessions && isSameRegion !== false
   const repeats = (known?.repeats ?? 0) + (isRepeat ? 1 : 0)
   latest.set(source, { opened, repeats })

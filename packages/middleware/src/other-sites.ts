@@ -1,28 +1,29 @@
-/** Recognizes requests that pages of other sites have sent. */
+/** Recognizes cross-site requests, to reject forged writes (CSRF) and to detect when `SameSite` withheld a cookie. */
 import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
 import { checkOrigin } from '@sojourn/identity'
 import type { MiddlewareSettings } from './options.js'
 
-/** The part of a request that matters here, of Node.js or of the Fetch standard. */
+/** The parts that Node.js requests and Fetch requests have in common. */
 export interface IncomingRequest {
   readonly method?: string | undefined
   readonly headers: RequestHeaders
 }
 
 /**
+ * Rejects a write that a page of another site has sent.
  * @param own the app's origin as browsers see it, which a proxy may have removed from `Host`
  * @throws CSRF_REFUSED if a page of another site writes
  */
 export const checkWrite = (request: IncomingRequest, own: string | undefined, origins?: readonly string[]): void => {
-  // Most writes. `checkOrigin` would parse all `origins` first.
+  // A shortcut for most writes. `checkOrigin` would first parse all `origins`.
   if (headerOf(request.headers, 'sec-fetch-site') === 'same-origin') return
   if (own === undefined || headerOf(request.headers, 'origin') !== own)
     checkOrigin(request, { origins, withoutOrigin: 'allow' })
 }
 
 /**
- * True if `SameSite` keeps the browser from sending its cookie with this request. Without `subject`, a login looks like
- * any other write, so every request must be able to replace the cookie.
+ * Returns true if `SameSite` keeps the browser from sending its cookie with this request. Without `subject`, a login
+ * looks like any other write, so this returns false to let every request replace the cookie.
  */
 export const mayWithhold = (request: IncomingRequest, { cookie, subject }: MiddlewareSettings): boolean => {
   if (subject === undefined || cookie.sameSite === 'none') return false
@@ -33,7 +34,7 @@ export const mayWithhold = (request: IncomingRequest, { cookie, subject }: Middl
     const isLink = isRead && (headerOf(headers, 'sec-fetch-dest') ?? 'document') === 'document'
     return site === 'cross-site' && (cookie.sameSite === 'strict' || !isLink)
   }
-  // Over plain HTTP, browsers only name the origin of writes.
+  // Over plain HTTP, browsers send no Sec-Fetch-Site, and send Origin only with writes.
   try {
     if (!isRead) checkWrite(request, cookie.origin)
     return false

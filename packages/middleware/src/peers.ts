@@ -1,7 +1,10 @@
-/** Checks the version of an adapter's framework. As a range of peer dependencies, it would block installs (ADR 38). */
+/**
+ * Checks the version of an adapter's framework at run time. A version range in `peerDependencies` would block the
+ * install for apps that have an older framework but do not use its adapter (ADR 38).
+ */
 import { node, warnOnce } from '@sojourn/core/internal'
 
-/** The oldest version of each framework that its adapter supports, as major and minor. Fastify checks its own. */
+/** The oldest supported version of each framework, as major and minor. Fastify checks plugin versions itself. */
 const OLDEST = {
   '@nestjs/core': [10, 0],
   hono: [4, 5],
@@ -10,7 +13,7 @@ const OLDEST = {
   'react-router': [7, 0],
 } as const
 
-/** Undefined in a bundle or an edge runtime. Not every package exports its package.json. */
+/** Searches the module paths, because not every package exports its package.json. Undefined in bundles and on edge. */
 const versionOf = (name: string): string | undefined => {
   try {
     const load = node!.getBuiltinModule('node:module').createRequire(import.meta.url)
@@ -22,7 +25,7 @@ const versionOf = (name: string): string | undefined => {
   return undefined
 }
 
-/** Warns and does not throw, because the app may use another copy of the framework than the one beside Sojourn. */
+/** Only warns, because the app may use a different copy of the framework than the one installed beside Sojourn. */
 export const checkPeer = (name: keyof typeof OLDEST, version = versionOf(name)): void => {
   const [major, minor] = OLDEST[name]
   const [foundMajor = major, foundMinor = minor] = version?.split('.').map(Number) ?? []

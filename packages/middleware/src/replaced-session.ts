@@ -1,6 +1,7 @@
 /**
- * The session object that the app still holds after `regenerate` or `destroy`. Its fields stay readable, because
- * Passport copies them. Writes go to the new session, because a handler may have no other way to reach it.
+ * Keeps the old session object working after `regenerate` or `destroy`, because the app may still hold it. Its fields
+ * stay readable, since Passport copies them. Writes are forwarded to the new session, which a handler may have no other
+ * way to reach.
  */
 import { type Data, sameValue } from '@sojourn/core/internal'
 import { snapshotOf } from './tracking.js'
@@ -8,34 +9,34 @@ import { snapshotOf } from './tracking.js'
 type Fields = Record<string, unknown>
 
 export interface NextSession {
-  /** The session that takes the writes. Undefined after a logout, which no write may undo. */
+  /** Returns the session that receives the writes. Undefined after a logout, which no write may undo. */
   session(): Fields | undefined
-  /** True if these fields of the previous session are known not to bring its login back. */
+  /** Returns true if these fields of the previous session cannot bring its login back. */
   isHarmless(fields: Data): boolean
   dropped(): void
 }
 
 export class ReplacedSession {
-  readonly #held: Fields
+  readonly #object: Fields
   readonly #successor: NextSession
   readonly #fields: Map<string, unknown>
-  /** Copies of the objects that the app has read since, to find changes inside them. */
+  /** Copies of the objects that the app has read since the replacement, to detect changes inside them. */
   readonly #copies = new Map<string, Data>()
 
-  constructor(held: Fields, successor: NextSession) {
-    this.#held = held
+  constructor(object: Fields, successor: NextSession) {
+    this.#object = object
     this.#successor = successor
-    this.#fields = new Map(Object.entries(held))
-    // A comparison would miss a user who logs in again under the same name.
+    this.#fields = new Map(Object.entries(object))
+    // Use setters, because comparing values would miss a user who logs in again under the same name.
     for (const key of this.#fields.keys()) this.#watch(key)
     const set = (_: object, key: string | symbol, value: unknown) =>
-      typeof key === 'string' ? this.#set(key, value) : Reflect.set({}, key, value, held)
-    Object.setPrototypeOf(held, new Proxy(Object.create(Object.getPrototypeOf(held)), { set }))
+      typeof key === 'string' ? this.#set(key, value) : Reflect.set({}, key, value, object)
+    Object.setPrototypeOf(object, new Proxy(Object.create(Object.getPrototypeOf(object)), { set }))
   }
 
   #watch(key: string): true {
     const [get, set] = [() => this.#get(key), (value: unknown) => this.#set(key, value)]
-    Object.defineProperty(this.#held, key, { get, set, configurable: true, enumerable: true })
+    Object.defineProperty(this.#object, key, { get, set, configurable: true, enumerable: true })
     return true
   }
 
@@ -58,11 +59,11 @@ export class ReplacedSession {
     return this.#watch(key)
   }
 
-  /** Passes on the writes that no setter sees: deleted fields, and changes inside an object. */
+  /** Forwards the writes that no setter sees: deleted fields, and changes inside an object. */
   settle(): void {
     const session = this.#successor.session()
     for (const [key, value] of this.#fields) {
-      if (!Object.hasOwn(this.#held, key)) {
+      if (!Object.hasOwn(this.#object, key)) {
         this.#fields.delete(key)
         if (session && session[key] === value) delete session[key]
       } else if (this.#copies.has(key) && session?.[key] !== value) {

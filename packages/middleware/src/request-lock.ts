@@ -1,8 +1,9 @@
 /**
- * One request's turn at its session (ADR 50).
+ * One request's lock on its session (ADR 50). The shard's owner keeps a queue of tickets for each session. A request
+ * polls until its ticket is first, and then keeps renewing it, so the lock of a dead process expires.
  *
- * A request can lose its turn: it is aborted, it streams, or its process stalls. So a write first makes sure of the
- * turn. If another request may have had it meanwhile, the write is made only if the session's data is unchanged.
+ * A request can lose its lock: it is aborted, it streams, or its process stalls. So a write first confirms the lock. If
+ * another request may have held it meanwhile, the write is made only if the session's data is unchanged.
  */
 import type { IncomingMessage } from 'node:http'
 import {
@@ -25,37 +26,37 @@ import {
 import type { SessionCalls } from './sessions.js'
 import { type Waiter, WaitingLine } from './waiting-line.js'
 
-/** How often a holder renews its lease, and the longest wait of one call. Several fit into {@link LOCK_GRACE_MS}. */
+/** The interval between renewals, and the longest wait of one poll. Several fit into {@link LOCK_GRACE_MS}. */
 const RENEW_MS = 250
-/** So long after a confirmation, no other request can have the turn, even if the shard has moved. */
+/** For this long after a confirmation, no other request can hold the lock, even if the shard has moved. */
 const CERTAIN_MS = LOCK_GRACE_MS / 2
 const TICKET_BYTES = 16
 
 export interface RequestLockSettings {
   readonly clock: Clock
   readonly random: Random
-  /** The longest wait, in milliseconds. */
+  /** The longest wait for the lock, in milliseconds. */
   readonly lockTimeout: number
 }
 
 /** A request of Node.js or of the Fetch standard. */
 type TurnRequest = Partial<IncomingMessage> & { readonly signal?: AbortSignal }
 
-/** @example isAborted(request) // true if the browser has gone */
+/** @example isAborted(request) // true if the browser has disconnected */
 export const isAborted = ({ socket, signal }: TurnRequest): boolean =>
   (socket ? socket.destroyed : signal?.aborted) === true
 
-/** At an abort, Node.js discards a body that nobody has read. The handler would hang, or run without it. */
+/** On an abort, Node.js discards a body that has not been read. The handler would then hang, or run without it. */
 const hasLostBody = ({ readableAborted, headers }: TurnRequest): boolean =>
   readableAborted === true && (Number(headers?.['content-length']) > 0 || headers?.['transfer-encoding'] !== undefined)
 
-/** The time between taking a turn and leaving it. */
-interface Held {
+/** The state between acquiring the lock and releasing it. */
+interface Acquisition {
   readonly ticket: string
   readonly renewals: Task
-  /** When the last confirmed call was sent, monotonic. */
+  /** The monotonic time at which the last confirmed call was sent. */
   confirmedAt: number
-  /** The end of its renewals, monotonic. */
+  /** The monotonic time at which renewals stop. */
   readonly renewsUntil: number
 }
 
@@ -67,16 +68,16 @@ export class RequestLock {
   readonly #hasAnswered: () => boolean
   readonly #writes = new OpenWork()
   readonly #sections = new OpenWork()
-  #held: Held | undefined
+  #held: Acquisition | undefined
   #leaving: Promise<void> | undefined
-  /** True if another request may have had the turn since this one took it. */
+  /** True if another request may have held the lock since this one first acquired it. */
   #hasGap = false
-  #isPassed = false
+  #mergesWrites = false
   #hasRefused = false
   #isDestroyed = false
 
   /**
-   * @param hasAnswered returns true once the headers have left, if that can happen before the save
+   * @param hasAnswered returns true once the headers have been sent, if that can happen before the save
    * @throws INVALID_OPTION
    */
   constructor(
@@ -95,11 +96,11 @@ export class RequestLock {
   }
 
   /**
-   * Waits for the turn, and returns the result of `read`.
+   * Waits for the lock, and returns the result of `read`.
    * @throws LOCK_TIMEOUT; LOCK_LOST if an abort discards the body of the request meanwhile; the errors of the sessions
    */
   async take<T>(read: () => MaybePromise<T>): Promise<T> {
-    await this.#wait(() => hasLostBody(this.#request))
+    await this.#acquire(() => hasLostBody(this.#request))
     try {
       return await read()
     } catch (error) {
@@ -109,21 +110,22 @@ export class RequestLock {
   }
 
   /**
-   * For a request whose session is gone in its turn. True if it may go on with the data from its arrival, as the second
-   * click on a login must. False behind `destroy`: the second click on "pay, then log out" must not pay again.
+   * For a request whose session ended while it waited. Returns true if it may continue with the data that it read on
+   * arrival, as the second click on a login must. Returns false after a `destroy`, because the second click on "pay,
+   * then log out" must not pay again.
    */
   async mayUseFirstRead(): Promise<boolean> {
     if (!this.#held) return false
-    await this.#keep(this.#held).catch(() => this.destroyed())
+    await this.#confirm(this.#held).catch(() => this.destroyed())
     return !this.#isDestroyed
   }
 
-  /** Tells the requests that wait that this one has destroyed the session. */
+  /** Records that this request destroyed the session. Waiting requests learn that when the lock is released. */
   destroyed(): void {
     this.#isDestroyed = true
   }
 
-  async #wait(isPointless = () => false): Promise<void> {
+  async #acquire(shouldGiveUp = () => false): Promise<void> {
     const { clock, random, lockTimeout } = this.#settings
     const ticket = Buffer.from(random.bytes(TICKET_BYTES)).toString('hex')
     const until = clock.monotonic() + lockTimeout
@@ -134,29 +136,29 @@ export class RequestLock {
       for (;;) {
         const sentAt = clock.monotonic()
         if (sentAt >= until) throw timedOut(lockTimeout)
-        // The first call returns at once, so that the place survives a takeover.
+        // The first call returns at once with a queue position, which can then be restored after a takeover.
         const pollMs = line.first === waiter ? Math.ceil(Math.min(longestMs, until - sentAt)) : 0
-        const place = await this.#ask({ step: 'take', ticket, place: waiter.position, pollMs })
-        if (isPointless()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
+        const place = await this.#callOwner({ step: 'take', ticket, place: waiter.position, pollMs })
+        if (shouldGiveUp()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
         if (place === GRANTED) return this.#hold(ticket, sentAt)
         waiter.position = place
         if (line.first !== waiter) await line.rest(waiter, clock, RENEW_MS)
       }
     } catch (error) {
-      void this.#giveBack(ticket)
+      void this.#returnTicket(ticket)
       throw error
     } finally {
       line.leave(waiter)
     }
   }
 
-  async #ask(options: TurnOptions): Promise<number> {
+  async #callOwner(options: TurnOptions): Promise<number> {
     return this.#sessions.turn!(this.handle, options)
   }
 
-  /** If the call fails, the lease ends the turn. */
-  async #giveBack(ticket: string): Promise<void> {
-    await this.#ask({ step: 'leave', ticket, place: this.#isDestroyed ? DESTROYED : undefined }).catch(() => {})
+  /** If this call fails, the ticket simply expires. */
+  async #returnTicket(ticket: string): Promise<void> {
+    await this.#callOwner({ step: 'leave', ticket, place: this.#isDestroyed ? DESTROYED : undefined }).catch(() => {})
   }
 
   #hold(ticket: string, confirmedAt: number): void {
@@ -167,98 +169,98 @@ export class RequestLock {
   }
 
   /**
-   * Renews the lease while the browser waits for the headers. The handler of an aborted request keeps running, as after
-   * a double click, and has the rest of the lease to finish.
+   * Renews the lock while the browser waits for the headers. The handler of an aborted request keeps running, as after
+   * a double click, and has until the lock expires to finish.
    */
-  #renew(held: Held): void {
+  #renew(held: Acquisition): void {
     const { renewals, renewsUntil } = held
     renewals.every(RENEW_MS, () => {
       const isAwaited = this.#sections.isBusy || (!isAborted(this.#request) && !this.#hasAnswered())
       if (!this.#writes.isBusy && !(isAwaited && this.#settings.clock.monotonic() < renewsUntil)) renewals.cancel()
-      // The next renewal, or the write, finds out if a failure has cost the turn.
-      else if (!renewals.isBusy) renewals.track(this.#keep(held)).catch(() => {})
+      // A failure is ignored here. The next renewal, or the write, finds out whether the lock was lost.
+      else if (!renewals.isBusy) renewals.track(this.#confirm(held)).catch(() => {})
     })
   }
 
-  async #keep(held: Held): Promise<void> {
+  async #confirm(held: Acquisition): Promise<void> {
     const { clock } = this.#settings
     const sentAt = clock.monotonic()
-    const answer = await this.#ask({ step: 'keep', ticket: held.ticket, place: REASSERTED })
+    const answer = await this.#callOwner({ step: 'keep', ticket: held.ticket, place: REASSERTED })
     if (held !== this.#held) return
     if (answer === DESTROYED) this.#isDestroyed = true
     else if (answer !== GRANTED && answer !== REASSERTED) return this.#forget(held)
-    // The shard may have had another owner in between, which gave the turn away.
+    // The shard may have had another owner in between, which could have granted the lock to another request.
     if (answer === REASSERTED && clock.monotonic() - held.confirmedAt >= LOCK_GRACE_MS) this.#hasGap = true
     held.confirmedAt = Math.max(held.confirmedAt, sentAt)
   }
 
-  #forget({ renewals }: Held): void {
+  #forget({ renewals }: Acquisition): void {
     void renewals.close()
     this.#held = undefined
     this.#hasGap = true
   }
 
   /**
-   * Makes a write in this turn, or in a new one if it is lost. Call it for one write at a time.
-   * @param isUnchanged returns true if the stored data is that on which the write builds
+   * Makes a write under the lock, and reacquires the lock if it was lost. Call it for one write at a time.
+   * @param isUnchanged returns true if the stored data still equals the write's base
    * @throws LOCK_LOST, LOCK_TIMEOUT
    */
   write(isUnchanged: () => MaybePromise<boolean>, write: () => MaybePromise<void>): MaybePromise<void> {
-    return this.#isPassed ? write() : this.#writes.track(this.#write(isUnchanged, write))
+    return this.#mergesWrites ? write() : this.#writes.track(this.#write(isUnchanged, write))
   }
 
   async #write(isUnchanged: () => MaybePromise<boolean>, write: () => MaybePromise<void>): Promise<void> {
-    const isOver = !(await this.isHeld())
-    if (isOver) await this.#wait()
+    const wasLost = !(await this.isHeld())
+    if (wasLost) await this.#acquire()
     try {
       this.#hasRefused = this.#hasGap && !(await isUnchanged())
-      if (this.#hasRefused) throw lost()
+      if (this.#hasRefused) throw lockLost()
       await write()
     } finally {
-      if (isOver) await this.#release()
+      if (wasLost) await this.#release()
     }
   }
 
-  /** Makes sure of the turn, and resumes its renewals. */
+  /** Confirms that the lock is still held, and resumes its renewals. */
   async isHeld(): Promise<boolean> {
     const held = this.#held
     if (held && !held.renewals.timer) this.#renew(held)
-    if (held && this.#settings.clock.monotonic() - held.confirmedAt >= CERTAIN_MS) await this.#keep(held)
+    if (held && this.#settings.clock.monotonic() - held.confirmedAt >= CERTAIN_MS) await this.#confirm(held)
     return this.#held !== undefined
   }
 
-  /** Runs a call of `withLock`, during which no abort, save or response ends the turn. */
+  /** Runs a `withLock` call, during which no abort, save or response releases the lock. */
   during<T>(section: () => Promise<T>): Promise<T> {
     this.#sections.enter()
     return section().finally(() => this.#sections.leave())
   }
 
-  /** Passes the turn on, after a running write or section. Never fails. */
+  /** Releases the lock, after any running write or `withLock` call. Never fails. */
   async leave(): Promise<void> {
     while (this.#writes.isBusy || this.#sections.isBusy) await (this.#writes.idle() ?? this.#sections.idle())
     await this.#release()
   }
 
-  /** Leaves the turn because the app has saved. Later writes merge, like those of an exempt request. */
+  /** Releases the lock because the app called `save`. Later writes merge, like those of a request without a lock. */
   pass(): void {
     if (this.#sections.isBusy) return
-    this.#isPassed ||= this.#held !== undefined
+    this.#mergesWrites ||= this.#held !== undefined
     void this.leave()
   }
 
   /**
-   * Lets the save at the end of a stream merge if the turn is lost, because no handler could repeat that save. A write
-   * that was refused stays refused.
+   * Lets the save at the end of a stream merge if the lock was lost, because no handler could retry that save. A write
+   * that was already rejected stays rejected.
    */
   outlast(): void {
-    this.#isPassed ||= !this.#hasRefused && !this.#sections.isBusy
+    this.#mergesWrites ||= !this.#hasRefused && !this.#sections.isBusy
   }
 
   #release(): MaybePromise<void> {
     const held = this.#held
     if (held) {
       this.#forget(held)
-      this.#leaving = this.#giveBack(held.ticket)
+      this.#leaving = this.#returnTicket(held.ticket)
     }
     return this.#leaving
   }
@@ -271,7 +273,7 @@ const timedOut = (limit: number): SojournError =>
     { limit },
   )
 
-const lost = (): SojournError =>
+const lockLost = (): SojournError =>
   new SojournError(
     'LOCK_LOST',
     'this request had lost its turn, and the session has changed since it was read. Nothing was saved',

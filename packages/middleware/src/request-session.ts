@@ -1,4 +1,8 @@
-/** One request's use of its session: the object that the app has, the order of its saves, and its cookies. */
+/**
+ * The session of one request, from the moment it is read until the response ends. It owns the object that the app sees,
+ * runs the request's saves in order through a `Saver`, and gets the response's cookies from `BrowserCookies`. Each
+ * framework adapter drives it through `close` and related methods.
+ */
 import { types } from 'node:util'
 import type { Duration } from '@sojourn/core'
 import {
@@ -30,27 +34,27 @@ import { endTracked, isSame, refreshed, reportDrop, type SaveOrder, saveInOrder,
 
 const NO_ENDS: readonly RequestEnd[] = []
 
-/** Bounds the objects that a socket leaves behind. Earlier ones still pass assignments on. */
+/** Bounds the old session objects that a long-lived socket accumulates. Older ones still forward assignments. */
 const MAX_REPLACED = 8
 
 /**
- * Puts the session where the framework's users look for it, and again a new one after `destroy`. Without this function,
- * `destroy` empties the same object: handlers that were called with it have no other place to look.
+ * Puts the session where the framework's users expect it, and is called again with a new one after `destroy`. Without
+ * this function, `destroy` empties the same object, because handlers that received it have no way to get another.
  */
 export type Give = (session: AppSession) => void
 
-/** Receives `Set-Cookie` headers after each save, where a framework has no moment before the response. */
+/** Receives `Set-Cookie` headers after each save, for frameworks that have no hook before the response. */
 export type SendCookies = (headers: readonly string[]) => void
 
 export interface RequestSessionOptions extends SentCookies {
-  /** Opens the sessions at the first use. */
+  /** Returns the sessions, and opens them on first use. */
   readonly sessions: () => MaybePromise<SessionCalls>
   readonly settings: MiddlewareSettings
   readonly Session: SessionClass
   readonly state: RequestSessionState
   readonly give: Give | undefined
   readonly send: SendCookies | undefined
-  /** With `lock`. */
+  /** The request's lock, with the option `lock`. */
   readonly lock: RequestLock | undefined
 }
 
@@ -63,20 +67,20 @@ export class RequestSession implements SessionOwner, SaverContext {
   readonly #order: SaveOrder = { saving: undefined }
   #saver: Saver
   #session: AppSession
-  /** The session objects before `regenerate` and `destroy`. */
+  /** The session objects that `regenerate` and `destroy` have replaced. */
   #replaced: readonly ReplacedSession[] | undefined
   /** True after `regenerate`, which apps call to log in. */
   #isRegenerated = false
-  /** The id before `destroy`. */
+  /** The id that the session had before `destroy`. */
   #endedId: string | undefined
-  /** The next save repeats them. There is at most one for each logout and login of the request. */
+  /** Ends that failed, which the next save retries. There is at most one for each logout and login of the request. */
   #failedEnds = NO_ENDS
-  /** True if each save makes its id first, for {@link closeAhead}. */
+  /** True if each save generates its id beforehand, which {@link closeAhead} needs. */
   #isAhead = false
-  /** True once the response has its cookies. */
+  /** True once the response's cookies are final. */
   #isClosed = false
-  /** The turn of `withLock`, while it runs. */
-  #lent: RequestLock | undefined
+  /** The lock of a running `withLock` call. */
+  #sectionLock: RequestLock | undefined
 
   constructor(options: RequestSessionOptions) {
     const { sessions, settings, request, state, give } = options
@@ -87,10 +91,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#options = options
     this.#browser = new BrowserCookies(settings, options, found)
     this.#saver = new Saver(this, state)
-    const shown = state.name === 'displaced' ? state.last : found
-    this.#session = appSession(options.Session, this, shown ? this.#read(shown) : {})
+    const initial = state.name === 'displaced' ? state.last : found
+    this.#session = appSession(options.Session, this, initial ? this.#read(initial) : {})
     give?.(this.#session)
-    // The session must outlast a slow request. The save before the response repeats a renewal that has failed.
+    // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
     const renewed = found && attempt(() => saveInOrder(this.#order, () => this.#saver.renew(false)))
     if (types.isPromise(renewed)) renewed.catch(() => {})
   }
@@ -103,7 +107,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     return thaw(data as Record<string, unknown>, (copy, original) => sources.set(original, copy))
   }
 
-  /** Begins a new session with some fields of the previous one. */
+  /** Starts a new session with some fields of the previous one. */
   #restart(keep: readonly string[]): void {
     const [{ Session, give }, previous] = [this.#options, this.#session]
     const kept = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
@@ -147,7 +151,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const saver = this.#saver
     const { data } = saver.base
     const isUnchanged = isSame(this.#session, data)
-    // A logger that reads the id after a logout begins no session.
+    // A logger that reads the id after a logout must not cause a new session to be stored.
     if (this.#endedId && saver.state === ENDED && !saver.hasPromisedId && isUnchanged) return this.#endedId
     return saver.idFor(isUnchanged ? data : snapshotOf(this.#session).data)
   }
@@ -160,7 +164,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   get #lifetimes(): Lifetimes | undefined {
     const sessions = this.sessions()
     if (!types.isPromise(sessions)) return sessions.lifetimes?.()
-    // A save reports the failure.
+    // The next save reports a failure to open.
     sessions.catch(() => {})
     return undefined
   }
@@ -199,7 +203,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     if (found === undefined || saver !== this.#saver)
       throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
     saver.stored(found)
-    // The app may hold this object, as the handler of a socket does.
+    // Refill the same object, because the app may hold it, as the handler of a socket does.
     appSession(this.#options.Session, this, this.#read(found), this.#session)
     this.#options.give?.(this.#session)
   }
@@ -217,12 +221,12 @@ export class RequestSession implements SessionOwner, SaverContext {
           : undefined
       },
       saveIn: (lent) => {
-        this.#lent = lent
+        this.#sectionLock = lent
       },
       save: async () => {
         const { id } = this
         await this.#save(this.#session, this.#isClosed)
-        // A server component of Next.js may refresh a token, but cannot set a cookie.
+        // Send cookies only for a new id: a Next.js server component may refresh a token, but cannot set a cookie.
         if (id !== this.id) send?.(this.#cookies())
       },
       hasEnded: () => this.#saver.state.name === 'displaced',
@@ -237,7 +241,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     }
   }
 
-  /** Takes effect at once, because apps answer without waiting for it. */
+  /** Replaces the session synchronously, because apps often respond without awaiting this. */
   async destroy(keep?: readonly string[]): Promise<void> {
     const ended = this.#saver
     if (!keep) this.#options.lock?.destroyed()
@@ -267,7 +271,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     }
   }
 
-  /** Makes the ends that have failed, and further ones. */
+  /** Retries the ends that have failed, together with the given ones. */
   #endAll(...more: RequestEnd[]): MaybePromise<void> {
     const ends = [...this.#failedEnds, ...more]
     if (ends.length === 0) return
@@ -276,24 +280,24 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** @param isLate true if no further cookie can reach the browser */
-  #save(held: object, isLate: boolean): MaybePromise<void> {
+  #save(current: object, isLate: boolean): MaybePromise<void> {
     this.#settle()
     const saver = this.#saver
     const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewed(saver))
     const isIdle = this.#order.saving === undefined && this.#failedEnds.length === 0
-    if (isIdle && !saver.hasPromisedId && isSame(held, saver.base.data)) return saveInOrder(this.#order, renew)
-    const next = snapshotOf(held, undefined, saver.base)
+    if (isIdle && !saver.hasPromisedId && isSame(current, saver.base.data)) return saveInOrder(this.#order, renew)
+    const next = snapshotOf(current, undefined, saver.base)
     if (this.#isAhead && Object.keys(next.data).length > 0) saver.idFor(next.data)
     const id = saver.takeId(next.data)
     const write = () =>
       !id && (isLate || !isIdle) && isSame(next.data, saver.base.data)
         ? renew()
-        : this.#inTurn(saver, () => saver.write(next, id, isLate))
+        : this.#underLock(saver, () => saver.write(next, id, isLate))
     return saveInOrder(this.#order, () => andThen(this.#endAll(), write))
   }
 
-  #inTurn(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
-    const [{ Session }, { state }, turn] = [this.#options, saver, this.#lent ?? this.#options.lock]
+  #underLock(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
+    const [{ Session }, { state }, turn] = [this.#options, saver, this.#sectionLock ?? this.#options.lock]
     if (!turn || state.name !== 'live' || state.stored.handle !== turn.handle) return write()
     const isUnchanged = async () => {
       const found = await getSession(await this.sessions(), state.stored.id)
@@ -302,21 +306,21 @@ export class RequestSession implements SessionOwner, SaverContext {
     return turn.write(isUnchanged, write)
   }
 
-  /** Lets the next request of the session have its turn. Never fails. */
+  /** Releases the lock for the session's next request. Never fails. */
   leave(): Promise<void> | undefined {
     return this.#options.lock?.leave()
   }
 
-  /** Makes the save before the response, which ends the turn. */
-  #finish(held: object | null, isLate = false): MaybePromise<void> {
+  /** Makes the save before the response, and then releases the lock. */
+  #finish(current: object | null, isLate = false): MaybePromise<void> {
     if (isLate) this.#options.lock?.outlast()
-    const saved = attempt(() => (held === null ? this.destroy() : this.#save(held, isLate)))
+    const saved = attempt(() => (current === null ? this.destroy() : this.#save(current, isLate)))
     const finished = (isClosed: boolean) => {
       this.#isClosed = isClosed
       void this.leave()
     }
     this.#isClosed = true
-    // The answer to a failure brings the cookie of a save that an error handler makes.
+    // After a failure, the cookies are not final yet, because an error handler may save again.
     if (types.isPromise(saved))
       saved.then(
         () => finished(true),
@@ -326,23 +330,25 @@ export class RequestSession implements SessionOwner, SaverContext {
     return saved
   }
 
-  /** A cookie is sent again only if its id still opens the session. Otherwise, it could replace that of a login. */
+  /** Checks that the id is still live before its cookie is resent, or that could overwrite the cookie of a login. */
   #renewed(saver: Saver): MaybePromise<void> {
     const { state } = saver
     return saver.renew(state.name === 'live' && this.#browser.isBehind(state.stored))
   }
 
   /**
-   * Saves what the request changed.
-   * @param held the object that the framework has now. Null ends the session, and another object replaces its data
-   * @param isLate true for a second call, at the end of a response whose headers have left
+   * Saves the request's changes.
+   * @param current the framework's session object. Null ends the session, and another object replaces its data
+   * @param isLate true for a second call, at the end of a response whose headers were sent
    * @returns the `Set-Cookie` headers of the response
    */
-  close(held: object | null = this.#session, isLate = false): MaybePromise<readonly string[]> {
-    return andThen(this.#finish(held, isLate), () => (isLate ? NO_COOKIES : this.#cookies()))
+  close(current: object | null = this.#session, isLate = false): MaybePromise<readonly string[]> {
+    return andThen(this.#finish(current, isLate), () => (isLate ? NO_COOKIES : this.#cookies()))
   }
 
-  /** The cookies of a logout or a new id, after a failed save. A renewal is left out: its id may be dead by now. */
+  /**
+   * Returns the cookies of a logout or a new id after a failed save. A renewal is omitted, as its id may have ended.
+   */
   failureCookies(): readonly string[] {
     const cookies = this.#cookies()
     return isRenewal(cookies) ? NO_COOKIES : cookies
@@ -350,47 +356,47 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   #cookies(): readonly string[] {
     const { state, base, hasWritten } = this.#saver
-    // Most responses have none.
+    // A shortcut for most responses, which set no cookie.
     if (state.name === 'live' && !hasWritten && !this.#browser.isBehind(state.stored)) return NO_COOKIES
-    return this.#browser.due(state, this.#use(base.data))
+    return this.#browser.due(state, this.#useOf(base.data))
   }
 
-  #use(data: Data): SessionUse {
+  #useOf(data: Data): SessionUse {
     const saver = this.#saver
     return { isLogin: this.#isRegenerated || saver.userIn(data) !== undefined, hasWritten: saver.hasWritten }
   }
 
-  /** Makes `close` return the cookie of an unchanged session, too. */
+  /** Makes `close` return the cookie even if the session is unchanged. */
   resendCookie(): void {
     this.#browser.forget()
   }
 
-  /** The cookies again, for a session whose later responses may bring none: they last as long as it can. */
+  /** Returns cookies that last for the session's maximum lifetime, for when later responses cannot renew them. */
   lastingCookies(): readonly string[] {
     const stored = this.#stored
-    return stored ? this.#tellAhead(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : NO_COOKIES
+    return stored ? this.#issueAhead(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : NO_COOKIES
   }
 
-  /** Prepares for {@link closeAhead}. */
+  /** Prepares the request for {@link closeAhead}. */
   openAhead(): Promise<void> {
     this.#isAhead = true
     return this.renew()
   }
 
-  /** Returns the cookies at once, for a response that cannot wait for its save. */
-  closeAhead(held: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
-    const saved = this.#finish(held)
-    if (!types.isPromise(saved) || held === null) return { cookies: this.#cookies(), saved }
-    const [saver, { data }] = [this.#saver, snapshotOf(held)]
+  /** Returns the cookies immediately, for a response that cannot wait for its save. */
+  closeAhead(current: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
+    const saved = this.#finish(current)
+    if (!types.isPromise(saved) || current === null) return { cookies: this.#cookies(), saved }
+    const [saver, { data }] = [this.#saver, snapshotOf(current)]
     const isStored = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
     if (saver.hasPromisedId && (isStored || this.#stored))
-      return { cookies: this.#tellAhead(saver.idFor(data), this.idleTimeoutMs, data), saved }
+      return { cookies: this.#issueAhead(saver.idFor(data), this.idleTimeoutMs, data), saved }
     if (this.#stored && saver.idleTimeout !== undefined)
-      return { cookies: this.#tellAhead(this.#stored.id, this.idleTimeoutMs, data), saved }
+      return { cookies: this.#issueAhead(this.#stored.id, this.idleTimeoutMs, data), saved }
     return { cookies: this.#cookies(), saved }
   }
 
-  #tellAhead(id: string, lifeMs: number | undefined, data: Data): readonly string[] {
-    return this.#browser.tellAhead(id, lifeMs, this.#use(data))
+  #issueAhead(id: string, lifeMs: number | undefined, data: Data): readonly string[] {
+    return this.#browser.issueAhead(id, lifeMs, this.#useOf(data))
   }
 }

@@ -1,11 +1,11 @@
-/** Answers a request with its session, for frameworks that return a `Response`. */
+/** Wraps a handler with its session, for frameworks whose handlers return a Fetch `Response`, such as Hono. */
 import { httpStatusOf, isSojournError, type MaybePromise } from '@sojourn/core/internal'
 import { type AppSession, BaseSession } from './app-session.js'
 import type { SessionMiddleware } from './middleware.js'
 import type { RequestSession } from './request-session.js'
 import { makePrivate, skipsCookies } from './shared-caches.js'
 
-/** Returns a copy, because the app may give the same object to all users. */
+/** Adds the cookies to a copy, because the app may return the same response object to all users. */
 const withCookies = (response: Response, cookies: readonly string[]): Response => {
   if (skipsCookies(response.headers, cookies)) return response
   const copy = withBody(response, response.body)
@@ -17,37 +17,37 @@ const withCookies = (response: Response, cookies: readonly string[]): Response =
 const withBody = ({ status, statusText, headers }: Response, body: ReadableStream | null): Response =>
   new Response(body, { status, statusText, headers: new Headers(headers) })
 
-/** Only the headers tell. Reading `body` would turn a text or a file into a stream, which servers send more slowly. */
+/** Guesses from the headers. Reading `body` would turn a string or file into a stream, which is slower to send. */
 const isStream = ({ headers }: Response, mayStream: boolean): boolean => {
   if (headers.has('content-length')) return false
   const type = headers.get('content-type')
   return mayStream || type === null || headers.has('transfer-encoding') || /event-stream|ndjson|jsonl/i.test(type)
 }
 
-/** A body that ends when the changes since its headers are saved, and fails with that save. */
+/** Returns a body that ends only after a final save of the session, and fails if that save fails. */
 export const savingAtEnd = (body: ReadableStream, save: () => unknown): ReadableStream =>
   body.pipeThrough(new TransformStream({ flush: async () => void (await save()) }))
 
-/** How a framework holds the session of a request. */
+/** Describes how a framework holds the session of a request. */
 export interface FrameworkBinding {
-  /** The object that stands for the request in all its middleware. */
+  /** The object that identifies the request across all its middleware. */
   readonly context?: object
-  /** Returns the session that the app has left in its place: null ends it, and another object replaces its data. */
+  /** Returns the session as the app left it. Null ends the session, and another object replaces its data. */
   held?(): unknown
-  /** Returns the answer to an error of the sessions. By default, it is the given one. */
+  /** Can replace the response for a session error. By default, the given response is used. */
   refused?(response: Response, error: Error): Response
-  /** True for a request that takes no turn. */
+  /** True for a request that does not take the session's lock. */
   readonly isExempt?: boolean | undefined
   /** True if the framework streams any response that has no `Content-Length`. */
   readonly mayStream?: boolean
 }
 
-/** The visits of requests that are being answered, for middleware that is mounted twice. */
+/** The open sessions of each running request, so that middleware that is mounted twice reuses them. */
 const visits = new WeakMap<object, readonly RequestSession[]>()
 
 /**
- * Adds the session's cookie to the response of a handler. The session is saved when the handler returns, and again at
- * the end of a stream. A request from another site, and one that meets an outage, get a {@link refusal}.
+ * Runs a handler, and adds the session's cookie to its response. The session is saved when the handler returns, and
+ * again at the end of a stream. A cross-site write, or a request during an outage, gets a {@link refusal}.
  */
 export const respond = async (
   middleware: SessionMiddleware,
@@ -66,11 +66,11 @@ export const respond = async (
     const opened = visit
     const close = (isLate: boolean) => {
       const left = held ? ((held() ?? null) as object | null) : opened.session
-      // Middleware with another cookie may have put its own session there.
+      // Middleware with another cookie name may have put its own session there, which is not ours to save.
       return opened.close((BaseSession.ownerOf(left) ?? opened) === opened ? left : undefined, isLate)
     }
     const cookies = await close(false)
-    // After an upgrade to a WebSocket, Deno has a response that cannot be copied, and Bun has none.
+    // After a WebSocket upgrade, Deno returns a response that cannot be copied, and Bun returns none.
     if (!response?.headers || response.status < 200) return response as Response
     const body = isStream(response, mayStream) && response.body
     return withCookies(
@@ -86,14 +86,14 @@ export const respond = async (
     return refused(withCookies(refusal(error), visit?.failureCookies() ?? []), error as Error)
   } finally {
     visits.set(context, outer)
-    // Edge runtimes drop calls that outlast the response.
+    // Wait for the lock's release, because edge runtimes cancel calls that outlast the response.
     const left = visit?.leave()
     if (left) await left
   }
 }
 
 /**
- * Returns the response for a request from another site, and while the sessions are away.
+ * Returns the error response for a cross-site write, or for an outage of the session store.
  * @throws any other error, which is a fault of the app
  */
 export const refusal = (error: unknown): Response => {

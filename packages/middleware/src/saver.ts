@@ -1,4 +1,7 @@
-/** Saves the data of a request in one session, and follows it through logins. After `destroy`, another one takes over. */
+/**
+ * Saves one request's data to one session, and follows that session through logins (ADR 37). It carries out the write
+ * that `writeFor` chooses. After `destroy` or `regenerate`, the request continues with a new saver.
+ */
 import {
   andThen,
   type Data,
@@ -24,17 +27,17 @@ import {
   writeTracked,
 } from './tracking.js'
 
-/** Data within these bounds fits any usual limits of a store. */
+/** Data within these bounds fits the limits of any usually configured store. */
 const SMALL_BYTES = 8_192
 const SMALL_DEPTH = 8
 const FIELD_BYTES = 16
 
-/** A request that has renewed its session does not ask again within this time. */
+/** A request that has renewed its session does not renew it again within this time. */
 const JUST_RENEWED_MS = 1_000
 
 const LOCAL = { read: 'local' } as const
 
-/** The end of the session that a request had in some state. */
+/** A session to end, given as the state that the request had for it. */
 export interface RequestEnd {
   readonly state: RequestSessionState
   readonly reason: 'logout' | 'rotated'
@@ -43,19 +46,19 @@ export interface RequestEnd {
 /** The parts of a request that all its savers share. */
 export interface SaverContext {
   readonly settings: MiddlewareSettings
-  /** Opens the sessions at the first use. */
+  /** Returns the sessions, and opens them on first use. */
   readonly sessions: () => MaybePromise<SessionCalls>
-  /** The browser's `User-Agent`, for a login. */
+  /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
   /** Ends a session. If that fails, the request tries again before its response. */
   end(end: RequestEnd): Promise<void>
 }
 
-/** An id that the app has read before its session is stored. */
+/** An id that the app has read before its session was stored, and that the save must therefore use. */
 interface PromisedId {
   readonly id: string
   user: string | undefined
-  /** True once a save has taken it. A login after that needs another one. */
+  /** True once a save has used the id. A later login needs a new one. */
   isTaken: boolean
 }
 
@@ -63,7 +66,7 @@ export class Saver implements Tracked {
   readonly #context: SaverContext
   state: RequestSessionState
   base: Snapshot = NO_DATA
-  /** The idle timeout that the app has asked for, in milliseconds, or that of the store. */
+  /** The idle timeout that the app has requested, in milliseconds, or 'default' to restore the store's. */
   idleTimeout: number | 'default' | undefined
   hasWritten = false
   #promised: PromisedId | undefined
@@ -87,7 +90,7 @@ export class Saver implements Tracked {
     return subjectIn(data, this.#context.settings.subject)
   }
 
-  /** The id that the session has once this data is saved. A new one is made now, and kept even without data. */
+  /** Returns the id that the session will have once this data is saved. A new id is stored even without data. */
   idFor(data: Data): string {
     const [{ state }, promised] = [this, this.#promised]
     const user = this.userIn(data)
@@ -111,46 +114,53 @@ export class Saver implements Tracked {
     return this.#promised?.id
   }
 
-  /** @param isChecked true to ask the store even if no renewal is due */
+  /** Renews the session if that is due. @param isChecked true to confirm that it is live even if no renewal is due */
   renew(isChecked: boolean): MaybePromise<void> {
     const { state, idleTimeout } = this
     if (state.name !== 'live') return
     const { stored } = state
     const { clock } = this.#context.settings
-    // Near the end of its lifetime, a session never looks renewed.
+    // Near its maximum lifetime, a session never looks renewed, so a recent attempt also counts.
     const isRenewed =
       (idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout)) ||
       (idleTimeout === undefined && clock.now() - this.#renewedAt < JUST_RENEWED_MS)
     if (isRenewed && !isChecked) return
-    // A region's copy is current, and saves the way to the owner of the shard. A client's near cache may be behind.
-    const ask = (sessions: SessionCalls) =>
+    // A region's cached copy is current, and saves a trip to the shard's owner. A client's near cache may be stale.
+    const check = (sessions: SessionCalls) =>
       isRenewed && sessions.getNow
         ? sessions.getNow<Data>(stored.id, LOCAL)
         : touchSession(sessions, stored.id, this.#lifetime(sessions))
-    return andThen(andThen(this.#context.sessions(), ask), (renewed) => {
+    return andThen(andThen(this.#context.sessions(), check), (renewed) => {
       this.#renewedAt = clock.now()
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
     })
   }
 
-  /** @param id the result of {@link takeId} */
+  /** Writes the data, as a change, a new session, a login or a logout. @param id the result of {@link takeId} */
   write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
     const { state } = this
     const [user, previousUser] = [this.userIn(next.data), this.userIn(this.base.data)]
     const isEmpty = id === undefined && Object.keys(next.data).length === 0
-    const isAgain = isReauthenticated(next.data, this.base.data, this.#context.settings)
+    const isRelogin = isReauthenticated(next.data, this.base.data, this.#context.settings)
     const needsNewSession =
-      (user !== previousUser || isAgain) && (id !== undefined || roomLeft(next.data, SMALL_BYTES) < 0)
-    const write = writeFor(state, { user, previousUser, isReauthenticated: isAgain, isEmpty, needsNewSession, isLate })
+      (user !== previousUser || isRelogin) && (id !== undefined || bytesLeft(next.data, SMALL_BYTES) < 0)
+    const write = writeFor(state, {
+      user,
+      previousUser,
+      isReauthenticated: isRelogin,
+      isEmpty,
+      needsNewSession,
+      isLate,
+    })
     if (write === 'nothing') return
     this.hasWritten = true
     if (write === 'drop') return this.#drop(next)
     if (write === 'too late') {
-      // No later write may put the user into the guest's session.
+      // Detach from the anonymous session, so that no later write can put the user into it.
       if (state.name === 'live') this.state = { name: 'displaced', id: state.stored.id }
       return this.#drop(next, 'late')
     }
-    if (write === 'succeed') return this.#succeed(next, id)
+    if (write === 'succeed') return this.#replaceSession(next, id)
     if (write === 'create' || state.name !== 'live') return this.#create(next, id)
     const { stored } = state
     if (write === 'change') return this.#change(stored.id, next)
@@ -179,13 +189,13 @@ export class Saver implements Tracked {
   async #create(next: Snapshot, promisedId: string | undefined): Promise<void> {
     const { atomic, random } = this.#context.settings
     const login = this.#loginIn(next)
-    // With a known id, a login whose answer is lost leaves no second device.
+    // Choose the id here, so that retrying a login whose response was lost creates no second device.
     const id = promisedId ?? (login && newSessionId(random))
     const sessions = await this.#context.sessions()
     const options = { ...this.#lifetime(sessions), atomic }
     await createTracked(sessions, this, next, { ...options, ...login, id }).catch((error: unknown) => {
       if (id === undefined || !isSojournError(error, 'SESSION_EXISTS') || error.state !== 'live') throw error
-      // An earlier save of this request has created it, and timed out.
+      // An earlier save of this request created the session, but timed out.
       return writeTracked(this, next, () => sessions.replace(id, next.data, options))
     })
   }
@@ -202,7 +212,7 @@ export class Saver implements Tracked {
     })
   }
 
-  /** The data follows the new id: whoever knew the previous one must never see it. */
+  /** Logs in. The data is written only after the id has changed, so that the previous id can never read it. */
   async #elevate({ id, handle }: Session, next: Snapshot): Promise<void> {
     const sessions = await this.#context.sessions()
     const options = { ...this.#loginIn(next)!, ...this.#lifetime(sessions) }
@@ -210,7 +220,7 @@ export class Saver implements Tracked {
       await writeTracked(this, this.base, () => repeatLost(() => sessions.elevate(id, options)))
     } catch (error) {
       if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
-      // The guest's session ended meanwhile, which does not undo the login.
+      // The anonymous session ended meanwhile, which must not undo the login.
       return this.#create(next, undefined)
     }
     const { stored } = this.state as RequestSessionState & { name: 'live' }
@@ -218,14 +228,14 @@ export class Saver implements Tracked {
     try {
       await this.#change(stored.id, next)
     } catch (error) {
-      // The limits of this store are unusually small. The guest goes on as before, under a new id.
+      // The store's limits are unusually small. Undo the login: the visitor keeps the old data, under a new id.
       if (isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA'))
-        await this.#succeed(this.base, undefined)
+        await this.#replaceSession(this.base, undefined)
       throw error
     }
   }
 
-  async #succeed(next: Snapshot, id: string | undefined): Promise<void> {
+  async #replaceSession(next: Snapshot, id: string | undefined): Promise<void> {
     const { state } = this
     const previous = state.name === 'live' ? state.stored : undefined
     if (previous instanceof LazySession && [undefined, this.userIn(next.data)].includes(this.userIn(this.base.data)))
@@ -233,20 +243,20 @@ export class Saver implements Tracked {
     try {
       await this.#create(next, id)
     } finally {
-      // Also if too few regions have confirmed the new one.
+      // End the previous session even if too few regions have confirmed the new one.
       if (this.state !== state) await this.#context.end({ state, reason: 'rotated' })
     }
   }
 }
 
-/** The bytes that remain after a value, at least. Negative if it is too large or too deep, as cycles are. */
-const roomLeft = (value: unknown, room: number, depth = 0): number => {
-  if (typeof value === 'string') return room - Buffer.byteLength(value)
-  if (typeof value !== 'object' || value === null) return room
-  if (ArrayBuffer.isView(value)) return room - 2 * value.byteLength
+/** Estimates conservatively how many bytes remain after a value. Negative if it is too large, too deep or cyclic. */
+const bytesLeft = (value: unknown, budget: number, depth = 0): number => {
+  if (typeof value === 'string') return budget - Buffer.byteLength(value)
+  if (typeof value !== 'object' || value === null) return budget
+  if (ArrayBuffer.isView(value)) return budget - 2 * value.byteLength
   if (depth > SMALL_DEPTH) return -1
-  let left = room
+  let left = budget
   for (const [key, item] of Object.entries(value))
-    if (left >= 0) left = roomLeft(item, roomLeft(key, left - FIELD_BYTES), depth + 1)
+    if (left >= 0) left = bytesLeft(item, bytesLeft(key, left - FIELD_BYTES), depth + 1)
   return left
 }

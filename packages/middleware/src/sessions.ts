@@ -1,4 +1,7 @@
-/** Calls of a session API that answer in the same turn if they can, and survive the process that runs them. */
+/**
+ * Wrappers for the session calls that the middleware makes. They return synchronously where the sessions can, and retry
+ * a call whose response was lost with the process that ran it.
+ */
 import { types } from 'node:util'
 import {
   type AtOnce,
@@ -34,8 +37,8 @@ export const touchSession = (
   sessions.touchNow ? sessions.touchNow<Data>(id, options) : sessions.touch<Data>(id, options)
 
 /**
- * Makes a call again if its answer was lost with the process that ran it. Another process has taken over by then.
- * An id that was made for the lost answer stays unused.
+ * Retries a call once if its response was lost with the process that ran it. Another process has taken over by then. An
+ * id that was generated for the lost response stays unused.
  */
 export const repeatLost = <T>(call: () => Promise<T>): Promise<T> =>
   call().catch((error: unknown) => {
@@ -43,46 +46,46 @@ export const repeatLost = <T>(call: () => Promise<T>): Promise<T> =>
     throw error
   })
 
-/** The options of a write, and its rule for assigned objects and arrays. */
+/** The options of a write, and the rule that decides which objects and arrays were assigned as a whole. */
 interface Replacing {
   readonly options: ReplaceOptions & { readonly base: Data }
   readonly isAssigned: IsAssigned
 }
 
-/** The same write with each changed array as one value, so that it can be repeated. */
+/** Returns the same write with each changed array treated as one value, which makes it safe to repeat. */
 export const writingArraysWhole = ({ options, isAssigned }: Replacing, next: Data): Replacing => ({
   options: { ...options, atomic: [...(options.atomic ?? []), ...changedArrays(options.base, next, '')] },
   isAssigned,
 })
 
-const changedArrays = (was: unknown, is: unknown, path: string): string[] => {
-  if (sameValue(was, is)) return []
-  if (!isPlainObject(is)) return Array.isArray(is) ? [path] : []
-  return Object.keys(is).flatMap((key) =>
-    changedArrays(isPlainObject(was) ? was[key] : undefined, is[key], childOf(path, key)),
+const changedArrays = (before: unknown, after: unknown, path: string): string[] => {
+  if (sameValue(before, after)) return []
+  if (!isPlainObject(after)) return Array.isArray(after) ? [path] : []
+  return Object.keys(after).flatMap((key) =>
+    changedArrays(isPlainObject(before) ? before[key] : undefined, after[key], childOf(path, key)),
   )
 }
 
 /**
- * Writes the differences between `base` and `next`. If the answer is lost with a server, fields and whole arrays are
- * written again. An increment fails instead, because the data does not show if it was made.
+ * Writes the differences between `base` and `next`. If the response is lost with a server, fields and whole arrays are
+ * written again. A write with an increment fails instead, because the data does not show whether it was applied.
  */
 export const replaceSession = (
   sessions: SessionCalls,
   id: string,
   next: Data,
-  how: Replacing,
+  write: Replacing,
 ): MaybePromise<Session> => {
   const replace = ({ options, isAssigned }: Replacing): MaybePromise<Session> => {
     if (sessions.replaceNow) return sessions.replaceNow(id, next, options, isAssigned)
     const { assigned, origins } = traceLineage(options.base, next, '', isAssigned, { assigned: [], origins: [] })
     return sessions.replace(id, next, { ...options, assigned, ...{ [ORIGINS]: new Map(origins) } })
   }
-  const made = replace(how)
-  if (!types.isPromise(made)) return made
-  return made.catch((error: unknown) => {
-    if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, how)) throw error
-    return replace(writingArraysWhole(how, next))
+  const written = replace(write)
+  if (!types.isPromise(written)) return written
+  return written.catch((error: unknown) => {
+    if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, write)) throw error
+    return replace(writingArraysWhole(write, next))
   })
 }
 

@@ -1,4 +1,4 @@
-/** Reads the user of a session from the application's data, and the device from the request. */
+/** Detects logins in a session's data, through the app's functions `subject` (who is logged in) and `auth` (how). */
 import { isUtf8 } from 'node:buffer'
 import type { AnyData } from '@sojourn/core'
 import {
@@ -10,10 +10,10 @@ import {
   shownValue,
 } from '@sojourn/core/internal'
 
-/** Returns undefined, null or an empty text if nobody is logged in. */
+/** Returns the user's id, or undefined, null or '' if nobody is logged in. */
 export type SubjectOf = (session: AnyData) => string | number | null | undefined
 
-/** @throws INVALID_OPTION if the function returns something that cannot name a user */
+/** Returns the user in the data. @throws INVALID_OPTION if the function returns neither a string nor a number */
 export const subjectIn = (data: Data, subjectOf: SubjectOf | undefined): string | undefined => {
   const subject: unknown = subjectOf?.(data)
   if (subject === undefined || subject === null || subject === '') return undefined
@@ -22,7 +22,7 @@ export const subjectIn = (data: Data, subjectOf: SubjectOf | undefined): string 
   throw new SojournError('INVALID_OPTION', why, { option: 'subject' })
 }
 
-/** Returns the claims of the login at an identity provider. Other claims than these are ignored. */
+/** Returns the ID token claims of the login at an identity provider. Only `sid`, `acr` and `amr` are used. */
 export type AuthOf = (session: AnyData) => Claims | null | undefined
 
 interface Claims {
@@ -53,7 +53,7 @@ const claimsIn = (data: Data, authOf: AuthOf) => {
   return { sid: claims.sid ?? undefined, acr: claims.acr ?? undefined, amr: claims.amr ?? undefined }
 }
 
-/** The options of `create` and `elevate` for the user of the data. Undefined for a guest. */
+/** Returns the options of `create` and `elevate` for the user in the data, or undefined if nobody is logged in. */
 export const loginIn = (
   data: Data,
   logins: LoginOptions,
@@ -63,14 +63,15 @@ export const loginIn = (
 }
 
 /**
- * True if the same user has logged in again, or with a further method. A claim that is only missing does not count:
- * the ID token of a refresh may lack it.
+ * Returns true if the same user has logged in again, or with an additional method. A claim that has merely disappeared
+ * does not count, because the ID token of a refresh may lack it.
  */
 export const isReauthenticated = (next: Data, base: Data, { subject, auth }: LoginOptions): boolean => {
   const user = auth && subjectIn(next, subject)
   if (!auth || user === undefined || user !== subjectIn(base, subject)) return false
-  const [is, was] = [claimsIn(next, auth), claimsIn(base, auth)]
-  const isNew = (name: keyof Claims) => [is[name] ?? []].flat().some((each) => ![was[name]].flat().includes(each))
+  const [current, previous] = [claimsIn(next, auth), claimsIn(base, auth)]
+  const isNew = (name: keyof Claims) =>
+    [current[name] ?? []].flat().some((each) => ![previous[name]].flat().includes(each))
   return isNew('sid') || isNew('acr') || isNew('amr')
 }
 

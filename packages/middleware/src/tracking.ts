@@ -1,6 +1,7 @@
 /**
- * Tracks the state of a session that one request has read, and writes its changes: in order, and once, even if an
- * answer is lost. The middleware and `SojournStore` both save through it.
+ * Tracks the state of a session as one request read it (its base), and writes only the request's changes. Saves run in
+ * order, and no change is applied twice, even if a response is lost. The middleware and `SojournStore` both save
+ * through these functions.
  */
 import { types } from 'node:util'
 import {
@@ -29,28 +30,28 @@ import {
 import { plainFields } from './plain.js'
 import { repeatLost, replaceSession, type SessionCalls, writingArraysWhole } from './sessions.js'
 
-/** The data of a session at one time. */
+/** A copy of a session's data at one moment. */
 export interface Snapshot {
   readonly data: Data
-  /** The request's own object for each object and array of the data. One that is not among them was assigned since. */
+  /** Maps each object and array in the data to the request's own. An object that is missing was assigned since. */
   readonly sources: ReadonlyMap<object, object>
-  /** The sources of the previous data, if this data shares its unchanged items. */
+  /** The sources of the previous snapshot, if this one reuses its unchanged array items. */
   readonly shared?: ReadonlyMap<object, object> | undefined
-  /** True after a write that may have been made. Writing its new elements again could insert them twice. */
+  /** True after a write with an unknown outcome. Writing its new array elements again could insert them twice. */
   readonly isInDoubt?: boolean
-  /** Set by the write of this data, until another write builds on it. */
+  /** The base and the result of the write that stored this data, until another write builds on it. */
   readonly written?: { readonly on: Data; readonly as: Session } | undefined
 }
 
 export const NO_DATA: Snapshot = { data: {}, sources: new Map() }
 
 /**
- * Copies the fields of a session object, because the request may change them while a save waits.
- * @param base the items of its arrays need no copy if they are unchanged
+ * Copies the fields of a session object, because the request may change them while a save is waiting.
+ * @param base the previous snapshot, whose unchanged array items are reused
  */
 export const snapshotOf = (session: object, leftOut?: string, base?: Snapshot): Snapshot => {
   const sources = new Map<object, object>()
-  // Otherwise, the saves of a socket would form a chain.
+  // Do not share with a base that shares itself, or the saves of a long-lived socket would form a chain.
   const previous = base && !base.shared ? { value: base.data, sources: base.sources } : undefined
   const data = plainFields(session, (copy, own) => sources.set(copy, own), [], leftOut, previous) as Data
   return { data, sources, shared: previous?.sources }
@@ -59,70 +60,71 @@ export const snapshotOf = (session: object, leftOut?: string, base?: Snapshot): 
 const sourceIn = ({ sources, shared }: Snapshot, object: object): object | undefined =>
   shared?.get(object) ?? sources.get(object)
 
-/** A copy whose objects and arrays have no identities, and belong to no other data. */
+/** Returns a deep copy, whose objects and arrays have no stored identities and are shared with no other snapshot. */
 const unshared = (snapshot: Snapshot): Snapshot => {
   const sources = new Map<object, object>()
   const data = thaw(snapshot.data, (copy, original) => sources.set(copy, sourceIn(snapshot, original)!))
   return { ...snapshot, data, sources, shared: undefined }
 }
 
-/** True if the fields of a session object are those of the data. */
-export const isSame = (held: object, base: Data): boolean => {
-  const keys = Object.keys(held)
+/** Returns true if a session object has exactly the fields and values of `base`. */
+export const isSame = (sessionObject: object, base: Data): boolean => {
+  const keys = Object.keys(sessionObject)
   return (
     keys.length === Object.keys(base).length &&
-    keys.every((key) => Object.hasOwn(base, key) && sameValue((held as Data)[key], base[key]))
+    keys.every((key) => Object.hasOwn(base, key) && sameValue((sessionObject as Data)[key], base[key]))
   )
 }
 
-/** A base for data that has moved to another session, in which its objects and arrays have other identities. */
+/** Returns a base for data that has moved to another session, where its objects and arrays have other identities. */
 export const withoutIdentities = (snapshot: Snapshot): Snapshot => ({ ...unshared(snapshot), written: undefined })
 
 /**
- * Gives a session object the fields that other requests have changed. The rest stays, because the app may hold it.
+ * Updates the fields of a session object that other requests have changed. The other fields keep their objects, because
+ * the app may hold references to them.
  * @returns the new base
  */
-export const refreshed = (held: Record<string, unknown>, base: Snapshot, data: Data): Snapshot => {
+export const refreshed = (sessionObject: Record<string, unknown>, base: Snapshot, data: Data): Snapshot => {
   const sources = new Map<object, object>()
-  const keep = (is: unknown, was: unknown): void => {
-    const own = sourceIn(base, was as object)
+  const keep = (current: unknown, previous: unknown): void => {
+    const own = sourceIn(base, previous as object)
     if (own === undefined) return
-    sources.set(is as object, own)
-    for (const [key, item] of Object.entries(is as object)) keep(item, (was as Data)[key])
+    sources.set(current as object, own)
+    for (const [key, item] of Object.entries(current as object)) keep(item, (previous as Data)[key])
   }
-  for (const key of Object.keys(base.data)) if (!Object.hasOwn(data, key)) delete held[key]
+  for (const key of Object.keys(base.data)) if (!Object.hasOwn(data, key)) delete sessionObject[key]
   for (const [key, value] of Object.entries(data))
     if (sameValue(value, base.data[key])) keep(value, base.data[key])
-    else held[key] = thaw(value, (copy, original) => sources.set(original, copy))
+    else sessionObject[key] = thaw(value, (copy, original) => sources.set(original, copy))
   return { data, sources }
 }
 
 export interface SaveOrder {
-  /** The last save, while it runs. */
+  /** The latest save, while it is running. */
   saving: Promise<void> | undefined
 }
 
-/** Runs the saves of a request one after the other, because each builds on the result of the previous one. */
+/** Runs a request's saves one at a time, because each builds on the result of the previous one. */
 export const saveInOrder = (order: SaveOrder, save: () => MaybePromise<void>): MaybePromise<void> => {
   const saved = order.saving ? order.saving.then(save) : save()
   if (!types.isPromise(saved)) return
-  const over = () => {
+  const onSettled = () => {
     if (order.saving === saving) order.saving = undefined
   }
-  const saving = saved.then(over, over)
+  const saving = saved.then(onSettled, onSettled)
   order.saving = saving
   return saved
 }
 
-/** A request's knowledge of a session. */
+/** The state of a session as one request has seen it. */
 export interface Tracked {
-  /** The state that it read or last wrote, on which its next save builds. */
+  /** The state that the request read or last wrote, on which its next save builds. */
   base: Snapshot
-  /** Called with the result of each write, also of one that too few regions confirmed. */
+  /** Called with the result of each write, even one that too few regions confirmed. */
   stored(session: Session): void
 }
 
-/** Makes a write, and builds on it from now on. With the previous base, the next save would count increments again. */
+/** Makes a write, and uses its data as the new base. With the old base, the next save would repeat increments. */
 export const writeTracked = (
   tracked: Tracked,
   next: Snapshot,
@@ -132,15 +134,15 @@ export const writeTracked = (
     tracked.base = { ...next, written: session && { on: tracked.base.data, as: session } }
     if (session) tracked.stored(session)
   }
-  const made = attempt(write)
-  if (!types.isPromise(made)) return written(made)
-  return made.then(written, (error: unknown) => {
+  const result = attempt(write)
+  if (!types.isPromise(result)) return written(result)
+  return result.then(written, (error: unknown) => {
     if (isSojournError(error, 'QUORUM_UNMET')) written(error.session as Session | undefined)
     throw error
   })
 }
 
-/** @throws SESSION_EXISTS if another session has the id, or has had it */
+/** Creates a session, and retries if the response is lost. @throws SESSION_EXISTS if the id is or was in use */
 export const createTracked = async (
   sessions: SessionCalls,
   tracked: Tracked,
@@ -159,7 +161,7 @@ export const createTracked = async (
 }
 
 /**
- * Writes the differences from the base.
+ * Writes the differences between the base and `next`.
  * @param unowned the pointer of an object that is new at each request, and so never counts as assigned
  * @returns false if the session has ended or expired, or has another id, so that nothing was written
  */
@@ -171,25 +173,26 @@ export const changeTracked = (
   options: ReplaceOptions,
   unowned?: string,
 ): MaybePromise<boolean> => {
-  // Shared items have the identities with which they were read, and the last write may have replaced them.
+  // Shared items keep the identities with which they were read, but the last write may have replaced those.
   if (tracked.base.shared) tracked.base = unshared(tracked.base)
   const before = tracked.base
   const { data: base, sources, isInDoubt, written } = before
   if (written) identifyWritten(base, written.on, written.as.data)
   const byReference = assignedBy(
-    (is) => sourceIn(next, is),
-    (was) => sources.get(was),
+    (current) => sourceIn(next, current),
+    (previous) => sources.get(previous),
   )
   const isAssigned = unowned === undefined ? byReference : except(byReference, unowned)
-  // A spread that gains fields would get a new hidden class at each write.
+  // Not a spread: one that gains fields would get a new hidden class on each write.
   const based = Object.assign({}, options, { base, merge: options.merge?.length ? options.merge : undefined })
-  const how = { options: based, isAssigned }
-  const write = () => replaceSession(sessions, id, next.data, isInDoubt ? writingArraysWhole(how, next.data) : how)
-  const made = andThen(writeTracked(tracked, next, write), () => true)
-  if (!types.isPromise(made)) return made
-  return made.catch((error: unknown) => {
+  const replacing = { options: based, isAssigned }
+  const write = () =>
+    replaceSession(sessions, id, next.data, isInDoubt ? writingArraysWhole(replacing, next.data) : replacing)
+  const result = andThen(writeTracked(tracked, next, write), () => true)
+  if (!types.isPromise(result)) return result
+  return result.catch((error: unknown) => {
     if (isSojournError(error, 'SESSION_NOT_FOUND')) return false
-    // A later save writes the fields again. It must not repeat increments that may have been made.
+    // A later save will write the fields again, but must not repeat increments that may have been applied.
     if (isSojournError(error) && error.mayHaveApplied && tracked.base === before)
       tracked.base = { ...withCounters(tracked.base, next.data, options.counters ?? []), isInDoubt: true }
     throw error
@@ -198,7 +201,7 @@ export const changeTracked = (
 
 /**
  * Gives the arrays that a request has written the identities of the stored ones, so that its next write finds their
- * elements, even those that others have changed.
+ * elements, even those that other requests have changed.
  */
 const identifyWritten = (written: unknown, read: unknown, stored: unknown): void => {
   if (written === read) return
@@ -217,27 +220,28 @@ const identifyWritten = (written: unknown, read: unknown, stored: unknown): void
   identifyElements(written, ids as string[])
 }
 
-/** The same rule, but nothing at or below the pointer counts as assigned. */
+/** Returns the same rule, except that nothing at or below the pointer counts as assigned. */
 const except = (isAssigned: IsAssigned, pointer: string): IsAssigned =>
   Object.assign(
-    (is: object, was: object, path: string) => isAssigned(is, was, path) && !`${path}/`.startsWith(`${pointer}/`),
+    (current: object, previous: object, path: string) =>
+      isAssigned(current, previous, path) && !`${path}/`.startsWith(`${pointer}/`),
     isAssigned,
   )
 
-/** A copy of a snapshot whose counters have the values of other data. */
+/** Returns a copy of a snapshot whose counters have their values from `counted`. */
 const withCounters = (snapshot: Snapshot, counted: Data, counters: readonly string[]): Snapshot => {
   const sources = new Map(snapshot.sources)
   const copy = (data: Data, other: Data, [key = '', ...rest]: readonly string[]): Data => {
     if (key !== '*') return copyField(data, other, key, rest)
-    return Object.keys(other).reduce((made, name) => copyField(made, other, name, rest), data)
+    return Object.keys(other).reduce((result, name) => copyField(result, other, name, rest), data)
   }
   const copyField = (data: Data, other: Data, key: string, rest: readonly string[]): Data => {
-    const [was = {}, is] = [data[key], other[key]]
-    const isDeeper = isPlainObject(was) && isPlainObject(is)
-    if (rest.length > 0 ? !isDeeper : typeof is !== 'number') return data
-    const made = { ...data, [key]: rest.length > 0 ? copy(was as Data, is as Data, rest) : is! }
-    if (sources.has(data)) sources.set(made, sources.get(data)!)
-    return made
+    const [previous = {}, current] = [data[key], other[key]]
+    const isDeeper = isPlainObject(previous) && isPlainObject(current)
+    if (rest.length > 0 ? !isDeeper : typeof current !== 'number') return data
+    const result = { ...data, [key]: rest.length > 0 ? copy(previous as Data, current as Data, rest) : current! }
+    if (sources.has(data)) sources.set(result, sources.get(data)!)
+    return result
   }
   return { data: counters.reduce((data, path) => copy(data, counted, keysOf(path)), snapshot.data), sources }
 }
@@ -254,7 +258,7 @@ const DROPS = {
   late: 'a request needed a new cookie after its headers had left: it logged in, or kept data for a guest. Change the session before the response begins',
 } as const
 
-/** The reason why the changes of an answered request are lost. */
+/** The reason why the changes of a request were dropped although it got a response. */
 export type DropReason = keyof typeof DROPS
 
 export const reportDrop = (reason: DropReason, onDropped: ((reason: DropReason) => void) | undefined): void => {

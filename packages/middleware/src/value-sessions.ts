@@ -1,38 +1,38 @@
 /**
- * The sessions that hold the value of one key. The key is their subject. It cannot be their id, because no session can
- * use the id of an ended one again.
+ * The sessions that store the value of one key for `KeyValues`. The key is their subject, not their id, because a key
+ * can be set again after it was deleted, while the id of an ended session cannot be reused.
  */
 import { type Data, isSojournError, type Session, systemClock, systemRandom } from '@sojourn/core/internal'
 import type { SessionCalls } from './sessions.js'
 
 const ID_BYTES = 16
-/** How often a read begins, if holders end while it runs. */
+/** How often a read is attempted if sessions of the key end while it runs. */
 const MAX_READS = 3
 
-/** The data of a holder. */
+/** The data of a session that stores a value. */
 export interface ValueSessionData {
-  /** A value that is a JSON object, so that regions keep each other's changes to different fields. */
+  /** A value that is a JSON object is stored as fields, so that changes to different fields merge between regions. */
   readonly fields?: Data
   readonly text?: string
-  /** True if the value has a time to live, which uses do not extend. */
+  /** True if the value has a time to live, which reads do not extend. */
   readonly isTimed?: boolean
   readonly key?: string
-  /** Instead of a value: the key refuses values until then, in milliseconds since the epoch. */
+  /** Set instead of a value: the key rejects new values until this time, in milliseconds since the epoch. */
   readonly deletedUntil?: number
 }
 
 export type ValueSession = Session<ValueSessionData>
 
 interface KeyState {
-  /** The newest last, in the same order for every reader. */
+  /** The sessions with a value, newest last. Every reader sees the same order. */
   readonly values: readonly ValueSession[]
   readonly isDeleted: boolean
 }
 
-/** By the clock that ends sessions. */
+/** Returns the time on the clock by which sessions expire. */
 export const timeOf = (sessions: SessionCalls): number => sessions.now?.() ?? systemClock.now()
 
-const unlessGone = (error: unknown): undefined => {
+const ignoreNotFound = (error: unknown): undefined => {
   if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
 }
 
@@ -51,12 +51,12 @@ export class ValueSessions {
     const values: ValueSession[] = []
     let isDeleted = false
     for (const id of ids) {
-      const holder = await this.sessions.get<ValueSessionData>(id)
-      // Its successor may be newer than the list.
-      if (holder === undefined && reads < MAX_READS) return this.read(reads + 1)
-      const { deletedUntil } = holder?.data ?? {}
+      const session = await this.sessions.get<ValueSessionData>(id)
+      // This session has ended, and its successor may be missing from the list, so start over.
+      if (session === undefined && reads < MAX_READS) return this.read(reads + 1)
+      const { deletedUntil } = session?.data ?? {}
       if (deletedUntil !== undefined) isDeleted ||= timeOf(this.sessions) < deletedUntil
-      else if (holder) values.push(holder)
+      else if (session) values.push(session)
     }
     return { values, isDeleted }
   }
@@ -67,40 +67,41 @@ export class ValueSessions {
   }
 
   /** @param ttl in seconds */
-  async create(held: ValueSessionData, ttl: number | undefined): Promise<void> {
+  async create(value: ValueSessionData, ttl: number | undefined): Promise<void> {
     const subject = this.#subject
     const device = Buffer.from(systemRandom.bytes(ID_BYTES)).toString('base64url')
     const idleTimeout = this.#idleTimeoutMs(ttl)
-    await this.sessions.create(held, { id: `${subject}:${device}`, subject, device, idleTimeout })
+    await this.sessions.create(value, { id: `${subject}:${device}`, subject, device, idleTimeout })
   }
 
   /**
-   * Returns false if the holder does not live long enough for the value. One that was deleted meanwhile stays so.
+   * Writes a value to an existing session. Returns false if that session cannot live long enough for the value. One
+   * that was deleted meanwhile stays deleted.
    * @param ttl in seconds
    */
   async replace(
     { id, createdAt, expiresAt }: ValueSession,
-    held: ValueSessionData,
+    value: ValueSessionData,
     ttl: number | undefined,
   ): Promise<boolean> {
     const { sessions } = this
     const idleTimeout = this.#idleTimeoutMs(ttl)
     if (timeOf(sessions) + idleTimeout > createdAt + sessions.lifetimes().maxLifetimeMs) return false
-    const written = await sessions.replace(id, held, { idleTimeout }).catch(unlessGone)
+    const written = await sessions.replace(id, value, { idleTimeout }).catch(ignoreNotFound)
     return written !== undefined || timeOf(sessions) < expiresAt
   }
 
-  /** Removes all but these fields, and leaves the holder's life as it is. */
+  /** Removes all but these fields, without renewing the session. */
   async reduce({ id, data }: ValueSession, fields: Data): Promise<void> {
-    await this.sessions.replace(id, { ...data, fields }, { base: data, touch: false }).catch(unlessGone)
+    await this.sessions.replace(id, { ...data, fields }, { base: data, touch: false }).catch(ignoreNotFound)
   }
 
-  /** The oldest first, so that no reader sees an earlier value meanwhile. */
-  async end(holders: readonly ValueSession[]): Promise<void> {
-    for (const { id } of holders) await this.sessions.end(id)
+  /** Ends sessions oldest first, so that no reader sees an earlier value meanwhile. */
+  async end(valueSessions: readonly ValueSession[]): Promise<void> {
+    for (const { id } of valueSessions) await this.sessions.end(id)
   }
 
-  /** Leaves the newest value, or none if the key is deleted. Of two writers that create holders, the later sees both. */
+  /** Ends all but the newest session, or all if the key is deleted. Of two concurrent writers, the later sees both. */
   async settle(): Promise<void> {
     const { values, isDeleted } = await this.read()
     await this.end(isDeleted ? values : values.slice(0, -1))

@@ -1,14 +1,14 @@
 /**
- * The requests of this process that wait for the same turn. Only the first can be next, so only it keeps a call open.
- * Over `fetch`, a call for each would take the time and the connections that the holder needs.
+ * The requests in this process that wait for the same session's lock. Only the first can be next, so only it long-polls
+ * the shard's owner. Over `fetch`, a poll for each waiter would use up the connections that the lock's holder needs.
  */
 import { type Clock, type SessionKey, sleep } from '@sojourn/core/internal'
 
-/** By the region or client, and the session. */
+/** The queues by region or client, and then by session. */
 const lines = new WeakMap<object, Map<SessionKey, WaitingLine>>()
 
 export interface Waiter {
-  /** The owner's last answer. */
+  /** The waiter's position in the owner's queue, as last reported. */
   position?: number
   wake?: () => void
 }
@@ -30,7 +30,7 @@ export class WaitingLine {
     return line
   }
 
-  /** By place, because calls may overtake each other on their way to the owner. */
+  /** Compares queue positions, because calls may overtake each other on their way to the owner. */
   get first(): Waiter | undefined {
     let first: Waiter | undefined
     for (const each of this.#waiters)
@@ -38,7 +38,7 @@ export class WaitingLine {
     return first
   }
 
-  /** Pauses a waiter, unless it becomes the first. One timer wakes all, so that a client sends their calls together. */
+  /** Sleeps for `ms`, or until the waiter is first. One timer wakes all, so that a client batches their calls. */
   rest(waiter: Waiter, clock: Clock, ms: number): Promise<void> {
     this.#rest ??= sleep(clock, ms).then(() => {
       this.#rest = undefined

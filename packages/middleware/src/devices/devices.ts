@@ -1,4 +1,7 @@
-/** Lists the devices of a user, and logs them out: a page for people, JSON for programs. */
+/**
+ * The handler behind "where you are logged in". It lists a user's sessions and lets the user end them, as an HTML page
+ * for browsers or as JSON. The framework adapters wrap it.
+ */
 import { createHash } from 'node:crypto'
 import { headerOf, type SubjectSession, systemClock } from '@sojourn/core/internal'
 import type { DevicesOptions } from '../options.generated.js'
@@ -10,7 +13,7 @@ export interface DevicesRequest extends IncomingRequest {
   readonly url: string
 }
 
-/** The response, for any framework. */
+/** A response in a form that any framework can send. */
 export interface DevicesAnswer {
   readonly status: number
   readonly headers: { readonly [name: string]: string }
@@ -42,16 +45,17 @@ export const devices = (options: DevicesOptions) => {
   const { sessions, texts, language, maxSessions, clock = systemClock } = readDevicesOptions(options)
 
   /**
-   * @param id the id of the session that asks
+   * Answers one request.
+   * @param id the id of the requesting session
    * @param origin the app's origin as browsers see it
    */
   return async (request: DevicesRequest, id: string | undefined, origin?: string): Promise<DevicesAnswer> => {
     const current = id === undefined ? undefined : await sessions.get(id)
     if (current?.subject === undefined) return json(401, { error: 'Nobody is logged in' })
-    const held: SubjectSession[] = []
+    const userSessions: SubjectSession[] = []
     for await (const session of sessions.sessionsOf(current.subject)) {
-      held.push(session)
-      if (held.length === maxSessions) break
+      userSessions.push(session)
+      if (userSessions.length === maxSessions) break
     }
     const isPage = headerOf(request.headers, 'accept')?.includes('text/html') ?? false
     if (request.method === 'POST') {
@@ -61,17 +65,17 @@ export const devices = (options: DevicesOptions) => {
         return json(403, { error: (error as Error).message })
       }
       const end = /[?&]end=(\w+)/.exec(request.url)?.[1] ?? ''
-      // Handles stand in logs, so only those of the user may be ended.
-      if (end !== 'others' && held.every(({ handle }) => handle !== end))
+      // Handles are not secret (they appear in logs), so only this user's own may be ended.
+      if (end !== 'others' && userSessions.every(({ handle }) => handle !== end))
         return json(404, { error: 'No device of this user has that handle' })
       const receipt = await (end === 'others'
         ? sessions.endOthers(current.id, { reason: 'revoked' })
         : sessions.endHandle(end as SubjectSession['handle'], { reason: 'revoked' }))
       return isPage ? { status: 303, headers: { ...PRIVATE, location: '?' }, body: '' } : json(200, receipt)
     }
-    if (!isPage) return json(200, { current: current.handle, sessions: held })
+    if (!isPage) return json(200, { current: current.handle, sessions: userSessions })
     const now = sessions.now?.() ?? clock.now()
-    const page = { sessions: held, current: current.handle, now, language, texts: { ...TEXTS, ...texts } }
+    const page = { sessions: userSessions, current: current.handle, now, language, texts: { ...TEXTS, ...texts } }
     return { status: 200, headers: HTML, body: devicesPage(page) }
   }
 }

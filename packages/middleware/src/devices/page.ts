@@ -1,8 +1,8 @@
-/** The page that shows a user's devices, with a button for each. It needs no script. */
+/** Renders the HTML page that lists a user's devices, each with a logout button. It works without JavaScript. */
 import type { SubjectSession } from '@sojourn/core'
 import { deviceName } from '@sojourn/core/internal'
 
-/** Every text of the page, to translate it. */
+/** All texts on the page. Apps can override them to translate it. */
 export const TEXTS = {
   title: 'Where you are logged in',
   thisDevice: 'This device',
@@ -16,7 +16,7 @@ export type DeviceTexts = typeof TEXTS
 
 export interface PageOptions {
   readonly sessions: readonly SubjectSession[]
-  /** The handle of the session that looks at the page. */
+  /** The handle of the session that is viewing the page. */
   readonly current: string
   readonly now: number
   /** A language tag, such as `en`. */
@@ -39,7 +39,7 @@ const UNITS = [
   ['minute', 60_000],
 ] as const
 
-/** A relative time needs no time zone. */
+/** Formats a time relative to now, which avoids the need for the user's time zone. */
 const ago = (time: number, now: number, language: string): string => {
   const format = new Intl.RelativeTimeFormat(language, { numeric: 'auto' })
   const past = Math.max(0, now - time)
@@ -47,9 +47,9 @@ const ago = (time: number, now: number, language: string): string => {
   return format.format(-Math.floor(past / ms), unit)
 }
 
-/** @param about tells a screen reader which of several buttons it is */
-const button = (query: string, text: string, about = text): string =>
-  `<form method="post" action="?${query}"><button aria-label="${escaped(about)}">${escaped(text)}</button></form>`
+/** @param label the accessible name, which lets a screen reader distinguish the buttons */
+const button = (query: string, text: string, label = text): string =>
+  `<form method="post" action="?${query}"><button aria-label="${escaped(label)}">${escaped(text)}</button></form>`
 
 const row = (session: SubjectSession, { current, now, language, texts }: PageOptions): string => {
   const { handle, device, lastUsedAt, region } = session
