@@ -44,7 +44,7 @@ export class Answers {
   answer<T>(
     callback: StoreCallback<T> | undefined,
     work: (progressed: () => void) => MaybePromise<T>,
-    { isNextTick: isNextTurn = false, isTimed = true, waits, failed }: CallbackOptions = {},
+    { isNextTick = false, isTimed = true, waits, failed }: CallbackOptions = {},
   ): Promise<T> {
     const progress: Progress = { hasProgressed: false }
     const progressed = () => {
@@ -52,7 +52,7 @@ export class Answers {
     }
     const result = attempt(() => work(progressed))
     if (!types.isPromise(result)) {
-      if (callback && isNextTurn) this.#clock.soon(() => this.#call(callback, null, result))
+      if (callback && isNextTick) this.#clock.soon(() => this.#call(callback, null, result))
       else if (callback) this.#call(callback, null, result)
       return Promise.resolve(result)
     }
@@ -116,5 +116,32 @@ export class Answers {
         },
       )
     })
+  }
+}
+
+/**
+ * Detects the progress of a long operation: polls a number, and calls `changed` when it differs. Errors are ignored.
+ * @returns a function that stops the polling
+ */
+export const watchNumber = (
+  clock: Clock,
+  everyMs: number,
+  number: () => Promise<number>,
+  changed: () => void,
+): (() => void) => {
+  let timer: Timer | undefined
+  let isStopped = false
+  let last: number | undefined
+  const poll = async () => {
+    const current = await number().catch(() => last)
+    if (last !== undefined && current !== last) changed()
+    last = current
+    if (isStopped) return
+    timer = clock.after(everyMs, () => void poll())
+  }
+  void poll()
+  return () => {
+    isStopped = true
+    timer?.cancel()
   }
 }

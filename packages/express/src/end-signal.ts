@@ -19,9 +19,14 @@ export const endSignal = (session: object, socket?: object): AbortSignal =>
   signalOf(watchableOf(Object(session)), socket)
 
 const watchableOf = (session: object): Watchable | undefined => {
-  const visit = BaseSession.ownerOf(session) as RequestSession | undefined
-  if (visit)
-    return { sessions: visit.sessions, clock: visit.settings.clock, handle: visit.handle, request: visit.request }
+  const requestSession = BaseSession.ownerOf(session) as RequestSession | undefined
+  if (requestSession)
+    return {
+      sessions: requestSession.sessions,
+      clock: requestSession.settings.clock,
+      handle: requestSession.handle,
+      request: requestSession.request,
+    }
   const read = readIn(session)
   // Fastify's request wraps that of Node.js.
   const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)

@@ -94,13 +94,13 @@ export class Locks {
       refuseOption('lock', 'takes the middleware of express-session: app.use(store.lock(session({ store, … })))')
     const { when, timeout: lockTimeout } = readLockOptions(options)
     this.#lockTimeout = lockTimeout
-    const inTurn = (request: IncomingMessage, response: ServerResponse, next: Next): void => {
+    const locking = (request: IncomingMessage, response: ServerResponse, next: Next): void => {
       if (!isSocket(request, response) && (when === undefined || when(request))) {
         this.#releaseAtEnd(request, response)
         this.#pending = { request, response, lockTimeout }
       }
       try {
-        ;(middleware as typeof inTurn)(request, response, (error) => {
+        ;(middleware as typeof locking)(request, response, (error) => {
           // Without a cookie, the middleware reads nothing and runs the handler synchronously.
           this.#pending = undefined
           this.#mergeAfterStream(request, response)
@@ -110,27 +110,27 @@ export class Locks {
         this.#pending = undefined
       }
     }
-    return inTurn as M
+    return locking as M
   }
 
   /** Releases the lock in `end`. express-session wraps this method again, and calls it after its save. */
   #releaseAtEnd(request: IncomingMessage, response: ServerResponse): void {
     const { end } = response
     response.end = (...args: unknown[]) => {
-      const turn = this.#requestLocks.get(request)
+      const lock = this.#requestLocks.get(request)
       // `destroy` removes the session from the request, and `regenerate` replaces it.
-      if (!('session' in request && request.session)) turn?.destroyed()
-      void turn?.leave()
+      if (!('session' in request && request.session)) lock?.destroyed()
+      void lock?.leave()
       return Reflect.apply(end, response, args)
     }
   }
 
   /** Lets the save of a streamed response merge. This wrapper of `end` runs before express-session's, which saves. */
   #mergeAfterStream(request: IncomingMessage, response: ServerResponse): void {
-    const [turn, { end }] = [this.#requestLocks.get(request), response]
-    if (turn === undefined) return
+    const [lock, { end }] = [this.#requestLocks.get(request), response]
+    if (lock === undefined) return
     response.end = (...args: unknown[]) => {
-      if (response.headersSent) turn.outlast()
+      if (response.headersSent) lock.outlast()
       return Reflect.apply(end, response, args)
     }
   }
@@ -147,12 +147,12 @@ export class Locks {
     const first = await find()
     if (first === undefined) return {}
     const settings = { clock: this.#clock, random: systemRandom, lockTimeout }
-    const turn = new RequestLock(await this.#open(), first.handle, settings, request, () => response.headersSent)
-    this.#requestLocks.set(request, turn)
-    const found = await turn.take(find)
+    const lock = new RequestLock(await this.#open(), first.handle, settings, request, () => response.headersSent)
+    this.#requestLocks.set(request, lock)
+    const found = await lock.take(find)
     if (found) return { found }
     withholdCookie(response, first.id)
-    return { found: first, data: (await turn.mayUseFirstRead()) ? first.data : ({ cookie: first.data.cookie } as Data) }
+    return { found: first, data: (await lock.mayUseFirstRead()) ? first.data : ({ cookie: first.data.cookie } as Data) }
   }
 
   /** Adapts a session for `withLock`. Returns undefined unless it belongs to a request and to a `SojournStore`. */
@@ -182,7 +182,7 @@ export class Locks {
         const found = readOf(current())?.found
         return found && new RequestLock(await this.#open(), found.handle, settings, {})
       },
-      saveIn: (turn) => void this.#sectionLocks.set(request, turn),
+      saveIn: (lock) => void this.#sectionLocks.set(request, lock),
       // Save through the middleware's method, because it compares later changes with its last save.
       save: async () => {
         const sessionObject = current()
@@ -220,13 +220,13 @@ export class Locks {
   /** Runs a save under the lock of the session's request, if it holds one. */
   save(session: object, read: RequestRead, save: () => MaybePromise<void>): MaybePromise<void> {
     const request = requestOf(session)!
-    const turn = this.#sectionLocks.get(request) ?? this.#requestLocks.get(request)
-    if (!turn || turn.handle !== read.found?.handle) return save()
+    const lock = this.#sectionLocks.get(request) ?? this.#requestLocks.get(request)
+    if (!lock || lock.handle !== read.found?.handle) return save()
     const isUnchanged = async () =>
       andThen(
         getSession(await this.#open(), read.sid),
         (found) => !found || sameValue(withoutCookie(found.data), withoutCookie(read.base.data)),
       )
-    return turn.write(isUnchanged, save)
+    return lock.write(isUnchanged, save)
   }
 }

@@ -48,11 +48,11 @@ export const session = (options: MiddlewareOptions) => {
         'adoptFrom',
         'express-session has already given this request a session. Remove it, and take its sessions over with this option',
       )
-    const onOpened = (visit: RequestSession) => {
+    const onOpened = (requestSession: RequestSession) => {
       sessionRequest.sessionStore = sessionStore
-      giveSessionId(request, visit)
-      const save = (isLate: boolean) => visit.close((sessionRequest.session ?? null) as object | null, isLate)
-      if (!isHandshake(request, response)) holdResponse(response, save, next, () => visit.failureCookies())
+      giveSessionId(request, requestSession)
+      const save = (isLate: boolean) => requestSession.close((sessionRequest.session ?? null) as object | null, isLate)
+      if (!isHandshake(request, response)) holdResponse(response, save, next, () => requestSession.failureCookies())
       next()
     }
     const setSession = (session: unknown) => {

@@ -12,11 +12,11 @@ import {
 } from '@sojourn/wire'
 
 /** Which session details a client's capabilities allow besides the data: none, `identity`, or also `timeouts`. */
-export type Shows = false | 'identity' | 'timeouts'
+export type SessionDetail = false | 'identity' | 'timeouts'
 
 export interface AnswerOptions {
   /** The details to include, such as the login for a client with the capability `identity`. */
-  readonly shows: Shows
+  readonly shows: SessionDetail
   /** True if the client may cache the session. */
   readonly watched: boolean
   /** The version stamp of that cached copy, for a process that validates its copies by stamps. */
@@ -72,7 +72,7 @@ export const shownAuth = ({ time, acr, amr = [] }: Authenticated) => ({ time, ac
 
 const NO_TIMES: Partial<Pick<LazySession<object>, 'idleTimeoutMs' | 'livesForMs'>> = {}
 
-const identityOf = (session: Session<object>, shows: Shows, mark?: number): Who => {
+const identityOf = (session: Session<object>, shows: SessionDetail, versionStamp?: number): Who => {
   const { lastUsedAt, subject, device, auth, written } = session
   const lazy = session instanceof LazySession ? session : undefined
   const { idleTimeoutMs, livesForMs } = (shows === 'timeouts' && lazy) || NO_TIMES
@@ -85,7 +85,7 @@ const identityOf = (session: Session<object>, shows: Shows, mark?: number): Who 
     opensUntil: lazy?.opensUntil,
     idleTimeoutMs,
     now: livesForMs === undefined ? undefined : session.expiresAt - livesForMs,
-    mark,
+    mark: versionStamp,
   }
 }
 
@@ -94,11 +94,11 @@ const sessionAnswer = (
   number: number,
   session: Session<object>,
   isNew: boolean,
-  { shows, watched, versionStamp: mark }: AnswerOptions,
+  { shows, watched, versionStamp }: AnswerOptions,
 ) => {
   const { id, createdAt, expiresAt } = session
   const { data, objects } = encodedOf(session.data)
-  const who = shows ? identityOf(session, shows, mark) : undefined
+  const who = shows ? identityOf(session, shows, versionStamp) : undefined
   const type = isNew ? (who ? 'madeWho' : 'made') : who ? 'foundWho' : 'found'
   return { type, number, id, watched, createdAt, expiresAt, data, objects, who } as Answer
 }
@@ -121,7 +121,7 @@ export const shownError = (error: unknown): SojournError =>
  * Builds the answer for a failed call.
  * @param shows see {@link AnswerOptions}
  */
-export const failure = (number: number, cause: unknown, shows: Shows = false): FailedAnswer => {
+export const failure = (number: number, cause: unknown, shows: SessionDetail = false): FailedAnswer => {
   const error = shownError(cause)
   const { code, option, path, need, got, regions, mayHaveApplied, limit, state, session } = error
   const details = { option, path, need, got, regions, mayHaveApplied, limit, state }
@@ -135,7 +135,7 @@ export const failure = (number: number, cause: unknown, shows: Shows = false): F
   }
 }
 
-const errorSessionOf = (session: Session<object>, shows: Shows) => ({
+const errorSessionOf = (session: Session<object>, shows: SessionDetail) => ({
   session: { id: session.id, ...sessionFields(session) },
   ...(shows && { who: identityOf(session, shows) }),
 })

@@ -16,7 +16,7 @@ import {
   STAMP_FILE_LENGTH,
   VERSION_STAMPS,
 } from '@sojourn/wire'
-import { answerOf, type Shows } from './answers.js'
+import { answerOf, type SessionDetail } from './answers.js'
 import type { ConnectionHost } from './connection-host.js'
 import { ReadLease } from './read-lease.js'
 import { revisionOf } from './revision.js'
@@ -38,25 +38,25 @@ export interface Subscriber extends Watcher {
  * - A process on the same machine checks a version stamp in a shared file before each use.
  */
 export class CacheTracker {
-  readonly shows: Shows
+  readonly shows: SessionDetail
   /** Set for a process that must confirm invalidations before anyone else sees the change. */
   readonly readLease: ReadLease | undefined
   readonly #reader: StampReader | undefined
   readonly #host: ConnectionHost
   readonly #sessions: SessionApi
-  readonly #borrower: Subscriber
+  readonly #subscriber: Subscriber
 
-  constructor(host: ConnectionHost, sessions: SessionApi, borrower: Subscriber) {
+  constructor(host: ConnectionHost, sessions: SessionApi, subscriber: Subscriber) {
     this.#host = host
     this.#sessions = sessions
-    this.#borrower = borrower
-    const { can } = borrower
+    this.#subscriber = subscriber
+    const { can } = subscriber
     this.shows = can('identity') && (can('timeouts') ? 'timeouts' : 'identity')
     if (can(VERSION_STAMPS)) {
       this.#reader = {
         pushesLeft: new Uint8Array(STAMP_FILE_LENGTH),
-        push: (message) => borrower.push(message),
-        onStampsLost: () => borrower.refuse(new SojournError('LINK_CLOSED', 'the file of marks cannot be written')),
+        push: (message) => subscriber.push(message),
+        onStampsLost: () => subscriber.refuse(new SojournError('LINK_CLOSED', 'the file of marks cannot be written')),
       }
       host.versionStamps!.enter(this.#reader)
     } else if (can(GRANTS)) this.readLease = new ReadLease(host)
@@ -77,19 +77,20 @@ export class CacheTracker {
     const before = at === undefined ? undefined : this.#host.latest(call.key!)
     const result = await call.on(this.#sessions)
     const latest = isCached || before ? this.#latestOf(call, result as Session | undefined) : undefined
-    const mark = latest && isCached && this.#reader ? this.#host.versionStamps!.grant(call.key!, this.#reader) : undefined
-    const watched = mark !== undefined || (latest !== undefined && isCached && this.#grant(call.key!))
-    const revision = latest && before && before.written === at ? revisionOf(before, latest, mark) : undefined
+    const versionStamp =
+      latest && isCached && this.#reader ? this.#host.versionStamps!.grant(call.key!, this.#reader) : undefined
+    const watched = versionStamp !== undefined || (latest !== undefined && isCached && this.#grant(call.key!))
+    const revision = latest && before && before.written === at ? revisionOf(before, latest, versionStamp) : undefined
     if (revision)
       return { type: 'revised', number, watched, opensUntil: (result as LazySession<object>).opensUntil, revision }
-    return answerOf(request, result, { shows: this.shows, watched, versionStamp: mark })
+    return answerOf(request, result, { shows: this.shows, watched, versionStamp })
   }
 
   /** A process drops its copy of a session when it writes to it. Returns true if it caches the result instead. */
   #release({ declaration, key }: Call): boolean {
     if (!(this.readLease || this.#reader) || !declaration.changes || declaration.takes[0] !== 'id') return false
     if (this.#reader) this.#host.versionStamps!.release(key!, this.#reader)
-    else this.#host.watches.release(key!, this.#borrower)
+    else this.#host.watches.release(key!, this.#subscriber)
     // Copies serve reads at the default level, so they are useful only if that is `local`.
     return (declaration.gives === 'session' || declaration.gives === 'session?') && this.#host.levels.read === 'local'
   }
@@ -104,7 +105,7 @@ export class CacheTracker {
 
   #grant(key: SessionKey): boolean {
     const { watches } = this.#host
-    const watch = this.readLease && watches.watch(key, this.#borrower)
+    const watch = this.readLease && watches.watch(key, this.#subscriber)
     return watch !== undefined && watches.use(key, watch)
   }
 
@@ -114,7 +115,7 @@ export class CacheTracker {
     const { shows } = this
     const key = call.key!
     // An older client keys its cache by the hash of the whole id, so it would miss invalidations of ids with a secret.
-    const watch = shows || resolveId(request.id).secret === undefined ? watches.watch(key, this.#borrower) : undefined
+    const watch = shows || resolveId(request.id).secret === undefined ? watches.watch(key, this.#subscriber) : undefined
     try {
       const result = await call.on(this.#sessions)
       const watched = result !== undefined && watch !== undefined && watches.use(key, watch)
@@ -126,7 +127,7 @@ export class CacheTracker {
 
   /** Handles the end of the connection. @param isForGood true if the client announced that it will not reconnect */
   ended(isForGood: boolean): void {
-    const forget = () => this.#host.watches.forget(this.#borrower)
+    const forget = () => this.#host.watches.forget(this.#subscriber)
     if (this.#reader) this.#host.versionStamps!.leave(this.#reader)
     if (this.readLease) this.readLease.ended(isForGood, forget)
     else forget()

@@ -38,7 +38,7 @@ export class CallExchange implements Connected, Asker {
   readonly #bearer: Bearer
   readonly #token: string
   readonly #sessions: SessionApi
-  readonly #holdings: ConnectionQuota
+  readonly #quota: ConnectionQuota
   /** The reply cache entry of this request. Only a named request that contains writes has one. */
   #replies: KnownReplies | undefined
   #inFlight = 0
@@ -55,8 +55,8 @@ export class CallExchange implements Connected, Asker {
     this.#bearer = bearer
     this.#token = token
     this.#sessions = host.sessionsFor(bearer)
-    this.#holdings = new ConnectionQuota(host, (error) => this.refuse(error))
-    this.#holdings.join(bearer.name)
+    this.#quota = new ConnectionQuota(host, (error) => this.refuse(error))
+    this.#quota.join(bearer.name)
     response.on('drain', () => this.#resume())
     response.once('close', () => this.#end())
   }
@@ -66,13 +66,13 @@ export class CallExchange implements Connected, Asker {
   }
 
   /** A client that waits for answers is never considered silent. One that does not read them is. */
-  get heardAt(): number {
+  get lastActiveAt(): number {
     return this.#response.writableLength === 0 ? Number.POSITIVE_INFINITY : this.#readAt
   }
 
   /** @param bytes the part of the body that is being received and has not been handled yet */
   receiving(bytes: number): void {
-    this.#holdings.receiving(bytes)
+    this.#quota.receiving(bytes)
   }
 
   /** @param bytes the size of the body */
@@ -137,20 +137,20 @@ export class CallExchange implements Connected, Asker {
    */
   async #perform(call: Call, number: number, bytes: number, caller: object): Promise<unknown> {
     const { declaration, options = {} } = call
-    const admitted = this.#holdings.admit(this.#bearer, declaration, options, bytes)
+    const admitted = this.#quota.admit(this.#bearer, declaration, options, bytes)
     try {
       const result = call.with({ [CALLER]: caller }).on(this.#sessions)
       if (declaration.gives !== 'list') return resultToJson(declaration, await result)
       await this.#list(result as AsyncIterable<object>, number)
       return null
     } finally {
-      this.#holdings.answered(admitted)
+      this.#quota.answered(admitted)
     }
   }
 
   /** Streams a list no faster than the client reads it. */
   async #list(items: AsyncIterable<object>, number: number): Promise<void> {
-    this.#holdings.scan()
+    this.#quota.scan()
     try {
       for await (const item of items) {
         this.#write(lineOf({ call: number, item: itemToJson(item) }))
@@ -158,7 +158,7 @@ export class CallExchange implements Connected, Asker {
         if (this.#isEnded) return
       }
     } finally {
-      this.#holdings.scanned()
+      this.#quota.scanned()
     }
   }
 
@@ -174,7 +174,7 @@ export class CallExchange implements Connected, Asker {
     if (!this.#isCorked) this.#cork(clock)
     totals.bytesOut += line.length
     this.#response.write(line, () => this.#onFlushed())
-    this.#holdings.unread(this.#response.writableLength)
+    this.#quota.unread(this.#response.writableLength)
   }
 
   /** Corks the response, so that the answers of this tick and its microtasks are sent together. */
@@ -190,7 +190,7 @@ export class CallExchange implements Connected, Asker {
   /** Called when a line has been flushed to the client. */
   #onFlushed(): void {
     this.#readAt = this.#host.clock.monotonic()
-    this.#holdings.unread(this.#response.writableLength)
+    this.#quota.unread(this.#response.writableLength)
   }
 
   #resume(): void {
@@ -219,7 +219,7 @@ export class CallExchange implements Connected, Asker {
   #end(): void {
     this.#isEnded = true
     this.#resume()
-    this.#holdings.close()
+    this.#quota.close()
     const { requestReplies, clock, abandon, ended } = this.#host
     if (this.#replies) requestReplies.leave(this.#replies.key, clock.monotonic(), false)
     abandon(this)

@@ -17,7 +17,7 @@ import type { Watches } from './watches.js'
 
 export interface Connected {
   /** The monotonic time at which the latest frame arrived. */
-  readonly heardAt: number
+  readonly lastActiveAt: number
   /** The number of unanswered requests. */
   readonly inFlight: number
   /** True for a shortcut to a shard's owner. The client also has a main connection, so this one is expendable. */
@@ -57,7 +57,7 @@ export interface ConnectionHost {
   readonly server: string
   readonly region: string
   /** Returns this server's protocol offer, given the client's. */
-  readonly protocolOffer: (theirs: ProtocolOffer) => ProtocolOffer
+  readonly protocolOffer: (clientOffer: ProtocolOffer) => ProtocolOffer
   readonly levels: DefaultLevels
   readonly owners: () => ShardOwners
   readonly isDraining: () => boolean

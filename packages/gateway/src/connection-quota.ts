@@ -56,11 +56,15 @@ export class ConnectionQuota {
   #open(kind: 'frames' | 'answers', token: string | undefined): Budget {
     return this.#budgets.open(kind, token, (over) => {
       this.#budgets.exceeds(kind)
-      const what = kind === 'frames' ? 'frames are incomplete or unread' : 'answers are unread'
+      const description = kind === 'frames' ? 'frames are incomplete or unread' : 'answers are unread'
       this.#evict(
-        new SojournError('OVERLOADED', `${over.max} bytes of ${what}, and most are of this client (${over.limit})`, {
-          limit: over.max,
-        }),
+        new SojournError(
+          'OVERLOADED',
+          `${over.max} bytes of ${description}, and most are of this client (${over.limit})`,
+          {
+            limit: over.max,
+          },
+        ),
       )
     })
   }
@@ -122,12 +126,12 @@ export class ConnectionQuota {
     return admitted
   }
 
-  #take(kind: Kept, budget: Budget, amount: number, what: string): void {
+  #take(kind: Kept, budget: Budget, amount: number, description: string): void {
     const full = budget.take(amount)
     if (full === undefined) return
     this.#budgets.exceeds(kind)
     const max = Math.floor(full.max)
-    throw new SojournError('OVERLOADED', `${max} ${what} (clients.limits: ${full.limit}); try again later`, {
+    throw new SojournError('OVERLOADED', `${max} ${description} (clients.limits: ${full.limit}); try again later`, {
       limit: max,
     })
   }

@@ -3,7 +3,7 @@
  * limits, runs it on the session API, and batches the answers into frames. Answers to writes also go into the reply
  * cache, so that a write that is retried after a reconnect is not applied twice.
  */
-import type { ErrorCode, SessionKey, Timer } from '@sojourn/core/internal'
+import type { ErrorCode, SessionApi, SessionKey, Timer } from '@sojourn/core/internal'
 import { ByteWriter, isSojournError, SojournError } from '@sojourn/core/internal'
 import { FrameBatch, type SocketConnection, type SocketHandler } from '@sojourn/net'
 import {
@@ -24,6 +24,7 @@ import {
   protocolOfferOf,
   readFromClient,
   spokenInRegion,
+  type Welcome,
   wireOptionsIn,
   writeFromServer,
 } from '@sojourn/wire'
@@ -31,7 +32,6 @@ import { failure, refusal } from './answers.js'
 import { CacheTracker, type Subscriber } from './cache-tracker.js'
 import type { Connected, ConnectionHost } from './connection-host.js'
 import { type Admitted, ConnectionQuota } from './connection-quota.js'
-import { welcomeTo } from './greeting.js'
 import { Incoming } from './incoming.js'
 import type { Asker, ClientMemory } from './reply-cache.js'
 import { type ScanRequest, Scans } from './scans.js'
@@ -45,16 +45,16 @@ const CAPABILITIES = spokenInRegion(protocolOfferOf(CLIENT_DIALECT), false).capa
 const scratch = new ByteWriter(4_096)
 
 export class ClientConnection implements SocketHandler, Connected, Subscriber, Asker {
-  heardAt: number
+  lastActiveAt: number
   readonly #host: ConnectionHost
   readonly #socket: SocketConnection
   readonly #authTimer: Timer
   /** Collects the answers of one tick into one frame. */
   readonly #batch: FrameBatch
-  readonly #holdings: ConnectionQuota
+  readonly #quota: ConnectionQuota
   readonly #incoming: Incoming
   /** These three are set once the client has authenticated. */
-  #lender: CacheTracker | undefined
+  #cacheTracker: CacheTracker | undefined
   #scans: Scans | undefined
   #bearer: Bearer | undefined
   /** The negotiated protocol version and capabilities. */
@@ -69,21 +69,21 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   constructor(host: ConnectionHost, socket: SocketConnection) {
     this.#host = host
     this.#socket = socket
-    this.heardAt = host.clock.monotonic()
-    this.#holdings = new ConnectionQuota(host, (error) => this.#evict(error))
+    this.lastActiveAt = host.clock.monotonic()
+    this.#quota = new ConnectionQuota(host, (error) => this.#evict(error))
     this.#incoming = new Incoming({
       clock: host.clock,
       socket,
       maxBufferedBytes: host.limits.maxBufferedBytes,
-      heard: (message) => this.#onMessage(message),
+      onMessage: (message) => this.#onMessage(message),
       failed: (error) => this.#onFrameError(error),
-      holds: (bytes) => this.#holdings.receiving(bytes),
+      holds: (bytes) => this.#quota.receiving(bytes),
     })
     this.#batch = new FrameBatch({
       later: (flush) => host.clock.endOfTurn(flush),
       initialBytes: 4 * 1024,
       targetBytes: host.limits.targetFrameBytes,
-      turned: () => this.#incoming.turned(),
+      turned: () => this.#incoming.onTick(),
       flush: () => this.#flush(),
     })
     this.#authTimer = host.clock.after(host.limits.maxSilenceMs, () =>
@@ -92,7 +92,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   }
 
   get inFlight(): number {
-    return this.#holdings.inFlight
+    return this.#quota.inFlight
   }
 
   get isDirect(): boolean {
@@ -102,7 +102,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   received(frame: Uint8Array): void {
     if (this.#isEnded) return
     const { clock, limits, totals } = this.#host
-    this.heardAt = clock.monotonic()
+    this.lastActiveAt = clock.monotonic()
     totals.bytesIn += frame.length
     const maxBytes = this.#bearer ? limits.maxFrameBytes : MAX_GREETING_BYTES
     this.#incoming.received(readFromClient(frame, maxBytes), frame.length)
@@ -130,7 +130,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
       case 'join':
         throw new SojournError('FRAME_UNEXPECTED', 'the client has joined already')
       case 'ping':
-        this.#lender?.readLease?.pinged()
+        this.#cacheTracker?.readLease?.pinged()
         this.#send({ type: 'pong', number: message.number, clock: this.#host.now() })
         break
       case 'settled':
@@ -140,7 +140,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
         this.#scans?.leave(message.scan)
         break
       case 'dropped':
-        this.#lender?.readLease?.confirmed(message.changes)
+        this.#cacheTracker?.readLease?.confirmed(message.changes)
         break
       default:
         this.#onRequest(message, this.#memory, this.#bearer)
@@ -164,9 +164,9 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#token = token
     this.#name = `${client} ${bearer.name}`
     const sessions = sessionsFor(bearer)
-    this.#lender = new CacheTracker(this.#host, sessions, this)
-    this.#scans = new Scans(sessions, this.#holdings, this.can('loginTimes'))
-    this.#holdings.join(bearer.name)
+    this.#cacheTracker = new CacheTracker(this.#host, sessions, this)
+    this.#scans = new Scans(sessions, this.#quota, this.can('loginTimes'))
+    this.#quota.join(bearer.name)
     const { memory, isKnown } = replyCache.enter(this.#name, bearer.name)
     this.#memory = memory
     totals.accepted++
@@ -201,7 +201,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     }
     let admitted: Admitted
     try {
-      admitted = this.#holdings.admit(bearer, call, wireOptionsIn(request), dataBytes(request))
+      admitted = this.#quota.admit(bearer, call, wireOptionsIn(request), dataBytes(request))
     } catch (error) {
       this.#send(failure(number, error))
       return
@@ -213,13 +213,13 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   #answer(request: ClientRequest, admitted: Admitted): void {
     this.#answerOf(request, admitted).then(
       (answer) => {
-        this.#holdings.answered(admitted)
+        this.#quota.answered(admitted)
         this.#send(answer)
       },
       (error: unknown) => {
-        this.#holdings.answered(admitted)
+        this.#quota.answered(admitted)
         this.#reportIfBug(error)
-        this.#send(failure(request.number, error, this.#lender!.shows))
+        this.#send(failure(request.number, error, this.#cacheTracker!.shows))
       },
     )
   }
@@ -227,28 +227,28 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   #answerOf(request: ClientRequest, { isQuorum }: Admitted): Promise<FromServer> {
     if (callOf(request).gives === 'list') return this.#scans!.answer(request as ScanRequest)
     // A retried read runs again, so it can stop waiting for other regions when this connection ends.
-    return this.#lender!.answer(request, isQuorum ? this : undefined)
+    return this.#cacheTracker!.answer(request, isQuorum ? this : undefined)
   }
 
-  takeWatch(): boolean {
-    return this.#lender?.readLease?.mayHold !== false && this.#holdings.watch()
+  reserveWatch(): boolean {
+    return this.#cacheTracker?.readLease?.mayHold !== false && this.#quota.watch()
   }
 
-  giveWatch(): void {
-    this.#holdings.unwatch()
+  releaseWatch(): void {
+    this.#quota.unwatch()
   }
 
   #answerWrite(request: ClientRequest, memory: ClientMemory, admitted: Admitted): void {
     const { number } = request
     memory.begin(number, this)
     const end = (answer: FromServer) => {
-      this.#holdings.answered(admitted)
+      this.#quota.answered(admitted)
       writeFromServer(scratch, answer)
       memory.end(number, this, scratch.finish())
     }
-    this.#lender!.answer(request, admitted.isQuorum ? memory : undefined).then(end, (error: unknown) => {
+    this.#cacheTracker!.answer(request, admitted.isQuorum ? memory : undefined).then(end, (error: unknown) => {
       this.#reportIfBug(error)
-      end(failure(number, error, this.#lender!.shows))
+      end(failure(number, error, this.#cacheTracker!.shows))
     })
   }
 
@@ -269,7 +269,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
       this.#changedKeys.push(key)
       this.#batch.written()
     }
-    return this.#lender?.readLease?.take()
+    return this.#cacheTracker?.readLease?.take()
   }
 
   push(message: Pushed): void {
@@ -291,7 +291,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     if (this.#changedKeys.length === 0) return
     writeFromServer(this.#batch.out, { type: 'changed', keys: this.#changedKeys })
     this.#changedKeys = []
-    this.#lender?.readLease?.sent()
+    this.#cacheTracker?.readLease?.sent()
   }
 
   #flush(): void {
@@ -302,12 +302,12 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     const frame = out.toPooledBytes()
     this.#host.totals.bytesOut += frame.length
     this.#socket.send(frame)
-    this.#holdings.unread(this.#socket.bufferedBytes)
+    this.#quota.unread(this.#socket.bufferedBytes)
     if (this.#socket.bufferedBytes > this.#host.limits.maxBufferedBytes) this.#incoming.pause()
   }
 
   drained(): void {
-    this.#holdings.unread(this.#socket.bufferedBytes)
+    this.#quota.unread(this.#socket.bufferedBytes)
     this.#incoming.resume()
   }
 
@@ -365,10 +365,28 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#authTimer.cancel()
     const { replyCache, clock, abandon } = this.#host
     this.#scans?.leaveAll()
-    this.#lender?.ended(isForGood)
-    this.#holdings.close()
+    this.#cacheTracker?.ended(isForGood)
+    this.#quota.close()
     if (this.#memory === undefined) return
     replyCache.leave(this.#name, clock.monotonic(), isForGood)
     abandon(this)
   }
 }
+
+/** Completes the handshake. @param resumes the highest request number received from a reconnecting client */
+const welcomeTo = (
+  { server, region, limits }: ConnectionHost,
+  agreement: Agreement,
+  sessions: SessionApi,
+  resumes: number | undefined,
+): Welcome => ({
+  type: 'welcome',
+  ...agreement,
+  server,
+  region,
+  resumes,
+  maxInFlight: limits.maxInFlight,
+  maxFrameBytes: limits.maxFrameBytes,
+  atomic: [],
+  ...sessions.lifetimes(),
+})

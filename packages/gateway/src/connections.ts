@@ -85,7 +85,7 @@ export class Connections {
   refuseSilent(now: number): void {
     const { maxSilenceMs } = this.#limits
     for (const connection of this.#connections)
-      if (now - connection.heardAt > maxSilenceMs)
+      if (now - connection.lastActiveAt > maxSilenceMs)
         connection.refuse(new SojournError('LINK_TIMEOUT', `the client was silent for ${maxSilenceMs} ms`))
   }
 

@@ -15,7 +15,7 @@ export interface IncomingOptions {
   /** The limit on unread answers. Reading resumes when they have fallen to half of it. */
   readonly maxBufferedBytes: number
   /** Handles one message. Called in order of arrival. */
-  readonly heard: (message: FromClient) => void
+  readonly onMessage: (message: FromClient) => void
   /** Called if a frame is invalid, or if handling a message throws. */
   readonly failed: (error: unknown) => void
   /** Reports the total size of unhandled and incomplete frames. */
@@ -70,13 +70,13 @@ export class Incoming {
           first = this.#frames[0]
           continue
         }
-        this.#options.heard(value)
+        this.#options.onMessage(value)
         if (++this.#handledInTick < MAX_MESSAGES_PER_TICK) continue
         this.pause()
         this.#isTickOver = true
         this.#options.clock.soon(() => {
           this.#isTickOver = false
-          this.turned()
+          this.onTick()
           this.resume()
         })
         return
@@ -87,7 +87,7 @@ export class Incoming {
   }
 
   /** Resets the message count at the start of a new tick. */
-  turned(): void {
+  onTick(): void {
     this.#handledInTick = 0
   }
 

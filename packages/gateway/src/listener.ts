@@ -178,7 +178,7 @@ export const listenForClients = async ({
 
 /** Invalidates cached copies on each commit and sweeps silent connections, until the listener is closed. */
 const runListener = (
-  { clock, limits, budgets, replyCache, requestReplies, watches, versionStamps: marks, totals }: ConnectionHost,
+  { clock, limits, budgets, replyCache, requestReplies, watches, versionStamps, totals }: ConnectionHost,
   replica: Served,
   sockets: Awaited<ReturnType<ListenForSockets>>,
   connections: Connections,
@@ -191,7 +191,7 @@ const runListener = (
     connections.refuseSilent(now)
   })
   const changed = (keys: readonly SessionKey[]) => {
-    marks?.changed(keys)
+    versionStamps?.changed(keys)
     watches.changed(keys)
   }
   replica.on('committed', changed)

@@ -9,8 +9,12 @@ import { type Comparison, editsBetween, type Revision } from '@sojourn/wire'
 const BY_IDENTITY: Comparison = { continues: isSameObject, isSame: () => false }
 
 /** Returns undefined if the change cannot be sent as a revision, so the client needs the whole session. */
-export const revisionOf = (before: HeldState, after: HeldState, mark: number | undefined): Revision | undefined => {
+export const revisionOf = (
+  before: HeldState,
+  after: HeldState,
+  versionStamp: number | undefined,
+): Revision | undefined => {
   const values = after.continues(before) ? editsBetween(before.data, after.data, BY_IDENTITY) : undefined
   const { written, expiresAt, lastUsedAt, idleTimeoutMs, now } = after
-  return values && { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark, values }
+  return values && { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark: versionStamp, values }
 }

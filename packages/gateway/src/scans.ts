@@ -41,15 +41,15 @@ async function* subjectRows(sessions: SessionApi, subject: string, hasLoginTimes
 /** The open scans of one connection. Each advances only when the client requests its next page. */
 export class Scans {
   readonly #sessions: SessionApi
-  readonly #holdings: Pick<ConnectionQuota, 'scan' | 'scanned'>
+  readonly #quota: Pick<ConnectionQuota, 'scan' | 'scanned'>
   readonly #hasLoginTimes: boolean
   readonly #scans = new Map<number, Scan>()
 
   /** @param hasLoginTimes true if the client has the capability `loginTimes` */
-  constructor(sessions: SessionApi, holdings: Pick<ConnectionQuota, 'scan' | 'scanned'>, hasLoginTimes: boolean) {
+  constructor(sessions: SessionApi, quota: Pick<ConnectionQuota, 'scan' | 'scanned'>, hasLoginTimes: boolean) {
     this.#sessions = sessions
     this.#hasLoginTimes = hasLoginTimes
-    this.#holdings = holdings
+    this.#quota = quota
   }
 
   /** Starts or continues a scan. @throws OVERLOADED, FRAME_UNEXPECTED, and the errors of the session API */
@@ -66,7 +66,7 @@ export class Scans {
   }
 
   async #begin(number: number, step: Scan['step'], iterator: Scan['iterator']) {
-    this.#holdings.scan()
+    this.#quota.scan()
     this.#scans.set(number, { step, iterator, isBusy: false, isEnding: false })
     return this.#page(number, step, number)
   }
@@ -110,7 +110,7 @@ export class Scans {
     scan.isEnding = true
     if (scan.isBusy) return
     this.#scans.delete(number)
-    this.#holdings.scanned()
+    this.#quota.scanned()
     scan.iterator.return?.()?.catch(() => {})
   }
 

@@ -31,8 +31,8 @@ export interface StampReader {
  * Returns the next stamp in Gray code, in which only one bit changes, so a read that overlaps the write sees either the
  * old or the new stamp. Skips 0, which is what a hole in the file reads as.
  */
-const markAfter = (mark: number): number => {
-  let count = mark
+const nextStamp = (stamp: number): number => {
+  let count = stamp
   for (let shift = 1; shift < 32; shift *= 2) count ^= count >>> shift
   count = (count + 1) >>> 0 || 1
   return count ^ (count >>> 1)
@@ -46,7 +46,7 @@ export class VersionStamps {
   /** The stamp file. It is created when the first reader connects. */
   #file: MarkFile | undefined
   /** The content of the file. Until the file exists, this has only its flags. */
-  #marks = new Uint32Array(FIRST_STAMP)
+  #stamps = new Uint32Array(FIRST_STAMP)
   /** For each index, 1 if some copy carries the current stamp. Other stamps need not change on a write. */
   #hasCopy = new Uint8Array()
   #stampsInUse = 0
@@ -77,11 +77,11 @@ export class VersionStamps {
   /** Creates the file if necessary. Returns false if another process would not be able to open it. */
   prepare(): boolean {
     if (this.#files && this.#file === undefined) {
-      const marks = new Uint32Array(STAMP_FILE_LENGTH).fill(1)
-      marks.set(this.#marks)
-      this.#file = this.#files.create(this.#member, marks)
+      const stamps = new Uint32Array(STAMP_FILE_LENGTH).fill(1)
+      stamps.set(this.#stamps)
+      this.#file = this.#files.create(this.#member, stamps)
       if (this.#file === undefined) return false
-      this.#marks = marks
+      this.#stamps = stamps
       this.#hasCopy = new Uint8Array(STAMP_FILE_LENGTH)
     }
     const opened = this.#files?.open(this.#member)
@@ -110,14 +110,14 @@ export class VersionStamps {
   grant(key: SessionKey, reader: StampReader): number | undefined {
     const index = stampIndexOf(key)
     reader.pushesLeft[index] = PUSHES
-    return this.#lend(index)
+    return this.#useStamp(index)
   }
 
-  #lend(index: number): number | undefined {
+  #useStamp(index: number): number | undefined {
     if (this.#file === undefined) return undefined
     if (this.#hasCopy[index] === 0) this.#stampsInUse++
     this.#hasCopy[index] = 1
-    return this.#marks[index]
+    return this.#stamps[index]
   }
 
   /** Stops pushes to a reader that is changing the session itself, and will get the result as its answer. */
@@ -135,7 +135,7 @@ export class VersionStamps {
   /** Pushes a change to the processes that recently used the session, which saves their next request a round trip. */
   push(key: SessionKey, before: HeldState, after: HeldState): void {
     const index = stampIndexOf(key)
-    const revision = revisionOf(before, after, this.#lend(index))
+    const revision = revisionOf(before, after, this.#useStamp(index))
     if (revision?.mark === undefined) return
     const message: Pushed = { type: 'pushed', key, from: before.written, revision }
     for (const reader of this.#readers)
@@ -165,7 +165,7 @@ export class VersionStamps {
     if (this.#hasCopy[index] !== 1) return false
     this.#hasCopy[index] = 0
     this.#stampsInUse--
-    this.#marks[index] = markAfter(this.#marks[index]!)
+    this.#stamps[index] = nextStamp(this.#stamps[index]!)
     return true
   }
 
@@ -192,13 +192,13 @@ export class VersionStamps {
   }
 
   #flag(index: number, isSet: boolean): void {
-    if (this.#marks[index] === Number(isSet)) return
-    this.#marks[index] = Number(isSet)
+    if (this.#stamps[index] === Number(isSet)) return
+    this.#stamps[index] = Number(isSet)
     this.#write(index, 1)
   }
 
   #write(index: number, count: number): void {
-    if (this.#file?.write(this.#marks, index, count) !== false) return
+    if (this.#file?.write(this.#stamps, index, count) !== false) return
     const isEmptied = this.#file.truncate(0)
     this.close()
     if (!isEmptied) this.#failed()

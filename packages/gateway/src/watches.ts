@@ -9,8 +9,8 @@ export interface Watcher {
   /** Notifies the client. Resolves when it no longer uses its copy, or returns undefined if nobody needs to wait. */
   changed(key: SessionKey): Promise<void> | undefined
   /** Reserves the memory for one watch. Returns false if there is none left. */
-  takeWatch(): boolean
-  giveWatch(): void
+  reserveWatch(): boolean
+  releaseWatch(): void
 }
 
 /** One client's subscription to one session. Once it is no longer registered, the session has changed. */
@@ -60,7 +60,7 @@ export class Watches {
       this.#drop(oldest!, watcher)
       this.#notify(oldest!, watcher)
     }
-    if (!watcher.takeWatch()) return undefined
+    if (!watcher.reserveWatch()) return undefined
     const watch: Watch = { watcher, isUsed: false, next: this.#byKey.get(key) }
     this.#byKey.set(key, watch)
     this.#byWatcher.set(watcher, keys.add(key))
@@ -135,7 +135,7 @@ export class Watches {
 
   #releaseWatch(key: SessionKey, watcher: Watcher): void {
     this.#count--
-    watcher.giveWatch()
+    watcher.releaseWatch()
     this.#byWatcher.get(watcher)?.delete(key)
   }
 }

@@ -15,7 +15,7 @@ export interface Lockable {
   /** Creates a lock that neither an abort nor the response releases. Undefined if the session is not stored yet. */
   newLock(): MaybePromise<RequestLock | undefined>
   /** Makes the request's saves run under this lock, or as before if it is undefined. */
-  saveIn(turn: RequestLock | undefined): void
+  saveIn(lock: RequestLock | undefined): void
   save(): Promise<void>
   /** Returns true if another request has ended the session, so the last save may have been dropped. */
   hasEnded(): MaybePromise<boolean>
@@ -66,11 +66,11 @@ export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>):
 const underLock = async <T>(session: Lockable, work: () => Promise<T>): Promise<T> => {
   // Save earlier changes first, so that they merge as usual. A login among them may change the handle.
   await session.save()
-  const turn = await session.newLock()
-  if (turn === undefined) return runAndSave(session, work)
-  if (session.heldLock?.handle !== turn.handle || !(await session.heldLock.isHeld())) {
-    await turn.take(() => {})
-    session.saveIn(turn)
+  const lock = await session.newLock()
+  if (lock === undefined) return runAndSave(session, work)
+  if (session.heldLock?.handle !== lock.handle || !(await session.heldLock.isHeld())) {
+    await lock.take(() => {})
+    session.saveIn(lock)
   }
   let isLost = false
   try {
@@ -84,7 +84,7 @@ const underLock = async <T>(session: Lockable, work: () => Promise<T>): Promise<
   } finally {
     // After a lost lock, the save before the response must not merge the changes that were just rejected.
     if (!isLost) session.saveIn(undefined)
-    await turn.leave()
+    await lock.leave()
   }
 }
 

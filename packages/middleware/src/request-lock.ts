@@ -40,14 +40,14 @@ export interface RequestLockSettings {
 }
 
 /** A request of Node.js or of the Fetch standard. */
-type TurnRequest = Partial<IncomingMessage> & { readonly signal?: AbortSignal }
+type AbortableRequest = Partial<IncomingMessage> & { readonly signal?: AbortSignal }
 
 /** @example isAborted(request) // true if the browser has disconnected */
-export const isAborted = ({ socket, signal }: TurnRequest): boolean =>
+export const isAborted = ({ socket, signal }: AbortableRequest): boolean =>
   (socket ? socket.destroyed : signal?.aborted) === true
 
 /** On an abort, Node.js discards a body that has not been read. The handler would then hang, or run without it. */
-const hasLostBody = ({ readableAborted, headers }: TurnRequest): boolean =>
+const hasLostBody = ({ readableAborted, headers }: AbortableRequest): boolean =>
   readableAborted === true && (Number(headers?.['content-length']) > 0 || headers?.['transfer-encoding'] !== undefined)
 
 /** The state between acquiring the lock and releasing it. */
@@ -64,7 +64,7 @@ export class RequestLock {
   readonly handle: SessionKey
   readonly #sessions: SessionCalls
   readonly #settings: RequestLockSettings
-  readonly #request: TurnRequest
+  readonly #request: AbortableRequest
   readonly #hasAnswered: () => boolean
   readonly #writes = new OpenWork()
   readonly #sections = new OpenWork()
@@ -138,10 +138,10 @@ export class RequestLock {
         if (sentAt >= until) throw timedOut(lockTimeout)
         // The first call returns at once with a queue position, which can then be restored after a takeover.
         const pollMs = line.first === waiter ? Math.ceil(Math.min(longestMs, until - sentAt)) : 0
-        const place = await this.#callOwner({ step: 'take', ticket, place: waiter.position, pollMs })
+        const position = await this.#callOwner({ step: 'take', ticket, place: waiter.position, pollMs })
         if (shouldGiveUp()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
-        if (place === GRANTED) return this.#hold(ticket, sentAt)
-        waiter.position = place
+        if (position === GRANTED) return this.#hold(ticket, sentAt)
+        waiter.position = position
         if (line.first !== waiter) await line.rest(waiter, clock, RENEW_MS)
       }
     } catch (error) {

@@ -209,10 +209,10 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   lockable(): Lockable {
-    const { lock: turn, send, Session } = this.#options
+    const { lock, send, Session } = this.#options
     return {
       request: this,
-      heldLock: turn,
+      heldLock: lock,
       newLock: async () => {
         const { state } = this.#saver
         if (state.name === 'displaced') throw sessionEnded()
@@ -220,8 +220,8 @@ export class RequestSession implements SessionOwner, SaverContext {
           ? new RequestLock(await this.sessions(), state.stored.handle, this.settings, {})
           : undefined
       },
-      saveIn: (lent) => {
-        this.#sectionLock = lent
+      saveIn: (sectionLock) => {
+        this.#sectionLock = sectionLock
       },
       save: async () => {
         const { id } = this
@@ -297,13 +297,13 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   #underLock(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
-    const [{ Session }, { state }, turn] = [this.#options, saver, this.#sectionLock ?? this.#options.lock]
-    if (!turn || state.name !== 'live' || state.stored.handle !== turn.handle) return write()
+    const [{ Session }, { state }, lock] = [this.#options, saver, this.#sectionLock ?? this.#options.lock]
+    if (!lock || state.name !== 'live' || state.stored.handle !== lock.handle) return write()
     const isUnchanged = async () => {
       const found = await getSession(await this.sessions(), state.stored.id)
       return !found || sameValue(Session.visible(found.data), saver.base.data)
     }
-    return turn.write(isUnchanged, write)
+    return lock.write(isUnchanged, write)
   }
 
   /** Releases the lock for the session's next request. Never fails. */

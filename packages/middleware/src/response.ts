@@ -43,7 +43,7 @@ export interface FrameworkBinding {
 }
 
 /** The open sessions of each running request, so that middleware that is mounted twice reuses them. */
-const visits = new WeakMap<object, readonly RequestSession[]>()
+const openSessions = new WeakMap<object, readonly RequestSession[]>()
 
 /**
  * Runs a handler, and adds the session's cookie to its response. The session is saved when the handler returns, and
@@ -55,15 +55,15 @@ export const respond = async (
   handle: (session: AppSession) => MaybePromise<Response | undefined>,
   { context = request, held, refused = (response) => response, isExempt, mayStream = false }: FrameworkBinding = {},
 ): Promise<Response> => {
-  const outer = visits.get(context) ?? []
+  const outer = openSessions.get(context) ?? []
   const same = outer.find(({ settings }) => settings.cookie.name === middleware.cookieName)
   if (same) return (await handle(same.session)) as Response
-  let visit: RequestSession | undefined
+  let requestSession: RequestSession | undefined
   try {
-    visit = await middleware.open(request, undefined, undefined, isExempt)
-    visits.set(context, [...outer, visit])
-    const response = await handle(visit.session)
-    const opened = visit
+    requestSession = await middleware.open(request, undefined, undefined, isExempt)
+    openSessions.set(context, [...outer, requestSession])
+    const response = await handle(requestSession.session)
+    const opened = requestSession
     const close = (isLate: boolean) => {
       const left = held ? ((held() ?? null) as object | null) : opened.session
       // Middleware with another cookie name may have put its own session there, which is not ours to save.
@@ -83,11 +83,11 @@ export const respond = async (
       cookies,
     )
   } catch (error) {
-    return refused(withCookies(refusal(error), visit?.failureCookies() ?? []), error as Error)
+    return refused(withCookies(refusal(error), requestSession?.failureCookies() ?? []), error as Error)
   } finally {
-    visits.set(context, outer)
+    openSessions.set(context, outer)
     // Wait for the lock's release, because edge runtimes cancel calls that outlast the response.
-    const left = visit?.leave()
+    const left = requestSession?.leave()
     if (left) await left
   }
 }

@@ -19,7 +19,7 @@ import type {
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
-import { mayPass } from '../shared/failure.js'
+import { isTransientFailure } from '../shared/failure.js'
 import { type LogEnd, refusalOf } from '../shared/fencing.js'
 import { firstReady } from '../shared/first-ready.js'
 import { HeartbeatLeases, type HeartbeatStore, type Posted, type ProcessHeartbeat } from '../shared/heartbeats.js'
@@ -59,7 +59,7 @@ const follows = ({ opening, after }: LogWrite, end: End) => end.run === opening.
 export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly name: string
   readonly leases: Leases
-  readonly #lanes: ConnectionPool<IgniteConnection>
+  readonly #pool: ConnectionPool<IgniteConnection>
   readonly #cache: IgniteCache
 
   constructor(
@@ -70,16 +70,16 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     const { clock, random } = region
     const dial = (host: ServerAddress) => async () =>
       IgniteConnection.open(host, await current(), clock, limits.connectTimeoutMs)
-    const open = () => firstReady(clock, location.hosts.map(dial), mayPass)
+    const open = () => firstReady(clock, location.hosts.map(dial), isTransientFailure)
     const name = `Ignite at ${hostsText(location.hosts)}`
     this.name = `the keys ${location.prefix}… of the cache ${location.cache}`
     this.#cache = new IgniteCache(location, limits.timeoutMs)
-    this.#lanes = new ConnectionPool({ limits, clock, random, name, open, isPassing: mayPass })
+    this.#pool = new ConnectionPool({ limits, clock, random, name, open, isTransient: isTransientFailure })
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 
   #read(lane: ConnectionPurpose, keys: readonly string[], timeoutMs?: number): ReturnType<ReadValues> {
-    return this.#lanes.run(lane, (connection) => this.#cache.read(connection, keys), timeoutMs)
+    return this.#pool.run(lane, (connection) => this.#cache.read(connection, keys), timeoutMs)
   }
 
   #transact<T>(
@@ -90,7 +90,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     const call = (connection: IgniteConnection, isRepeat: boolean) =>
       this.#cache.transact(connection, (read, changes) => body(read, changes, isRepeat))
     // A commit can fail after some nodes have applied it, so the outcome of a failure is unknown.
-    return this.#lanes.run(lane, call, timeoutMs).catch((error) => Promise.reject(uncertain(error)))
+    return this.#pool.run(lane, call, timeoutMs).catch((error) => Promise.reject(uncertain(error)))
   }
 
   async find(): Promise<RegionNote | undefined> {
@@ -103,7 +103,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   }
 
   async prepare(wanted: RegionNote): Promise<RegionNote> {
-    await this.#lanes.run('reads', (connection) => this.#cache.prepare(connection))
+    await this.#pool.run('reads', (connection) => this.#cache.prepare(connection))
     return this.#transact('reads', async (read, changes) => {
       const [stored] = await read(['region'])
       if (stored === undefined) changes.set('region', json(wanted))
@@ -156,7 +156,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
 
   take(shard: number, former: string, run: string): Promise<OpenedShard | undefined> {
     const keys = LOGS.map((log) => endKey(shard, log))
-    return this.#lanes.run('bulk', (connection) =>
+    return this.#pool.run('bulk', (connection) =>
       this.#cache.transact(connection, async (read, changes) => {
         const ends = (await read(keys)).map(endIn)
         const [journal, rows, dropped] = ends as [End, End, End]
@@ -252,6 +252,6 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   }
 
   close(): Promise<void> {
-    return this.#lanes.close()
+    return this.#pool.close()
   }
 }

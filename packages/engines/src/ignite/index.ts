@@ -15,7 +15,7 @@ export type { EngineOptions }
  */
 export const igniteEngine = (options: EngineOptions = {}): SharedEngine => {
   const limits = resolveEngine(options, 'igniteEngine')
-  return engineOf(limits, parseLocation, async (place, region) => new IgniteDatabase(place, limits, region))
+  return engineOf(limits, parseLocation, async (target, region) => new IgniteDatabase(target, limits, region))
 }
 
 /** The engine that `openRegion` uses for a location such as `ignite://…`. */

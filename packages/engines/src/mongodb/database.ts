@@ -21,7 +21,7 @@ import type {
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
-import { mayPass } from '../shared/failure.js'
+import { isTransientFailure } from '../shared/failure.js'
 import { groupBy } from '../shared/group-by.js'
 import { HeartbeatLeases, type HeartbeatStore, type Posted, type ProcessHeartbeat } from '../shared/heartbeats.js'
 import type { DatabaseLocation } from '../shared/login.js'
@@ -54,7 +54,7 @@ const earlierWriteFailed = () =>
 export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<MongoOpening> {
   readonly name: string
   readonly leases: Leases<MongoOpening>
-  readonly #lanes: ConnectionPool<MongoSession>
+  readonly #pool: ConnectionPool<MongoSession>
   /**
    * Openings with a failed write, which accept no further writes until the shard is reopened. Otherwise a log position
    * would be tried with two different contents, whose parts could mix.
@@ -70,12 +70,19 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
     const { clock, random } = region
     const open = async () => new MongoSession(driver, await current(), limits, clock).connect()
     this.name = `the collections ${location.database}.${location.prefix}…`
-    this.#lanes = new ConnectionPool({ limits, clock, random, name: location.name, open, isPassing: mayPass })
+    this.#pool = new ConnectionPool({
+      limits,
+      clock,
+      random,
+      name: location.name,
+      open,
+      isTransient: isTransientFailure,
+    })
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 
   #run<T>(lane: ConnectionPurpose, call: DatabaseCall<MongoSession, T>, timeoutMs?: number): Promise<T> {
-    return this.#lanes.run(lane, (session, isRepeat) => session.guard(call(session, isRepeat), isRepeat), timeoutMs)
+    return this.#pool.run(lane, (session, isRepeat) => session.guard(call(session, isRepeat), isRepeat), timeoutMs)
   }
 
   async find(): Promise<RegionNote | undefined> {
@@ -233,6 +240,6 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
   }
 
   close(): Promise<void> {
-    return this.#lanes.close()
+    return this.#pool.close()
   }
 }

@@ -19,7 +19,7 @@ export const mongodbEngine = (options: EngineOptions = {}): SharedEngine => {
   return engineOf(
     limits,
     parseLocation,
-    async (place, region) => new MongoDatabase(place, await loadDriver(), limits, region),
+    async (target, region) => new MongoDatabase(target, await loadDriver(), limits, region),
   )
 }
 

@@ -6,7 +6,7 @@ import { type Clock, isSojournError, type SojournError } from '@sojourn/core/int
 import type { Collection, Db, MongoBulkWriteError, MongoClient } from 'mongodb'
 import { refuse } from '../shared/address.js'
 import { LATE, within } from '../shared/deadline.js'
-import { codeOf, failure, LOST_CONNECTION, mayPass, missingDriver } from '../shared/failure.js'
+import { codeOf, failure, isTransientFailure, LOST_CONNECTION, missingDriver } from '../shared/failure.js'
 import type { EngineSettings } from '../shared/options.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import type { MongoLocation } from './location.js'
@@ -96,7 +96,7 @@ export class MongoSession implements DatabaseSession {
       // The driver keeps using the password that it was created with. A new client gets the current one.
       if ((error as MongoBulkWriteError).code === WRONG_PASSWORD) this.abort()
       const failed = this.#failure(error)
-      if (mayPass(failed)) this.abort()
+      if (isTransientFailure(failed)) this.abort()
       throw failed
     }
   }

@@ -10,7 +10,7 @@ import { type LogEnd, refusalOf } from '../shared/fencing.js'
 import type { DatabaseLocation } from '../shared/login.js'
 import { pages } from '../shared/pages.js'
 import type { PostgresDriver } from './client.js'
-import { isAtLimit, isPassing } from './failure.js'
+import { isAtLimit, isTransient } from './failure.js'
 import { PostgresLeases } from './leases.js'
 import { nameOf, type PostgresLocation } from './location.js'
 import type { PostgresSettings } from './options.js'
@@ -28,7 +28,7 @@ export class PostgresDatabase implements Database {
   readonly leases: Leases
   readonly #sql: Statements
   readonly #tables: TableNames
-  readonly #lanes: ConnectionPool<PostgresSession>
+  readonly #pool: ConnectionPool<PostgresSession>
   readonly #compactions: Batcher<undefined, undefined>
   readonly #open: () => Promise<PostgresSession>
   readonly #clock: Clock
@@ -49,11 +49,11 @@ export class PostgresDatabase implements Database {
     this.name = `the tables ${this.#tables.region} …`
     this.#sql = statementsFor(this.#tables)
     this.#open = async () => PostgresSession.open({ driver, location: await current(), limits, clock })
-    this.#lanes = new ConnectionPool(
-      { limits, clock, random, name: nameOf(location), open: this.#open, isPassing, isAtLimit },
+    this.#pool = new ConnectionPool(
+      { limits, clock, random, name: nameOf(location), open: this.#open, isTransient, isAtLimit },
       location.connections ?? limits.connections,
     )
-    this.leases = new PostgresLeases(this.#lanes, this.#sql, region)
+    this.leases = new PostgresLeases(this.#pool, this.#sql, region)
     this.#compactions = new Batcher({
       ...{ clock, maxWaiting, maxTrips: 1, maxItems: maxWaiting, maxBytes: 0 },
       sizeOf: () => 0,
@@ -65,15 +65,15 @@ export class PostgresDatabase implements Database {
   }
 
   #query<R extends object>(lane: ConnectionPurpose, statement: Statement, values: readonly unknown[]): Promise<R[]> {
-    return this.#lanes.run(lane, (session) => session.query<R>(statement, values))
+    return this.#pool.run(lane, (session) => session.query<R>(statement, values))
   }
 
   find(): Promise<RegionNote | undefined> {
-    return this.#lanes.run('reads', (session) => findRegion(session, this.#tables))
+    return this.#pool.run('reads', (session) => findRegion(session, this.#tables))
   }
 
   prepare(wanted: RegionNote): Promise<RegionNote> {
-    return this.#lanes.run('reads', (session) => prepareTables(session, this.#tables, wanted))
+    return this.#pool.run('reads', (session) => prepareTables(session, this.#tables, wanted))
   }
 
   readonly notes: Database['notes'] = {
@@ -86,7 +86,7 @@ export class PostgresDatabase implements Database {
       else await this.#query('reads', this.#sql.writeNote, [name, text])
     },
     claim: async (name, text) =>
-      (await this.#query<{ text: string }>('reads', this.#sql.claimNote, [name, text]))[0]!.text,
+      (await this.#query<{ text: string }>('reads', this.#sql.putNoteIfAbsent, [name, text]))[0]!.text,
   }
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {
@@ -95,7 +95,7 @@ export class PostgresDatabase implements Database {
       appends.length === 1
         ? [this.#sql.append, [...rows[0]!, appends[0]!.bytes]]
         : [this.#sql.appendAll, columnsOf(rows, appends)]
-    return this.#lanes.run('appends', async (session, isRepeat) => {
+    return this.#pool.run('appends', async (session, isRepeat) => {
       const written = await session.query<{ shard: number; hint: string }>(statement, values)
       const done = new Map(written.map(({ shard, hint }) => [shard, hint]))
       for (const { opening } of appends) this.#hints.set(opening, done.get(opening.shard))
@@ -132,7 +132,7 @@ export class PostgresDatabase implements Database {
     const keys = (numbers: readonly number[]) => numbers.filter((_, at) => at % 2 === 0)
     const values = (numbers: readonly number[]) => numbers.filter((_, at) => at % 2 === 1)
     const all = [...valuesOf(write), deleted, bytes, keys(starts), keys(sizes), values(starts), values(sizes)]
-    await this.#lanes.run('bulk', async (session, isRepeat) => {
+    await this.#pool.run('bulk', async (session, isRepeat) => {
       if ((await session.query(this.#sql.write, all)).length === 1) return
       const [refusal] = await this.#refusals(session, [write], ROWS, isRepeat)
       if (refusal) throw refusal
@@ -185,7 +185,7 @@ export class PostgresDatabase implements Database {
 
   async close(): Promise<void> {
     this.#closed.abort()
-    await this.#lanes.close()
+    await this.#pool.close()
   }
 }
 

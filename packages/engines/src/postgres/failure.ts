@@ -1,6 +1,6 @@
 /** Classifies errors of PostgreSQL and its driver, and converts them to errors that tell the operator what to do. */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
-import { codeOf, LOST_CONNECTION, mayPass } from '../shared/failure.js'
+import { codeOf, isTransientFailure, LOST_CONNECTION } from '../shared/failure.js'
 
 /** Advice by SQLSTATE code. */
 const ADVICE: Readonly<Record<string, string>> = {
@@ -19,10 +19,10 @@ const ADVICE: Readonly<Record<string, string>> = {
 const TRANSIENT = /^(08|57P|53300|40P01|40001|25006)/
 
 /** Returns true if a later attempt may succeed. */
-export const isPassing = (error: unknown): boolean => {
+export const isTransient = (error: unknown): boolean => {
   // A missing certificate file has the same code (ENOENT) as a missing Unix socket, but is not transient.
   if (isSojournError(error, 'INVALID_OPTION')) return false
-  if (isSojournError(error)) return mayPass(error) || (error.cause !== undefined && isPassing(error.cause))
+  if (isSojournError(error)) return isTransientFailure(error) || (error.cause !== undefined && isTransient(error.cause))
   const code = codeOf(error)
   // The driver reports a lost connection without a code.
   return code === ''
@@ -38,7 +38,7 @@ export const isAtLimit = (error: unknown): boolean =>
  * Returns true if the TLS handshake failed or `pg_hba.conf` refused the connection, so the other transport may work.
  */
 export const mayNeedOtherTransport = (error: unknown): boolean =>
-  codeOf(error) === '28000' || !(isPassing(error) || 'severity' in Object(error))
+  codeOf(error) === '28000' || !(isTransient(error) || 'severity' in Object(error))
 
 /** Converts a driver error to STORE_FAILED. @param name the server, such as `PostgreSQL at db.example.net:5432` */
 export const failureOf = (error: unknown, name: string): SojournError => {

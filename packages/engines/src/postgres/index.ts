@@ -20,7 +20,7 @@ export const postgresEngine = (options: PostgresOptions = {}): SharedEngine => {
   return engineOf(
     limits,
     parseLocation,
-    async (place, region) => new PostgresDatabase(place, await loadDriver(), limits, region),
+    async (target, region) => new PostgresDatabase(target, await loadDriver(), limits, region),
   )
 }
 

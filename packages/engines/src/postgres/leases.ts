@@ -12,21 +12,21 @@ import type { Statements } from './statements.js'
 type RosterRow = Member & (ShardEnd | { readonly shard: null })
 
 export class PostgresLeases implements Leases {
-  readonly #lanes: ConnectionPool<PostgresSession>
+  readonly #pool: ConnectionPool<PostgresSession>
   readonly #sql: Statements
   readonly #region: SharedStorageOptions
   /** The runs of the shards that are open or opening here. Only these leases are renewed, so any others expire. */
   readonly #runs = new Set<string>()
 
-  constructor(lanes: ConnectionPool<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
-    this.#lanes = lanes
+  constructor(pool: ConnectionPool<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
+    this.#pool = pool
     this.#sql = sql
     this.#region = region
   }
 
   async renew(_open: unknown, timeoutMs: number): Promise<LeaseRenewal> {
     const { member, leaseMs } = this.#region
-    const rows = await this.#lanes.run(
+    const rows = await this.#pool.run(
       'reads',
       (session) =>
         session.query<RosterRow>(this.#sql.renew(session.timeline), [
@@ -61,11 +61,11 @@ export class PostgresLeases implements Leases {
   async #take(shard: number, run: string): Promise<OpenedShard | undefined> {
     const { member, leaseMs } = this.#region
     const values = [shard, run, member.id, member.address, leaseMs]
-    const [journal, rows] = await this.#lanes.run('reads', (session) =>
+    const [journal, rows] = await this.#pool.run('reads', (session) =>
       session.query<{ number: number; place: string }>(this.#sql.open(session.timeline), values),
     )
     if (journal === undefined || rows === undefined) return undefined
-    const [size] = await this.#lanes.run('bulk', (session) =>
+    const [size] = await this.#pool.run('bulk', (session) =>
       session.query<{ first: number | null; bytes: number }>(this.#sql.size, [shard]),
     )
     const first = size!.first ?? journal.number + 1
@@ -74,10 +74,10 @@ export class PostgresLeases implements Leases {
 
   async release({ shard, run }: Pick<OpenedShard, 'shard' | 'run'>): Promise<void> {
     this.#runs.delete(run)
-    await this.#lanes.run('reads', (session) => session.query(this.#sql.release, [shard, run]))
+    await this.#pool.run('reads', (session) => session.query(this.#sql.release, [shard, run]))
   }
 
   async leave(): Promise<void> {
-    await this.#lanes.run('reads', (session) => session.query(this.#sql.leave, [this.#region.member.id]))
+    await this.#pool.run('reads', (session) => session.query(this.#sql.leave, [this.#region.member.id]))
   }
 }

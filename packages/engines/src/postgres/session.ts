@@ -11,7 +11,7 @@ import { firstReady } from '../shared/first-ready.js'
 import type { EngineSettings } from '../shared/options.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import { connectClient, type PostgresClient, type PostgresDriver } from './client.js'
-import { failureOf, isPassing } from './failure.js'
+import { failureOf, isTransient } from './failure.js'
 import { nameOf, type PostgresLocation } from './location.js'
 import { Pooled } from './pooled.js'
 import type { Statement } from './statements.js'
@@ -62,7 +62,7 @@ export class PostgresSession implements DatabaseSession {
         throw failureOf(error, name)
       }
     })
-    return firstReady(clock, attempts, isPassing)
+    return firstReady(clock, attempts, isTransient)
   }
 
   /** Checks and configures the server. @throws STORE_FAILED if it is read-only, or could lose confirmed writes */
@@ -80,7 +80,7 @@ export class PostgresSession implements DatabaseSession {
       this.#timeline = TIMELINE
     } catch (error) {
       // Some hosted services lack this function, because their standbys share the primary's storage.
-      if (isPassing(error)) throw error
+      if (isTransient(error)) throw error
     }
     // A pooler reports a made-up process id at login, because it has no fixed backend.
     if (location.isPooled || pid !== this.#client.processID)
@@ -120,7 +120,7 @@ export class PostgresSession implements DatabaseSession {
       return result
     } catch (error) {
       // Closing makes the retry back off, and look for the primary again.
-      if (isPassing(error)) this.abort()
+      if (isTransient(error)) this.abort()
       throw failureOf(error, this.#name)
     }
   }

@@ -133,7 +133,7 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
   readNote: `select text from ${notes} where name = $1`,
   writeNote: `insert into ${notes} values ($1, $2) on conflict (name) do update set text = excluded.text`,
   /** The no-op update waits for a concurrent insert, and makes the statement return the stored text. */
-  claimNote: `insert into ${notes} as note values ($1, $2) on conflict (name) do update set text = note.text returning text`,
+  putNoteIfAbsent: `insert into ${notes} as note values ($1, $2) on conflict (name) do update set text = note.text returning text`,
   removeNote: `delete from ${notes} where name = $1`,
   leave: `delete from ${members} where id = $1 or expires < clock_timestamp()`,
 })

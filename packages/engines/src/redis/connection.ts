@@ -155,8 +155,8 @@ export class RedisConnection implements DatabaseSession {
     const error = (this.#reason ?? thrown) as Error
     // Strip the arguments that the server quotes for an unknown command, because they contain data.
     const message = error.message.replace(/, with args.*/s, '') || codeOf(error)
-    const isPassing = TRANSIENT.test(message) || LOST_CONNECTION.test(codeOf(error))
-    return failure(this.#name, message, isPassing, ADVICE.find(([pattern]) => pattern.test(message))?.[1])
+    const isTransient = TRANSIENT.test(message) || LOST_CONNECTION.test(codeOf(error))
+    return failure(this.#name, message, isTransient, ADVICE.find(([pattern]) => pattern.test(message))?.[1])
   }
 
   get isOpen(): boolean {

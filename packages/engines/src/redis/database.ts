@@ -16,7 +16,7 @@ import type {
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
-import { mayPass } from '../shared/failure.js'
+import { isTransientFailure } from '../shared/failure.js'
 import { refusalOf } from '../shared/fencing.js'
 import { groupBy } from '../shared/group-by.js'
 import { HeartbeatLeases, type HeartbeatStore, type Posted, type ProcessHeartbeat } from '../shared/heartbeats.js'
@@ -34,7 +34,7 @@ type Values = ScriptCall['values']
 export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly name: string
   readonly leases: Leases
-  readonly #lanes: ConnectionPool<RedisSession>
+  readonly #pool: ConnectionPool<RedisSession>
   readonly #leaseMs: number
   /** The region's stored description. Each heartbeat carries it, to restore it on a server that has lost its data. */
   #note = ''
@@ -50,7 +50,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     const open = async () => RedisSession.open({ driver, location: await current(), limits, clock }, routes)
     const name = `Redis at ${hostsText(location.hosts)}`
     this.name = `the keys ${location.prefix}… of database ${location.database}`
-    this.#lanes = new ConnectionPool({ limits, clock, random, name, open, isPassing: mayPass })
+    this.#pool = new ConnectionPool({ limits, clock, random, name, open, isTransient: isTransientFailure })
     this.#leaseMs = region.leaseMs
     this.leases = new HeartbeatLeases(this, region, limits)
   }
@@ -62,7 +62,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     values: Values,
     timeoutMs?: number,
   ): Promise<T> {
-    const [result] = await this.#lanes.run(lane, (session) => session.run<T>([{ script, tag, values }]), timeoutMs)
+    const [result] = await this.#pool.run(lane, (session) => session.run<T>([{ script, tag, values }]), timeoutMs)
     return result as T
   }
 
@@ -79,7 +79,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly notes: Database['notes'] = {
     read: async (name) => (await this.#run<Buffer | null>('reads', SCRIPTS.readNote, 'region', [name]))?.toString(),
     write: (name, text) => this.#run('reads', SCRIPTS.writeNote, 'region', text === undefined ? [name] : [name, text]),
-    claim: async (name, text) => `${await this.#run('reads', SCRIPTS.claimNote, 'region', [name, text])}`,
+    claim: async (name, text) => `${await this.#run('reads', SCRIPTS.putNoteIfAbsent, 'region', [name, text])}`,
   }
 
   async post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
@@ -94,7 +94,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
 
   async ends(shards: readonly { readonly shard: number }[], timeoutMs?: number): Promise<ShardEnd[]> {
     const calls = shards.map(({ shard }) => ({ script: SCRIPTS.end, tag: shard, values: [] }))
-    const ends = await this.#lanes.run('reads', (session) => session.run<(Buffer | null)[]>(calls), timeoutMs)
+    const ends = await this.#pool.run('reads', (session) => session.run<(Buffer | null)[]>(calls), timeoutMs)
     return ends.map(([run, head, written], at) => ({
       shard: calls[at]!.tag,
       run: `${run ?? ''}`,
@@ -132,7 +132,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
       const { opening, after, id } = write
       return { script, tag: opening.shard, values: [opening.run, after, id, ...contentOf(write)] }
     })
-    return this.#lanes.run(lane, async (session, isRepeat) => {
+    return this.#pool.run(lane, async (session, isRepeat) => {
       // If one script fails, the others may still have run.
       const ends = await session.run<Buffer[] | null>(calls).catch((error) => Promise.reject(uncertain(error)))
       return ends.map((end, at) =>
@@ -159,7 +159,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
       tag,
       values: some.map(({ key }) => bufferOf(key)),
     }))
-    const found = await this.#lanes.run('reads', (session) => session.run<(Buffer | null)[]>(calls))
+    const found = await this.#pool.run('reads', (session) => session.run<(Buffer | null)[]>(calls))
     const values = new Map(calls.map(({ tag }, at) => [tag, found[at]!.values()]))
     return keys.map(({ opening }) => values.get(opening.shard)!.next().value ?? undefined)
   }
@@ -171,6 +171,6 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   }
 
   close(): Promise<void> {
-    return this.#lanes.close()
+    return this.#pool.close()
   }
 }

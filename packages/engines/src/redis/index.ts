@@ -19,7 +19,7 @@ export const redisEngine = (options: EngineOptions = {}): SharedEngine => {
   return engineOf(
     limits,
     (address) => parseLocation(address, limits.password !== undefined),
-    async (place, region) => new RedisDatabase(place, await loadDriver(), limits, region),
+    async (target, region) => new RedisDatabase(target, await loadDriver(), limits, region),
   )
 }
 

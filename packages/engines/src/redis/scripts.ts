@@ -154,7 +154,7 @@ export const SCRIPTS = {
   find: script('reads', ['notes'], `return call('HGET', notes, 'region')`),
   readNote: script('reads', ['notes'], `return call('HGET', notes, 'note:' .. ARGV[1])`),
   /** Writes even if the note exists, so that WAIT has a write to wait for. */
-  claimNote: script(
+  putNoteIfAbsent: script(
     'writes',
     ['notes'],
     `local text = call('HGET', notes, 'note:' .. ARGV[1]) or ARGV[2]

@@ -3,7 +3,7 @@
  * each tag's node from the first MOVED reply, and needs no slot table.
  */
 import { hostsText, type ServerAddress } from '../shared/address.js'
-import { failure, mayPass } from '../shared/failure.js'
+import { failure, isTransientFailure } from '../shared/failure.js'
 import { firstReady } from '../shared/first-ready.js'
 import { groupBy } from '../shared/group-by.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
@@ -34,7 +34,7 @@ export class RedisSession implements DatabaseSession {
   static async open(options: ConnectionOptions, known: Routes): Promise<RedisSession> {
     const hosts = new Map([...options.location.hosts, ...known.values()].map((host) => [hostsText([host]), host]))
     const attempts = [...hosts.values()].map((host) => () => RedisConnection.open(host, options))
-    return new RedisSession(await firstReady(options.clock, attempts, mayPass), options, known)
+    return new RedisSession(await firstReady(options.clock, attempts, isTransientFailure), options, known)
   }
 
   /** Returns the results in the order of the calls. @throws STORE_FAILED */
@@ -50,7 +50,7 @@ export class RedisSession implements DatabaseSession {
       }
     } catch (error) {
       // Closing makes the retry open a new session, which looks for the primaries again.
-      if (mayPass(error)) this.abort()
+      if (isTransientFailure(error)) this.abort()
       throw error
     }
     return calls.map((call) => results.get(call) as T)

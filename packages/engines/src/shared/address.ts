@@ -30,14 +30,14 @@ const NAME_PREFIX = {
 export const KEY_PREFIX = { fallback: 'sojourn:', pattern: /^[\w:.-]{1,40}$/, allowed: 'a-z, A-Z, 0-9 and _:.-' }
 
 /** Creates an INVALID_OPTION error. Its message must never quote the location, which contains a password. */
-export const refuse = (what: string): SojournError =>
-  new SojournError('INVALID_OPTION', `location: ${what}`, { option: 'location' })
+export const refuse = (reason: string): SojournError =>
+  new SojournError('INVALID_OPTION', `location: ${reason}`, { option: 'location' })
 
-const decoded = (text: string, what: string): string => {
+const decoded = (text: string, partName: string): string => {
   try {
     return decodeURIComponent(text)
   } catch {
-    throw refuse(`the ${what} has a "%" that begins no encoded character; write "%" as "%25"`)
+    throw refuse(`the ${partName} has a "%" that begins no encoded character; write "%" as "%25"`)
   }
 }
 

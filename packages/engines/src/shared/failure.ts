@@ -15,15 +15,16 @@ const TRANSIENT = 'EAGAIN'
 /**
  * Creates a STORE_FAILED error. It keeps only the driver's message, because details may contain passwords and data.
  * @param server such as `Redis at cache.example.net:6379`
- * @param mayPass true if a later attempt can succeed
+ * @param isTransient true if a later attempt can succeed
  */
-export const failure = (server: string, message: string, mayPass = false, advice?: string): SojournError =>
+export const failure = (server: string, message: string, isTransient = false, advice?: string): SojournError =>
   new SojournError('STORE_FAILED', `${server}: ${advice ? `${advice} (${message})` : message}`, {
-    cause: Object.assign(new Error(message), mayPass && { code: TRANSIENT }),
+    cause: Object.assign(new Error(message), isTransient && { code: TRANSIENT }),
   })
 
 /** Returns true for a {@link failure} that was marked as transient. */
-export const mayPass = (error: unknown): boolean => isSojournError(error) && codeOf(error.cause) === TRANSIENT
+export const isTransientFailure = (error: unknown): boolean =>
+  isSojournError(error) && codeOf(error.cause) === TRANSIENT
 
 /**
  * Returns a handler for a failed import that says what to install. Drivers are optional, because most apps need none.

@@ -14,13 +14,13 @@ const STAGGER_MS = 250
 export const firstReady = <S extends DatabaseSession>(
   clock: Clock,
   attempts: readonly (() => Promise<S>)[],
-  isPassing: (error: unknown) => boolean,
+  isTransient: (error: unknown) => boolean,
 ): Promise<S> =>
   new Promise((resolve, reject) => {
     const errors: SojournError[] = []
     const fail = () => {
       // Prefer a transient error as the cause, so that the caller retries if any server may recover.
-      const { code, cause } = errors.find(isPassing) ?? errors[0]!
+      const { code, cause } = errors.find(isTransient) ?? errors[0]!
       reject(new SojournError(code, errors.map(messageOf).join('; '), { cause }))
     }
     let started = 0

@@ -11,7 +11,7 @@ import {
   typedOption,
 } from '@sojourn/core/internal'
 import type { EngineOptions } from './options.generated.js'
-import type { LineLimits } from './reconnecting-connection.js'
+import type { ReconnectLimits } from './reconnecting-connection.js'
 
 export type { EngineOptions }
 
@@ -36,7 +36,7 @@ export const ENGINE_OPTIONS = {
 }
 
 /** The validated options with their defaults. Durations are in milliseconds. */
-export interface EngineSettings extends LineLimits {
+export interface EngineSettings extends ReconnectLimits {
   readonly connectTimeoutMs: number
   readonly password: Password | undefined
 }

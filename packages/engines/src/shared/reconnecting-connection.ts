@@ -14,7 +14,7 @@ export interface DatabaseSession {
 }
 
 /** The timeouts and limits of a connection. */
-export interface LineLimits {
+export interface ReconnectLimits {
   /** The longest time for a call, including all reconnections. */
   readonly timeoutMs: number
   /** The longest delay before the second attempt to connect. It doubles with each further attempt. */
@@ -25,29 +25,29 @@ export interface LineLimits {
   readonly maxWaiting: number
 }
 
-export interface LineOptions<S extends DatabaseSession> {
-  readonly limits: LineLimits
+export interface ReconnectOptions<S extends DatabaseSession> {
+  readonly limits: ReconnectLimits
   readonly clock: Clock
   readonly random: Random
   /** Names the database in error messages, such as `PostgreSQL at db.example.net`. */
   readonly name: string
   readonly open: () => Promise<S>
   /** Returns true for a transient error, after which the call is retried, on a new connection if necessary. */
-  readonly isPassing: (error: unknown) => boolean
+  readonly isTransient: (error: unknown) => boolean
 }
 
 /** @param isRepeat true if an earlier attempt may have been executed */
 export type DatabaseCall<S, T> = (session: S, isRepeat: boolean) => Promise<T>
 
 export class ReconnectingConnection<S extends DatabaseSession> {
-  readonly #options: LineOptions<S>
+  readonly #options: ReconnectOptions<S>
   readonly #backoff: Backoff
   #session: S | undefined
   #opening: Promise<S> | undefined
   #waiting = 0
   #isClosed = false
 
-  constructor(options: LineOptions<S>) {
+  constructor(options: ReconnectOptions<S>) {
     this.#options = options
     const { random, limits } = options
     this.#backoff = new Backoff({ random, minMs: limits.minBackoffMs, maxMs: limits.maxBackoffMs, leastShare: 0.5 })
@@ -78,7 +78,7 @@ export class ReconnectingConnection<S extends DatabaseSession> {
   }
 
   async #attempts<T>(call: DatabaseCall<S, T>, deadline: number, timeoutMs: number): Promise<T> {
-    const { clock, name, isPassing } = this.#options
+    const { clock, name, isTransient } = this.#options
     let lastError: unknown
     let isSent = false
     let isUnanswered = false
@@ -97,7 +97,7 @@ export class ReconnectingConnection<S extends DatabaseSession> {
         session.abort()
         break
       } catch (error) {
-        if (this.#isClosed || !isPassing(error)) throw isUnanswered ? uncertain(error) : error
+        if (this.#isClosed || !isTransient(error)) throw isUnanswered ? uncertain(error) : error
         isUnanswered = isSent
         lastError = error
       }

@@ -51,7 +51,7 @@ export const engineOf = <
 >(
   limits: EngineSettings,
   parse: (address: string) => L,
-  databaseAt: (place: DatabaseLocation<L>, region: SharedStorageOptions) => Promise<Database>,
+  databaseAt: (target: DatabaseLocation<L>, region: SharedStorageOptions) => Promise<Database>,
 ): SharedEngine => ({
   async sourceAddress(location, clock) {
     // A host that is a path is a Unix socket, which has no network address.
@@ -62,9 +62,9 @@ export const engineOf = <
 
   async regionAt(location, ports) {
     const { addresses, infix } = partsOf(location)
-    const place = withInfix(parse(addresses[0]!), infix)
+    const target = withInfix(parse(addresses[0]!), infix)
     const database = await databaseAt(
-      databaseLocationOf(place, () => place, limits, ports.clock),
+      databaseLocationOf(target, () => target, limits, ports.clock),
       { ...NO_REGION, ...ports },
     )
     return (await database.find().finally(() => database.close()))?.region
@@ -80,8 +80,8 @@ export const engineOf = <
     let storedShards: number | undefined
     return spreadOver(addresses.length, shards, async ({ index, count }) => {
       const latest = () => parse(partsOf(options.currentLocation?.() ?? location).addresses[index] ?? '')
-      const place = databaseLocationOf(withInfix(parse(addresses[index]!), infix), latest, limits, options.clock)
-      const database = await databaseAt(place, options)
+      const target = databaseLocationOf(withInfix(parse(addresses[index]!), infix), latest, limits, options.clock)
+      const database = await databaseAt(target, options)
       try {
         const wanted = { format: FORMAT, region, shards: storedShards ?? shards, server: `${index + 1} of ${count}` }
         const stored = await database.prepare(wanted)
@@ -96,7 +96,7 @@ export const engineOf = <
   },
 })
 
-const wrongShards = (what: string) => new SojournError('INVALID_OPTION', `shards ${what}`, { option: 'shards' })
+const wrongShards = (reason: string) => new SojournError('INVALID_OPTION', `shards ${reason}`, { option: 'shards' })
 
 /** Checks that the stored region is the expected one. @throws STORE_FORMAT, STORE_FOREIGN, INVALID_OPTION */
 const checkNote = (name: string, { format, region, shards, server }: RegionNote, wanted: RegionNote): void => {

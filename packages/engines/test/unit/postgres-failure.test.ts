@@ -1,15 +1,15 @@
 /** Classification of PostgreSQL driver errors as transient or permanent. */
 import { describe, expect, it } from 'vitest'
 // Internal module: the classification of driver errors.
-import { failureOf, isPassing } from '../../src/postgres/failure.js'
+import { failureOf, isTransient } from '../../src/postgres/failure.js'
 
 const failure = (code: string) => failureOf(Object.assign(new Error(code), { code }), 'PostgreSQL at db:5432')
 
 describe('[STORE-1] a PostgreSQL error', () => {
   it.each(['ECONNREFUSED', 'ENOTFOUND', '57P03'])('is transient if a server restart can cause it: %s', (code) =>
-    expect(isPassing(failure(code))).toBe(true),
+    expect(isTransient(failure(code))).toBe(true),
   )
   it.each(['28P01', '3D000', '53100'])('is permanent if an operator must correct its cause: %s', (code) =>
-    expect(isPassing(failure(code))).toBe(false),
+    expect(isTransient(failure(code))).toBe(false),
   )
 })
