@@ -16,8 +16,8 @@ export const CLIENT_MUTATIONS: readonly SeededBug[] = [
     'remember-under-a-wrong-number',
     'the answer to a write is remembered under the number of the next one',
     'gateway/dist/reply-cache.js',
-    'again(number, asker) {\n        const outcome = this.#outcomes.get(number);',
-    'again(number, asker) {\n        const outcome = this.#outcomes.get(number - 1);',
+    'again(number, asker) {\n        const entry = this.#writes.get(number);',
+    'again(number, asker) {\n        const entry = this.#writes.get(number - 1);',
     100,
   ),
   mutation(

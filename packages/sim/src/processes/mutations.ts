@@ -128,8 +128,8 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
     'mark-after-the-answer',
     'a write is answered before its session has a new mark',
     'gateway/dist/listener.js',
-    'marks?.changed(keys);',
-    'clock.after(5, () => marks?.changed(keys));',
+    'versionStamps?.changed(keys);',
+    'clock.after(5, () => versionStamps?.changed(keys));',
     5,
   ),
   mutation(
