@@ -157,7 +157,7 @@ export const encodeRecordRow = (rowKey: Uint8Array, row: RecordRow): Uint8Array 
   writer.u8((row.origin ? HAS.origin : 0) | (row.subject ? HAS.subject : 0) | (row.isCutoff ? HAS.cutoff : 0))
   if (row.origin) writer.hex(row.origin.feed).uint(row.origin.sequence)
   if (row.subject) writer.hex(row.subject)
-  return withChecksum(rowKey, writer.raw(row.encoded).toPooledBytes())
+  return fillChecksum(rowKey, writer.raw(row.encoded).toPooledBytes())
 }
 
 /** Undefined for a corrupt row. The record's bytes are a view of the row. */
