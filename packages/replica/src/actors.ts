@@ -1,40 +1,41 @@
-/** Chooses the actor that writes the next change of a record. */
+/**
+ * Chooses the actor for the next change of a record. An *actor* is the author id under which a document numbers its
+ * changes, and an *incarnation* is one run of a store, from open to close.
+ */
 import type { ActorId, SessionKey } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, KEY_BYTES } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Succession } from './peering/succession.js'
 
-/** The first hex digits of an actor name the incarnation; the rest is a number. */
+/** The first hex digits of an actor identify the incarnation, and the rest is a counter. */
 const INCARNATION_DIGITS = 16
 
-/** The limit of earlier incarnations whose actors may continue. */
+/** The maximum number of earlier incarnations whose actors may be reused. */
 const MAX_INHERITED = 32
 
-/**
- * The limit of retired actors that are handed to the next incarnation. If there are more, it starts with new actors.
- */
-const MAX_BURNT = 1_024
+/** The maximum number of retired actors to hand over. With more, the next incarnation starts with new actors. */
+const MAX_RETIRED = 1_024
 
 /** The part of the store that actors need. */
 type Store = Pick<RecordStore, 'actor' | 'inherited' | 'progress' | 'index' | 'written'>
 
 /**
- * Each incarnation writes to each record under its own actor: half incarnation, half number. A record that was purged,
- * corrupt or lost here and returns from a peer may lack some of our changes, whose numbers are taken. So a new actor
- * writes to it, and no number is used twice.
+ * Each incarnation writes to each record under its own actor. A record that was purged, corrupt or lost here and then
+ * returns from a peer may lack some of our changes, whose numbers are already taken. Its actor is therefore retired and
+ * a new one is created, so that no change number is used twice.
  *
- * A record names every actor that has written to it. To keep records small, a region that opens its store as the last
- * incarnation left it continues that incarnation's actors, once it is certain that nobody else has used them (ADR 4).
+ * A record lists every actor that has written to it. To keep records small, a region reuses the actors of its previous
+ * incarnation once it is certain that the store was neither copied nor rolled back (ADR 4).
  */
 export class Actors {
   readonly #store: Store
   readonly #succession: Pick<Succession, 'isAlone' | 'isClear'>
   /** True if the previous incarnation had peers. */
   #hadPeers = false
-  /** This incarnation and those whose actors may continue, the latest first. */
+  /** This incarnation and the earlier ones whose actors may be reused, latest first. */
   readonly #incarnations: string[]
   #minted = 0
-  /** Retired actors, by record: the record returned from a peer with this actor of ours, which must not continue. */
+  /** For each record that returned from a peer, our actor in it, which must not write again. */
   readonly #burnt = new Map<SessionKey, ActorId>()
 
   constructor(store: Store, succession: Pick<Succession, 'isAlone' | 'isClear'>) {
@@ -50,9 +51,9 @@ export class Actors {
     this.#hadPeers = from.left > 0
   }
 
-  /** The state that the next incarnation needs to continue our actors. */
+  /** Encodes the state that the next incarnation needs to reuse our actors. Returns undefined if it is too large. */
   handover(): Uint8Array | undefined {
-    if (this.#burnt.size > MAX_BURNT) return undefined
+    if (this.#burnt.size > MAX_RETIRED) return undefined
     const incarnations = this.#incarnations.slice(0, this.#mayInherit ? MAX_INHERITED : 1)
     const out = new ByteWriter().uint(incarnations.length)
     for (const incarnation of incarnations) out.hex(incarnation)
@@ -68,7 +69,7 @@ export class Actors {
     return this.#succession.isAlone && !this.#hadPeers && this.#store.progress.vector.length === 0
   }
 
-  /** True if all changes by earlier incarnations' actors are known to be here. */
+  /** True if this store is known to have all changes that the actors of earlier incarnations made. */
   get #mayInherit(): boolean {
     return this.#isSole || this.#succession.isClear
   }
@@ -78,25 +79,25 @@ export class Actors {
     return this.#incarnations[0] + (++this.#minted).toString(16).padStart(32 - INCARNATION_DIGITS, '0')
   }
 
-  /** The actor for the next change of a record, whose document names `actors`. */
+  /** Returns the actor for the next change of a record whose document lists `actors`. */
   for(key: SessionKey, actors: Iterable<ActorId>): ActorId {
     const latest = this.#latestIn(actors)
     if (latest === undefined || latest === this.#burnt.get(key)) return this.mint()
     return latest.startsWith(this.#incarnations[0]!) || this.#mayInherit ? latest : this.mint()
   }
 
-  /** Called when a record arrives that was not here. */
+  /** Retires our actor in a record that arrived from a peer and did not exist here. */
   arrived(key: SessionKey, actors: Iterable<ActorId>): void {
     const latest = this.#latestIn(actors)
     if (latest !== undefined) this.#burnt.set(key, latest)
   }
 
-  /** Called when a record was removed. It may have returned before the journal had the removal. */
+  /** Forgets the retired actor of a removed record, unless the record returned while its removal was being written. */
   removed(key: SessionKey): void {
     if (!this.#store.index.has(key) && !this.#store.written(key)) this.#burnt.delete(key)
   }
 
-  /** The last actor of the latest incarnation among those that have written. */
+  /** Returns our most recent actor among `actors`: the last one of the latest incarnation. */
   #latestIn(actors: Iterable<ActorId>): ActorId | undefined {
     let latest: ActorId | undefined
     let age = this.#incarnations.length

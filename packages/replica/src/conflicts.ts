@@ -1,4 +1,7 @@
-/** Makes lost edits visible: counts them by field, emits `conflict`, and warns once about each field (ADR 49). */
+/**
+ * Reports edits that were lost to concurrent writes: it counts them by field, emits `conflict`, and warns once about
+ * each field (ADR 49).
+ */
 import {
   type Clock,
   type Conflict,
@@ -11,11 +14,11 @@ import {
 import type { Committed, RecordStore } from '@sojourn/store'
 import type { Events } from './events.js'
 
-/** A key that a programmer may have chosen: words of letters, and few digits. Others may be personal data. */
+/** Matches keys that look like field names in source code. Other keys may be personal data. */
 const FIELD_NAME = /^(?=.{1,24}$)[$_]?[A-Za-z][A-Za-z_-]*\d{0,2}$/
 const MAX_SHOWN_KEYS = 4
 
-/** The pointer as it may appear in logs. It is still valid in declarations, where `*` stands for any key. */
+/** Redacts a pointer for logs. The result is still valid in declarations, where `*` stands for any key. */
 const shownPointer = (pointer: string): string =>
   pointer
     .split('/', 1 + MAX_SHOWN_KEYS)
@@ -27,7 +30,7 @@ const CAUSES = {
   dropped: 'a concurrent write replaced or removed the array or object that held it',
 } as const satisfies Record<Conflict['kind'], string>
 
-/** For all shards of the process. */
+/** The pointers that this process has warned about, shared by all its shards. */
 const warned = new Set<string>()
 const MAX_WARNINGS = 20
 
@@ -51,7 +54,7 @@ export interface ConflictsOptions {
   readonly events: Events
   readonly clock: Pick<Clock, 'soon'>
   readonly maxPointers: number
-  /** The region's declaration. */
+  /** The `session.merge` option of the region. */
   readonly merge: readonly string[]
 }
 
@@ -60,7 +63,7 @@ export class Conflicts {
   /** Lost edits by pointer. A new pointer replaces the rarest one, so counts are lower bounds. */
   readonly #counts = new Map<string, number>()
   #total = 0
-  /** The last declaration of a call. Middleware repeats it with each write, and a peer's changes carry none. */
+  /** The latest `merge` option of a call. It is remembered because changes from peers do not carry one. */
   #merge: readonly string[] = []
 
   constructor(options: ConflictsOptions) {
@@ -76,7 +79,7 @@ export class Conflicts {
   }
 
   /**
-   * Reports the lost edits of a commit when the journal has it.
+   * Reports the lost edits of a commit once the journal has it.
    * @param origin `'local'`, or the region that sent it
    * @param merge the option of a local call
    */
@@ -86,7 +89,7 @@ export class Conflicts {
     const report = () => {
       for (const conflict of conflicts) this.#report(key, conflict, origin)
     }
-    // The caller hears of a refused commit.
+    // If the commit fails, its caller gets the error and nothing was lost.
     if (done) done.then(report, () => {})
     else this.#options.clock.soon(report)
   }

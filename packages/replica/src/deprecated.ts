@@ -1,8 +1,8 @@
-/** Former names of the replica's API, which still work and warn once each. */
+/** Deprecated members of the replica's API. They still work, and warn once each. `Replica` inherits them. */
 import type { AnyData, Level, ReadOptions, Session } from '@sojourn/core/internal'
 import { SojournError, warnDeprecated } from '@sojourn/core/internal'
 
-/** Not imported statically, because apps install it only if they need it: it loads WebAssembly. */
+/** Imported on demand, because this optional package loads WebAssembly and apps install it only if they need it. */
 const EXPORTER: string = '@sojourn/automerge'
 
 export abstract class FormerNames {

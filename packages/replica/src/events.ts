@@ -1,4 +1,4 @@
-/** The events of a replica. */
+/** The events that a replica emits to listeners in its process. Durable events for sinks are in `outbox/`. */
 import { EventEmitter } from 'node:events'
 import {
   type Clock,
@@ -13,13 +13,13 @@ import {
 import type { LinkChange } from './peering/link-history.js'
 
 export interface SessionEvent {
-  /** See `sessionKey`. Events contain no ids, because ids are secrets. */
+  /** The session's handle (see `sessionKey`). Events contain no ids, because ids are secrets. */
   readonly key: SessionKey
-  /** `'local'`, or the region that sent it. */
+  /** `'local'`, or the region that sent the write. */
   readonly origin: string
 }
 
-/** A problem that the replica tolerates. No acknowledged data is lost by it. */
+/** A problem that the replica tolerates without losing acknowledged data. */
 export interface Fault {
   readonly code: ErrorCode
   readonly message: string
@@ -30,9 +30,9 @@ export interface ReplicaEvents {
   created: [SessionEvent]
   /** A user logged in, or logged in again. */
   elevated: [SessionEvent]
-  /** The session has a new secret; the old one may work for a grace. */
+  /** The session has a new secret. The old one may still work during a grace period. */
   rotated: [SessionEvent]
-  /** A superseded secret was used after its grace: the user has an old id, or somebody has stolen one. */
+  /** A superseded secret was used after its grace period: either the user has an old id, or somebody stole one. */
   reused: [SessionEvent]
   /** The data changed. Renewals do not emit this event. */
   updated: [SessionEvent]
@@ -43,15 +43,15 @@ export interface ReplicaEvents {
   conflict: [SessionEvent & Conflict]
   ended: [SessionEvent & { readonly reason: EndReason }]
   /**
-   * A deadline passed. If a renewal is still on its way from another region, the session can return; then it emits
+   * A deadline passed. If a renewal from another region is still in flight, the session can come back, and then emits
    * `updated`.
    */
   expired: [SessionEvent & { readonly cause: 'idle' | 'absolute' }]
-  /** The sessions of some commits, including renewals. For callers that cache sessions. */
+  /** The keys of sessions that were just committed, including renewals. Caches use it for invalidation. */
   committed: [readonly SessionKey[]]
   /**
-   * The sessions of commits that the disk refused. Earlier reads may have returned data that was never written. For
-   * callers that cache sessions.
+   * The keys of sessions whose commits the disk refused. Caches must drop them, because they may hold data that was
+   * never written.
    */
   refused: [readonly SessionKey[]]
   /**
@@ -88,7 +88,7 @@ const checkListener = (name: unknown, listener: unknown): void => {
   checkOption(listener, 'listener', FUNCTION_RULE)
 }
 
-/** Typed events that protect the replica from its listeners: their errors are thrown on a later turn. */
+/** A typed emitter that protects the replica from its listeners: their errors are rethrown on a later tick. */
 export class Events {
   readonly #emitter = new EventEmitter<ReplicaEvents>()
   readonly #clock: Clock

@@ -1,4 +1,4 @@
-/** Describes a session to operators, also after it has ended or expired. */
+/** Describes a session for operators (the CLI and the console), even after it has ended or expired. */
 import {
   childOf,
   dataToJson,
@@ -13,7 +13,7 @@ import type { Runtime } from './runtime.js'
 
 const endedBy = ({ reason, stamp }: End) => ({ state: 'ended', cause: reason, endedAt: stamp.time }) as const
 
-/** The values at the keys of a pointer, each with its own pointer, because `*` stands for any key. */
+/** Returns the values that a pointer matches, each with its own pointer. `*` matches any key. */
 const fieldsAt = (value: unknown, [key, ...rest]: readonly string[], at = ''): [string, unknown][] => {
   if (key === undefined) return [[at, value]]
   const fields = typeof value === 'object' && value !== null ? Object.entries(value) : []
@@ -25,7 +25,7 @@ const fieldsAt = (value: unknown, [key, ...rest]: readonly string[], at = ''): [
 const valuesAt = (data: object, pointers: readonly string[]) =>
   Object.fromEntries(pointers.flatMap((pointer) => fieldsAt(data, keysOf(pointer))))
 
-/** Does not renew the session. @param pointers the fields to include if it is live */
+/** Describes a session without renewing it. @param pointers the fields to include if it is live */
 export const inspectSession = async (
   { store, logins, subjects, settings }: Runtime,
   key: SessionKey,

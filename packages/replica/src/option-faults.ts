@@ -1,4 +1,7 @@
-/** Checks between the options of a replica. Servers use them too, and add the source of each value. */
+/**
+ * Validates the options of a replica against each other. Servers use the same checks, and add where each value came
+ * from.
+ */
 import { type Limits, limitsFault, type OptionFault } from '@sojourn/core/internal'
 
 interface Timeouts {
@@ -15,7 +18,10 @@ interface Settings {
   readonly limits: Limits
 }
 
-/** @param unsecured the option that needs links, if there is no secret */
+/**
+ * Returns the inconsistencies between options.
+ * @param unsecured the option that needs links, if no secret is set
+ */
 export const optionFaults = (settings: Settings, unsecured: string | undefined): OptionFault[] => {
   const { region, peers, session, consistency, links, limits } = settings
   const { idleTimeout, maxLifetime } = session
@@ -37,7 +43,7 @@ export const optionFaults = (settings: Settings, unsecured: string | undefined):
   return sizes === undefined ? faults : [...faults, sizes]
 }
 
-/** Lowers the default idle timeout to a shorter lifetime. An explicit idle timeout that is too long is an error. */
+/** Lowers the default idle timeout to a shorter `maxLifetime`. An explicit one is left for `optionFaults` to reject. */
 export const withinLifetime = <T extends Timeouts>(session: T, isIdleTimeoutGiven: boolean): T =>
   isIdleTimeoutGiven || session.idleTimeout <= session.maxLifetime
     ? session

@@ -1,4 +1,7 @@
-/** The options of a replica. Servers build their settings from them, without loading a replica. */
+/**
+ * The table of a replica's options, with their rules, defaults and documentation. It is a separate entry point, so that
+ * servers can build their settings from it without loading the replica.
+ */
 import {
   type Clock,
   checkOption,
@@ -37,7 +40,7 @@ export { optionFaults, withinLifetime } from './option-faults.js'
 export { ARCHIVE_TABLE, EVENT_OPTIONS } from './outbox/option-table.js'
 export { FILE_RULE, LINK_TLS_OPTIONS, linkTlsFaults, TLS_OPTIONS, tlsFaults } from './tls-options.js'
 
-/** The shared secret of all regions. */
+/** The minimum length of the secret that all regions share. */
 export const MIN_SECRET_CHARS = 16
 const MAX_SHOWN_NAME_CHARS = 64
 
@@ -51,7 +54,7 @@ const SECRET_RULE = secretOption(
 )
 const REGION = textRule(REGION_NAMES, isRegionName)
 
-/** The rule for region names with addresses. `null` is valid if the address rule accepts it. */
+/** Creates the rule for a map from region names to addresses. `null` is valid if `address` accepts it. */
 export const addressesRule = <A extends Addresses>(
   address: OptionRule,
   words: Pick<OptionRule, 'allowed' | 'allowedText' | 'type'>,

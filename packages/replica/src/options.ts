@@ -1,4 +1,7 @@
-/** Turns the options of a replica into checked settings. */
+/**
+ * Validates the options that an app passes to `openReplica`, and resolves them to the settings that the replica uses.
+ * It also validates the arguments of calls against those settings.
+ */
 import {
   checkOption,
   type Duration,
@@ -37,14 +40,15 @@ export type { EventOptions, Ports, ReplicaOptions } from './options.generated.js
 
 type Given = GivenOf<typeof REPLICA_OPTIONS>
 
-/** Validated and complete, with durations in milliseconds. */
+/** The validated options with all defaults, and with durations in milliseconds. */
 export type ReplicaSettings = Readonly<ReturnType<typeof resolveOptions>>
 
 const read = settingsReader(REPLICA_OPTIONS, 'openReplica')
 
-const HOSTLESS = 'tls.bindRegion gives no valid host name for it. Use lower-case letters, digits and hyphens'
+const NO_HOST_NAME = 'tls.bindRegion gives no valid host name for it. Use lower-case letters, digits and hyphens'
 
 /**
+ * Validates the arguments of `addPeer`.
  * @example checkPeer(settings, 'us', 'wss://us.example.net:7400')
  * @throws INVALID_OPTION if the region cannot be added with this name and address
  */
@@ -57,10 +61,11 @@ export const checkPeer = (
   if (region === settings.region) refuseOption(`peers.${region}`, 'a region is not its own peer')
   if (settings.secret === '') refuseOption('secret', `links need a secret of at least ${MIN_SECRET_CHARS} characters`)
   const hostOf = settings.certificates?.transport.hostOf
-  if (hostOf && hostOf(region) === undefined) refuseOption(`peers.${region}`, HOSTLESS)
+  if (hostOf && hostOf(region) === undefined) refuseOption(`peers.${region}`, NO_HOST_NAME)
 }
 
 /**
+ * Checks that a peer can be removed.
  * @example checkRemoval({ members: 3, read: 'local', write: 2 })
  * @throws INVALID_OPTION if the default levels need more regions than would remain
  */
@@ -70,6 +75,7 @@ export const checkRemoval = ({ members, read, write }: Pick<ReplicaSettings, 'me
 }
 
 /**
+ * Validates the arguments of `rekey`.
  * @example checkRekey(true, { keys, active: '2026-12' })
  * @throws INVALID_OPTION if the store is not encrypted, or the key ring is invalid
  */
@@ -82,12 +88,15 @@ export const checkRekey = (isEncrypted: boolean, encryption: unknown): void => {
     )
 }
 
-/** The lifetime that a call requests, milliseconds. @throws INVALID_OPTION if it exceeds the store's maximum */
+/**
+ * Returns the lifetime that a call requests, in milliseconds.
+ * @throws INVALID_OPTION if it exceeds the store's maximum
+ */
 export const lifetimeOf = (
   { maxLifetimeMs }: Pick<ReplicaSettings, 'maxLifetimeMs'>,
-  asked: Duration | undefined,
+  requested: Duration | undefined,
 ): number => {
-  const lifetimeMs = optionalDuration(asked, 'maxLifetime') ?? maxLifetimeMs
+  const lifetimeMs = optionalDuration(requested, 'maxLifetime') ?? maxLifetimeMs
   if (lifetimeMs <= maxLifetimeMs) return lifetimeMs
   return refuseOption(
     'maxLifetime',
@@ -96,15 +105,15 @@ export const lifetimeOf = (
 }
 
 /**
- * The time that a call waits for other regions, milliseconds. @throws INVALID_OPTION for more than
- * `limits.maxTimeoutMs`
+ * Returns how long a call waits for other regions, in milliseconds.
+ * @throws INVALID_OPTION if it exceeds `limits.maxTimeoutMs`
  */
 export const callTimeout = (
   { timeoutMs, limits }: Pick<ReplicaSettings, 'timeoutMs' | 'limits'>,
-  asked: Duration | undefined,
+  requested: Duration | undefined,
 ): number => {
-  if (asked === undefined) return timeoutMs
-  const ms = parseDuration(asked, 'timeout')
+  if (requested === undefined) return timeoutMs
+  const ms = parseDuration(requested, 'timeout')
   const { maxTimeoutMs } = limits
   return ms <= maxTimeoutMs
     ? ms
@@ -113,7 +122,7 @@ export const callTimeout = (
 
 type Tls = NonNullable<ReturnType<typeof read>['tls']>
 
-/** The certificates of links, and the interval of checking their files. */
+/** The TLS certificates of links, and how often their files are checked for changes. */
 export interface Certificates {
   readonly files: TlsFiles
   readonly reloadIntervalMs: number
@@ -133,7 +142,7 @@ export const certificatesOf = (tls: Tls, region: string, peers: Iterable<string>
   return { files, reloadIntervalMs: reloadInterval, transport: { tls: files, hostOf } }
 }
 
-/** The option that needs links, if any. */
+/** Returns the name of an option that requires links, if one is set. */
 const linkedBy = (listen: object | undefined, { size }: ReadonlyMap<string, unknown>): string | undefined =>
   listen ? 'listen' : size > 0 ? 'peers' : undefined
 
@@ -145,15 +154,15 @@ const linkSettings = (links: ReturnType<typeof read>['links']) => ({
   protocolOffer: protocolOfferOf(LINK_DIALECT, links.maxVersion),
 })
 
-/** The place of a replica in a region of shards. */
+/** The role of a replica that runs one shard of a region, and its hooks into that region. */
 export interface ShardRole extends LinkShard {
-  /** Creates the id of a session of the shard. */
+  /** Creates an id whose session belongs to this shard. */
   readonly newId: (random: Random) => string
-  /** Returns false if another process may have taken the shard over. Then peers get no answers, and links close. */
+  /** Returns false if another process may have taken over the shard. The replica then stops answering peers. */
   readonly isOwner: () => boolean
   /** True if the other shards of the process reach no peer, so that calls need not wait for a first link. */
   readonly isCutOff?: boolean
-  /** Resolves when no other process shows a state from before the commits so far; undefined if that is now. */
+  /** Resolves when no other process caches a state older than the commits so far. Undefined if none does. */
   readonly copiesEnded?: () => Promise<unknown> | undefined
   /** The sink of the option `archive`, which the shards of a process share. */
   readonly archive?: EventSink | undefined
@@ -164,11 +173,14 @@ export interface ShardRole extends LinkShard {
 
 const WHOLE_REGION: ShardRole = { ...ONLY_SHARD, newId: newSessionId, isOwner: () => true }
 
-/** Journals never get so long, so positions of events from before a move stand out. They have 15 digits. */
-const ENTRIES_A_MOVE = 1e12
+/**
+ * Each move adds this offset to the entry numbers in event positions. No journal gets this long, so positions from
+ * before a move can be recognized. With at most `MAX_OFFSETS` offsets, a number has 15 digits.
+ */
+const ENTRIES_PER_MOVE = 1e12
 const MAX_OFFSETS = 1_000
 
-/** @throws INVALID_OPTION, which names the option */
+/** Validates the options, and fills in the defaults. @throws INVALID_OPTION, which names the option */
 export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
   const { shard, shards, newId, isOwner, isCutOff, copiesEnded, formatHost, host, move } = role
   const settings = read(given)
@@ -187,10 +199,10 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
     region,
     shard,
     events: eventSettings(settings, role.archive, shards),
-    entryOffset: ((move?.moves ?? 0) % MAX_OFFSETS) * ENTRIES_A_MOVE,
+    entryOffset: ((move?.moves ?? 0) % MAX_OFFSETS) * ENTRIES_PER_MOVE,
     location: others.location,
     listen,
-    /** A live map: regions can be added and removed. */
+    /** A mutable map, because regions can be added and removed at run time. */
     peers,
     /** The number of regions, including this one. */
     get members() {
@@ -210,7 +222,7 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
     newId: () => newId(random),
     maxPerSubject: session.maxPerSubject,
     atLimit: session.atLimit,
-    /** Undefined without subjects. */
+    /** Undefined if this replica cannot handle subjects. */
     subjectKey: host?.visit?.knowsSubjects === false ? undefined : (others.subjectKey ?? secret),
     reuse: others.reuse,
     read: consistency.read,

@@ -1,34 +1,38 @@
-/** Decides if a region's wall clock can be trusted, from its monotonic clock and the clocks of its peers. */
+/**
+ * Decides whether a region can trust its wall clock, by comparing it with its monotonic clock and the clocks of its
+ * peers. This is the pure decision; `TrustedClock` keeps the state.
+ */
 
 /**
- * All values are differences from the own monotonic clock, in milliseconds. They stay constant while time passes, so
- * readings of different times can be compared.
+ * The input of the decision. Each clock is given as its offset from our monotonic clock, in milliseconds. Offsets stay
+ * constant as time passes, so readings taken at different times can be compared.
  */
 export interface ClockView {
   /** The current offset of the wall clock. */
   readonly offset: number
   /** The offset when the clock was last trusted. If it differs now, the clock has jumped. */
   readonly trusted: number
-  /** True if peers confirmed it then. */
+  /** True if peers confirmed the `trusted` offset. */
   readonly wasVerified: boolean
-  /** The offsets of peers that were heard recently. */
+  /** The offsets of the peers that reported their clocks recently. */
   readonly peers: readonly number[]
   /** The tolerated difference between clocks. */
   readonly maxSkewMs: number
 }
 
-/** The limits for the offset of an untrusted clock. */
+/** The range to which the offset of an untrusted clock is clamped. */
 export interface ClockSkew {
   readonly min: number
   readonly max: number
 }
 
 /**
- * Returns undefined if the clock can be trusted.
+ * Returns undefined if the clock can be trusted, and otherwise the range of plausible offsets.
  *
- * A clock is untrusted if it disagrees with most peers. With a single peer, the one that jumped is wrong. A replica
- * that has just started, and has never agreed with anybody, accepts no later time than that peer. Without peers, a
- * clock that jumped stays untrusted until one is heard.
+ * - With several peers, the clock is untrusted if it disagrees with most of them.
+ * - With one peer, the clock that jumped is wrong. If ours never agreed with any peer, it may not run ahead of that
+ *   peer.
+ * - With no peer, a clock that jumped is untrusted.
  */
 export const clockSkewOf = ({ offset, trusted, wasVerified, peers, maxSkewMs }: ClockView): ClockSkew | undefined => {
   const isNear = (other: number, to = offset) => Math.abs(other - to) <= maxSkewMs

@@ -1,4 +1,10 @@
-/** Finds and repairs differences between regions by comparing sums over ranges of keys. */
+/**
+ * Anti-entropy: finds and repairs records that differ between two regions, whatever the cause (ADR 14).
+ *
+ * Every heartbeat carries a sum over the versions of all records. If the sums differ, the regions exchange sums over
+ * ranges of keys, descend into the ranges that differ, list the versions in the smallest ones, and exchange the records
+ * that still differ after a short delay. A background scrub also reads all records to find corrupt ones.
+ */
 import { createHash } from 'node:crypto'
 import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
 import { dueAt, recordVersion, SojournError, sleep } from '@sojourn/core/internal'
@@ -7,31 +13,27 @@ import { DIGEST_SLICES, type Digest, type Records, type Versions, type Want } fr
 import type { Peer } from '../peering/handshake.js'
 import { scanRecords } from '../record-scan.js'
 
-/**
- * A comparison descends from each differing range into the eight below it. Larger steps would send more sums, and
- * longer lists at the end.
- */
+/** Each step splits a differing range into eight. Larger steps would send more sums, and longer lists at the end. */
 const STEP_BITS = 3
-/** The smallest ranges, in bits. */
+/** The length of the key prefix of the smallest ranges, in bits. */
 const MAX_BITS = RANGE_BITS + 3 * STEP_BITS
-/** Ranges with so few records are listed at once. */
+/** A range with at most this many records is listed instead of split further. */
 const FEW_RECORDS = 8
 /**
- * The limit of ranges or records in a message. Each message has one answer; anything left out still differs in the next
- * comparison.
+ * The maximum number of ranges or records in a message. The next comparison finds any differences that were left out.
  */
 const MAX_PARTS = 2_048
-/** The approximate size of a range with its sums, and more than a key with its version needs. */
+/** The approximate size of a range with its sums. A key with its version is smaller. */
 const PART_BYTES = 40
-/** Each slice of records is read once in this many intervals, to find corruption before the record is needed. */
-const INTERVALS_A_SLICE = 5
-/** Differing records are checked again after this time, because most are on their way. */
+/** The scrub reads one slice of the records per this many intervals, to find corruption before a record is needed. */
+const INTERVALS_PER_SLICE = 5
+/** Differing records are checked again after this delay, because most are merely in flight. */
 const RECHECK_MS = 500
-/** A record that is due within this time may already be due on the other side. */
+/** A record that is due for its purge within this time may already be due at the peer. */
 const DUE_SOON_MS = 5_000
 /** The longest pause between repairs of one record. */
 const MAX_PAUSE_MS = 60_000
-/** The limit of remembered repairs for each peer. */
+/** The maximum number of repairs that are remembered for each peer. */
 const MAX_REPAIRS = 4_096
 
 export interface DigestsOptions {
@@ -41,7 +43,7 @@ export interface DigestsOptions {
   readonly intervalMs: number
   readonly targetFrameBytes: number
   readonly region: string
-  /** The sequence through which a peer holds our feed; undefined without a link. */
+  /** Returns the sequence through which a peer has acknowledged our feed, or undefined if it is not linked. */
   readonly heldBy: (peer: Peer) => number | undefined
   /** Sends our records of these keys, and requests those of the peer. */
   readonly repair: (keys: readonly SessionKey[]) => AsyncIterable<Want | Records>
@@ -53,28 +55,28 @@ type KeyVersion = { readonly key: SessionKey; readonly version: string }
 /** The state of the comparison with one peer. */
 interface Comparison {
   /**
-   * Ranges that differed the last time. Commits are always on their way, so only ranges that differ twice are examined.
+   * The ranges that differed in the previous comparison. Some commits are always in flight, so a range is examined only
+   * if it differs twice.
    */
   suspects: ReadonlySet<number>
   /** The time on the monotonic clock when sums were last sent. */
   sentAt: number
   /**
-   * Repaired keys that may differ again, for example because one side refuses the record. The pause doubles with each
-   * repair.
+   * Recent repairs. A key may keep differing, for example if one side refuses its record, so the pause between its
+   * repairs doubles each time.
    */
   readonly repairs: Map<SessionKey, { readonly at: number; readonly pauseMs: number }>
 }
 
-/** Finds differences of any cause within seconds (ADR 14). */
+/** Runs the comparisons with all peers, and the background scrub. */
 export class Digests {
   readonly #options: DigestsOptions
   readonly #comparisons = new WeakMap<Peer, Comparison>()
   #slice = 0
   /**
-   * Counts incomplete messages. Each starts at another place, so that records that cannot be repaired do not block
-   * others.
+   * Counts truncated messages. Each starts at a different offset, so that unrepairable records cannot starve others.
    */
-  #shortened = 0
+  #truncations = 0
   #timer: Timer | undefined
   #closed = false
 
@@ -84,7 +86,7 @@ export class Digests {
 
   start(): void {
     if (this.#closed) return
-    this.#timer = this.#options.clock.after(INTERVALS_A_SLICE * this.#options.intervalMs, () => {
+    this.#timer = this.#options.clock.after(INTERVALS_PER_SLICE * this.#options.intervalMs, () => {
       const slice = this.#slice
       this.#slice = (slice + 1) % DIGEST_SLICES
       this.#scrub(slice)
@@ -93,10 +95,10 @@ export class Digests {
     })
   }
 
-  /** Reads a slice, so that corrupt records are found and requested. */
+  /** Reads a slice of the records, which makes the store report any corrupt ones. */
   async #scrub(slice: number): Promise<void> {
     for await (const _ of scanRecords({ ...this.#options, isOver: () => this.#closed }, slice)) {
-      // Reading is enough.
+      // Reading a record verifies its checksum.
     }
   }
 
@@ -116,8 +118,8 @@ export class Digests {
   }
 
   /**
-   * Handles the sum of a peer in step. Of the two regions, the one whose name sorts first starts the comparison.
-   * Returns the first message.
+   * Handles the sum in the heartbeat of a peer that has caught up. Returns the first message of a comparison if one is
+   * due. Only the region whose name sorts first starts comparisons.
    */
   heard(peer: Peer, sum: string): Digest | undefined {
     const { region, clock, intervalMs } = this.#options
@@ -133,7 +135,10 @@ export class Digests {
     for (let slice = 0; slice < DIGEST_SLICES && !this.#closed; slice++) await this.#scrub(slice)
   }
 
-  /** The sums over all ranges. @param isSure compares differences at once */
+  /**
+   * Returns the sums of all top-level ranges.
+   * @param isSure makes the peer examine differences at once, without waiting to see them twice
+   */
   all(isSure: boolean): Digest {
     const sums = bytesOf(this.#options.store.index.rangeSums)
     return { type: 'digest', bits: RANGE_BITS, above: 0, ranges: [], sums, isSure }
@@ -165,31 +170,31 @@ export class Digests {
   #descend(ranges: readonly number[], bits: number): Digest | Versions | undefined {
     const { store } = this.#options
     if (ranges.length === 0) return undefined
-    const some = this.#shorten(ranges)
+    const some = this.#truncate(ranges)
     if (bits >= MAX_BITS || store.index.size / 2 ** bits <= FEW_RECORDS) return this.#list(some, bits)
     const below = bits + STEP_BITS
     const sums = bytesOf(store.index.sumsBelow(some, bits, below))
     return { type: 'digest', bits: below, above: bits, ranges: some, sums, isSure: true }
   }
 
-  /** The limit of ranges or records in a message. */
-  get #most(): number {
+  /** The maximum number of ranges or records in a message. */
+  get #maxParts(): number {
     return Math.max(1, Math.min(MAX_PARTS, Math.floor(this.#options.targetFrameBytes / PART_BYTES)))
   }
 
-  #shorten(ranges: readonly number[]): readonly number[] {
-    const most = this.#most
+  #truncate(ranges: readonly number[]): readonly number[] {
+    const most = this.#maxParts
     if (ranges.length <= most) return ranges
-    const start = (this.#shortened++ * most) % ranges.length
+    const start = (this.#truncations++ * most) % ranges.length
     return [...ranges.slice(start), ...ranges.slice(0, start)].slice(0, most)
   }
 
-  /** Lists our records in complete ranges, as many as fit. */
+  /** Lists the versions of our records for as many whole ranges as fit into a message. */
   #list(ranges: readonly number[], bits: number): Versions {
     const byRange = new Map<number, KeyVersion[]>(ranges.map((range) => [range, []]))
     for (const { key, high, low } of this.#options.store.index.versionsIn(new Set(ranges), bits))
       byRange.get(rangeOf(key, bits))!.push({ key, version: hashOf(high, low) })
-    const most = this.#most
+    const most = this.#maxParts
     const listed: { ranges: number[]; versions: KeyVersion[] } = { ranges: [], versions: [] }
     for (const [range, versions] of byRange) {
       if (listed.versions.length >= most) break
@@ -200,7 +205,7 @@ export class Digests {
   }
 
   /**
-   * Compares a peer's list of records with ours, and exchanges records that still differ after a moment.
+   * Compares a peer's list of versions with ours, and exchanges the records that still differ after a delay.
    * @throws FRAME_INVALID
    */
   async compared(peer: Peer, { bits, ranges, versions }: Versions): Promise<AsyncIterable<Want | Records> | undefined> {
@@ -220,7 +225,7 @@ export class Digests {
     const later = this.#versionsOf(ranges, bits)
     const wrong: SessionKey[] = []
     for (const key of differing) {
-      if (later.get(key) !== ours.get(key) || (await this.#differsForNow(key, held, heldLater))) continue
+      if (later.get(key) !== ours.get(key) || (await this.#isTransient(key, held, heldLater))) continue
       if (this.#mayRepair(peer, key)) wrong.push(key)
     }
     return wrong.length > 0 ? repair(wrong) : undefined
@@ -231,10 +236,8 @@ export class Digests {
     return new Map(versions.map(({ key, high, low }) => [key, hashOf(high, low)]))
   }
 
-  /**
-   * True if an unchanged record differed only because the peer had yet to receive it, or because one clock is ahead.
-   */
-  async #differsForNow(key: SessionKey, held: number, heldLater: number): Promise<boolean> {
+  /** Returns true if a record differed only because it was in flight, or because it is about to be purged. */
+  async #isTransient(key: SessionKey, held: number, heldLater: number): Promise<boolean> {
     const { store, clock } = this.#options
     if (store.index.isDue(key)) return true
     const reading = await store.journaled(key)
@@ -249,7 +252,7 @@ export class Digests {
     const last = repairs.get(key)
     if (last && now < last.at + last.pauseMs) return false
     const pauseMs = Math.min(2 * (last?.pauseMs ?? this.#options.intervalMs), MAX_PAUSE_MS)
-    // Moved to the end, so that the oldest repair is the first entry.
+    // Reinsert the key, so that the map stays ordered from oldest to newest repair.
     repairs.delete(key)
     repairs.set(key, { at: now, pauseMs })
     for (const oldest of repairs.keys()) {
@@ -260,7 +263,7 @@ export class Digests {
   }
 
   /**
-   * Lists the versions in a slice, for external comparisons of regions.
+   * Lists the versions in a slice, for tools that compare regions.
    * @param asOf excludes records that are due by this time, because one side may have purged them already
    */
   async versions(slice: number, asOf: number): Promise<KeyVersion[]> {

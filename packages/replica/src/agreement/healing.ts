@@ -1,13 +1,16 @@
-/** Requests corrupt records from peers until one has supplied them, and then from all, which may have more (ADR 45). */
+/**
+ * Recovers corrupt records from peers (ADR 45). A corrupt record is requested until any peer supplies a copy. That copy
+ * may be stale, so the record stays *unverified*, and counts for no quorum, until all peers have been asked for it.
+ */
 import { type Clock, type SessionKey, Task } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Want } from '@sojourn/wire'
 
-/** The limit of keys in one request. Further corrupt records are repaired by comparing digests. */
-const HEALED_AT_A_TIME = 1_024
+/** The maximum number of keys in one request. Digest comparisons repair any further corrupt records. */
+const MAX_KEYS_PER_REQUEST = 1_024
 
-/** Records in doubt for which the peers are asked at the same time, and the pause until the next attempt. */
-const CONFIRMED_AT_A_TIME = 64
+/** The number of unverified records that are confirmed concurrently, and the pause between rounds. */
+const MAX_CONCURRENT_CONFIRMS = 64
 const CONFIRM_MS = 1_000
 
 /** The part of a link that is needed here. */
@@ -23,7 +26,7 @@ export interface HealingOptions {
   readonly found: (key: SessionKey) => void
   readonly unverified: RecordStore['unverified']
   readonly peers: ReadonlyMap<string, unknown>
-  /** Asks all peers for a record, which ends the doubt if they answer. */
+  /** Asks all peers for a record, which verifies it if they all respond. */
   readonly confirm: (key: SessionKey) => Promise<unknown>
 }
 
@@ -31,7 +34,7 @@ export class Healing {
   readonly #options: HealingOptions
   /** Corrupt keys that no peer has supplied yet. Each is requested once per link, not at every read. */
   readonly #corrupt = new Set<SessionKey>()
-  /** Keys found in this turn, which are requested together. */
+  /** The keys found in this tick, which are requested together. */
   #found: SessionKey[] = []
   readonly #confirming: Task
 
@@ -54,7 +57,7 @@ export class Healing {
     })
   }
 
-  /** Asks the peers for the records in doubt, until there are none. */
+  /** Schedules rounds of confirmation until no record is unverified. */
   confirmLater(): void {
     const task = this.#confirming
     if (task.timer || task.isBusy || this.#options.unverified.size === 0) return
@@ -64,11 +67,11 @@ export class Healing {
   async #confirm(): Promise<void> {
     const { unverified, peers, links, confirm } = this.#options
     if (peers.size === 0) for (const key of unverified.keys()) unverified.remove(key)
-    const isLinkedWithAll = () => [...links()].length >= peers.size
-    const keys = isLinkedWithAll() ? [...unverified.keys()] : []
-    // A question that is refused, for example by an overload, is asked again in the next round.
-    while (keys.length > 0 && !this.#confirming.isClosed && isLinkedWithAll())
-      await Promise.allSettled(keys.splice(-CONFIRMED_AT_A_TIME).map(confirm))
+    const isFullyLinked = () => [...links()].length >= peers.size
+    const keys = isFullyLinked() ? [...unverified.keys()] : []
+    // A request that fails, for example with OVERLOADED, is retried in the next round.
+    while (keys.length > 0 && !this.#confirming.isClosed && isFullyLinked())
+      await Promise.allSettled(keys.splice(-MAX_CONCURRENT_CONFIRMS).map(confirm))
   }
 
   /** Requests all missing records over a new link. */
@@ -88,11 +91,14 @@ export class Healing {
 }
 
 const ask = (links: Iterable<HealingLink>, keys: Iterable<SessionKey>): void => {
-  const some = [...keys].slice(0, HEALED_AT_A_TIME)
+  const some = [...keys].slice(0, MAX_KEYS_PER_REQUEST)
   if (some.length > 0) for (const link of links) if (link.hasCapacity) link.send({ type: 'want', keys: some })
 }
 
-/** Describes the lost parts of a store, one per sentence. `isAlone`: there are no other regions. */
+/**
+ * Returns a message for each part of the store that recovery found lost, with the remedy.
+ * @param isAlone true if the region has no peers
+ */
 export const lossesOf = (
   { recovered, counts }: Pick<RecordStore, 'recovered' | 'counts'>,
   isAlone: boolean,

@@ -1,4 +1,7 @@
-/** Asks other regions for one session: for quorum reads, for healing, and before ending an unknown session. */
+/**
+ * Asks other regions for their copy of one record, merges the responses, and counts them toward a quorum. Quorum reads,
+ * healing, and the logout of a session that is unknown here all use it.
+ */
 import type { Clock, SessionKey, Tally, Timer } from '@sojourn/core/internal'
 import { answer, fail, SojournError, startTally, verdict } from '@sojourn/core/internal'
 import type { Journaled, RecordStore } from '@sojourn/store'
@@ -6,21 +9,21 @@ import type { Ask, Records, Tell } from '@sojourn/wire'
 import type { Peer } from '../peering/handshake.js'
 import { type RecordRepair, versionOf } from './record-repair.js'
 
-/** How an answer counts, by the state of the peer's record. One in doubt counts later, or never. */
+/** How a response changes the tally, by the state of the peer's record. An unverified record is counted later. */
 const COUNTS = { sure: answer, unsure: (tally: Tally) => tally, unreadable: fail }
 
 interface Question {
   readonly key: SessionKey
-  /** The version held here when the question was sent. */
+  /** The local version of the record when the question was sent. */
   readonly version: string | undefined
-  /** Set if the record here is in doubt. */
+  /** Set if the local record is unverified. It identifies the corruption that this question can clear. */
   readonly finding: number | undefined
   tally: Tally
-  /** Peers whose answer was applied. */
-  readonly heard: Map<string, keyof typeof COUNTS>
+  /** The peers whose response was applied, with the state of their record. */
+  readonly responses: Map<string, keyof typeof COUNTS>
   /** Peers that have not answered. */
   readonly silent: Set<Peer>
-  /** Answers whose records are not on the disk yet. */
+  /** The number of responses whose records are not in the journal yet. */
   taking: number
   readonly timer: Timer
   /** The caller for whom the question is asked, if known. */
@@ -33,7 +36,7 @@ export interface QuorumReadsOptions {
   readonly region: string
   readonly peers: ReadonlyMap<string, string | null>
   readonly maxPending: number
-  /** The peer that is linked for a region, if any. */
+  /** Returns the linked peer of a region, if any. */
   readonly linkTo: (region: string) => Peer | undefined
   readonly ask: (peer: Peer, ask: Ask) => void
   /** Applies answers; resolves when their records are in the journal. */
@@ -43,7 +46,7 @@ export interface QuorumReadsOptions {
 
 export class QuorumReads {
   readonly #options: QuorumReadsOptions
-  readonly #asked = new Map<number, Question>()
+  readonly #questions = new Map<number, Question>()
   #lastRequest = 0
 
   constructor(options: QuorumReadsOptions) {
@@ -51,13 +54,13 @@ export class QuorumReads {
   }
 
   get pending(): number {
-    return this.#asked.size
+    return this.#questions.size
   }
 
   /**
-   * Asks every linked region. Resolves when enough regions, including this one, have answered and their records are on
-   * the disk here, when that has become impossible, or after `timeoutMs`. The tally has the verdict.
-   * A record in doubt counts only when all regions have answered, because then none has more.
+   * Asks the linked regions for a record. Resolves with the tally when enough regions, including this one, have
+   * responded and their records are stored here, when the quorum has become impossible, or after `timeoutMs`. An
+   * unverified record counts only once all regions have responded, because only then can none have a newer copy.
    * @param level the number of regions; `linked` for all that can be asked; or the only peer to ask
    * @throws OVERLOADED
    */
@@ -74,40 +77,43 @@ export class QuorumReads {
     caller: object | undefined,
   ): Promise<Tally> {
     const { clock, region, peers, linkTo, maxPending, unverified } = this.#options
-    if (this.#asked.size >= maxPending)
+    if (this.#questions.size >= maxPending)
       throw new SojournError('OVERLOADED', `${maxPending} reads wait for other regions (limits.maxPendingQuorums)`, {
         limit: maxPending,
       })
     const silent = new Set<Peer>()
-    const away: string[] = []
+    const unlinked: string[] = []
     for (const peer of peers.keys()) {
       const linked = linkTo(peer)
       if (linked && (typeof level !== 'object' || level.region === peer)) silent.add(linked)
-      else away.push(peer)
+      else unlinked.push(peer)
     }
     const isCorrupt = held.state === 'corrupt'
     const need = typeof level === 'number' ? level : silent.size + (isCorrupt ? 0 : 1)
     const finding = unverified.findingOf(key)
     const own = startTally(need, peers.size + 1, region, isCorrupt)
     const isUnsure = finding !== undefined && typeof level === 'number'
-    const tally = away.reduce(fail, isUnsure ? { ...own, answered: [], failed: away.length > 0 ? [region] : [] } : own)
+    const tally = unlinked.reduce(
+      fail,
+      isUnsure ? { ...own, answered: [], failed: unlinked.length > 0 ? [region] : [] } : own,
+    )
     if (verdict(tally) !== 'open') return Promise.resolve(tally)
     const request = ++this.#lastRequest
     return new Promise((resolve) => {
       const timer = clock.after(timeoutMs, () => {
-        this.#asked.delete(request)
+        this.#questions.delete(request)
         resolve(question.tally)
       })
       timer.hold()
-      const settle = (verdictOf: Tally) => {
+      const settle = (result: Tally) => {
         timer.release()
-        resolve(verdictOf)
+        resolve(result)
       }
       const question: Question = {
         ...{ key, version: versionOf(held), finding, tally, silent, taking: 0 },
-        ...{ heard: new Map(), timer, caller, settle },
+        ...{ responses: new Map(), timer, caller, settle },
       }
-      this.#asked.set(request, question)
+      this.#questions.set(request, question)
       for (const asked of silent) this.#ask(asked, request, question)
     })
   }
@@ -116,9 +122,9 @@ export class QuorumReads {
     this.#options.ask(peer, { type: 'ask', request, key, version })
   }
 
-  /** Repeats unanswered questions over the connection that replaced another. */
+  /** Resends the unanswered questions when a peer's connection is replaced. */
   replaced(old: Peer, peer: Peer): void {
-    for (const [request, question] of this.#asked)
+    for (const [request, question] of this.#questions)
       if (question.silent.delete(old)) {
         question.silent.add(peer)
         this.#ask(peer, request, question)
@@ -126,11 +132,11 @@ export class QuorumReads {
   }
 
   /**
-   * Handles an answer. Late ones are applied too, because they may show that a region lags. Resolves with the records
-   * that the peer lacks when its own are in the journal.
+   * Handles a response. Late responses are applied too, because they may reveal that a region lags. Once the peer's
+   * record is in the journal, resolves with our record if the peer needs it.
    */
   async answered(peer: Peer, reply: Tell): Promise<Records | undefined> {
-    const question = this.#asked.get(reply.request)
+    const question = this.#questions.get(reply.request)
     if (!question?.silent.delete(peer)) return undefined
     const { region } = peer
     if (this.#options.repair.isTooLarge(reply)) {
@@ -142,27 +148,27 @@ export class QuorumReads {
     try {
       const state = reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
       const lacking = state === 'unreadable' ? undefined : await this.#options.repair.take(region, question.key, reply)
-      question.heard.set(region, state)
+      question.responses.set(region, state)
       count = COUNTS[state]
       return lacking
     } finally {
       question.taking--
-      this.#count(reply.request, question, this.#beyondDoubt(question, count(question.tally, region)))
+      this.#count(reply.request, question, this.#countUnverified(question, count(question.tally, region)))
     }
   }
 
-  /** Counts the records in doubt, once every peer was heard. */
-  #beyondDoubt({ key, finding, heard }: Question, tally: Tally): Tally {
+  /** Once every peer has responded, verifies the local record and adds the unverified regions to the tally. */
+  #countUnverified({ key, finding, responses }: Question, tally: Tally): Tally {
     const { region, peers, unverified } = this.#options
-    if (![...peers.keys()].every((peer) => heard.has(peer))) return tally
+    if (![...peers.keys()].every((peer) => responses.has(peer))) return tally
     if (finding !== undefined) unverified.remove(key, finding)
-    const unsure = [...heard].flatMap(([peer, state]) => (state === 'unsure' ? peer : []))
+    const unsure = [...responses].flatMap(([peer, state]) => (state === 'unsure' ? peer : []))
     return [...(finding === undefined ? [] : [region]), ...unsure].reduce(answer, tally)
   }
 
   /** Stops waiting for a region whose link is down. */
   lost(region: string): void {
-    for (const [request, question] of this.#asked)
+    for (const [request, question] of this.#questions)
       for (const peer of question.silent)
         if (peer.region === region) {
           question.silent.delete(peer)
@@ -170,12 +176,12 @@ export class QuorumReads {
         }
   }
 
-  /** Answers the questions of a caller that is gone with the current tally. */
+  /** Settles the questions of a disconnected caller with their current tally. */
   abandon(caller: object): void {
-    for (const [request, question] of [...this.#asked]) {
+    for (const [request, question] of [...this.#questions]) {
       if (question.caller !== caller) continue
       question.timer.cancel()
-      this.#asked.delete(request)
+      this.#questions.delete(request)
       question.settle(question.tally)
     }
   }
@@ -185,15 +191,15 @@ export class QuorumReads {
     if (verdict(tally) !== 'open') question.settle(tally)
     if (question.silent.size + question.taking > 0) return
     question.timer.cancel()
-    this.#asked.delete(request)
+    this.#questions.delete(request)
     question.settle(tally)
   }
 
   close(): void {
-    for (const question of this.#asked.values()) {
+    for (const question of this.#questions.values()) {
       question.timer.cancel()
       question.settle(question.tally)
     }
-    this.#asked.clear()
+    this.#questions.clear()
   }
 }

@@ -1,4 +1,7 @@
-/** Answers peers' questions about single sessions, and finds records that they or this region lack. */
+/**
+ * Repairs single records between regions. It answers a peer's questions about a record, merges the peer's answers, and
+ * sends our copy to a peer that lacks it.
+ */
 import type { Limits, MaybePromise, SessionKey } from '@sojourn/core/internal'
 import { decodeRecord, recordVersion } from '@sojourn/core/internal'
 import type { Journaled, RecordStore } from '@sojourn/store'
@@ -39,18 +42,18 @@ export class RecordRepair {
     return record !== undefined && record.length > this.#options.limits.maxRecordBytes
   }
 
-  /** Answers a peer that asks for the version held here. */
+  /** Answers a peer's question, with our record if it differs from the peer's version. */
   async answer({ request, key, version }: Ask): Promise<Tell> {
     const held = await this.held(key)
     const reply = (what: Tell['what'], record?: Uint8Array): Tell => ({ type: 'tell', request, what, record })
-    // A record in doubt must not count for a quorum, but may have writes that the peer lacks.
+    // An unverified record must not count toward a quorum, but it may have writes that the peer lacks.
     if (this.#options.store.unverified.findingOf(key) !== undefined)
       return reply('corrupt', held.state === 'held' ? held.encoded : undefined)
     if (held.state !== 'held') return reply(held.state === 'corrupt' ? 'corrupt' : 'none')
     return versionOf(held) === version ? reply('same') : reply('record', held.encoded)
   }
 
-  /** Applies a peer's answer. Returns the records that the peer lacks, when its own is in the journal here. */
+  /** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer needs it. */
   async take(region: string, key: SessionKey, reply: Tell): Promise<Records | undefined> {
     const { limits, intake, repaired } = this.#options
     if (reply.what === 'same') return undefined
@@ -67,7 +70,7 @@ export class RecordRepair {
     return { type: 'records', records: [{ key, record: held.encoded }], absent: [] }
   }
 
-  /** The records that a peer requested, or whose keys differ. Each message is read after the previous one was sent. */
+  /** Yields the records of `keys` in frame-sized messages. Each is read only after the previous one was sent. */
   async *wanted(keys: readonly SessionKey[]): AsyncIterable<Records> {
     const { limits, store } = this.#options
     let records: { key: SessionKey; record: Uint8Array }[] = []
@@ -92,9 +95,9 @@ export class RecordRepair {
   /** Exchanges the records of keys that differ from those of a peer. */
   async *repair(keys: readonly SessionKey[]): AsyncIterable<Want | Records> {
     this.#options.repaired('digest', keys.length)
-    const most = Math.max(1, Math.floor(this.#options.limits.targetFrameBytes / WANTED_KEY_BYTES))
-    for (let start = 0; start < keys.length; start += most)
-      yield { type: 'want', keys: keys.slice(start, start + most) }
+    const keysPerFrame = Math.max(1, Math.floor(this.#options.limits.targetFrameBytes / WANTED_KEY_BYTES))
+    for (let start = 0; start < keys.length; start += keysPerFrame)
+      yield { type: 'want', keys: keys.slice(start, start + keysPerFrame) }
     // The peer did not ask, so missing records are not reported.
     for await (const message of this.wanted(keys)) if (message.records.length > 0) yield { ...message, absent: [] }
   }

@@ -1,17 +1,19 @@
 /**
- * The clock of a replica: the wall clock, corrected by the monotonic clock and the peers if it has jumped or is wrong.
+ * The clock that a replica uses for deadlines. It is the wall clock, unless that has jumped or disagrees with the
+ * peers; then the time is clamped to a plausible range (see `clock-trust.ts`). A wrong clock must not expire or purge
+ * live sessions.
  */
 import type { Clock, Timer } from '@sojourn/core/internal'
 import { type ClockSkew, clockSkewOf } from './clock-trust.js'
 
-/** Clocks are read one after the other, and the thread may pause in between, so smaller differences do not count. */
+/** The smallest skew that counts. The clocks are read one after the other, and the thread may pause in between. */
 const MIN_SKEW_MS = 1_000
 /** The time for which a peer's clock is remembered. */
 const PEER_MEMORY_MS = 60_000
 /** After this time without peers, a jump back is accepted. After any jump, nothing is purged for the same time. */
 const SETTLE_MS = 600_000
 /** A replica with peers waits this long for their clocks before it emits expiries or purges records. */
-const FIRST_NEWS_MS = 60_000
+const FIRST_REPORT_MS = 60_000
 
 /** The clock as reported to other regions. */
 export interface ShownClock {
@@ -38,20 +40,19 @@ export class TrustedClock implements Clock {
   readonly #options: TrustedClockOptions
   readonly #peers = new Map<string, PeerClock>()
   readonly #openedAt: number
-  /**
-   * The offset of the wall clock from the monotonic one when it was last trusted. It follows small changes, which are
-   * drift.
-   */
+  /** The wall clock's offset from the monotonic clock when it was last trusted. It follows small changes (drift). */
   #trusted: number
-  /** The machine's start time by the wall clock when it was last judged. Suspending the machine does not change it. */
+  /**
+   * The machine's boot time by the wall clock, as of the last evaluation. Suspending the machine does not change it.
+   */
   #startedAt: number | undefined
-  /** True if peers confirmed it then. */
+  /** True if peers confirmed the trusted offset. */
   #wasVerified = false
-  #doubt: ClockSkew | undefined
-  #doubtedAt = 0
+  #skew: ClockSkew | undefined
+  #untrustedSince = 0
   /** Nothing is purged before this monotonic time. */
   #purgesFrom = Number.NEGATIVE_INFINITY
-  #hasHeard = false
+  #hasPeerReport = false
   #changed: () => void = () => {}
 
   constructor(options: TrustedClockOptions) {
@@ -61,31 +62,31 @@ export class TrustedClock implements Clock {
     this.#startedAt = this.#machineStart()
   }
 
-  /** Sets a function that is called, on a later turn, after the clock's state has changed. */
+  /** Sets the listener that is called, on a later tick, after the state of the clock changes. */
   watch(changed: () => void): void {
     this.#changed = changed
   }
 
-  /** The wall-clock time, or the nearest plausible time. */
+  /** Returns the wall-clock time, or the nearest plausible time if the wall clock is untrusted. */
   now(): number {
     const { clock, maxSkewMs } = this.#options
     const wall = clock.now()
     const monotonic = clock.monotonic()
     const offset = wall - monotonic
-    if (this.#doubt === undefined && Math.abs(offset - this.#trusted) <= maxSkewMs) {
+    if (this.#skew === undefined && Math.abs(offset - this.#trusted) <= maxSkewMs) {
       this.#trusted = offset
       return wall
     }
-    const doubt = this.#judge(offset, monotonic)
+    const doubt = this.#evaluate(offset, monotonic)
     return doubt ? Math.round(monotonic + Math.min(Math.max(offset, doubt.min), doubt.max)) : wall
   }
 
-  /** Peers receive the machine's clock, not the corrected one, which depends on the peers' own clocks. */
+  /** Returns the reading to send to peers. It is uncorrected, because the correction depends on their own clocks. */
   shown(): ShownClock {
     return { clock: this.wall(), isClockSure: this.isTrusted }
   }
 
-  /** The machine's clock, for judging peers. */
+  /** Returns the uncorrected wall-clock time. */
   wall(): number {
     return this.#options.clock.now()
   }
@@ -107,8 +108,8 @@ export class TrustedClock implements Clock {
   }
 
   /**
-   * Handles the reported clock of a peer.
-   * @param ageMs the highest possible age of the report; one that waited too long, because this process was paused, is
+   * Records the clock reading that a peer reported.
+   * @param ageMs the maximum age of the reading. One that is too old, for example after a pause of this process, is
    * ignored
    */
   heard(region: string, { clock: theirWall, isClockSure: isSure }: ShownClock, ageMs: number): void {
@@ -117,34 +118,33 @@ export class TrustedClock implements Clock {
     const monotonic = clock.monotonic()
     const own = clock.now() - monotonic
     const earliest = theirWall - monotonic
-    // Within the possible range, the offset nearest to ours.
+    // The age is only an upper bound, so choose the possible offset that is nearest to ours.
     const offset = Math.min(Math.max(own, earliest), earliest + ageMs)
     this.#peers.set(region, { offset, isSure, at: monotonic })
-    this.#judge(own, monotonic)
-    if (!this.#hasHeard) this.#notify()
-    this.#hasHeard = true
+    this.#evaluate(own, monotonic)
+    if (!this.#hasPeerReport) this.#notify()
+    this.#hasPeerReport = true
   }
 
   get isTrusted(): boolean {
     this.now()
-    return this.#doubt === undefined
+    return this.#skew === undefined
   }
 
-  /**
-   * How far the wall clock is ahead of the corrected time, milliseconds, negative if it is behind. 0 for a trusted
-   * clock.
-   */
+  /** How far the wall clock is ahead of the corrected time, in milliseconds. It is 0 if the clock is trusted. */
   get offByMs(): number {
     return this.isTrusted ? 0 : Math.round(this.wall() - this.now())
   }
 
-  /** True if a peer that could correct the clock was heard, if there are no peers, or if none was heard for long. */
+  /** True once a peer has reported its clock, if there are no peers, or if none has reported within a minute. */
   get isKnown(): boolean {
     const { clock, peerCount } = this.#options
-    return this.#hasHeard || peerCount() === 0 || clock.monotonic() - this.#openedAt >= FIRST_NEWS_MS
+    return this.#hasPeerReport || peerCount() === 0 || clock.monotonic() - this.#openedAt >= FIRST_REPORT_MS
   }
 
-  /** True if peers have confirmed the time. Otherwise it may be days behind, as on a machine without a battery. */
+  /**
+   * True if peers have confirmed the time. Otherwise it may be days behind, as on a machine without a clock battery.
+   */
   get isVerified(): boolean {
     this.now()
     return this.#wasVerified || this.#peers.size > 0
@@ -155,7 +155,7 @@ export class TrustedClock implements Clock {
     return this.isTrusted && this.isKnown && this.#options.clock.monotonic() >= this.#purgesFrom
   }
 
-  #judge(offset: number, monotonic: number): ClockSkew | undefined {
+  #evaluate(offset: number, monotonic: number): ClockSkew | undefined {
     const { maxSkewMs, isPeer } = this.#options
     if (this.#hasSlept(offset)) {
       this.#trusted = offset
@@ -164,28 +164,28 @@ export class TrustedClock implements Clock {
     }
     for (const [region, { at }] of this.#peers)
       if (!isPeer(region) || monotonic - at > PEER_MEMORY_MS) this.#peers.delete(region)
-    // A peer that doubts its own clock can confirm another one, but not contradict it.
-    const speaks = ({ offset: theirs, isSure }: PeerClock) => isSure || Math.abs(theirs - offset) <= maxSkewMs
-    const peers = [...this.#peers.values()].filter(speaks).map((peer) => peer.offset)
+    // A peer that distrusts its own clock can confirm ours, but not contradict it.
+    const isCounted = ({ offset: theirs, isSure }: PeerClock) => isSure || Math.abs(theirs - offset) <= maxSkewMs
+    const peers = [...this.#peers.values()].filter(isCounted).map((peer) => peer.offset)
     const known = { offset, trusted: this.#trusted, wasVerified: this.#wasVerified, peers, maxSkewMs }
     const found = clockSkewOf(known)
     const isSettled = found !== undefined && this.#isSettled(offset, peers.length, monotonic)
     const doubt = isSettled ? undefined : found
-    const wasTrusted = this.#doubt === undefined
-    // Purged records are lost if the clock was wrong after all.
-    if (isSettled) this.#purgesFrom = (wasTrusted ? monotonic : this.#doubtedAt) + SETTLE_MS
+    const wasTrusted = this.#skew === undefined
+    // Delay purges after an unconfirmed jump, because they cannot be undone if the clock was wrong.
+    if (isSettled) this.#purgesFrom = (wasTrusted ? monotonic : this.#untrustedSince) + SETTLE_MS
     else if (doubt === undefined && peers.length > 0) this.#purgesFrom = Number.NEGATIVE_INFINITY
     if (doubt === undefined) {
       this.#trusted = offset
       this.#startedAt = this.#machineStart()
       this.#wasVerified = peers.length > 0 || (this.#wasVerified && !isSettled)
-    } else if (wasTrusted) this.#doubtedAt = monotonic
-    this.#doubt = doubt
+    } else if (wasTrusted) this.#untrustedSince = monotonic
+    this.#skew = doubt
     if (wasTrusted !== (doubt === undefined)) this.#notify()
     return doubt
   }
 
-  /** On a later turn, because the caller of `now` may be in the middle of an operation. */
+  /** Notifies the listener on a later tick, because the caller of `now` may be in the middle of an operation. */
   #notify(): void {
     this.#options.clock.soon(() => this.#changed())
   }
@@ -205,12 +205,13 @@ export class TrustedClock implements Clock {
   }
 
   /**
-   * True if a jump can be accepted without peers. Most jumps forward come from a suspended machine, and are accepted
-   * unless a peer has contradicted them. A region without peers accepts every jump, because it harms no other.
+   * Returns true if a jump can be accepted although no peer confirms it. Most forward jumps come from a suspended
+   * machine, so they are accepted unless a peer has contradicted them. A region without peers accepts every jump,
+   * because it cannot harm another region.
    */
-  #isSettled(offset: number, speaking: number, monotonic: number): boolean {
-    if (speaking > 0) return false
+  #isSettled(offset: number, peerReports: number, monotonic: number): boolean {
+    if (peerReports > 0) return false
     if (this.#options.peerCount() === 0) return true
-    return this.#doubt === undefined ? offset > this.#trusted : monotonic - this.#doubtedAt >= SETTLE_MS
+    return this.#skew === undefined ? offset > this.#trusted : monotonic - this.#untrustedSince >= SETTLE_MS
   }
 }

@@ -1,9 +1,12 @@
-/** Lets writes wait until enough regions hold them. */
+/**
+ * Makes a write above the level `local` wait until enough regions have acknowledged it. Peers acknowledge a position in
+ * this replica's feed, so one acknowledgement can complete many writes.
+ */
 import type { Clock, Tally, Timer } from '@sojourn/core/internal'
 import { answer as answered, quorumUnmet, SojournError, startTally, verdict } from '@sojourn/core/internal'
 import type { Committed } from '@sojourn/store'
 
-interface Waiting {
+interface PendingWrite {
   readonly sequence: number
   tally: Tally
   readonly timer: Timer
@@ -22,15 +25,15 @@ export class WriteQuorum {
   readonly #maxPending: number
   readonly #maxPendingBytes: number
   readonly #began: () => void
-  /** The sequence through which each region holds this replica's feed. */
+  /** For each region, the sequence through which it has acknowledged this replica's feed. */
   readonly #acked = new Map<string, number>()
-  /** Not sorted by sequence: a write without a change waits for an earlier commit. */
-  readonly #waiting = new Set<Waiting>()
+  /** The waiting writes. They are not ordered by sequence, because a no-op write waits for an earlier commit. */
+  readonly #waiting = new Set<PendingWrite>()
   #pending = 0
   /** Encoded size of the results, which are kept for QUORUM_UNMET errors. */
   #pendingBytes = 0
-  /** Callers that are gone, for whose writes nobody waits. */
-  readonly #gone = new WeakSet<object>()
+  /** Callers that have disconnected, whose writes need not wait. */
+  readonly #abandoned = new WeakSet<object>()
 
   /** @param options.began called when a write starts to wait for acks */
   constructor(options: {
@@ -49,13 +52,13 @@ export class WriteQuorum {
     this.#began = options.began
   }
 
-  /** Unanswered writes. */
+  /** The number of writes that have not been answered yet. */
   get pending(): number {
     return this.#pending
   }
 
   /**
-   * Commits, and resolves when `need` regions hold the commit.
+   * Commits a write, and resolves when `need` regions have it.
    * @throws OVERLOADED before the commit; QUORUM_UNMET after `timeoutMs`; the errors of the commit
    */
   async run<T>(
@@ -83,9 +86,9 @@ export class WriteQuorum {
     this.#pending++
     let held = 0
     try {
-      // Synchronous if possible, so that the next write in this turn already finds it counted.
-      const making = commit()
-      const made = making instanceof Promise ? await making : making
+      // Avoid an await if possible, so that the next write in this tick already sees these bytes counted.
+      const committing = commit()
+      const made = committing instanceof Promise ? await committing : committing
       held = made.bytes
       this.#pendingBytes += held
       const value = answer(made)
@@ -102,11 +105,11 @@ export class WriteQuorum {
     let tally = startTally(need, this.#members(), this.#region)
     for (const [region, through] of this.#acked) if (through >= sequence) tally = answered(tally, region)
     if (verdict(tally) === 'met') return Promise.resolve()
-    if (caller !== undefined && this.#gone.has(caller)) return Promise.reject(quorumUnmet(tally, true, made))
+    if (caller !== undefined && this.#abandoned.has(caller)) return Promise.reject(quorumUnmet(tally, true, made))
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => this.#settle(waiting, quorumUnmet(waiting.tally, true, made)))
       timer.hold()
-      const waiting: Waiting = { sequence, tally, timer, made, caller, resolve, reject }
+      const waiting: PendingWrite = { sequence, tally, timer, made, caller, resolve, reject }
       this.#waiting.add(waiting)
       this.#began()
     })
@@ -118,12 +121,12 @@ export class WriteQuorum {
     return false
   }
 
-  /** The sequence through which a region holds this replica's feed, also while it is offline. */
+  /** Returns the sequence through which a region has acknowledged this replica's feed, even while it is offline. */
   ackedBy(region: string): number {
     return this.#acked.get(region) ?? 0
   }
 
-  /** Removes a former member. */
+  /** Forgets the acknowledgements of a region that was removed. */
   forget(region: string): void {
     this.#acked.delete(region)
   }
@@ -139,21 +142,21 @@ export class WriteQuorum {
     }
   }
 
-  #settle(waiting: Waiting, error?: SojournError): void {
+  #settle(waiting: PendingWrite, error?: SojournError): void {
     this.#waiting.delete(waiting)
     waiting.timer.cancel()
     if (error) waiting.reject(error)
     else waiting.resolve()
   }
 
-  /** Answers the writes of a caller that is gone, as after a timeout. */
+  /** Fails the waiting writes of a disconnected caller, as if they had timed out. */
   abandon(caller: object): void {
-    this.#gone.add(caller)
+    this.#abandoned.add(caller)
     for (const waiting of [...this.#waiting])
       if (waiting.caller === caller) this.#settle(waiting, quorumUnmet(waiting.tally, true, waiting.made))
   }
 
-  /** Answers all writes, because no more acks will arrive. */
+  /** Fails all waiting writes, because no more acknowledgements will arrive. */
   close(): void {
     for (const waiting of [...this.#waiting]) this.#settle(waiting, quorumUnmet(waiting.tally, true, waiting.made))
   }

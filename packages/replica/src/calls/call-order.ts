@@ -1,15 +1,18 @@
-/** Applies calls about one session in the order in which they were made, even if some have to wait. */
+/**
+ * Applies the calls on each session in the order in which they were made, even if some of them are asynchronous and the
+ * app does not await them.
+ */
 
 import type { MaybePromise, SessionKey, SubjectHash } from '@sojourn/core/internal'
 import { deferred } from '@sojourn/core/internal'
 import type { Committed, Reading, RecordStore } from '@sojourn/store'
 
-/** The option that holds a call's commit hook. */
+/** The key under which a call's options carry its commit hook. */
 const COMMITTED: unique symbol = Symbol('sojourn.committed')
 
 type Hook = (made: Committed) => void
 
-/** The function to call when a call has committed; undefined if nobody waits for it. */
+/** Returns the hook to call when a call has committed, or undefined if no later call waits for it. */
 export const hookOf = (options: object): Hook | undefined => (options as { readonly [COMMITTED]?: Hook })[COMMITTED]
 
 const settled = async (promise: Promise<unknown> | undefined): Promise<void> => {
@@ -21,14 +24,14 @@ const settled = async (promise: Promise<unknown> | undefined): Promise<void> => 
 }
 
 /**
- * Reads a record without waiting, to decide which later calls must wait. Undefined if the engine is asynchronous or
- * fails.
+ * Reads a record synchronously, to decide which later calls must wait. Returns undefined if the engine is asynchronous
+ * or fails.
  */
 export const glance = (store: Pick<RecordStore, 'read'>, key: SessionKey): Reading | undefined => {
   try {
     const reading = store.read(key)
     if (!(reading instanceof Promise)) return reading
-    // An error of this unused read must not end the process.
+    // Nobody awaits this read, so its failure must not become an unhandled rejection.
     reading.catch(() => {})
   } catch {
     // The callers that need the record receive the error.
@@ -36,46 +39,46 @@ export const glance = (store: Pick<RecordStore, 'read'>, key: SessionKey): Readi
   return undefined
 }
 
-/** A running end of all sessions. */
+/** An `endAll` that is in progress. */
 export interface EndOfAll {
-  /** Ends one session before its turn, because a caller needs it. */
+  /** Ends one session ahead of the scan, because a later call is about to use it. */
   readonly endEarly: (key: string) => void
-  /** Sessions that it must not end. */
+  /** The sessions that were created after the call, and must survive it. */
   readonly spared: Set<string>
 }
 
 interface Login {
   readonly key: SessionKey
-  /** The subject, then the provider's session if there is one. */
+  /** The hash of the subject, followed by that of the identity provider's session if there is one. */
   readonly names: readonly SubjectHash[]
 }
 
 /**
- * Most calls take effect at once. An end, a login or an end of many sessions first reads or asks others, and later
- * calls about its sessions wait until it has committed. Each entry has a waiting caller, so their number is bounded.
+ * Most calls take effect immediately. Logouts and logins first read records or ask other regions, so later calls on
+ * their sessions wait until they have committed. Each entry belongs to a pending call, which bounds their number.
  */
 export class CallOrder {
   /** For each session, resolves when all earlier calls have taken effect. */
   readonly #effects = new Map<string, Promise<void>>()
   readonly #endings = new Set<EndOfAll>()
-  /** Logins without an answer, whose sessions the store may not list under their names yet. */
+  /** The logins in progress. The store may not list their sessions under their subjects yet. */
   readonly logins = new Set<Login>()
   #isEndingEarly = false
-  /** Resolves when all earlier ends of all sessions are complete. */
+  /** Resolves when all earlier `endAll` calls are complete. */
   #ended: Promise<unknown> = Promise.resolve()
 
-  /** Makes a call that takes effect at once, after earlier ones. */
+  /** Runs a call that takes effect as soon as it starts, after the earlier calls on its session. */
   next<T>(key: string, call: () => MaybePromise<T>): MaybePromise<T> {
     const earlier = this.#earlier(key)
     if (earlier === undefined) return call()
-    // Wrapped in an object, so that the next call waits for the start of this one, not for its answer.
-    const turn = earlier.then(() => ({ answer: call() }))
-    this.enter(key, turn)
-    return turn.then(({ answer }) => answer)
+    // The result is wrapped, so that the next call waits for this one to start, not to finish.
+    const started = earlier.then(() => ({ answer: call() }))
+    this.enter(key, started)
+    return started.then(({ answer }) => answer)
   }
 
   /**
-   * Makes a call that takes effect later, with an option that reports the commit.
+   * Runs a call that takes effect some time after it starts. Its options get a hook that reports the commit.
    * @param holds the sessions whose later calls wait for this one
    * @param after the sessions whose earlier calls come first. Default: the same
    */
@@ -87,23 +90,23 @@ export class CallOrder {
   ): Promise<T> {
     const earlier = new Set(after.map((key) => this.#earlier(key)))
     earlier.delete(undefined)
-    const { promise: effect, resolve: over } = deferred()
+    const { promise: effect, resolve: release } = deferred()
     this.#enter(holds, effect)
-    const hook: Hook = ({ done }) => void settled(done).then(() => over())
+    const hook: Hook = ({ done }) => void settled(done).then(() => release())
     try {
       if (earlier.size > 0) await Promise.all(earlier)
       return await call({ ...options, [COMMITTED]: hook })
     } finally {
-      over()
+      release()
     }
   }
 
-  /** True if an earlier call about the session has not taken effect. */
+  /** Returns true if an earlier call on the session has not taken effect yet. */
   isPending(key: string): boolean {
     return this.#effects.has(key)
   }
 
-  /** Makes later calls about a session wait for `effect`. */
+  /** Makes later calls on a session wait for `effect`. */
   enter(key: string, effect: Promise<unknown>): void {
     this.#enter([key], settled(effect))
   }
@@ -130,13 +133,13 @@ export class CallOrder {
     })
   }
 
-  /** Makes later calls about a session wait for the current calls about another key. */
+  /** Makes later calls on `key` wait for the pending calls on `other`. */
   follow(key: string, other: string): void {
     const effect = this.#effects.get(other)
     if (effect) this.enter(key, effect)
   }
 
-  /** Ends all sessions after the earlier calls. */
+  /** Runs an `endAll` after all earlier calls. */
   whileEnding<T>(ending: EndOfAll, end: () => Promise<T>): Promise<T> {
     const earlier = Promise.all([this.#ended, ...this.#effects.values()])
     this.#endings.add(ending)
@@ -145,7 +148,7 @@ export class CallOrder {
     return ended
   }
 
-  /** Protects a new session from ends that were called earlier. Returns a function to call when it has been created. */
+  /** Protects a new session from earlier `endAll` calls. Call the returned function with its key once it exists. */
   creating(): (key: SessionKey) => void {
     const endings = [...this.#endings]
     return (key) => {
@@ -155,7 +158,7 @@ export class CallOrder {
 
   #earlier(key: string): Promise<void> | undefined {
     if (this.#endings.size === 0 && this.#effects.size === 0) return undefined
-    // An early end calls this method as well. Several ends of all sessions handle a session in their order.
+    // `endEarly` reenters this method. Concurrent `endAll` calls handle the session in their call order.
     if (!this.#isEndingEarly) {
       this.#isEndingEarly = true
       for (const { endEarly } of this.#endings) endEarly(key)

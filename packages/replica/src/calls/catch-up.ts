@@ -1,4 +1,7 @@
-/** Lets a replica that has just opened answer with the sessions of its peers, until it holds them itself (ADR 9). */
+/**
+ * Keeps a replica from serving stale sessions just after it opens. Until it has caught up with its peers, each call
+ * first fetches its session from them (ADR 9).
+ */
 import type { Duration, FeedId, Pause, SessionKey } from '@sojourn/core/internal'
 import { nextTick, OpenWork, pause, SojournError, sleep } from '@sojourn/core/internal'
 import { callTimeout } from '../options.js'
@@ -6,32 +9,32 @@ import type { Link } from '../peering/link.js'
 import type { Runtime } from '../runtime.js'
 import { withCutoffs } from './cutoff-records.js'
 
-/** For so long after the opening, calls wait for a link. It is also the longest wait for an answer. Milliseconds. */
+/** How long after opening calls wait for a link, and also the longest wait for a peer's response. */
 const WAIT_MS = 2_000
 /** A lookup asks each peer for a session, and for up to two cutoffs. */
-const RECORDS = 3
-/** How often a waiting list looks whether the replica has caught up. Milliseconds. */
+const RECORDS_PER_LOOKUP = 3
+/** How often a call on many sessions checks whether the replica has caught up. */
 const POLL_MS = 20
 
 /**
- * A replica is behind until it holds the feed of every peer, as far as that reached when they were linked. A peer without
- * a link after `links.timeout` counts as down. Once it has caught up, it is never behind again.
+ * A replica is behind until it has received each peer's feed up to where it ended when the link opened. A peer that has
+ * no link after `links.timeout` counts as down. Once the replica has caught up, it never falls behind again.
  */
 export class CatchUp {
   readonly #runtime: Runtime
   readonly #clock: Runtime['settings']['ports']['clock']
   readonly #openedAt: number
-  /** The feeds that the store knew. A peer with another feed has restarted, too, and may be behind itself. */
-  readonly #known: ReadonlySet<FeedId>
+  /** The feeds in the stored vector. A peer with a different feed has also restarted, and may itself be behind. */
+  readonly #knownFeeds: ReadonlySet<FeedId>
   /** The latest link of each peer, or the one that has caught up. */
   readonly #links = new Map<string, Link>()
-  /** When a link left a question unanswered, monotonic. It is not asked again before it answers a heartbeat. */
-  readonly #silent = new WeakMap<Link, number>()
+  /** When a link failed to respond (monotonic). It is not asked again until it answers a heartbeat. */
+  readonly #unresponsiveSince = new WeakMap<Link, number>()
   readonly #lookups = new OpenWork()
-  /** The calls that wait, and those of them that have not begun to ask. */
+  /** The number of lookups in progress or queued. `#waiting` has the queued ones. */
   #size = 0
   readonly #waiting: (() => void)[] = []
-  /** Ends at the next change of a link. */
+  /** A pause that ends at the next change of any link. */
   #change: Pause | undefined
   #isOver = false
 
@@ -39,7 +42,7 @@ export class CatchUp {
     this.#runtime = runtime
     this.#clock = runtime.settings.ports.clock
     this.#openedAt = this.#clock.monotonic()
-    this.#known = new Set(runtime.store.recovered.progress.vector.map(({ feed }) => feed))
+    this.#knownFeeds = new Set(runtime.store.recovered.progress.vector.map(({ feed }) => feed))
     if (!this.isOver) runtime.events.on('link', this.#linkChanged)
   }
 
@@ -59,12 +62,12 @@ export class CatchUp {
     return this.#isOver
   }
 
-  /** True if it has waited for a link in vain, or has lost them all. */
+  /** True if the replica has no link, and has stopped waiting for one. */
   get isCutOff(): boolean {
     return this.#ageMs >= WAIT_MS && [...this.#runtime.links].length === 0
   }
 
-  /** The longest delay of a call: for a link, the session, and its cutoffs. */
+  /** The longest that a call can be delayed: it waits for a link, then the session, then its cutoffs. */
   get longestMs(): number {
     return this.isOver ? 0 : WAIT_MS + 2 * this.#askMs
   }
@@ -77,18 +80,20 @@ export class CatchUp {
     return this.#clock.monotonic() - this.#openedAt
   }
 
-  /** The links that may have more than this replica, and answer. */
+  /** The responsive links whose peers may have writes that this replica lacks. */
   get #sources(): Link[] {
-    const isSilent = (link: Link) => this.#silent.has(link) && !link.heartbeat.answeredSince(this.#silent.get(link)!)
-    return [...this.#runtime.links].filter((link) => !link.hasCaughtUp && !link.isClosed && !isSilent(link))
+    const isUnresponsive = (link: Link) =>
+      this.#unresponsiveSince.has(link) && !link.heartbeat.answeredSince(this.#unresponsiveSince.get(link)!)
+    return [...this.#runtime.links].filter((link) => !link.hasCaughtUp && !link.isClosed && !isUnresponsive(link))
   }
 
   get #awaitsLink(): boolean {
     const { links, settings } = this.#runtime
     if (this.isOver || this.#ageMs >= WAIT_MS || links.isIsolated || settings.isCutOff) return false
-    const met = [...this.#links.values()].filter((link) => link.hasCaughtUp || !link.isClosed)
+    const linked = [...this.#links.values()].filter((link) => link.hasCaughtUp || !link.isClosed)
     return (
-      met.length < settings.peers.size && !met.some(({ peer }) => this.#known.size === 0 || this.#known.has(peer.feed))
+      linked.length < settings.peers.size &&
+      !linked.some(({ peer }) => this.#knownFeeds.size === 0 || this.#knownFeeds.has(peer.feed))
     )
   }
 
@@ -97,8 +102,8 @@ export class CatchUp {
   }
 
   /**
-   * Fetches a session and its cutoffs from the peers. Undefined if there is nobody to ask, or to wait for.
-   * @param timeout that of the call, if it has one
+   * Fetches a session and its cutoffs from the peers. Returns undefined if there is no peer to ask or wait for.
+   * @param timeout the timeout of the call, if it has one
    * @throws OVERLOADED
    */
   lookUp(key: SessionKey, timeout: Duration | undefined): Promise<unknown> | undefined {
@@ -109,22 +114,22 @@ export class CatchUp {
       throw new SojournError('OVERLOADED', `${this.#size} calls wait for other regions (limits.maxPendingQuorums)`, {
         limit,
       })
-    const late = timeout === undefined ? undefined : pause(this.#clock, callTimeout(settings, timeout))
-    const look = () => withCutoffs(store, key, (each) => this.#bring(each))
-    // The questions to the peers count toward the same limit, so further calls wait until earlier ones are done.
-    const mustWait = ++this.#size > Math.max(1, limit / (RECORDS * settings.peers.size))
+    const deadline = timeout === undefined ? undefined : pause(this.#clock, callTimeout(settings, timeout))
+    const look = () => withCutoffs(store, key, (each) => this.#fetch(each))
+    // The questions to the peers count toward the same limit, so queue the lookups that would exceed it.
+    const mustWait = ++this.#size > Math.max(1, limit / (RECORDS_PER_LOOKUP * settings.peers.size))
     const looking = mustWait ? new Promise<void>((resolve) => this.#waiting.push(resolve)).then(look) : look()
     const found = this.#lookups.track(looking).finally(() => {
       this.#size--
       this.#waiting.shift()?.()
-      late?.end()
+      deadline?.end()
     })
-    return late ? Promise.race([found, late.over]) : found
+    return deadline ? Promise.race([found, deadline.over]) : found
   }
 
-  async #bring(key: SessionKey): Promise<void> {
+  async #fetch(key: SessionKey): Promise<void> {
     const asked = new Set<Link>()
-    // A first link may be lost at once, because both sides dial.
+    // Loop, because a first link may be replaced at once when both sides dial.
     do {
       while (this.#awaitsLink) await this.#nextChange()
       const links = this.#sources.filter((link) => !asked.has(link))
@@ -150,16 +155,19 @@ export class CatchUp {
     const { answered } = await this.#runtime.reads.consult(key, link.peer, this.#askMs)
     const now = this.#clock.monotonic()
     // Timers may fire a little early.
-    if (!answered.includes(link.peer.region) && now - askedAt > this.#askMs / 2) this.#silent.set(link, now)
+    if (!answered.includes(link.peer.region) && now - askedAt > this.#askMs / 2) this.#unresponsiveSince.set(link, now)
   }
 
-  /** Calls about many sessions cannot ask, so they wait for the catch-up, but only at first. Undefined if they need not. */
+  /**
+   * Waits for the catch-up, for calls on many sessions, which cannot fetch them one by one. It waits only during the
+   * first seconds, and returns undefined if there is no need to.
+   */
   whole(): Promise<void> | undefined {
     if (this.#hasNoSource || this.#ageMs >= 2 * WAIT_MS) return undefined
     return sleep(this.#clock, POLL_MS, true).then(() => this.whole())
   }
 
-  /** Closes the replica after the calls that wait. */
+  /** Runs `close` after the pending lookups have finished. */
   close(close: () => Promise<void>): Promise<void> {
     const idle = this.#lookups.idle()
     return idle ? idle.then(() => nextTick(this.#clock)).then(close) : close()

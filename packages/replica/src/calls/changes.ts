@@ -1,4 +1,7 @@
-/** Changes the data of a session, and renews its lease. */
+/**
+ * The calls that modify a live session: `update`, `replace`, `increment` and `touch`. Each computes edits from the
+ * current data, renews the idle deadline, and commits through `Commits`.
+ */
 import type {
   ActorId,
   Data,
@@ -46,7 +49,6 @@ export type Edits = (data: Data) => readonly Edit[]
 const declared = (always: readonly string[], given: readonly string[] | undefined) =>
   pointerSet(given?.length ? [...always, ...given] : always)
 
-/** The common part of all calls that change data. */
 export class Changes {
   readonly #runtime: Runtime
   readonly #commits: Commits
@@ -61,7 +63,7 @@ export class Changes {
     return this.#runtime.store.format.current === FORMATS.newest ? 2 : 1
   }
 
-  /** The limits of an edit, and the declarations of the store and the call. */
+  /** Combines the size limits with the `atomic` and `merge` declarations of the store and the call. */
   dataOptions({ atomic, merge }: DataOptions, isAssigned?: IsAssigned, counters?: readonly string[]): DiffOptions {
     const { settings } = this.#runtime
     const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = settings.limits
@@ -76,7 +78,10 @@ export class Changes {
     }
   }
 
-  /** The renewal of a session's lease by a use. @param granularityMs default: from the settings */
+  /**
+   * Describes how a use extends the idle deadline.
+   * @param granularityMs defaults to `session.touchGranularity`
+   */
   renewal(idleTimeoutMs: number | undefined, granularityMs = this.#runtime.settings.touchGranularityMs): Renewal {
     return { idleTimeoutMs, granularityMs, isClockVerified: this.#runtime.settings.ports.clock.isVerified }
   }
@@ -144,14 +149,14 @@ export class Changes {
     return this.change<T>(id, options, (data) => incrementEdits(data, path, by, this.dataOptions({})))
   }
 
-  /** Refuses an update that was made for another state. The error has the current one. */
+  /** Refuses an update that was computed from an outdated state. The error carries the current session. */
   #changedSince(readAt: string, id: string, key: SessionKey, entry: Entry): Refusal | undefined {
     const session = this.#commits.session(id, key, entry)
     if (session.written === readAt || entry.record.kind !== 'live') return undefined
     return { refusal: new SojournError('SESSION_CHANGED', 'the session changed while the update ran', { session }) }
   }
 
-  /** Renews the lease without a change of data. */
+  /** Extends the idle deadline without changing the data. */
   touch<T extends object>(id: string, options: TouchOptions): MaybePromise<Session<T> | undefined> {
     const { store } = this.#runtime
     const resolved = this.#commits.ids.resolve(id)
@@ -175,8 +180,7 @@ export class Changes {
 }
 
 /**
- * Deeper than any valid session. Deeper or cyclic values are copied as they are, and refused when the result is
- * written.
+ * Deeper than any valid session. Deeper or cyclic values are not merged, and are rejected when the result is written.
  */
 const MAX_DEPTH = 256
 

@@ -1,4 +1,7 @@
-/** Commits the decisions of session calls, and waits for the regions that their level requires. */
+/**
+ * The common path of all session calls: it checks that an id opens its session, commits the call's decision to the
+ * store, and waits for as many regions as the consistency level requires.
+ */
 import type {
   Clock,
   Decided,
@@ -41,7 +44,7 @@ import { CatchUp } from './catch-up.js'
 import { type OpenedId, OpenedIds } from './opened-ids.js'
 import { checkSize } from './size-limit.js'
 
-/** Decides about a record; `entry` is the store's version of it. */
+/** Decides what a call does to a record. `entry` is the store's cached form of that record. */
 export type Decide = (record: SessionRecord | undefined, now: number, entry: Entry | undefined) => Decided
 
 export const UNREADABLE: Refusal = {
@@ -63,23 +66,26 @@ export class Commits {
     this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }
 
-  /** While the replica is behind, makes the next calls about a session wait for what the peers have of it. @throws OVERLOADED */
+  /**
+   * While the replica is catching up, makes the next calls on a session wait until it has been fetched from the peers.
+   * @throws OVERLOADED
+   */
   lookUp(key: SessionKey, options?: Pick<WriteOptions, 'timeout'>): void {
     const found = this.catchUp.lookUp(key, options?.timeout)
     if (found) this.order.enter(key, found)
   }
 
   /**
-   * The path of every local write: reads the record, decides, commits, and answers when the level's number of regions
-   * hold the commit. Synchronous for records in memory at the level `local`.
-   * @param shut decides if the id does not open the session; undefined for a new session
+   * Performs a local write: reads the record, decides, commits, and returns once enough regions have the commit. It is
+   * synchronous at the level `local` if the record is in memory.
+   * @param onDenied decides the outcome if the id does not open the session; undefined for a new session
    */
   write<T>(
     id: OpenedId,
     options: WriteOptions,
     decide: Decide,
     answer: (made: Committed) => T,
-    shut?: () => Decided,
+    onDenied?: () => Decided,
   ): MaybePromise<T> {
     const { store, settings } = this.#runtime
     const { clock } = settings.ports
@@ -92,7 +98,7 @@ export class Commits {
           const entry = reading.state === 'held' ? reading : undefined
           const now = clock.now()
           if (writeId && store.writeIds.has(writeId)) return this.repeated(id, writeId, reading)
-          if (shut && entry && !this.opens(id, entry, now)) return shut()
+          if (onDenied && entry && !this.opens(id, entry, now)) return onDenied()
           return decide(entry?.record, now, entry)
         },
         { checkSize: this.#checkSize, writeId, bookmark: id },
@@ -100,16 +106,16 @@ export class Commits {
       if (made instanceof Promise) this.order.enter(id.key, made)
       return made
     }
-    return this.run(options, () => this.#healing(id.key, commit), answer)
+    return this.run(options, () => this.#withHealing(id.key, commit), answer)
   }
 
-  /** True if a call repeats a write that was made. @throws CONNECTION_LOST if that is unknown */
+  /** Returns true if the call retries a write that was already applied. @throws CONNECTION_LOST if that is unknown */
   wasMade(options: WriteOptions): boolean {
     const writeId = writeIdOf(options)
     return writeId !== undefined && this.#runtime.store.writeIds.has(writeId)
   }
 
-  /** Decides about a write that was made already: its caller gets the session as it is now, if its id still opens it. */
+  /** Decides the outcome of a retried write: the caller gets the current session, if its id still opens it. */
   repeated({ key, secret }: ResolvedId, { newId }: WriteId, reading: Reading): Decided {
     const { subjects, settings } = this.#runtime
     const now = settings.ports.clock.now()
@@ -118,7 +124,7 @@ export class Commits {
     return opening(reading.record.identity?.credentials, latest, now) === 'open' ? UNCHANGED : notFound()
   }
 
-  /** True if a session is live here; synchronous if the record can be read at once. */
+  /** Returns true if a session is live in this region. It is synchronous if the record can be read at once. */
   isLive(key: SessionKey): MaybePromise<boolean> {
     const { store, subjects, settings } = this.#runtime
     const isShown = (reading: Reading) =>
@@ -128,18 +134,18 @@ export class Commits {
   }
 
   /**
-   * Answers from a pending state, so that later calls do not overtake the read, but only when the journal has that state:
-   * a crash or a full disk must not take back what somebody has seen (ADR 6).
-   * @param instead answers if the journal refuses it
+   * Computes the result from a pending state, so that later calls do not overtake the read, but returns it only once
+   * the journal has that state. A crash or a full disk must not undo a write that a caller has seen (ADR 6).
+   * @param onRefused computes the result if the journal refuses the pending state
    */
-  #afterJournal<T>(key: SessionKey, give: (reading: Reading) => T, instead: () => MaybePromise<T>): Promise<T> {
+  #afterJournal<T>(key: SessionKey, toResult: (reading: Reading) => T, onRefused: () => MaybePromise<T>): Promise<T> {
     const { store } = this.#runtime
     const written = store.written(key)!
-    const answer = give(store.read(key, 'call') as Reading)
-    return written.then(() => answer, instead)
+    const answer = toResult(store.read(key, 'call') as Reading)
+    return written.then(() => answer, onRefused)
   }
 
-  /** True if the id opens the session and no cutoff has ended it. Reports the use of a superseded secret. */
+  /** Returns true if the id opens the session and no cutoff has ended it. Reports any use of a superseded secret. */
   opens(id: ResolvedId, entry: Entry, now: number): boolean {
     const { key, secret } = id
     const { record } = entry
@@ -148,40 +154,46 @@ export class Commits {
     if (entry.opener === id) return true
     const credentials = record.identity?.credentials
     const found = opening(credentials, secret, now)
-    // A secret that is not superseded is valid at any time.
+    // Cache the result: a secret that has not been superseded does not expire.
     if (found === 'open' && opensUntil(credentials, () => secret) === undefined) entry.opener = id
     if (found === 'reused' && isVisible(record, now)) this.#runtime.automaticEnds.reuse(key)
     return found === 'open'
   }
 
-  /** @param make commits, once @throws the errors of `make` */
+  /**
+   * Commits, and waits for the write quorum.
+   * @param make performs the commit, and is called once
+   * @throws the errors of `make`
+   */
   run<T>(
     options: WriteOptions,
     make: () => Committed | Promise<Committed>,
-    give: (made: Committed) => T,
+    toResult: (made: Committed) => T,
   ): MaybePromise<T> {
     const { settings, writes } = this.#runtime
     const hook = hookOf(options)
-    const answer = hook ? told(hook, give) : give
+    const answer = hook ? withHook(hook, toResult) : toResult
     const need = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
     const timeoutMs = callTimeout(settings, options.timeout)
     if (need > 1) return writes.run(make, answer, need, timeoutMs, callerOf(options))
-    const making = make()
-    return making instanceof Promise ? making.then((made) => journaled(made, answer)) : journaled(making, answer)
+    const committing = make()
+    return committing instanceof Promise
+      ? committing.then((made) => journaled(made, answer))
+      : journaled(committing, answer)
   }
 
-  /** Repeats the call once if the record was corrupt and peers were asked for it. */
-  #healing<T>(key: SessionKey, run: () => T | Promise<T>): T | Promise<T> {
+  /** Runs a commit. If the record is corrupt, requests it from the peers and retries once. */
+  #withHealing<T>(key: SessionKey, run: () => T | Promise<T>): T | Promise<T> {
     let made: T | Promise<T>
     try {
       made = run()
     } catch (error) {
       made = Promise.reject(error)
     }
-    return made instanceof Promise ? this.#healed(made, key, run) : made
+    return made instanceof Promise ? this.#retryAfterHealing(made, key, run) : made
   }
 
-  async #healed<T>(made: Promise<T>, key: SessionKey, run: () => T | Promise<T>): Promise<T> {
+  async #retryAfterHealing<T>(made: Promise<T>, key: SessionKey, run: () => T | Promise<T>): Promise<T> {
     try {
       return await made
     } catch (error) {
@@ -238,17 +250,17 @@ export class Commits {
   }
 
   session<T extends object>(id: string, handle: SessionKey, entry: Entry): Session<T> {
-    return new LazySession<T>(new HeldSession(id, handle, entry, this.#runtime))
+    return new LazySession<T>(new StoredSession(id, handle, entry, this.#runtime))
   }
 }
 
-// Apart from `run`, so that a write that neither reports its commit nor waits makes no closure for them.
+// Kept outside `run`, so that the common write without a hook or a wait allocates no closure.
 
-const told =
-  <T>(hook: (made: Committed) => void, give: (made: Committed) => T) =>
+const withHook =
+  <T>(hook: (made: Committed) => void, toResult: (made: Committed) => T) =>
   (made: Committed): T => {
     hook(made)
-    return give(made)
+    return toResult(made)
   }
 
 const journaled = <T>(made: Committed, answer: (made: Committed) => T): MaybePromise<T> => {
@@ -256,25 +268,25 @@ const journaled = <T>(made: Committed, answer: (made: Committed) => T): MaybePro
   return made.done ? made.done.then(() => value) : value
 }
 
-/** The parts of the runtime that a session needs. */
+/** The part of the runtime that a session needs. */
 interface SessionContext {
   readonly store: RecordStore
   readonly logins: Logins
   readonly settings: { readonly ports: { readonly clock: Pick<Clock, 'now'> } }
 }
 
-class HeldSession implements SessionSource {
+class StoredSession implements SessionSource {
   readonly id: string
   readonly handle: SessionKey
   readonly #entry: Entry
-  readonly #from: SessionContext
+  readonly #context: SessionContext
 
   /** @param entry holds a live record */
   constructor(id: string, handle: SessionKey, entry: Entry, from: SessionContext) {
     this.id = id
     this.handle = handle
     this.#entry = entry
-    this.#from = from
+    this.#context = from
   }
 
   get #record(): LiveRecord {
@@ -298,19 +310,19 @@ class HeldSession implements SessionSource {
   }
 
   data(): unknown {
-    return this.#from.store.viewOf(this.#entry)!.data
+    return this.#context.store.viewOf(this.#entry)!.data
   }
 
   identity(): ShownIdentity {
-    return this.#from.logins.shown(this.#record.identity!.authentication!)
+    return this.#context.logins.shown(this.#record.identity!.authentication!)
   }
 
   written(): string {
-    return writtenToken({ feed: this.#from.store.actor, sequence: this.#entry.sequence })
+    return writtenToken({ feed: this.#context.store.actor, sequence: this.#entry.sequence })
   }
 
   now(): number {
-    return this.#from.settings.ports.clock.now()
+    return this.#context.settings.ports.clock.now()
   }
 
   idleTimeoutMs(): number {

@@ -1,9 +1,12 @@
-/** Fetches a session together with the cutoffs that can end it, which a region may know without having the session. */
+/**
+ * Fetches a session from other regions together with the *cutoffs* that can end it. A cutoff is a separate record that
+ * ends all earlier sessions of a subject, so a region can have it without having the session.
+ */
 import type { SessionKey } from '@sojourn/core/internal'
 import { cutoffKey, providerSessionOf } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 
-/** The cutoffs of the session's subject, and of the provider's session of its login. */
+/** Returns the keys of the cutoffs for the session's subject, and for its session at an identity provider. */
 const cutoffsOf = async (store: RecordStore, key: SessionKey): Promise<readonly SessionKey[]> => {
   const reading = await store.read(key)
   if (reading.state !== 'held' || reading.record.kind !== 'live') return []
@@ -12,14 +15,17 @@ const cutoffsOf = async (store: RecordStore, key: SessionKey): Promise<readonly 
   return names.filter((name) => name !== undefined).map(cutoffKey)
 }
 
-/** @param bring fetches one record from other regions into the store */
+/**
+ * Fetches a session and its cutoffs, including those that only the fetched session reveals.
+ * @param fetchRecord fetches one record from other regions into the store
+ */
 export const withCutoffs = async (
   store: RecordStore,
   key: SessionKey,
-  bring: (key: SessionKey) => Promise<void>,
+  fetchRecord: (key: SessionKey) => Promise<void>,
 ): Promise<void> => {
   const known = await cutoffsOf(store, key)
-  await Promise.all([key, ...known].map(bring))
+  await Promise.all([key, ...known].map(fetchRecord))
   const cutoffs = await cutoffsOf(store, key)
-  await Promise.all(cutoffs.filter((cutoff) => !known.includes(cutoff)).map(bring))
+  await Promise.all(cutoffs.filter((cutoff) => !known.includes(cutoff)).map(fetchRecord))
 }

@@ -1,4 +1,7 @@
-/** Ends all sessions of a region in parallel, with a timeout that restarts on progress. */
+/**
+ * The loop behind `endAll`. It ends sessions with bounded concurrency, and times out only when it stops making
+ * progress, because a large store can take much longer than a normal call.
+ */
 import type { Clock, SessionKey } from '@sojourn/core/internal'
 import {
   asUncertain,
@@ -10,47 +13,47 @@ import {
   Task,
 } from '@sojourn/core/internal'
 
-/** Parallel ends: enough to keep the disk and the links busy, and few compared with `limits.maxPendingCommits`. */
-const MAX_UNDER_WAY = 512
+/** Enough concurrent ends to keep the disk and the links busy, but few compared with `limits.maxPendingCommits`. */
+const MAX_IN_FLIGHT = 512
 
 export interface EndAllOptions {
   readonly clock: Clock
   /** The keys to end, by slice. Each slice is read completely before its first session is ended. */
   readonly slices: Iterable<() => Promise<readonly SessionKey[]>>
-  /** Returns true if the session was live. */
+  /** Ends a session, and resolves with true if it was live. */
   readonly end: (key: SessionKey) => Promise<boolean>
-  /** The longest time between two ends, milliseconds. */
+  /** The longest time without progress before the loop times out. */
   readonly stallMs: number
 }
 
 /**
- * Returns the number of live sessions that it ended.
+ * Ends the sessions of all slices, and returns how many were live.
  * @throws the first error of `end`; TIMEOUT after `stallMs` without progress. Sessions that were already ended stay
  * ended, so the error has `mayHaveApplied`
  */
 export const endAll = async ({ clock, slices, end, stallMs }: EndAllOptions): Promise<number> => {
-  const watch = new Task(clock)
+  const watchdog = new Task(clock)
   const failure = deferred<never>()
   let count = 0
-  let underWay = 0
+  let inFlight = 0
   /** Set while the loop waits for running ends. */
   let freed: Deferred | undefined
 
   const progressed = () => {
-    watch.after(stallMs, () => failure.reject(stalled(stallMs, count)))
-    watch.timer?.hold()
+    watchdog.after(stallMs, () => failure.reject(stalled(stallMs, count)))
+    watchdog.timer?.hold()
     freed?.resolve()
   }
-  const downTo = async (most: number) => {
-    while (underWay > most) {
+  const waitUntilAtMost = async (most: number) => {
+    while (inFlight > most) {
       freed = deferred()
       await freed.promise
     }
   }
   const begin = (key: SessionKey) => {
-    underWay++
+    inFlight++
     end(key).then((wasAlive) => {
-      underWay--
+      inFlight--
       if (wasAlive) count++
       progressed()
     }, failure.reject)
@@ -59,24 +62,24 @@ export const endAll = async ({ clock, slices, end, stallMs }: EndAllOptions): Pr
     for (const slice of slices) {
       const keys = await slice()
       for (const key of keys) {
-        if (underWay >= MAX_UNDER_WAY) await downTo(MAX_UNDER_WAY / 2)
-        if (watch.isClosed) return
+        if (inFlight >= MAX_IN_FLIGHT) await waitUntilAtMost(MAX_IN_FLIGHT / 2)
+        if (watchdog.isClosed) return
         begin(key)
       }
       progressed()
       if (keys.length > 0) await nextTick(clock)
     }
-    await downTo(0)
+    await waitUntilAtMost(0)
   }
   try {
     progressed()
     await Promise.race([run(), failure.promise])
     return count
   } catch (error) {
-    const isPartly = count > 0 || underWay > 1
-    throw isPartly && isSojournError(error) && error.code !== 'INVALID_OPTION' ? asUncertain(error) : error
+    const isPartial = count > 0 || inFlight > 1
+    throw isPartial && isSojournError(error) && error.code !== 'INVALID_OPTION' ? asUncertain(error) : error
   } finally {
-    watch.close()
+    watchdog.close()
   }
 }
 

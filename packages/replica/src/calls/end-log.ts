@@ -1,18 +1,21 @@
-/** Remembers the latest ends and expiries in memory, from the first call that asks for them (ADR 66). */
+/**
+ * A log in memory of the sessions that recently ended or expired. Apps poll it through `recentEnds` to close the
+ * sockets of those sessions. It is created by the first such call (ADR 66).
+ */
 import { MAX_RECENT_ENDS, type RecentEnds, type SessionKey } from '@sojourn/core/internal'
 import type { Runtime } from '../runtime.js'
 
-const NAME_BYTES = 8
+const PREFIX_BYTES = 8
 
 export class EndLog {
-  /** Begins each position, so that those of another process or region are not taken for this log's. */
-  readonly #name: string
-  /** A ring. */
+  /** A random prefix of each position, so that a position from another process or region is not mistaken for ours. */
+  readonly #prefix: string
+  /** A ring buffer. */
   readonly #handles: SessionKey[] = []
   #count = 0
 
   constructor({ events, settings }: Runtime) {
-    this.#name = `${Buffer.from(settings.ports.random.bytes(NAME_BYTES)).toString('hex')}.`
+    this.#prefix = `${Buffer.from(settings.ports.random.bytes(PREFIX_BYTES)).toString('hex')}.`
     const add = ({ key }: { readonly key: SessionKey }) => {
       this.#handles[this.#count++ % MAX_RECENT_ENDS] = key
     }
@@ -21,8 +24,8 @@ export class EndLog {
   }
 
   since(position = ''): RecentEnds {
-    const positions = [this.#name + this.#count]
-    const from = position.startsWith(this.#name) ? Number(position.slice(this.#name.length)) : Number.NaN
+    const positions = [this.#prefix + this.#count]
+    const from = position.startsWith(this.#prefix) ? Number(position.slice(this.#prefix.length)) : Number.NaN
     const length = this.#count - from
     if (!Number.isInteger(length) || length < 0 || length > this.#handles.length) return { positions }
     return { positions, handles: Array.from({ length }, (_, at) => this.#handles[(from + at) % MAX_RECENT_ENDS]!) }

@@ -1,4 +1,4 @@
-/** Ends one session, even if only other regions hold it, or all sessions in this region. */
+/** Ends sessions (logout): a single one, even if only other regions have it, or all sessions of this replica. */
 import type { Decided, EndReason, ResolvedId, SessionKey, WriteOptions } from '@sojourn/core/internal'
 import { callerOf, GONE } from '@sojourn/core/internal'
 import type { Committed, Reading } from '@sojourn/store'
@@ -11,7 +11,7 @@ import { endAll } from './end-all.js'
 /** Additional time that `endAll` allows between two ends, for a busy disk. */
 const STALL_MS = 10_000
 
-/** For a session that was already counted, or must not be ended. */
+/** The result for a session that was already counted, or that must survive. */
 const NOT_COUNTED = Promise.resolve(false)
 
 export class Ends {
@@ -23,7 +23,7 @@ export class Ends {
     this.#commits = commits
   }
 
-  /** Ends a session by its id, which must open the session if it is held here. */
+  /** Ends a session by its id. If the session is stored here, the id must open it. */
   byId(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
     this.#commits.lookUp(id.key, options)
     return this.#commits.order.late([id.key], options, async (late) => {
@@ -45,14 +45,14 @@ export class Ends {
     made?: (commit: Committed) => void,
   ): Promise<boolean> {
     const { store, settings, reads, subjects } = this.#runtime
-    let isUnheard = false
+    let mayExistElsewhere = false
     if ((await store.read(key)).state !== 'held') {
-      // The session may exist elsewhere. Only if all regions say no is there nothing to end.
+      // The session may exist elsewhere. Skip the tombstone only if every region says that it has no such session.
       const tally = await reads.consult(key, 'linked', settings.timeoutMs, callerOf(options))
-      isUnheard = tally.answered.length < settings.members
+      mayExistElsewhere = tally.answered.length < settings.members
     }
     const decide = (reading: Reading): Decided => {
-      if (reading.state === 'absent' && !isUnheard) return GONE
+      if (reading.state === 'absent' && !mayExistElsewhere) return GONE
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
       const ending = this.#commits.ending(key, record, settings.ports.clock.now(), reason)
@@ -70,7 +70,7 @@ export class Ends {
   }
 
   /**
-   * Ends all sessions in this region, and returns the number of live ones.
+   * Ends all sessions of this replica, and returns how many were live.
    * @param keysIn lists the live sessions of a slice
    * @param answersWithinMs the time limit of a single call
    */
@@ -83,7 +83,7 @@ export class Ends {
     const { store, settings, subjects } = this.#runtime
     const { clock } = settings.ports
     const { order } = this.#commits
-    /** Sessions that were ended before their turn, because another call needed them. */
+    /** Sessions that were ended ahead of the scan, because a later call was about to use them. */
     const early = new Map<SessionKey, Promise<boolean>>()
     /** Sessions that were created after the call. */
     const spared = new Set<SessionKey>()
@@ -97,7 +97,7 @@ export class Ends {
       const ended = order.late([key], options, async (write) =>
         isDue(key, await store.read(key)) ? this.one(key, reason, write) : false,
       )
-      // Its error is reported at the end, when it is counted.
+      // The error is reported later, when the last slice counts this session.
       ended.catch(() => {})
       early.set(key, ended)
     }

@@ -1,4 +1,7 @@
-/** Shows the states of sessions to those who give out copies of them. Nothing here counts as a use of a session. */
+/**
+ * Gives read access to the committed states of sessions, for the code that lets clients and other processes cache
+ * copies of them. These reads do not extend a session's idle deadline.
+ */
 import type { Data, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { expiresAt, sameIdentity, writtenToken } from '@sojourn/core/internal'
 import type { Entry, Reading } from '@sojourn/store'
@@ -7,7 +10,9 @@ import type { CatchUp } from './catch-up.js'
 
 export class HeldStates {
   readonly #runtime: Runtime
-  /** Until it is over, there are no copies: they would hide changes that a call finds at the peers. */
+  /**
+   * No copies are given out during the catch-up, because they would hide changes that a call would fetch from peers.
+   */
   readonly catchUp: Pick<CatchUp, 'isOver' | 'isCutOff'>
 
   constructor(runtime: Runtime, catchUp: CatchUp) {
@@ -15,12 +20,12 @@ export class HeldStates {
     this.catchUp = catchUp
   }
 
-  /** Resolves when the latest state of a session is in the journal, or refused; undefined if it is there. */
+  /** Resolves when the pending write of a session has reached the journal or failed. Undefined if none is pending. */
   written(key: SessionKey): Promise<void> | undefined {
     return this.#runtime.store.written(key)
   }
 
-  /** The latest state of a session. Undefined unless it is live, in the journal, and in memory. */
+  /** Returns the latest state of a session if it is live, journaled and in memory, and otherwise undefined. */
   latest(key: SessionKey): HeldState | undefined {
     const { store, subjects, settings, fenced } = this.#runtime
     if (fenced || !this.catchUp.isOver || store.written(key)) return undefined
@@ -31,10 +36,10 @@ export class HeldStates {
   }
 }
 
-/** A session at one position. */
+/** A snapshot of a session at one commit. */
 export class HeldState {
   readonly written: string
-  /** When it was looked at, by the store's clock. */
+  /** The time of the snapshot, by the replica's clock. */
   readonly now: number
   readonly #store: Runtime['store']
   readonly #entry: Entry
@@ -67,7 +72,7 @@ export class HeldState {
     return this.#record.lease.idleTimeoutMs
   }
 
-  /** True if it differs from another state only in its data and its deadlines. */
+  /** Returns true if this state differs from `other` only in its data and deadlines. */
   continues(other: HeldState): boolean {
     const [was, is] = [other.#record, this.#record]
     return was.limit.createdAt === is.limit.createdAt && sameIdentity(was.identity, is.identity)

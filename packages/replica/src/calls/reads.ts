@@ -1,4 +1,7 @@
-/** Reads single sessions: locally, with a quorum, or after a write that the caller has seen elsewhere. */
+/**
+ * Reads single sessions: from the local store, from a quorum of regions, or after a given write (the `after` option,
+ * which provides read-your-writes across regions).
+ */
 import type { MaybePromise, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
 import { callerOf, parseWritten, quorumUnmet, regionsNeeded, verdict } from '@sojourn/core/internal'
 import { callTimeout } from '../options.js'
@@ -20,10 +23,10 @@ export class Reads {
     const { ids, order } = this.#commits
     const known = ids.get(id)
     const resolved = known ?? openId(id)
-    // A quorum asks by itself.
+    // A quorum read asks the peers anyway, so only a local read needs the catch-up lookup.
     if ((options?.read ?? this.#runtime.settings.read) === 'local') this.#commits.lookUp(resolved.key, options)
     const session = order.next(resolved.key, () => this.#read<T>(id, resolved, options))
-    // If the read was asynchronous, the record is in memory at the next one.
+    // An asynchronous read leaves the record in memory, so the next read will cache the id.
     if (known === undefined && session !== undefined && !(session instanceof Promise)) ids.add(id, resolved)
     return session
   }
@@ -45,14 +48,14 @@ export class Reads {
     return this.#consult(resolved.key, need, options).then(() => this.#commits.shown<T>(id, resolved))
   }
 
-  /** Waits until this region holds the data of a quorum, and the write after which to read. */
+  /** Waits until this region has the data of a quorum, and the write that `after` names. */
   async #consult(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
-    if (need > 1) await withCutoffs(this.#runtime.store, key, (each) => this.#gather(each, need, options))
-    if (options?.after !== undefined) await this.#follow(key, options.after, options)
+    if (need > 1) await withCutoffs(this.#runtime.store, key, (each) => this.#readQuorum(each, need, options))
+    if (options?.after !== undefined) await this.#awaitWrite(key, options.after, options)
   }
 
-  /** @throws QUORUM_UNMET, STORE_FENCED */
-  async #gather(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
+  /** Merges the copies of a record from `need` regions. @throws QUORUM_UNMET, STORE_FENCED */
+  async #readQuorum(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
     const { settings, reads, links } = this.#runtime
     const { clock } = settings.ports
     const until = clock.monotonic() + callTimeout(settings, options?.timeout)
@@ -61,17 +64,17 @@ export class Reads {
       const timeoutMs = Math.max(0, until - clock.monotonic())
       const tally = await reads.consult(key, need, timeoutMs, callerOf(options))
       if (verdict(tally) === 'met') return
-      // A first link may be replaced at once, because both sides dial.
+      // Retry, because a first link may be replaced at once when both sides dial.
       const mayRepeat = links.first.areExpected(need - 1) && clock.monotonic() < until && !this.#runtime.fenced
       if (!mayRepeat) throw this.#runtime.fenced ?? quorumUnmet(tally, false)
     }
   }
 
   /**
-   * Asks other regions for a write that is not here yet. Ends when its writer has answered, all have, or it has arrived
-   * by itself.
+   * Fetches the write that `after` names if it is not here yet. Returns once its region has responded, all regions have
+   * responded, or the write has arrived through replication.
    */
-  async #follow(key: SessionKey, after: string, options: ReadOptions): Promise<void> {
+  async #awaitWrite(key: SessionKey, after: string, options: ReadOptions): Promise<void> {
     const { settings, reads, progress, store, links } = this.#runtime
     const { feed, sequence } = parseWritten(after)
     const inherited = store.lineage.find((each) => each.feed === feed)?.through ?? 0

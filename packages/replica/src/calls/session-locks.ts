@@ -1,8 +1,8 @@
 /**
- * Keeps the queues of requests that take turns, in memory (ADR 50).
+ * Per-session locks, kept in memory by the owner of the shard (ADR 50). Each request for a lock is a *ticket*.
  *
- * Callers ask again and again, which renews their lease, so a dead caller needs no other detection. They also remember
- * their place, so the next owner of the shard can rebuild each queue in its order.
+ * Callers poll, and each poll renews their ticket, so the ticket of a dead caller simply expires. Callers also remember
+ * their position in the queue, so the next owner of the shard can rebuild each queue in the same order.
  */
 import {
   type Clock,
@@ -20,43 +20,43 @@ import {
 } from '@sojourn/core/internal'
 import type { Runtime } from '../runtime.js'
 
-/** The answer to `keep` for a ticket that does not have the turn. */
+/** The result of `keep` for a ticket that does not hold the lock. */
 const LOST = 1
-/** Places are microseconds since the epoch, so those of the next owner come later. */
-const PLACES_PER_MS = 1_000
+/** Positions are microseconds since the epoch, so that those assigned by the next owner sort later. */
+const POSITIONS_PER_MS = 1_000
 
 interface Ticket {
   readonly name: string
-  /** {@link REASSERTED} for a holder that came from a previous owner. */
+  /** The position in the queue, or {@link REASSERTED} for a holder that got its lock from a previous owner. */
   readonly position: number
-  /** Monotonic. */
-  heardAt: number
-  /** Answers its waiting call. */
+  /** When the caller last polled (monotonic). */
+  renewedAt: number
+  /** Completes the pending poll of this ticket. */
   wake?: () => void
 }
 
 interface Queue {
   holder: Ticket | undefined
-  /** By place. */
+  /** Sorted by position. */
   waiting: Ticket[]
-  /** When a holder said that it has destroyed the session, monotonic. */
+  /** When a holder reported that it destroyed the session (monotonic). */
   destroyedAt?: number
 }
 
 export interface SessionLocksOptions {
   readonly clock: Clock
   readonly limits: Pick<Limits, 'maxTurns' | 'maxTurnsPerSession'>
-  /** True if a previous owner may have granted turns. */
+  /** True if a previous owner may have granted locks. */
   readonly hadSessions: boolean
 }
 
 export class SessionLocks {
   readonly #options: SessionLocksOptions
   readonly #queues = new Map<SessionKey, Queue>()
-  /** Until then, only previous holders get a turn. Monotonic. */
-  readonly #claimsUntil: number
+  /** Until this monotonic time, only holders from the previous owner can get a lock. */
+  readonly #graceUntil: number
   #size = 0
-  #lastPlace = 0
+  #lastPosition = 0
   #sweptAt: number
   #refused = 0
   #expired = 0
@@ -64,7 +64,7 @@ export class SessionLocks {
   constructor(options: SessionLocksOptions) {
     this.#options = options
     this.#sweptAt = options.clock.monotonic()
-    this.#claimsUntil = this.#sweptAt + (options.hadSessions ? LOCK_GRACE_MS : 0)
+    this.#graceUntil = this.#sweptAt + (options.hadSessions ? LOCK_GRACE_MS : 0)
   }
 
   static of({ settings, store }: Runtime): SessionLocks {
@@ -82,13 +82,13 @@ export class SessionLocks {
     return { held, waiting: this.#size - held, refused: this.#refused, expired: this.#expired }
   }
 
-  /** See `TurnCalls`. */
+  /** Handles one step of the lock protocol: waiting for the lock, keeping it, or releasing it. See `TurnCalls`. */
   async ask(key: SessionKey, { step, ticket: name, place, pollMs }: TurnOptions): Promise<number> {
     const { clock } = this.#options
     const queue: Queue = this.#queues.get(key) ?? { holder: undefined, waiting: [] }
     const known = queue.holder?.name === name ? queue.holder : queue.waiting.find((each) => each.name === name)
     const now = clock.monotonic()
-    if (known) known.heardAt = now
+    if (known) known.renewedAt = now
     this.#sweep()
     if (step === 'leave') {
       if (place === DESTROYED) queue.destroyedAt = now
@@ -97,7 +97,7 @@ export class SessionLocks {
       return GRANTED
     }
     if (step === 'keep') {
-      if (!queue.holder && !known && now < this.#claimsUntil) queue.holder = this.#admit(key, queue, name, place)
+      if (!queue.holder && !known && now < this.#graceUntil) queue.holder = this.#admit(key, queue, name, place)
       if (queue.holder?.name !== name) return LOST
       if (queue.destroyedAt !== undefined && place === REASSERTED) return DESTROYED
       return queue.holder.position === REASSERTED ? REASSERTED : GRANTED
@@ -105,7 +105,7 @@ export class SessionLocks {
     const ticket = known ?? this.#enqueue(queue, this.#admit(key, queue, name, place))
     this.#advance(key, queue)
     if (queue.holder !== ticket && pollMs) {
-      const { over, end, timer } = pause(clock, Math.min(pollMs, this.#nextChance(queue) - now))
+      const { over, end, timer } = pause(clock, Math.min(pollMs, this.#nextHandoverAt(queue) - now))
       timer.hold()
       ticket.wake = end
       await over
@@ -114,17 +114,17 @@ export class SessionLocks {
     return queue.holder === ticket ? GRANTED : ticket.position
   }
 
-  /** Answers all waiting calls, which would delay the hand-over of the shard. */
+  /** Completes all pending polls, which would otherwise delay the handover of the shard. */
   wake(): void {
     for (const { waiting } of this.#queues.values()) for (const { wake } of waiting) wake?.()
   }
 
-  /** When the turn passes on if nobody calls, monotonic. */
-  #nextChance({ holder }: Queue): number {
-    return holder ? holder.heardAt + LOCK_TICKET_TTL_MS : this.#claimsUntil
+  /** Returns the monotonic time at which the lock passes on if nobody calls before then. */
+  #nextHandoverAt({ holder }: Queue): number {
+    return holder ? holder.renewedAt + LOCK_TICKET_TTL_MS : this.#graceUntil
   }
 
-  /** @throws OVERLOADED */
+  /** Creates a ticket. @throws OVERLOADED */
   #admit(key: SessionKey, queue: Queue, name: string, place: number | undefined): Ticket {
     const { clock, limits } = this.#options
     if (this.#size >= limits.maxTurns) this.#overloaded('maxTurns', 'requests have or await a turn')
@@ -132,8 +132,8 @@ export class SessionLocks {
       this.#overloaded('maxTurnsPerSession', 'requests of this session wait for their turn')
     this.#size++
     this.#queues.set(key, queue)
-    this.#lastPlace = Math.max(this.#lastPlace + 1, Math.floor(clock.now() * PLACES_PER_MS))
-    return { name, position: place ?? this.#lastPlace, heardAt: clock.monotonic() }
+    this.#lastPosition = Math.max(this.#lastPosition + 1, Math.floor(clock.now() * POSITIONS_PER_MS))
+    return { name, position: place ?? this.#lastPosition, renewedAt: clock.monotonic() }
   }
 
   #overloaded(option: keyof SessionLocksOptions['limits'], what: string): never {
@@ -147,7 +147,7 @@ export class SessionLocks {
     return ticket
   }
 
-  /** Returns the number of tickets that it removed. */
+  /** Removes the matching tickets, and returns their number. */
   #drop(queue: Queue, isGone: (ticket: Ticket) => boolean): number {
     const gone = queue.waiting.filter(isGone)
     if (gone.length > 0) queue.waiting = queue.waiting.filter((each) => !isGone(each))
@@ -160,27 +160,27 @@ export class SessionLocks {
     return gone.length
   }
 
-  /** Removes silent tickets, and passes a free turn on. */
+  /** Removes expired tickets, and grants a free lock to the first waiter. */
   #advance(key: SessionKey, queue: Queue): void {
     const { clock, limits } = this.#options
     const now = clock.monotonic()
-    const isSilent = ({ heardAt }: Ticket, ms = LOCK_TICKET_TTL_MS) => now >= heardAt + ms
-    // A holder that has only stalled keeps its turn, unless somebody needs the turn or its memory.
-    const isWanted = queue.waiting.some((each) => !isSilent(each)) || this.#size > limits.maxTurns / 2
+    const isStale = ({ renewedAt }: Ticket, ms = LOCK_TICKET_TTL_MS) => now >= renewedAt + ms
+    // A stalled holder keeps its lock for longer, unless others are waiting or tickets are running short.
+    const isContended = queue.waiting.some((each) => !isStale(each)) || this.#size > limits.maxTurns / 2
     this.#expired += this.#drop(queue, (each) =>
-      isSilent(each, each === queue.holder && !isWanted ? LOCK_MAX_MS : LOCK_TICKET_TTL_MS),
+      isStale(each, each === queue.holder && !isContended ? LOCK_MAX_MS : LOCK_TICKET_TTL_MS),
     )
-    if (queue.holder === undefined && now >= this.#claimsUntil) {
+    if (queue.holder === undefined && now >= this.#graceUntil) {
       queue.holder = queue.waiting.shift()
       queue.holder?.wake?.()
     }
-    // A request that has read the session before its end may still be on its way to the queue.
+    // Remember a destroyed session for a while, because a request that read it earlier may still ask for its lock.
     const isRemembered =
       now < (queue.destroyedAt ?? -Infinity) + LOCK_TICKET_TTL_MS && this.#queues.size <= limits.maxTurns
     if (queue.holder === undefined && queue.waiting.length === 0 && !isRemembered) this.#queues.delete(key)
   }
 
-  /** Forgets the queues that nobody asks about. */
+  /** Periodically cleans up the queues that nobody polls any more. */
   #sweep(): void {
     const now = this.#options.clock.monotonic()
     if (now < this.#sweptAt + LOCK_TICKET_TTL_MS) return

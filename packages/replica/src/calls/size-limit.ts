@@ -1,4 +1,4 @@
-/** Refuses sessions that exceed `limits.maxSessionBytes`. */
+/** Enforces `limits.maxSessionBytes` on local writes, and names the largest fields in the error. */
 import type { Limits, LiveRecord, Pointer, Registers, Scalar, SessionRecord, View } from '@sojourn/core/internal'
 import {
   childOf,
@@ -14,17 +14,17 @@ import {
 } from '@sojourn/core/internal'
 import type { Reading } from '@sojourn/store'
 
-/** The size of a value that is neither text nor bytes, and the overhead of each field. */
+/** The assumed size of a value that is neither text nor bytes, and the overhead of each field. */
 const SCALAR_BYTES = 8
 
 /** The number of fields that an error names. */
 const NAMED_FIELDS = 3
 
 /**
- * Refuses growth beyond the limit. Changes that do not grow the data are always allowed; otherwise, a login could not
- * even be ended.
+ * Rejects a write that grows a session beyond the limit. Writes that do not grow the data are allowed, because an
+ * oversized session could otherwise not even be logged out.
  * @param bytes the encoded size of the next record
- * @param view that of the next record, if it is known
+ * @param view the view of the next record, if it is known
  * @throws SESSION_TOO_LARGE
  */
 export const checkSize = (
@@ -39,9 +39,9 @@ export const checkSize = (
   if (record && sharesDocument(record, next)) return
   const shown = view ?? materialize(next.document)
   const plain = plainBytes(next, shown)
-  // Merged edits need room below the limit of peers.
+  // The metadata of edited arrays is tolerated, as long as merges have headroom below the peers' record limit.
   if (plain <= maxSessionBytes && bytes <= maxRecordBytes / 2 && hasList(shown.data)) return
-  // Other regions refuse a larger record, so one that merges have taken beyond the limit may only approach it.
+  // Peers refuse records above `maxRecordBytes`, so a record that merges pushed beyond it may only shrink.
   const fits = before.state === 'held' && bytes <= Math.max(maxRecordBytes, before.size)
   if (record && fits && (plain <= plainBytes(record, before.view) || dataBytes(next) <= dataBytes(record))) return
   throw tooLarge(next, bytes, maxSessionBytes)
@@ -50,11 +50,11 @@ export const checkSize = (
 const hasList = (value: unknown): boolean =>
   Array.isArray(value) ? elementIdsOf(value) !== undefined : isPlainObject(value) && Object.values(value).some(hasList)
 
-/** The size of a document with each array as one value. An array must not become too large by being edited. */
+/** Returns the size of a document with each array as one value, so that editing an array does not count against it. */
 const plainBytes = (record: LiveRecord, view = materialize(record.document)): number =>
   createDocument(view.data, record.lease.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
 
-/** The size of all names and values, including values that lost against concurrent ones. */
+/** Returns the size of all names and values, including values that lost against concurrent ones. */
 const dataBytes = ({ document }: LiveRecord): number => bytesIn(document.registers)
 
 const bytesIn = (registers: Registers): number => {

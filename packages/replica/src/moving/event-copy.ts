@@ -1,25 +1,28 @@
-/** Copies the retained events of a shard to the journals of its successors, and translates the positions of sinks (ADR 53). */
+/**
+ * Copies the retained events of a shard to the journals of its *successors*, the shards that replace it after a move or
+ * split. Entries are renumbered on the way, so the positions of the sinks are translated too (ADR 53).
+ */
 import { ByteWriter, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry, ReaderPositions, RecordStore, Successor } from '@sojourn/store'
 import { factsIn, writeFact } from '../outbox/fact-codec.js'
 import { withEntries } from '../outbox/journal-position.js'
 
-/** Entries are joined within these limits, because each append takes a round trip. */
+/** Entries are combined into batches up to these limits, because each append takes a round trip. */
 const BATCH_MS = 1_000
 const BATCH_BYTES = 256 * 1024
-const BATCHES_A_STEP = 16
-/** Journals that are too large lose this share of their entries. */
+const BATCHES_PER_STEP = 16
+/** The share of their oldest entries that journals drop when they exceed the size limit. */
 const DROPPED_SHARE = 1 / 16
 
 /** The journal of a successor. */
 interface Target {
   readonly successor: Successor
-  /** The entry before the first of {@link ends}. */
+  /** The number of the successor's entry that precedes the first one in {@link ends}. */
   base: number
-  /** For each later entry: the last entry of the predecessor that it covers. */
+  /** For each entry after `base`, the last entry of the source journal that it covers. */
   readonly ends: number[]
   dropped: number
-  /** The facts of the next entry. */
+  /** The encoded facts for the next entry. */
   readonly facts: ByteWriter
 }
 
@@ -27,7 +30,7 @@ export interface EventCopyOptions {
   readonly store: RecordStore
   readonly successors: readonly Successor[]
   readonly successorOf: (key: SessionKey) => Successor
-  /** The limit of all the successors' journals together. */
+  /** The size limit of all the successors' journals together. */
   readonly maxBytes: number
 }
 
@@ -36,11 +39,11 @@ const countThrough = (ends: readonly number[], entry: number): number => ends.fi
 export class EventCopy {
   readonly #options: EventCopyOptions
   readonly #targets: ReadonlyMap<Successor, Target>
-  /** The last entry that was read; undefined before the first step with a reader. */
+  /** The last source entry that was read. Undefined until a step finds a named reader. */
   #through: number | undefined
   /** The entries that were read since the last append. */
   #batch: { readonly since: number; time: number; sequence: number; bytes: number } | undefined
-  /** True while the last entry of every journal is a gap, which then stands for further ones, too. */
+  /** True while every journal ends with a gap entry, which then also covers further gaps. */
   #isInGap = false
 
   constructor(options: EventCopyOptions) {
@@ -68,17 +71,17 @@ export class EventCopy {
       for (const entry of entries) {
         if (this.#isFull(entry)) {
           await this.#append()
-          if (++batches === BATCHES_A_STEP) return false
+          if (++batches === BATCHES_PER_STEP) return false
         }
-        await this.#take(entry)
+        await this.#copyEntry(entry)
       }
     await this.#append()
     return true
   }
 
-  /** As in any journal, the first entry has no events, and a gap stands for those that are no longer retained. */
+  /** Starts each journal with an entry without events, followed by a gap if older events are no longer retained. */
   async #begin(oldest: number): Promise<void> {
-    await this.#each(async (target) => {
+    await this.#forEachTarget(async (target) => {
       await target.successor.note({ time: 0, sequence: 0, bytes: new Uint8Array(0) })
       if (oldest > 1) await target.successor.note(undefined)
       target.base = target.successor.journal.head
@@ -91,8 +94,8 @@ export class EventCopy {
     return batch !== undefined && (!notes || batch.bytes >= BATCH_BYTES || notes.time - batch.since >= BATCH_MS)
   }
 
-  async #take({ number, notes }: NotedEntry): Promise<void> {
-    if (notes === undefined) return this.#miss(number)
+  async #copyEntry({ number, notes }: NotedEntry): Promise<void> {
+    if (notes === undefined) return this.#copyGap(number)
     this.#through = number
     if (notes.bytes.length === 0) return
     const { time, sequence, bytes } = notes
@@ -106,8 +109,8 @@ export class EventCopy {
     }
   }
 
-  async #miss(number: number): Promise<void> {
-    await this.#each(async ({ successor, ends }) => {
+  async #copyGap(number: number): Promise<void> {
+    await this.#forEachTarget(async ({ successor, ends }) => {
       if (this.#isInGap && ends.length > 0) ends.pop()
       else await successor.note(undefined)
       ends.push(number)
@@ -121,18 +124,18 @@ export class EventCopy {
     const { time, sequence } = this.#batch
     this.#batch = undefined
     this.#isInGap = false
-    await this.#each(async ({ successor, ends, facts }) => {
+    await this.#forEachTarget(async ({ successor, ends, facts }) => {
       if (facts.length === 0) return
       await successor.note({ time, sequence, bytes: facts.finish() })
       ends.push(this.#through!)
     })
   }
 
-  /** Drops what no reader needs any more, and what exceeds the limit. */
+  /** Drops the entries that no reader needs any more, and old ones that exceed the size limit. */
   async #drop(oldest: number): Promise<void> {
     const { successors, maxBytes } = this.#options
     const isTooLarge = successors.reduce((sum, { journal }) => sum + journal.bytes, 0) > maxBytes
-    await this.#each(async (target) => {
+    await this.#forEachTarget(async (target) => {
       const { successor, ends } = target
       const count = (ends[0] ?? Number.POSITIVE_INFINITY) <= oldest ? countThrough(ends, oldest) : 0
       target.base += ends.splice(0, count).length
@@ -144,11 +147,11 @@ export class EventCopy {
     })
   }
 
-  async #each(use: (target: Target) => Promise<void>): Promise<void> {
+  async #forEachTarget(use: (target: Target) => Promise<void>): Promise<void> {
     await Promise.all([...this.#targets.values()].map(use))
   }
 
-  /** A position inside a joined entry moves to its start. */
+  /** Translates the readers' positions for a successor. A position inside a combined entry moves to its start. */
   positionsIn(successor: Successor): ReaderPositions {
     const { base, ends } = this.#targets.get(successor)!
     const moved = (entry: number) => base + countThrough(ends, entry)

@@ -1,4 +1,7 @@
-/** Copies a running shard to its successors, and seals it while the region decides whether it moves (ADR 52). */
+/**
+ * Copies a running shard to its *successors*, the shards that replace it after a move or split. Once they have caught
+ * up, it freezes the shard while the region decides whether to switch (ADR 52).
+ */
 import { type SessionKey, SojournError, type Storage } from '@sojourn/core/internal'
 import { type Encryption, StoreCopy, Successor } from '@sojourn/store'
 import { drain } from '../drain.js'
@@ -6,31 +9,34 @@ import type { Runtime } from '../runtime.js'
 import { EventCopy } from './event-copy.js'
 
 export interface ShardCopyOptions {
-  /** Those of the successors, whose leases this process has. The caller closes them. */
+  /** The storages of the successors, whose leases this process holds. The caller closes them. */
   readonly storages: readonly Storage[]
-  /** The place of a key's successor among them. */
+  /** Returns the index in `storages` of the successor that gets a key. */
   readonly placeOf: (key: SessionKey) => number
   readonly encryption: Encryption | undefined
   /** Throws if the copy is no longer wanted. */
   readonly check: () => void
 }
 
-/** One attempt to seal the shard. */
+/** One attempt to freeze the shard. */
 interface Freezing {
-  /** True if the seal has closed the links. */
+  /** True if this attempt closed the links, and so must reopen them if it is cancelled. */
   hasIsolated: boolean
   marking: Promise<void> | undefined
 }
 
-/** @example const copy = await ShardCopy.begin(replica.runtime, options); while (!(await copy.step())); */
+/**
+ * The copy of one shard's records and events.
+ * @example const copy = await ShardCopy.begin(replica.runtime, options); while (!(await copy.step()));
+ */
 export class ShardCopy {
   readonly successors: readonly Successor[]
   readonly #runtime: Runtime
   readonly #records: StoreCopy
   readonly #events: EventCopy
-  /** When the successors' files were last rid of replaced data, monotonic. */
+  /** When the successors were last compacted to erase replaced data (monotonic). */
   #erasedAt: number
-  #sealing: Freezing | undefined
+  #freezing: Freezing | undefined
 
   private constructor(runtime: Runtime, successors: readonly Successor[], { placeOf }: ShardCopyOptions) {
     const { store, settings } = runtime
@@ -43,7 +49,10 @@ export class ShardCopy {
     this.#erasedAt = clock.monotonic()
   }
 
-  /** Empties the successors. @throws STORE_FENCED if this process no longer runs the shard; those of `Successor.begin` */
+  /**
+   * Empties the successors, and starts a copy.
+   * @throws STORE_FENCED if this process no longer runs the shard; the errors of `Successor.begin`
+   */
   static async begin(runtime: Runtime, options: ShardCopyOptions): Promise<ShardCopy> {
     const { random } = runtime.settings.ports
     const successors: Successor[] = []
@@ -60,10 +69,10 @@ export class ShardCopy {
     return this.#runtime.settings.peers.size > 0
   }
 
-  /** Copies a part. Returns true if the successors have caught up. @throws STORE_FAILED, STORE_FENCED */
+  /** Copies the next part. Returns true if the successors have caught up. @throws STORE_FAILED, STORE_FENCED */
   async step(): Promise<boolean> {
     const { ports, erasureIntervalMs } = this.#runtime.settings
-    // A region that is down can delay the switch for days.
+    // Keep erasing deleted data on schedule, because a region that is down can delay the switch for days.
     if (ports.clock.monotonic() - this.#erasedAt >= erasureIntervalMs) {
       this.#erasedAt = ports.clock.monotonic()
       for (const successor of this.successors) await successor.compact()
@@ -72,29 +81,29 @@ export class ShardCopy {
     return (await this.#events.step()) && hasRecords
   }
 
-  /** Answers the calls that wait for other regions, as after their timeout. */
+  /** Completes the calls that are waiting for other regions, as if they had timed out. */
   hurry(): void {
     this.#runtime.reads.close()
     this.#runtime.writes.close()
   }
 
-  /** Gives linked regions and working sinks a moment to take the last commits. */
+  /** Gives linked regions and working sinks a moment to receive the last commits. */
   async drain(): Promise<void> {
     const { store, links, outbox, settings } = this.#runtime
     await Promise.all([drain(store, links, settings.ports.clock), outbox.flush()])
   }
 
   /**
-   * Stops the shard, completes the successors, and marks the shard. Call it when no calls are made any more.
+   * Stops the shard, completes the successors, and writes the move marker. Call it once no more calls are made.
    * @throws SHARD_MOVED after {@link unfreeze}; STORE_FAILED, STORE_FENCED
    */
   async freeze(attempt: string): Promise<void> {
     const { links } = this.#runtime
     const sealing: Freezing = { hasIsolated: !links.isIsolated, marking: undefined }
     const check = () => {
-      if (this.#sealing !== sealing) throw new SojournError('SHARD_MOVED', 'the attempt to move is over')
+      if (this.#freezing !== sealing) throw new SojournError('SHARD_MOVED', 'the attempt to move is over')
     }
-    this.#sealing = sealing
+    this.#freezing = sealing
     links.isolate('the region moves')
     await this.#records.hold()
     do check()
@@ -112,15 +121,15 @@ export class ShardCopy {
 
   /** Cancels the switch. It may be called while the shard is being frozen. */
   async unfreeze(): Promise<void> {
-    const sealing = this.#sealing
+    const sealing = this.#freezing
     if (sealing === undefined) return
-    this.#sealing = undefined
+    this.#freezing = undefined
     await sealing.marking?.catch(() => {})
     await this.#records.release(sealing.marking !== undefined)
     if (sealing.hasIsolated && !this.#runtime.fenced) this.#runtime.links.rejoin()
   }
 
-  /** The region has moved, or may have. The replica can only be closed now. */
+  /** Call it when the region has moved, or may have. Afterwards the replica can only be closed. */
   retire(): void {
     this.#runtime.retire(this.#records.retire())
   }
@@ -131,8 +140,8 @@ export class ShardCopy {
 }
 
 /**
- * Appends an empty entry, which the storage refuses to a former owner. A later owner then takes all leases that this
- * process has taken before.
+ * Checks that this process still owns the shard, by appending an empty entry, which the storage refuses to a previous
+ * owner. Any later owner will therefore take over all leases that this process took before the call.
  * @example await proveOwnership(replica.runtime)
  * @throws STORE_FENCED, STORE_FAILED
  */

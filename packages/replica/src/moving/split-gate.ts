@@ -1,14 +1,17 @@
-/** Tells linked regions whether this one is ready for more shards, and finds those that delay the split (ADR 53). */
+/**
+ * Coordinates a split (an increase of the number of shards) with the other regions, which must all switch together. It
+ * sends them this region's readiness, and reports which of them delay the split (ADR 53).
+ */
 import { type Clock, quoted } from '@sojourn/core/internal'
 import type { RecordStore, StoreMove } from '@sojourn/store'
 import type { Message } from '@sojourn/wire'
 import { GracePeriod } from '../peering/grace-period.js'
 
-/** The link between a shard and the moves of its region. */
+/** The interface through which a shard takes part in the moves of its region. */
 export interface MoveHost extends StoreMove {
-  /** How often the region has moved. */
+  /** The number of times that the region has moved. */
   readonly moves: number
-  /** True while other regions may briefly have another number of shards. */
+  /** Returns true while other regions may briefly have a different number of shards. */
   readonly isSplitting: () => boolean
   /** Called when a peer has reported its state. */
   readonly heard: () => void
@@ -32,41 +35,44 @@ export interface SplitGateOptions {
 
 export class SplitGate {
   readonly #options: SplitGateOptions
-  readonly #company: GracePeriod
-  readonly #theirs = new WeakMap<Link, Split>()
-  /** Regions whose refusal was not reported, because a split explained it. */
-  readonly #excused = new Set<string>()
-  #own: Split | undefined
+  readonly #gracePeriod: GracePeriod
+  readonly #peerStates = new WeakMap<Link, Split>()
+  /** The regions whose refusal was not reported, because a split in progress explained it. */
+  readonly #suppressed = new Set<string>()
+  #ownState: Split | undefined
 
   constructor(options: SplitGateOptions) {
     this.#options = options
-    this.#company = new GracePeriod(options)
+    this.#gracePeriod = new GracePeriod(options)
   }
 
-  /** @param shards the number that this region wants */
+  /**
+   * Announces this region's readiness to all peers.
+   * @param shards the number of shards that this region wants
+   */
   tell(shards: number, isReady: boolean): void {
-    if (this.#own?.shards === shards && this.#own.isReady === isReady) return
-    this.#own = { type: 'split', shards, isReady }
+    if (this.#ownState?.shards === shards && this.#ownState.isReady === isReady) return
+    this.#ownState = { type: 'split', shards, isReady }
     for (const link of this.#options.links.values()) this.greet(link)
   }
 
   greet(link: Link): void {
-    if (this.#own && link.can('split')) link.send(this.#own)
+    if (this.#ownState && link.can('split')) link.send(this.#ownState)
   }
 
   received(link: Link, message: Split): void {
-    this.#theirs.set(link, message)
+    this.#peerStates.set(link, message)
     this.#options.move?.heard()
   }
 
-  /** The reasons why the region cannot switch to so many shards now. Only current links count. */
+  /** Returns the reasons why the region cannot switch to `shards` now. Only states from current links count. */
   obstacles(shards: number): string[] {
     const { peers, links } = this.#options
-    const { wait } = this.#company
+    const { wait } = this.#gracePeriod
     if (wait) return [wait]
     return [...peers.keys()].flatMap((region) => {
       const link = links.get(region)
-      const theirs = link && this.#theirs.get(link)
+      const theirs = link && this.#peerStates.get(link)
       if (link === undefined) return `${quoted(region)} is not linked`
       if (!link.can('split')) return `${quoted(region)} runs an earlier version, or has an earlier links.maxVersion`
       if (theirs?.shards !== shards) return `${quoted(region)} has not been restarted with shards: ${shards}`
@@ -74,10 +80,10 @@ export class SplitGate {
     })
   }
 
-  /** True if a refusal because of another number of shards is to be reported. */
+  /** Returns true if a link that was refused for a different number of shards should be reported. */
   reports(region: string, isRepeated: boolean): boolean {
-    if (!this.#options.move?.isSplitting()) return this.#excused.delete(region) || !isRepeated
-    if (this.#options.peers.has(region)) this.#excused.add(region)
+    if (!this.#options.move?.isSplitting()) return this.#suppressed.delete(region) || !isRepeated
+    if (this.#options.peers.has(region)) this.#suppressed.add(region)
     return false
   }
 }

@@ -1,4 +1,7 @@
-/** Brings the batches of one shard to a sink: repeats them until they arrive, passes on dead letters, and counts. */
+/**
+ * Sends one shard's batches of events to a sink. It retries each batch until the sink accepts it, forwards rejected
+ * events to the dead-letter sink, and keeps the counters for the status.
+ */
 import type { CloudEvent, EventSink, RejectedEvent } from '@sojourn/core/internal'
 import { quoted, SojournError } from '@sojourn/core/internal'
 import { SinkLine, type SinkLineOptions } from './sink-line.js'
@@ -20,7 +23,7 @@ export class Courier {
   readonly maxBatchEvents: number
   readonly totals = { delivered: 0, failures: 0, deadLetters: 0, gaps: 0, takenOver: 0 }
   readonly #options: CourierOptions
-  readonly #line: SinkLine
+  readonly #connection: SinkLine
   readonly #deadLetters: Courier | undefined
   #lastError: string | undefined
   #closed = false
@@ -30,11 +33,11 @@ export class Courier {
     this.sink = sink
     this.maxBatchEvents = Math.min(options.maxBatchEvents, sink.maxBatchEvents ?? options.maxBatchEvents)
     this.#options = options
-    this.#line = SinkLine.acquire(sink, options)
+    this.#connection = SinkLine.acquire(sink, options)
     this.#deadLetters = deadLetters && new Courier(deadLetters, options)
   }
 
-  /** Undefined unless the last attempt has failed. */
+  /** The error of the last attempt, or undefined if it succeeded. */
   get lastError(): string | undefined {
     return this.#lastError ?? this.#deadLetters?.lastError
   }
@@ -44,16 +47,22 @@ export class Courier {
     if (this.#closed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
   }
 
-  /** Resolves when the sink is open, so that a wrong address shows before the first event. @throws REPLICA_CLOSED */
+  /**
+   * Resolves when the sink is open, so that a wrong address is reported before the first event.
+   * @throws REPLICA_CLOSED
+   */
   async connect(): Promise<void> {
     await this.#send([], Number.POSITIVE_INFINITY)
   }
 
-  /** Resolves when every event is delivered or a dead letter. @throws REPLICA_CLOSED; SINK_FAILED after the last attempt */
+  /**
+   * Resolves when every event has been delivered or sent to the dead letters.
+   * @throws REPLICA_CLOSED; SINK_FAILED after the last attempt
+   */
   async deliver(events: readonly CloudEvent[], attempts = Number.POSITIVE_INFINITY): Promise<void> {
     for (let start = 0; start < events.length; start += this.maxBatchEvents) {
       const batch = events.slice(start, start + this.maxBatchEvents)
-      const letters = this.#lettersOf(batch, await this.#send(batch, attempts))
+      const letters = this.#deadLettersOf(batch, await this.#send(batch, attempts))
       this.totals.delivered += batch.length - letters.length
       if (letters.length === 0) continue
       this.totals.deadLetters += letters.length
@@ -63,7 +72,7 @@ export class Courier {
     this.check()
   }
 
-  #lettersOf(batch: readonly CloudEvent[], rejected: readonly RejectedEvent[]): CloudEvent[] {
+  #deadLettersOf(batch: readonly CloudEvent[], rejected: readonly RejectedEvent[]): CloudEvent[] {
     if (rejected.length === 0) return []
     const { name: sink } = this.sink
     const reasons = new Map(rejected.map((each) => [each?.id, textOf(each?.reason)]))
@@ -76,7 +85,7 @@ export class Courier {
     for (let attempt = 1; ; attempt++) {
       this.check()
       try {
-        const rejected = await this.#line.send(batch, this.check)
+        const rejected = await this.#connection.send(batch, this.check)
         this.#lastError = undefined
         return rejected
       } catch (error) {
@@ -102,6 +111,6 @@ export class Courier {
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
-    await Promise.all([this.#line.release(), this.#deadLetters?.close()])
+    await Promise.all([this.#connection.release(), this.#deadLetters?.close()])
   }
 }

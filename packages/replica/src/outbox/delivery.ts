@@ -1,4 +1,4 @@
-/** The loop that feeds one sink from one store, beside the calls and never in their way. */
+/** The base class of the background loops that feed one sink from one store. Calls never wait for these loops. */
 import type { Clock, CloudEvent, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, nextTick } from '@sojourn/core/internal'
 import type { Entry, JournalReader, RecordStore } from '@sojourn/store'
@@ -10,13 +10,13 @@ import type { PeerReports } from './peer-reports.js'
 import { dataOf } from './recorder.js'
 import { type Selection, selectionOf } from './selection.js'
 
-/** A batch is sent when its events have this many encoded bytes, however few they are. */
+/** A batch is sent once its events reach this encoded size, however few they are. */
 export const BATCH_BYTES = 512 * 1024
 
 export interface DeliveryOptions {
   readonly region: string
   readonly shard: number
-  /** Added to the numbers of entries in positions. */
+  /** The offset that is added to entry numbers in event positions. */
   readonly entryOffset: number
   readonly store: RecordStore
   readonly clock: Clock
@@ -31,7 +31,7 @@ export abstract class Delivery {
   protected readonly options: DeliveryOptions
   protected readonly selection: Selection | undefined
   #running: Promise<void> | undefined
-  #isWanted = false
+  #hasWork = false
   #isConnected = false
 
   constructor(options: DeliveryOptions) {
@@ -39,10 +39,10 @@ export abstract class Delivery {
     this.selection = selectionOf(options.courier.sink)
   }
 
-  /** Delivers everything up to the present end of the journal. After an error it can be called again. */
+  /** Delivers everything up to the current end of the journal. It can be called again after an error. */
   protected abstract catchUp(): Promise<void>
 
-  /** The sink has the events of this region through a sequence, and all that were recorded before a time. */
+  /** The sink has this region's events through `sequence`, and all events that were recorded before `time`. */
   abstract readonly delivered: { readonly sequence: number; readonly time: number }
 
   get courier(): Courier {
@@ -60,9 +60,9 @@ export abstract class Delivery {
     }
   }
 
-  /** Resolves when the sink has all that is in the journal now, or the store has failed. */
+  /** Starts the loop. Resolves when the sink has everything that is in the journal now, or the store has failed. */
   wake(): Promise<void> {
-    this.#isWanted = true
+    this.#hasWork = true
     this.#running ??= this.#run()
     return this.#running
   }
@@ -71,8 +71,8 @@ export abstract class Delivery {
     try {
       if (!this.#isConnected) await this.courier.connect()
       this.#isConnected = true
-      while (this.#isWanted) {
-        this.#isWanted = false
+      while (this.#hasWork) {
+        this.#hasWork = false
         await this.catchUp()
       }
     } catch (error) {
@@ -81,7 +81,10 @@ export abstract class Delivery {
     this.#running = undefined
   }
 
-  /** Lets calls run, even if the sink and the storage answer at once. @throws REPLICA_CLOSED */
+  /**
+   * Yields to the event loop, so that calls can run even if the sink and the storage respond synchronously.
+   * @throws REPLICA_CLOSED
+   */
   protected async pause(): Promise<void> {
     await nextTick(this.options.clock)
     this.courier.check()
@@ -95,7 +98,7 @@ export abstract class Delivery {
     return envelopes.event(fact, this.selection, now)
   }
 
-  /** The state of a record, once the journal can no longer refuse it. Undefined if there is none. */
+  /** Reads a record, and waits until the journal has that state. Returns undefined if there is no readable record. */
   protected async committedEntry(key: SessionKey): Promise<Entry | undefined> {
     const { store } = this.options
     this.courier.check()

@@ -1,4 +1,4 @@
-/** Turns facts into CloudEvents. */
+/** Converts *facts*, the compact form in which the journal stores events, to the CloudEvents that sinks receive. */
 import type { CloudEvent, EventData, EventKind, SubjectHash } from '@sojourn/core/internal'
 import { dataFromJson, decodeDetails, EVENT_KINDS, EVENT_TYPE_PREFIX, PARTIAL_SUFFIX } from '@sojourn/core/internal'
 import { eventId, type Fact } from './facts.js'
@@ -17,13 +17,13 @@ export interface EnvelopesOptions {
   readonly region: string
   readonly shard: number
   readonly openSubject: (sealed: Uint8Array) => string | undefined
-  /** The limit of decrypted subjects in memory. */
+  /** The maximum number of decrypted subjects to cache. */
   readonly maxSubjects: number
 }
 
 export class Envelopes {
   readonly #options: EnvelopesOptions
-  /** Decrypting a subject takes half as long as an update. */
+  /** Caches decrypted subjects, because decrypting one takes half as long as an update. */
   readonly #subjects = new Map<SubjectHash, string>()
   #last = { time: Number.NaN, text: '' }
 
@@ -31,10 +31,13 @@ export class Envelopes {
     this.#options = options
   }
 
-  /** @param recordedAt the time for a fact that has none */
+  /**
+   * Converts a fact to an event.
+   * @param recordedAt the time to use if the fact has none
+   */
   event(fact: Fact, selection: Selection | undefined, recordedAt: number, position?: string): CloudEvent {
     const { kind, key: subject, time = recordedAt } = fact
-    // Consumers drop repeated ids, and must not drop the event with the details.
+    // An end without details gets a different id, so that deduplicating consumers do not drop the complete event.
     const id = kind === 'ended' && fact.lifetime === undefined ? fact.id + PARTIAL_SUFFIX : fact.id
     if (time !== this.#last.time) this.#last = { time, text: timeText(time) }
     const { region } = this.#options
@@ -45,7 +48,7 @@ export class Envelopes {
       : { specversion: '1.0', id, source: SOURCE, type, subject, time: text, region, position, data }
   }
 
-  /** Says that events after an entry and a time are missing. */
+  /** Creates the `gap` event, which reports that events after `entry` and `since` are missing. */
   gap(entry: number, since: number, now: number): CloudEvent {
     const { region, shard } = this.#options
     const id = eventId('gap', `${region} ${shard}`, `${entry} ${since}`)

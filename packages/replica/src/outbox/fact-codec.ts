@@ -1,4 +1,6 @@
-/** Encodes facts as the notes of journal entries (SPEC.md). */
+/**
+ * Encodes and decodes *facts* (stored events), which travel in the notes of journal entries. SPEC.md has the format.
+ */
 import { ByteReader, type ByteWriter, END_REASONS, EVENT_KINDS, KEY_BYTES } from '@sojourn/core/internal'
 import { type Fact, ID_BYTES, newFact } from './facts.js'
 
@@ -20,7 +22,7 @@ export const writeFact = (out: ByteWriter, fact: Fact): void => {
   out.u8(0)
 }
 
-/** Byte strings in the facts are views of the notes. @throws STORE_CORRUPT */
+/** Decodes the facts in the notes of an entry. Their byte strings share memory with `notes`. @throws STORE_CORRUPT */
 export const factsIn = (notes: Uint8Array): Fact[] => {
   const facts: Fact[] = []
   if (notes.length === 0) return facts

@@ -1,4 +1,7 @@
-/** Derives facts, the stored form of events, from the states of a record. Every region derives the same ids. */
+/**
+ * Derives *facts*, the stored form of events, from the states of a record. Every region derives the same id for the
+ * same transition, so consumers can deduplicate events that several regions deliver.
+ */
 import type {
   EventData,
   EventKind,
@@ -22,10 +25,10 @@ import {
 
 export const ID_BYTES = 16
 
-/** The region that should deliver a fact, by one of its feeds. */
+/** Identifies the region that is responsible for delivering a fact, by one of its feeds. */
 export interface Sender {
   readonly feed: FeedId
-  /** The fact's sequence in that feed. For an expiry, which is in no feed, its time. */
+  /** The fact's sequence in that feed. An expiry is in no feed, so its time is used. */
   readonly at: number
 }
 
@@ -46,7 +49,7 @@ export interface Fact {
   sender?: Sender | undefined
 }
 
-/** Sets all fields, so that all facts have one shape in memory. */
+/** Creates a fact with all fields set, so that all facts share one hidden class in V8. */
 export const newFact = (kind: Fact['kind'], key: SessionKey, id: string): Fact => ({
   kind,
   key,
@@ -68,7 +71,10 @@ const subjectOf = ({ identity }: LiveRecord): Fact['subject'] => {
   return login?.subject === undefined ? undefined : { hash: login.subject, sealed: encryptedSubjectIn(login.details) }
 }
 
-/** @param cause tells the fact from others of the same kind and session */
+/**
+ * Creates a fact with the details of a record.
+ * @param cause distinguishes the fact from others of the same kind and session
+ */
 export const factOf = (
   kind: Fact['kind'],
   key: SessionKey,
@@ -93,12 +99,12 @@ export const causeOfExpiry = (record: LiveRecord): 'idle' | 'absolute' =>
 export const expiryOf = (key: SessionKey, record: LiveRecord): Fact =>
   factOf('expired', key, expiresAt(record), record, expiresAt(record), causeOfExpiry(record))
 
-/** False for the records that hold cutoffs and the sessions of identity providers. */
+/** Returns false for the internal records that store cutoffs and the sessions of identity providers. */
 export const isSession = (record: SessionRecord): boolean =>
   record.kind === 'live' || (record.cutoff === undefined && providerSubjectOf(record) === undefined)
 
 /**
- * Describes a record as it is at `now`. It has a reason if the session is over.
+ * Describes a record as it is at `now`. The fact has a `reason` if the session has ended or expired.
  * @example const { id } = stateOf(key, record, clock.now())
  */
 export const stateOf = (key: SessionKey, record: SessionRecord, now: number): Fact => {
@@ -108,19 +114,19 @@ export const stateOf = (key: SessionKey, record: SessionRecord, now: number): Fa
   return factOf('state', key, `${version} expired`, record, expiresAt(record), causeOfExpiry(record))
 }
 
-/** An update is named by the hash of its change. Hashing again would take a twentieth of the update's time. */
+/** Creates the fact of an update. Its id reuses the change's hash, because hashing again would cost 5% of an update. */
 const updateOf = (key: SessionKey, record: LiveRecord, head: string): Fact => {
   const fact = newFact('updated', key, key.slice(0, 2 * ID_BYTES - head.length) + head)
   fact.subject = subjectOf(record)
   return fact
 }
 
-/** The transitions between two states of a record. A merge may bring several, and skips those that were overwritten. */
+/** Returns the transitions between two states of a record. A merge can yield several, and skips overwritten ones. */
 export const transitions = (key: SessionKey, before: SessionRecord | undefined, after: SessionRecord): Fact[] => {
   if (before?.kind === 'ended' || !isSession(after)) return []
   if (after.kind === 'ended') {
     const { reason, stamp } = after.end
-    // All regions displace the same session, each under its own stamp.
+    // Every region displaces the same session under its own stamp, so the stamp must not be part of the id.
     return [factOf('ended', key, reason === 'displaced' ? reason : stampText(stamp), before, stamp.time, reason)]
   }
   if (before === undefined) return [factOf('created', key, after.limit.createdAt, after)]

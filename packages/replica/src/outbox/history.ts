@@ -1,4 +1,7 @@
-/** Reads the events of all regions that a journal still has, in pages, from a place or a time. */
+/**
+ * Reads the events that the journal still retains, from all regions, in pages. It serves replays through
+ * `sojourn events` and the admin API.
+ */
 import { type Clock, type CloudEvent, type FeedId, nextTick } from '@sojourn/core/internal'
 import type { NotedEntry, RecordStore } from '@sojourn/store'
 import { type EventOffset, positionsIn } from '@sojourn/wire'
@@ -7,11 +10,11 @@ import type { Envelopes } from './envelopes.js'
 import { factsIn } from './fact-codec.js'
 import { type Filter, selectionOf, wants } from './selection.js'
 
-/** A page ends after this many events or entries, so that it takes milliseconds. */
+/** A page ends after this many events or entries, so that reading it takes only milliseconds. */
 const PAGE_EVENTS = 1_000
 const PAGE_ENTRIES = 32_768
 
-/** A place, or else a time in milliseconds since the epoch, or else the present. Time 0 is the oldest event. */
+/** Where to start: at `position`, otherwise at `time` (epoch milliseconds; 0 is the oldest event), otherwise now. */
 export interface EventStart {
   readonly position?: EventOffset | undefined
   readonly time?: number | undefined
@@ -20,7 +23,7 @@ export interface EventStart {
 export interface EventPage {
   readonly events: readonly {
     readonly event: CloudEvent
-    /** The place after the event. */
+    /** The position after the event. */
     readonly next: EventOffset
     /** When it was recorded. */
     readonly time: number
@@ -35,7 +38,7 @@ export interface EventPage {
 export interface HistoryOptions {
   readonly region: string
   readonly shard: number
-  /** Added to the numbers of entries in places. */
+  /** The offset that is added to entry numbers in positions. */
   readonly entryOffset: number
   readonly store: RecordStore
   readonly clock: Clock
@@ -50,11 +53,11 @@ export class EventHistory {
     this.#options = options
   }
 
-  /** @throws STORE_FAILED */
+  /** Reads one page of events. @throws STORE_FAILED */
   async page({ position: place, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { entryOffset } = this.#options
     const shifted = ({ entry, index }: EventOffset, by: number) => ({ entry: entry + by, index })
-    // A lower place is one from before the region moved.
+    // A lower position is from before the region moved, so fall back to the time.
     const own = place && place.entry > entryOffset ? shifted(place, -entryOffset) : undefined
     const page = await this.#page({ position: own, time }, filter)
     if (entryOffset === 0) return page
@@ -65,19 +68,19 @@ export class EventHistory {
   async #page({ position: place, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { store, clock, envelopes } = this.#options
     const { head } = store.notes
-    // A place beyond the end is one of a journal that was lost.
-    const start = place && place.entry <= head + 1 ? place : await this.#placeAt(time)
+    // A position beyond the end belongs to a journal that was lost, so fall back to the time.
+    const start = place && place.entry <= head + 1 ? place : await this.#positionAt(time)
     const events: EventPage['events'][number][] = []
     let next = start
     let bytes = 0
-    // A reader who asks for the oldest event misses nothing before it.
+    // A reader that starts at the oldest event gets no gap for the entries that were dropped before it.
     let isBeforeOldest = time === 0 && place === undefined
     for await (const entries of store.notes.read(start.entry - 1, head))
       for (const entry of entries) {
         const skipped = next.index
         next = { entry: entry.number + 1, index: 0 }
         if (entry.notes) for (const each of this.#eventsOf(entry, skipped, filter)) events.push(each)
-        // The first entry only opens the store. A database drops it at the first checkpoint.
+        // Report a gap, except for entry 1, which has no events and which a database drops at the first checkpoint.
         else if (!isBeforeOldest && entry.number > 1 && events.at(-1)?.event.data.since === undefined) {
           const since = events.at(-1)?.time ?? time ?? 0
           events.push({ event: envelopes.gap(entry.number, since, clock.now()), next, time: since })
@@ -104,11 +107,14 @@ export class EventHistory {
     })
   }
 
-  async #placeAt(time: number | undefined): Promise<EventOffset> {
+  async #positionAt(time: number | undefined): Promise<EventOffset> {
     return { entry: 1 + (time === undefined ? this.#options.store.notes.head : await this.lastBefore(time)), index: 0 }
   }
 
-  /** The last entry that is known to be older than a time, by binary search; 0 if there is none. @throws STORE_FAILED */
+  /**
+   * Finds the last entry that is known to be older than `time`, by binary search. Returns 0 if there is none.
+   * @throws STORE_FAILED
+   */
   async lastBefore(time: number): Promise<number> {
     let low = 0
     for (let high = time > 0 ? this.#options.store.notes.head : 0; low < high; ) {
@@ -122,7 +128,7 @@ export class EventHistory {
     return low
   }
 
-  /** The first chunk of entries with a time. */
+  /** Returns the first chunk of entries after `after` that have a time. */
   async #timedAfter(after: number, through: number): Promise<readonly NotedEntry[]> {
     const { store, clock } = this.#options
     for await (const entries of store.notes.read(after, through)) {

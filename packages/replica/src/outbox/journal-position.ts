@@ -1,13 +1,19 @@
-/** A point in the journal, in each of the measures by which readers, peers and the reaper count. */
+/**
+ * A position in the journal, expressed in every measure that the outbox needs: readers count entries, peers count
+ * commits, and the reaper counts time.
+ */
 import type { Clock } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 
-/** The entries through `entry` contain the facts of all commits through `sequence`, and all expiries through a time. */
+/**
+ * The entries through `entry` contain the facts of all commits through `sequence`, and of all expiries through
+ * `expiredThrough`.
+ */
 export interface JournalPosition {
   readonly entry: number
   readonly sequence: number
   readonly expiredThrough: number
-  /** When the journal ended here, milliseconds since the epoch. */
+  /** When this was the end of the journal, in milliseconds since the epoch. */
   readonly time: number
 }
 
@@ -20,14 +26,17 @@ export const endOfJournal = (store: RecordStore, clock: Clock): JournalPosition 
   time: clock.now(),
 })
 
-export const bookmarkOf = (...marks: readonly JournalPosition[]): number[] =>
-  marks.flatMap(({ entry, sequence, expiredThrough, time }) => [entry, sequence, expiredThrough, time])
+export const bookmarkOf = (...positions: readonly JournalPosition[]): number[] =>
+  positions.flatMap(({ entry, sequence, expiredThrough, time }) => [entry, sequence, expiredThrough, time])
 
-/** The same bookmark in a journal whose entries have other numbers. */
+/** Translates a bookmark for a journal whose entries are numbered differently. */
 export const withEntries = (bookmark: readonly number[], entryOf: (entry: number) => number): number[] =>
   bookmark.map((number, at) => (at % NUMBERS === 0 ? entryOf(number) : number))
 
-/** One mark of a stored bookmark. It is moved back if the journal has lost its end, whose numbers are used again. */
+/**
+ * Reads one position from a stored bookmark. If the journal has lost its tail, the position is moved back, because the
+ * lost numbers will be reused.
+ */
 export const journalPositionIn = (bookmark: readonly number[], index: number, store: RecordStore): JournalPosition => {
   const [entry = 0, sequence = 0, expiredThrough = 0, markedAt = 0] = bookmark.slice(NUMBERS * index)
   return {

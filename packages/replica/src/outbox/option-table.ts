@@ -1,4 +1,4 @@
-/** The options `events` and `archive`. */
+/** The option tables of `events` and `archive`, which are part of the replica's options. */
 import {
   ARCHIVE_OPTIONS,
   checkOption,
@@ -21,7 +21,7 @@ import {
 
 const PORT = portRule('open', 'send', 'close')
 
-/** Errors do not show the value, which may be a URL with a password. */
+/** The rule for a sink. It is secret, because a wrong value may be a URL with a password. */
 const SINK = secretOption(
   typedOption<EventSink>('EventSink', {
     allowed: 'a sink, such as kafkaSink({ url }) or sinkFromUrl(url), or an object with name, open, send and close',
@@ -70,8 +70,9 @@ export const EVENTS_OPTION: Option<Given, SettingsOf<typeof EVENTS_TABLE> | unde
   isSecret: true,
   allowed: `${SINKS.allowed}, or ${GROUP.allowed}`,
   type: 'readonly EventSink[] | EventOptions',
-  // A sink without the brackets is refused as a whole, not for its first field.
-  takes: (value, ...place) => (Array.isArray(value) || 'send' in Object(value) ? SINKS : GROUP).takes(value, ...place),
+  // A single sink that is not in an array is rejected as a whole, not for its first unknown field.
+  takes: (value, ...context) =>
+    (Array.isArray(value) || 'send' in Object(value) ? SINKS : GROUP).takes(value, ...context),
   read: (given) => GROUP.read!(Array.isArray(given) ? { sinks: given } : (given as GivenOf<typeof EVENTS_TABLE>)),
 }
 

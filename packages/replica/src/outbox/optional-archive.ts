@@ -1,6 +1,6 @@
 /**
- * The archive of a replica that runs without a region, which would give it the sink. Like the driver of a database, the
- * package with that sink is optional, and is loaded on first use.
+ * Creates the archive sink for a standalone replica; a region passes its own to its shards. The package with that sink
+ * is optional, like a database driver, and is loaded on first use.
  */
 import {
   type ARCHIVE_OPTIONS,
