@@ -1,4 +1,7 @@
-/** Reports sessions whose deadline has passed, and purges their records after a grace. */
+/**
+ * The reaper runs in the background. It reports sessions whose deadline has passed as expired, and purges their records
+ * after `purgeGrace`. The index lists the records in the order in which they become due.
+ */
 import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import { dueAt, expiresAt, nextTick, Task } from '@sojourn/core/internal'
 import type { Entry, Reading, RecordStore } from '@sojourn/store'
@@ -8,17 +11,17 @@ import { causeOfExpiry } from './outbox/facts.js'
 import type { Outbox } from './outbox/outbox.js'
 import type { Visit } from './shard-host.js'
 
-/** The longest pause, because the wall clock may be changed. */
+/** The longest sleep. It is limited because the wall clock may be changed. */
 const MAX_SLEEP_MS = 10_000
 
 /** The delay after a failure, such as a full disk. */
 const RETRY_MS = 1_000
 
-/** The delay of a purge that a command leaves to the app. */
-const LEFT_MS = 60_000
+/** How long a purge is postponed while a CLI command runs the shard, which leaves purges to the app. */
+const DEFERRED_PURGE_MS = 60_000
 
-/** Records handled before other tasks run. */
-const RECORDS_A_TURN = 128
+/** How many records are handled before yielding to the event loop. */
+const RECORDS_PER_TICK = 128
 
 export interface ReaperOptions {
   readonly store: RecordStore
@@ -35,9 +38,9 @@ export class Reaper {
   readonly #options: ReaperOptions
   readonly #task: Task
   #wakesAt = Number.POSITIVE_INFINITY
-  /** Journal entries with expiries, which may still be refused. */
+  /** The pending journal writes that record expiries. They may still fail. */
   readonly #recordings = new Set<Promise<void>>()
-  /** Sessions that a command counts as expired, and leaves to the app. */
+  /** Sessions that expired while a CLI command ran the shard. The app must report them later. */
   readonly #unreported: SessionKey[] = []
   #expiredYoung = 0
 
@@ -46,7 +49,7 @@ export class Reaper {
     this.#task = new Task(options.clock)
   }
 
-  /** Sessions that expired younger than twice their idle timeout. */
+  /** The number of sessions that expired at an age of less than twice their idle timeout. */
   get expiredYoung(): number {
     return this.#expiredYoung
   }
@@ -61,7 +64,7 @@ export class Reaper {
       this.#sleep(this.#options.store.index.nextDue)
   }
 
-  /** Called when the clock's state has changed, and more may be due. */
+  /** Checks for due records at once. Call it when the state of the clock has changed. */
   wake(): void {
     if (!this.#task.isBusy) this.#sleep(0)
   }
@@ -100,26 +103,26 @@ export class Reaper {
       const key = store.index.firstDue(now)
       if (key === undefined) break
       const reading = store.read(key, 'scan')
-      this.#look(key, reading instanceof Promise ? await reading : reading, now)
-      if (count % RECORDS_A_TURN > 0) continue
+      this.#process(key, reading instanceof Promise ? await reading : reading, now)
+      if (count % RECORDS_PER_TICK > 0) continue
       await nextTick(clock)
       if (this.#recordings.size > 0) await this.#recorded()
       now = clock.now()
     }
     if (this.#recordings.size > 0) await this.#recorded()
-    // Closing, or a commit in the meantime, may have left a record that is due.
+    // Record the progress only if nothing is due any more. A close or a concurrent commit may have left a due record.
     if (store.index.nextDue > now && !this.#options.visit) store.advanceExpired(now)
   }
 
-  #look(key: SessionKey, reading: Reading, now: number): void {
+  #process(key: SessionKey, reading: Reading, now: number): void {
     const { store, clock, purgeGraceMs, outbox } = this.#options
     if (reading.state === 'absent') store.postpone(key, now + RETRY_MS)
     else if (reading.state === 'corrupt') this.#purge(key, now)
     else {
       const { record } = reading
       const purgeAt = dueAt(record) + purgeGraceMs
-      const isNews = store.lookAgain(key, record, now, nextLook(record, purgeAt, now))
-      if (isNews && record.kind === 'live') this.#report(key, reading, record)
+      const isNewlyExpired = store.lookAgain(key, record, now, nextCheckAt(record, purgeAt, now))
+      if (isNewlyExpired && record.kind === 'live') this.#report(key, reading, record)
       if (purgeAt > now) return
       const heldUntil = clock.mayPurge ? outbox.purges?.holdsUntil(reading, purgeAt, now) : undefined
       if (heldUntil === undefined) this.#purge(key, now)
@@ -132,36 +135,36 @@ export class Reaper {
     if (visit) return void this.#unreported.push(key)
     const recording = outbox.expired(key, entry)
     if (recording) this.#recordings.add(recording)
-    // If the journal refuses the event, the expiry is news again.
+    // If the journal refuses the event, mark the expiry as unreported again.
     recording?.catch(() => store.index.has(key) && store.lookAgain(key, record, 0, 0))
     if (expiresAt(record) - record.limit.createdAt < 2 * record.lease.idleTimeoutMs) this.#expiredYoung++
     events.emit('expired', { key, origin: 'local', cause: causeOfExpiry(record) })
   }
 
-  /** Resolves when the journal has the expiries so far. @throws STORE_FAILED, STORE_FENCED */
+  /** Resolves when the journal has all expiries reported so far. @throws STORE_FAILED, STORE_FENCED */
   async #recorded(): Promise<void> {
     const recordings = [...this.#recordings]
     this.#recordings.clear()
     await Promise.all(recordings)
   }
 
-  /** Tries again later if the disk refuses the removal. */
+  /** Purges a record. It is postponed first, so that it comes up again if the disk refuses the removal. */
   #purge(key: SessionKey, now: number): void {
     const { store, clock, visit, failed } = this.#options
-    store.postpone(key, now + (visit ? LEFT_MS : RETRY_MS))
+    store.postpone(key, now + (visit ? DEFERRED_PURGE_MS : RETRY_MS))
     if (clock.mayPurge && !visit) store.purge(key).catch(failed)
   }
 
   async close(): Promise<void> {
     await this.#task.close()
-    // The next process takes the index over, and must find these expiries as news.
+    // The next process takes over the index, and must find these expiries unreported.
     const { store } = this.#options
     for (const key of this.#unreported) if (store.index.has(key)) store.lookAgain(key, undefined, 0, 0)
   }
 }
 
-/** The time when a record must be handled next. */
-const nextLook = (record: SessionRecord, purgeAt: number, now: number): number => {
+/** Returns when the reaper must next look at a record: at its expiry, or at its purge. */
+const nextCheckAt = (record: SessionRecord, purgeAt: number, now: number): number => {
   if (record.kind === 'live' && expiresAt(record) > now) return expiresAt(record)
   return dueAt(record) > now ? dueAt(record) : Math.max(purgeAt, now + 1)
 }

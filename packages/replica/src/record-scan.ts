@@ -1,4 +1,4 @@
-/** Reads all records while other tasks run. */
+/** Scans the records of a store without blocking the event loop. Listings, `endAll` and digests are built on it. */
 import type { Clock, SessionKey, StoredSession } from '@sojourn/core/internal'
 import { expiresAt, nextTick } from '@sojourn/core/internal'
 import type { Reading, RecordStore } from '@sojourn/store'
@@ -6,8 +6,8 @@ import type { ReplicaSettings } from './options.js'
 import type { Logins } from './subjects/logins.js'
 import type { Subjects } from './subjects/subjects.js'
 
-/** Records read before other tasks run. */
-const RECORDS_A_TURN = 64
+/** How many records are read before yielding to the event loop. */
+const RECORDS_PER_TICK = 64
 
 export interface Scanned {
   readonly store: Pick<RecordStore, 'index' | 'readAhead' | 'readCommitted'>
@@ -17,7 +17,8 @@ export interface Scanned {
 }
 
 /**
- * Yields the records that exist at the first step, ordered by key. @param slice a first byte of keys; undefined for all
+ * Yields the records that exist when the scan starts, ordered by key.
+ * @param slice restricts the scan to keys with this first byte
  */
 export const scanRecords = async function* (
   { store, clock, isOver = () => false }: Scanned,
@@ -26,8 +27,8 @@ export const scanRecords = async function* (
   let count = 0
   for (const keys of store.index.keys(slice))
     for (const [at, key] of keys.entries()) {
-      // Also before the first record, because most slices are shorter than one batch.
-      if (count++ % RECORDS_A_TURN === 0) await nextTick(clock)
+      // Yield before the first record too, because most slices are shorter than one batch.
+      if (count++ % RECORDS_PER_TICK === 0) await nextTick(clock)
       if (isOver()) return
       store.readAhead(keys, at)
       yield [key, await store.readCommitted(key, 'scan')]
@@ -59,11 +60,11 @@ export const keysAlive = async ({ store, settings, subjects }: Listed, slice: nu
   return alive
 }
 
-/** The end of the feed that is searched for recent logins, in commits, and the age of these logins. */
+/** How many of the latest commits are searched for recent logins, and how old such a login may be. */
 const RECENT_COMMITS = 4_096
 const RECENT_MS = 10 * 60_000
 
-/** The subjects of the latest logins, whose limit the previous owner of a shard may not have checked. */
+/** Returns the subjects of recent logins, whose session limit the previous owner of a shard may not have enforced. */
 const recentSubjects = async (
   runtime: Listed & { readonly logins: Logins },
   isOver: () => boolean,
@@ -76,7 +77,7 @@ const recentSubjects = async (
   store.index.closeFeed(cursor)
   const subjects = new Set<string>()
   for (const [at, key] of keys.entries()) {
-    if (at % RECORDS_A_TURN === 0) await nextTick(clock)
+    if (at % RECORDS_PER_TICK === 0) await nextTick(clock)
     if (isOver()) break
     store.readAhead(keys, at)
     const reading = await store.readCommitted(key, 'scan')
@@ -87,7 +88,10 @@ const recentSubjects = async (
   return subjects
 }
 
-/** The end of the feed. @param open throws once the replica is closed */
+/**
+ * Gives access to the most recently written sessions.
+ * @param open returns the runtime, and throws once the replica is closed
+ */
 export const feedEnd = (open: () => Listed & { readonly logins: Logins }, isOver: () => boolean) => ({
   subjects: async () => recentSubjects(open(), isOver),
   sessions: (before: number, count: number) => open().store.index.latestLive(before, count),

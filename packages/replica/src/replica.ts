@@ -1,4 +1,7 @@
-/** The session API of one region, served from its own store, or with other regions if the level requires it. */
+/**
+ * The public API of a replica. Calls are served from the local store, and involve other regions only if their
+ * consistency level requires it. This class validates each call, and delegates it to `calls/` or `subjects/`.
+ */
 import type {
   AnyData,
   AtOnce,
@@ -124,12 +127,14 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     return this.#runtime.settings.limits
   }
 
-  /** A call may first request a corrupt record, then ask a quorum. The time of the disk comes on top. */
+  /**
+   * The longest that a call waits for other regions: to repair a corrupt record, then for a quorum. Disk time is extra.
+   */
   get answersWithinMs(): number {
     return 2 * this.#runtime.settings.timeoutMs + this.#commits.catchUp.longestMs
   }
 
-  /** @internal Answers the waiting calls of a client that is gone (see CALLER in core). */
+  /** @internal Completes the waiting calls of a client that has disconnected (see CALLER in core). */
   abandon(caller: object): void {
     this.#runtime.writes.abandon(caller)
     this.#runtime.reads.abandon(caller)
@@ -137,7 +142,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   create<T extends object = Data>(data: T, options: CreateOptions = {}): Promise<Session<T>> {
     return promised(() => {
-      this.#open('create', options)
+      this.#checked('create', options)
       return this.#logins.create(data, options)
     })
   }
@@ -148,13 +153,13 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** @internal Like `get`; see {@link AtOnce}. */
   getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined> {
-    this.#open('get', options)
+    this.#checked('get', options)
     return this.#reads.get<T>(id, options)
   }
 
   update<T extends object = AnyData>(id: string, update: Update<T>, options: UpdateOptions = {}): Promise<Session<T>> {
     return promised(() => {
-      this.#open('update', options)
+      this.#checked('update', options)
       return this.#changes.update(id, update, options)
     })
   }
@@ -170,7 +175,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     options: ReplaceOptions = {},
     isAssigned?: IsAssigned,
   ): MaybePromise<Session<T>> {
-    this.#open('replace', options)
+    this.#checked('replace', options)
     return this.#changes.replace(id, next, options, isAssigned)
   }
 
@@ -180,7 +185,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     by = 1,
     options: UpdateOptions = {},
   ): Promise<Session<T>> {
-    this.#open('increment', options)
+    this.#checked('increment', options)
     return this.#changes.increment(id, path, by, options)
   }
 
@@ -190,27 +195,27 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** @internal Like `touch`; see {@link AtOnce}. */
   touchNow<T extends object = AnyData>(id: string, options: TouchOptions = {}): MaybePromise<Session<T> | undefined> {
-    this.#open('touch', options)
+    this.#checked('touch', options)
     return this.#changes.touch<T>(id, options)
   }
 
   async end(id: string, options: EndOptions = {}): Promise<boolean> {
-    this.#open('end', options)
+    this.#checked('end', options)
     return this.#ends.byId(resolveId(id), options.reason ?? DEFAULT_END_REASON, options)
   }
 
   async elevate<T extends object = AnyData>(id: string, options: ElevateOptions): Promise<Session<T>> {
-    this.#open('elevate', options)
+    this.#checked('elevate', options)
     return this.#logins.elevate<T>(id, options)
   }
 
   async rotate<T extends object = AnyData>(id: string, options: RotateOptions = {}): Promise<Session<T>> {
-    this.#open('rotate', options)
+    this.#checked('rotate', options)
     return this.#logins.rotate<T>(id, options)
   }
 
   async *sessionsOf(subject: string | number): AsyncIterable<SubjectSession> {
-    await this.#whole()
+    await this.#caughtUp()
     yield* this.#subjects.sessionsOf(subject)
   }
 
@@ -220,59 +225,59 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** @internal Like `isLive`; see {@link AtOnce}. */
   isLiveNow(handle: SessionKey): MaybePromise<boolean> {
-    this.#open()
+    this.#checked()
     return isHandle(handle) && this.#reads.isLive(handle)
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions = {}): Promise<EndReceipt> {
-    this.#open('endHandle', options)
+    this.#checked('endHandle', options)
     return this.#subjects.endHandle(handle, options)
   }
 
   async endOthers(id: string, options: EndHandleOptions = {}): Promise<EndReceipt> {
-    this.#open('endOthers', options)
+    this.#checked('endOthers', options)
     return this.#subjects.endOthers(id, options)
   }
 
   async endSubject(subject: string | number | undefined, options: EndSubjectOptions = {}): Promise<EndReceipt> {
-    this.#open('endSubject', options)
+    this.#checked('endSubject', options)
     return this.#subjects.endSubject(subject, options)
   }
 
   async *sessions(): AsyncIterable<StoredSession> {
-    yield* listSessions(await this.#whole())
+    yield* listSessions(await this.#caughtUp())
   }
 
   async count(): Promise<number> {
-    return andThen(this.#whole(), ({ store }) => store.counts.sessions)
+    return andThen(this.#caughtUp(), ({ store }) => store.counts.sessions)
   }
 
   async endAll(options: EndOptions = {}): Promise<number> {
-    this.#open('endAll', options)
-    // A replica that closes meanwhile fails the call.
-    const keysIn = async (slice: number) => keysAlive(await this.#whole(), slice)
+    this.#checked('endAll', options)
+    // If the replica closes meanwhile, the next slice fails the call.
+    const keysIn = async (slice: number) => keysAlive(await this.#caughtUp(), slice)
     return this.#ends.all(options.reason ?? DEFAULT_END_REASON, options, keysIn, this.answersWithinMs)
   }
 
   /** @internal See `TurnCalls`. */
   async turn(handle: SessionKey, options: TurnOptions): Promise<number> {
-    this.#open('turn', options)
+    this.#checked('turn', options)
     return this.turns.ask(checkHandle(handle), options)
   }
 
   /** @internal See `RecentEndsCall`. */
   async recentEnds(options?: RecentEndsOptions): Promise<RecentEnds> {
-    const runtime = this.#open('recentEnds', options)
+    const runtime = this.#checked('recentEnds', options)
     this.#endLog ??= new EndLog(runtime)
     return this.#endLog.since(options?.since?.[0])
   }
 
-  /** The replica's state, figures and links. After `close`, the last state. */
+  /** Returns the replica's state, counters and links. After `close`, it returns the last state. */
   status(): ReplicaStatus {
     return { ...statusOf(this.#runtime), turns: this.turns.status, isCaughtUp: this.#commits.catchUp.isOver }
   }
 
-  /** For health checks: false from the opening until it holds the sessions of every peer that it can reach. */
+  /** For health checks: false after opening, until the replica has the sessions of every peer that it can reach. */
   async isCaughtUp(): Promise<boolean> {
     return this.#commits.catchUp.isOver
   }
@@ -289,63 +294,66 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** Closes all links and refuses new ones, as in a network partition, until {@link rejoin}. */
   isolate(): void {
-    this.#open().links.isolate()
+    this.#checked().links.isolate()
   }
 
   rejoin(): void {
-    this.#open().links.rejoin()
+    this.#checked().links.rejoin()
   }
 
-  /** Compares all keys with every peer in step. Resolves when all messages are sent; repairs may continue. */
+  /** Compares all records with every caught-up peer. Resolves when the comparison is sent; repairs may continue. */
   async compareDigests(): Promise<void> {
-    await this.#open().compareDigests()
+    await this.#checked().compareDigests()
   }
 
   /** @internal Describes a session in any state, with its data at `pointers`. */
   async inspect(handle: SessionKey, pointers: readonly string[] = []): Promise<Inspection> {
-    return inspectSession(this.#open(), handle, pointers)
+    return inspectSession(this.#checked(), handle, pointers)
   }
 
   /** @internal The subjects of the latest logins, and the keys of the sessions that were written last. */
   get recent(): ReturnType<typeof feedEnd> {
-    return feedEnd(this.#open.bind(this), () => this.#closing !== undefined)
+    return feedEnd(this.#checked.bind(this), () => this.#closing !== undefined)
   }
 
   /** @internal For moves, and for reading durable events. */
   get runtime(): Runtime {
-    return this.#open()
+    return this.#checked()
   }
 
   /**
-   * A checksum of the records in a slice of the keys (by their first byte, 0 to 255), for external comparisons. Two
-   * regions with the same records have the same digest.
+   * Returns a checksum of the records in a slice of the keys (by their first byte, 0 to 255), for external comparisons.
+   * Two regions with the same records have the same digest.
    * @param asOf excludes records that are due by this time (milliseconds since the epoch), which some regions may have
    * purged
    */
   async digest(slice: number, asOf: number): Promise<{ readonly records: number; readonly digest: string }> {
-    return this.#open().digests.digestOf(slice, asOf)
+    return this.#checked().digests.digestOf(slice, asOf)
   }
 
-  /** The keys and version hashes of the records behind {@link digest}, without ids or data. */
+  /** Returns the keys and version hashes of the records behind {@link digest}, without ids or data. */
   async versions(slice: number, asOf: number): Promise<readonly Readonly<{ key: SessionKey; version: string }>[]> {
-    return this.#open().digests.versions(slice, asOf)
+    return this.#checked().digests.versions(slice, asOf)
   }
 
   /**
-   * Seals the store with a new data key under the ring's active key, while the replica runs. Afterwards, the other keys
-   * are no longer needed.
+   * Re-encrypts the store with a new data key under the ring's active key, while the replica runs. Afterwards, the
+   * other keys are no longer needed.
    * @param encryption the new key ring; default: the current one
    * @throws INVALID_OPTION for a store without encryption; ENCRYPTION_KEY, STORE_FAILED, STORE_CORRUPT, REPLICA_CLOSED
    */
   async rekey(encryption?: Encryption): Promise<void> {
-    const { rekey } = this.#open()
+    const { rekey } = this.#checked()
     checkRekey(rekey !== undefined, encryption)
     await rekey!.run(encryption)
   }
 
-  /** A copy of the store's rows, for `fillStore` of @sojourn/store. @throws STORE_CORRUPT at its end if it lacks records */
+  /**
+   * Streams a copy of the store's rows, for `fillStore` of @sojourn/store.
+   * @throws STORE_CORRUPT at the end if records are missing
+   */
   rows(): AsyncIterable<readonly Row[]> {
-    return this.#open().store.rows()
+    return this.#checked().store.rows()
   }
 
   /**
@@ -357,7 +365,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
    * @throws INVALID_OPTION
    */
   addPeer(region: string, url: string | null): void {
-    const runtime = this.#open()
+    const runtime = this.#checked()
     checkPeer(runtime.settings, region, url)
     runtime.addPeer(region, url)
   }
@@ -368,14 +376,14 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
    * @throws INVALID_OPTION if `consistency` needs more regions than would remain
    */
   removePeer(region: string): boolean {
-    const runtime = this.#open()
+    const runtime = this.#checked()
     if (!runtime.settings.peers.has(region)) return false
     checkRemoval(runtime.settings)
     runtime.removePeer(region)
     return true
   }
 
-  /** Writes pending commits, sends them to the peers in step, and closes the links and the store. */
+  /** Writes pending commits, sends them to the caught-up peers, and closes the links and the store. */
   close(): Promise<void> {
     this.#closing ??= this.#commits.catchUp.close(() => this.#runtime.close())
     return this.#closing
@@ -385,13 +393,16 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     return this.close()
   }
 
-  /** For calls about many sessions. */
-  #whole(): MaybePromise<Runtime> {
-    return andThen(this.#closing ? undefined : this.#commits.catchUp.whole(), () => this.#open())
+  /** Returns the runtime after the initial catch-up, for calls that cover many sessions. */
+  #caughtUp(): MaybePromise<Runtime> {
+    return andThen(this.#closing ? undefined : this.#commits.catchUp.whole(), () => this.#checked())
   }
 
-  /** @param call to check its options first */
-  #open(call?: CallName, options?: object): Runtime {
+  /**
+   * Returns the runtime, or throws if the replica is closed or fenced.
+   * @param call if given, its options are validated first
+   */
+  #checked(call?: CallName, options?: object): Runtime {
     if (call) checkCall(call, options)
     if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the replica of ${quoted(this.region)} was closed`)
     if (this.#runtime.fenced) throw this.#runtime.fenced

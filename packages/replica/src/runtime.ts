@@ -1,4 +1,8 @@
-/** Creates the parts of an open replica, and connects them. */
+/**
+ * The composition root of a replica. `Runtime` opens the store, creates the parts that work on it (links, quorums, the
+ * outbox, the reaper and so on), routes notifications between them, and closes them in order. `Replica` is the public
+ * API on top of it.
+ */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { type Commit, RecordStore, Rekey } from '@sojourn/store'
 import { Actors } from './actors.js'
@@ -42,7 +46,7 @@ export class Runtime {
   readonly reaper: Reaper
   readonly digests: Digests
   readonly healing: Healing
-  /** Ends that the replica makes by itself. */
+  /** Ends sessions on the replica's own initiative: after a reused secret, or above a subject's limit. */
   readonly automaticEnds: AutomaticEnds
   readonly subjects: Subjects
   readonly logins: Logins
@@ -50,12 +54,12 @@ export class Runtime {
   /** Undefined without encryption. */
   readonly rekey: Rekey | undefined
   readonly totals = newTotals()
-  /** Data that was lost before the store was opened, and that no other region has. */
+  /** Messages about data that was lost before the store was opened, and that no other region has. */
   losses: readonly string[] = []
-  /** Peers whose clock differed from ours when their link was refused. */
+  /** The peers whose link was refused because of clock skew. */
   readonly #skewed = new Set<string>()
   #closing = false
-  /** Set when another process has taken over the store. This one may no longer answer calls or peers. */
+  /** Set when another process has taken over the store. This replica must then answer neither calls nor peers. */
   fenced: SojournError | undefined
 
   private constructor(settings: ReplicaSettings, store: RecordStore) {
@@ -63,8 +67,8 @@ export class Runtime {
     const failed = (error: unknown) => this.failed(error)
     this.settings = settings
     this.store = store
-    const { encryption: seal } = settings.ports.storage
-    this.rekey = seal && new Rekey(seal, store, clock)
+    const { encryption: encryptionState } = settings.ports.storage
+    this.rekey = encryptionState && new Rekey(encryptionState, store, clock)
     this.#succession = new Succession(store, clock, settings.peers)
     this.actors = new Actors(store, this.#succession)
     this.events = new Events(clock)
@@ -263,7 +267,7 @@ export class Runtime {
       if (settings.listen) await runtime.links.listen(settings.listen)
       await runtime.subjects.start()
       await runtime.links.format.start()
-      // Nobody has heard the event.
+      // The `fenced` event had no listeners yet, so throw instead.
       if (runtime.fenced) throw runtime.fenced
     } catch (error) {
       await runtime.close()
@@ -286,13 +290,13 @@ export class Runtime {
   }
 
   removePeer(region: string): void {
-    // The member is removed first, so that messages over the closing link do not count.
+    // Remove the member first, so that messages on the closing link do not count toward quorums.
     this.settings.peers.delete(region)
     this.writes.forget(region)
     this.links.remove(region)
   }
 
-  /** Called when commits are in the journal; only then are others notified. */
+  /** Notifies all parts of new commits. The store calls it only once they are in the journal. */
   committed(commits: readonly Commit[]): void {
     this.outbox.wake()
     if (commits.length === 0) return
@@ -310,7 +314,7 @@ export class Runtime {
       else if (event) this.events.emit(event.name, { key, origin })
   }
 
-  /** Stops answering at once. The owner of the replica then closes it. */
+  /** Stops answering at once, because another process owns the store. The replica must then be closed. */
   fence(error: SojournError): void {
     if (this.fenced) return
     this.failed(error)
@@ -328,7 +332,7 @@ export class Runtime {
   }
 
   failed(error: unknown): void {
-    // Operations that the close or another owner has interrupted.
+    // Errors of operations that a close or a fence has interrupted are expected.
     if (this.fenced || (this.#closing && isSojournError(error, 'REPLICA_CLOSED'))) return
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
     this.events.emit('fault', { code, message: error instanceof Error ? error.message : String(error) })
@@ -343,21 +347,23 @@ export class Runtime {
     this.failed(new SojournError('CLOCK_UNTRUSTED', `${off}. The replica purges nothing until they agree`))
   }
 
-  /** After a difference of clocks, either region may lack records, so all are compared once. */
+  /** Compares all records once a link recovers from clock skew, because either region may have refused some. */
   #compareAfterSkew({ region, state, code }: LinkChange): void {
     if (code === 'LINK_SKEW') this.#skewed.add(region)
     if (state === 'live' && this.#skewed.delete(region))
       this.compareDigests().catch((error: unknown) => this.failed(error))
   }
 
-  /** Reads all records, and compares them with every peer in step. */
+  /** Reads all records, and compares them with every caught-up peer. */
   async compareDigests(): Promise<void> {
     await this.digests.readAll()
     for (const link of this.links)
       if (link.isLive && link.hasCapacity && link.can('digest')) link.send(this.digests.all(true))
   }
 
-  /** Reported on a later turn, when there can be listeners. Peers are asked as soon as they are linked. */
+  /**
+   * Reports recovery losses on a later tick, when listeners can exist. Corrupt records are requested once peers link.
+   */
   #reportRecovery(): void {
     const isAlone = this.settings.peers.size === 0
     const losses = lossesOf(this.store, isAlone)
@@ -378,7 +384,7 @@ export class Runtime {
     const link = change.state === 'up' ? this.links.get(change.region) : undefined
     if (link) this.healing.askAll(link)
     if (change.state === 'down') this.reads.lost(change.region)
-    // The caller of `close` expects the links to go down.
+    // Emit nothing during `close`, whose caller expects the links to go down.
     if (!this.#closing) this.events.emit('link', change)
   }
 

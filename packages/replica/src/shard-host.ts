@@ -1,15 +1,21 @@
-/** The link between a replica and the process that runs it as a shard of a region. */
+/** The hooks through which a region's process controls a replica that runs one of its shards. */
 
-/** A command runs the shard in place of an app. It leaves expiries, purges and the choice of the key to the app. */
+/**
+ * Set when a CLI command runs the shard instead of an app. The command leaves expiries, purges and the choice of the
+ * encryption key to the app.
+ */
 export interface Visit {
-  /** False if the command lacks the app's key for subjects. With another one, a logout would miss its sessions. */
+  /** False if the command lacks the app's subject key. With a different key, a logout would miss its sessions. */
   readonly knowsSubjects: boolean
 }
 
 export interface ShardHost {
   readonly visit?: Visit | undefined
-  /** @param isNew true if the store was never opened before */
+  /**
+   * Called when the store has opened.
+   * @param isNew true if it was never opened before
+   */
   opened(isNew: boolean): void
-  /** A read has found no record at all, not even of an ended or expired session. */
+  /** Called when a read finds no record at all, not even of an ended or expired session. */
   missed(id: string): void
 }

@@ -1,4 +1,4 @@
-/** Builds the status of a replica. */
+/** Builds the result of `replica.status()` from the counters of the replica's parts. */
 import type { LinkStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Runtime } from './runtime.js'
 
@@ -60,10 +60,7 @@ export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCau
   }
 }
 
-/**
- * The number of commits that a region has not acknowledged, and the age of the oldest in milliseconds, as far as it is
- * known.
- */
+/** Returns how many commits a region has not acknowledged, and the age of the oldest known one in milliseconds. */
 const unackedBy = ({ store, writes, settings }: Runtime, region: string) => {
   const acked = writes.ackedBy(region)
   const since = store.tail.firstAfter(acked)

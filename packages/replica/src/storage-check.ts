@@ -1,14 +1,14 @@
-/** Checks the engine of an application before a store uses it. */
+/** Validates a custom storage engine (`ports.storage`), so that a missing function gives a clear error at open. */
 import { refuseOption, type Storage, type StorageEngine } from '@sojourn/core/internal'
 import { levelEngine } from '@sojourn/store'
 
-const JOURNAL = ['append', 'sync', 'read', 'drop']
-const ROWS = ['get', 'write', 'scan']
+const JOURNAL_METHODS = ['append', 'sync', 'read', 'drop']
+const ROWS_METHODS = ['get', 'write', 'scan']
 
 const missing = (part: unknown, names: readonly string[]): readonly string[] =>
   names.filter((name) => typeof (part as Record<string, unknown> | null | undefined)?.[name] !== 'function')
 
-/** Returns the engine to use. An engine that lacks a function is refused, with the function's name. */
+/** Returns the default engine, or wraps a custom one so that opening it checks for the required functions. */
 export const engineOf = (given: StorageEngine | undefined): StorageEngine =>
   given === undefined ? levelEngine : checked(given)
 
@@ -16,8 +16,8 @@ const checked = (engine: StorageEngine): StorageEngine => ({
   async open(location, region) {
     const storage = (await engine.open(location, region)) as Partial<Storage> | undefined
     const lacks = [
-      ...missing(storage?.journal, JOURNAL).map((name) => `journal.${name}`),
-      ...missing(storage?.rows, ROWS).map((name) => `rows.${name}`),
+      ...missing(storage?.journal, JOURNAL_METHODS).map((name) => `journal.${name}`),
+      ...missing(storage?.rows, ROWS_METHODS).map((name) => `rows.${name}`),
       ...missing(storage, ['close']),
     ]
     if (lacks.length === 0) return storage as Storage

@@ -1,4 +1,4 @@
-/** The TLS options of links, and the checks between them. Servers have the same options for each listener. */
+/** The TLS options of links, and their consistency checks. Servers use the same options for each of their listeners. */
 import { FLAG_RULE, type GivenOf, type OptionFault, option, optional, quoted, textRule } from '@sojourn/core/internal'
 import { hostOfRegion, isRegionHost, REGION_HOSTS } from '@sojourn/wire'
 
@@ -31,7 +31,10 @@ export const LINK_TLS_OPTIONS = {
 
 type Files = GivenOf<typeof TLS_OPTIONS>
 
-/** @param path the name of the group, such as `links.tls` */
+/**
+ * Returns the inconsistencies between TLS options.
+ * @param path the name of the option group, such as `links.tls`
+ */
 export const tlsFaults = (tls: Files, path: string): OptionFault[] => {
   const faults: OptionFault[] = []
   if ((tls.certFile === undefined) !== (tls.keyFile === undefined))

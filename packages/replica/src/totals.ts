@@ -1,4 +1,4 @@
-/** The counters in a replica's status. */
+/** The counters that a replica reports as `status().totals`. */
 import type { RepairCause } from './agreement/record-repair.js'
 
 export const newTotals = () => ({

@@ -1,4 +1,10 @@
-/** The durable events of a replica: records them, runs a delivery for each sink, and reports to peers (ADR 30). */
+/**
+ * The outbox delivers a replica's durable events to its sinks, at least once (ADR 30).
+ *
+ * The recorder writes each event as a *fact* into the journal entry of the commit that caused it. For each sink, a
+ * delivery loop reads the journal and sends the facts on. Every region records all events, but delivers only its own;
+ * it reports its progress to its peers, which take over if it goes silent.
+ */
 import type { EventKind, EventSink, SessionKey, Timer } from '@sojourn/core/internal'
 import { quoted, quotedList, refuseOption } from '@sojourn/core/internal'
 import type { Entry, RecordStore } from '@sojourn/store'
@@ -17,18 +23,18 @@ import { wants } from './selection.js'
 import { within } from './sink-line.js'
 import { TransitionDelivery } from './transition-delivery.js'
 
-/** Commits of this time share a batch, because each batch has a fixed cost in the process and in the broker. */
+/** Commits within this time share a batch, because each batch has a fixed cost in the process and in the broker. */
 const LINGER_MS = 50
-/** How often positions are stored and reported. A crash repeats the events of this time. */
+/** How often delivery positions are stored and reported. A crash redelivers the events of up to one such interval. */
 const TICK_MS = 1_000
-/** How long closing waits for sinks that work. */
+/** How long `close` waits for healthy sinks. */
 const FLUSH_MS = 1_000
-/** Without the option `events`, facts are recorded for this long after somebody has read them. */
+/** Without the `events` option, facts are recorded only for this long after somebody last read them. */
 const WATCH_MS = 60_000
-/** The journal is cut by age this many times per `retainFor`. */
+/** How many times per `retainFor` old entries are dropped from the journal. */
 const CUTS = 16
 const REPLAY_ATTEMPTS = 3
-/** The reader that keeps the journal for replays. No sink can have this name. */
+/** The name of the journal reader that retains entries for replays. No sink can have this name. */
 const HISTORY = '(history)'
 
 /** The part of a link that carries reports. */
@@ -64,7 +70,7 @@ export class Outbox {
   /** Undefined without an archive. */
   purges: PurgeGate | undefined
   /** The number of events that had been sent when the positions were last stored. */
-  #savedAt = 0
+  #sentAtLastSave = 0
   #saving: Promise<void> | undefined
   #closed = false
 
@@ -145,8 +151,8 @@ export class Outbox {
       (sum, { courier: { totals } }) => sum + totals.delivered + totals.deadLetters,
       0,
     )
-    if (sent === this.#savedAt || this.#saving) return
-    this.#savedAt = sent
+    if (sent === this.#sentAtLastSave || this.#saving) return
+    this.#sentAtLastSave = sent
     this.#saving = this.#host.store.readers
       .save(false)
       .catch(this.#failed)
@@ -155,7 +161,7 @@ export class Outbox {
       })
   }
 
-  /** Called when the journal has grown. */
+  /** Schedules the deliveries after the journal has grown. */
   wake(): void {
     if (this.#deliveries.length === 0 || this.#closed) return
     this.#timers.linger ??= this.#host.settings.ports.clock.after(LINGER_MS, () => {
@@ -164,7 +170,7 @@ export class Outbox {
     })
   }
 
-  /** Resolves when the journal has the expiry; undefined if events are not recorded. */
+  /** Records an expiry. Resolves when the journal has it; returns undefined if events are not being recorded. */
   expired(key: SessionKey, entry: Entry): Promise<void> | undefined {
     const { notes } = this.#host.store
     if (notes.annotator === undefined) return undefined
@@ -179,14 +185,16 @@ export class Outbox {
     await store.load([key], ([reading]) => !this.#closed && this.#recorder.reused(key, reading!) && store.notes.write())
   }
 
-  /** Called before a new link sends anything else, so that the peer knows whose facts follow. */
+  /** Sends our report on a new link. Call it before any commit is sent, so that the peer knows who delivers what. */
   greet(link: ReportLink): void {
     const { region, feed } = link.peer
     if (!link.can('events')) this.#reports.heard(region, { type: 'delivered', feed, lineage: [], sinks: [] })
     else if (this.#deliveries.length > 0) link.send(this.#report)
   }
 
-  /** A region without sinks sends no reports by itself. It answers, so that the peer does not wait for it. */
+  /**
+   * Handles a peer's report. A region without sinks reports only in response, so that the peer does not wait for it.
+   */
   heard(link: ReportLink, report: Delivered): void {
     if (this.#deliveries.length > 0) this.#reports.heard(link.peer.region, report)
     else if (report.sinks.length > 0 && link.hasCapacity) link.send(this.#report)
@@ -228,7 +236,7 @@ export class Outbox {
     return this.#history.page(start, { types, data: settings.events.data })
   }
 
-  /** Sends a page of events to one of the sinks again. @throws INVALID_OPTION, SINK_FAILED, STORE_FAILED */
+  /** Redelivers a page of events to one of the sinks. @throws INVALID_OPTION, SINK_FAILED, STORE_FAILED */
   async replay(name: string, start: EventStart, types?: readonly EventKind[]): Promise<EventPage> {
     const couriers = this.#deliveries.map(({ courier }) => courier).filter(({ sink }) => !sink.records)
     const known = quotedList(couriers.map(({ sink }) => sink.name)) || 'none'
@@ -247,17 +255,17 @@ export class Outbox {
     return page
   }
 
-  /** Gives working sinks a moment for the last events, and tells the peers. */
+  /** Gives healthy sinks a moment to receive the last events, and reports the result to the peers. */
   async flush(): Promise<void> {
     if (this.#deliveries.length === 0 || this.#closed) return
-    // Calls wait while a shard moves, so sinks that fail or lag get no time.
+    // Skip sinks that are failing or lagging, because calls are blocked while a shard moves.
     const working = this.#deliveries.filter(({ status }) => !status.lastError && status.lagMs < TICK_MS + FLUSH_MS)
     const flushed = Promise.all(working.map((delivery) => delivery.wake()))
     await within(this.#host.settings.ports.clock, FLUSH_MS, flushed, true).catch(() => {})
     this.#reportToAll()
   }
 
-  /** The events that {@link flush} leaves are delivered after a restart. */
+  /** Flushes and stops. Any events that remain are delivered after a restart. */
   async close(): Promise<void> {
     await this.flush()
     await this.stop()
@@ -271,5 +279,5 @@ export class Outbox {
   }
 }
 
-/** A sink that changes between records and transitions starts anew. */
+/** Names the journal reader of a sink. A sink that switches between records and transitions starts afresh. */
 const readerName = ({ name, records }: EventSink): string => (records ? `${name}*` : name)

@@ -1,11 +1,20 @@
-/** The progress of other regions in delivering their events, from which a region decides to take over (ADR 30). */
+/**
+ * Tracks how far the other regions have delivered their events, so that this region can decide when to take over the
+ * delivery (ADR 30).
+ */
 import type { Clock, FeedId } from '@sojourn/core/internal'
 import type { Delivered } from '@sojourn/wire'
 
-/** `delivered`: its region has confirmed the fact. `awaited`: it may still do so. `orphaned`: it will not. */
+/**
+ * The delivery state of a fact that another region is responsible for. `delivered`: that region has confirmed it.
+ * `awaited`: it may still do so. `orphaned`: it never will, so this region must deliver the fact.
+ */
 export type Fate = 'delivered' | 'awaited' | 'orphaned'
 
-/** Facts that one region should deliver to a sink: the commits of a feed, or the expiries of the leases that it wrote. */
+/**
+ * The facts that one region must deliver to a sink: the commits of its feed, or the expiries of the sessions that it
+ * renewed last.
+ */
 export interface Duty {
   readonly sink: string
   readonly feed: FeedId
@@ -23,7 +32,7 @@ export class PeerReports {
   readonly #options: PeerReportsOptions
   readonly #reports = new Map<string, Delivered>()
   /** The monotonic time of each region's last report. */
-  readonly #heardAt = new Map<string, number>()
+  readonly #reportedAt = new Map<string, number>()
   readonly #gone = new Set<string>()
 
   constructor(options: PeerReportsOptions) {
@@ -32,19 +41,22 @@ export class PeerReports {
 
   heard(region: string, report: Delivered): void {
     this.#reports.set(region, report)
-    this.#heardAt.set(region, this.#options.clock.monotonic())
+    this.#reportedAt.set(region, this.#options.clock.monotonic())
     this.#gone.delete(region)
   }
 
-  /** Finds the regions that have been silent for too long. */
+  /** Marks the regions that have not reported for `takeoverAfterMs` as gone. */
   tick(): void {
     const { clock, peers, takeoverAfterMs } = this.#options
     const now = clock.monotonic()
-    for (const region of peers.keys()) if (!this.#heardAt.has(region)) this.#heardAt.set(region, now)
-    for (const [region, at] of this.#heardAt) if (now - at >= takeoverAfterMs) this.#gone.add(region)
+    for (const region of peers.keys()) if (!this.#reportedAt.has(region)) this.#reportedAt.set(region, now)
+    for (const [region, at] of this.#reportedAt) if (now - at >= takeoverAfterMs) this.#gone.add(region)
   }
 
-  /** @param at the place of the fact, in the duty's measure */
+  /**
+   * Returns the delivery state of a fact.
+   * @param at the position of the fact, in the duty's measure
+   */
   fateOf(duty: Duty, at: number): Fate {
     const { peers } = this.#options
     for (const [region, report] of this.#reports) {
@@ -57,13 +69,13 @@ export class PeerReports {
   }
 }
 
-/** Undefined if the feed is not one of the reporting region. */
+/** Returns the state of a fact according to one report, or undefined if its feed is not the reporting region's. */
 const fateIn = (report: Delivered, { sink, feed, measure }: Duty, at: number): Fate | undefined => {
   const ancestor = report.feed === feed ? undefined : report.lineage.find((each) => each.feed === feed)
   if (report.feed !== feed && ancestor === undefined) return undefined
   const progress = report.sinks.find(({ name }) => name === sink)
   if (progress === undefined) return 'orphaned'
-  // A power failure took the end of the feed.
+  // The region lost the tail of that feed in a power failure.
   if (ancestor && measure === 'sequence' && at > ancestor.through) return 'orphaned'
   // The region was restored from a backup, which has the commit but not its event.
   if (ancestor && at <= progress.after[measure]) return 'orphaned'

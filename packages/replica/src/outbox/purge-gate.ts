@@ -1,10 +1,10 @@
-/** Keeps ended and expired sessions in the store until the archive has them, within a bound. */
+/** Delays the purge of ended and expired sessions until the archive has them, for at most `archive.maxPurgeDelay`. */
 import { type Clock, expiresAt } from '@sojourn/core/internal'
 import type { Entry } from '@sojourn/store'
 import type { EventsStatus } from '@sojourn/wire'
 import type { TransitionDelivery } from './transition-delivery.js'
 
-/** A held record is checked again after as long as it has waited, within these limits. */
+/** A delayed record is rechecked after as long as it has already waited, within these limits. */
 const MIN_PAUSE_MS = 1_000
 const MAX_PAUSE_MS = 60_000
 
@@ -12,7 +12,7 @@ export class PurgeGate {
   readonly #archive: TransitionDelivery
   readonly #clock: Clock
   readonly #maxDelayMs: number
-  /** The time while the store was closed does not count as waiting. */
+  /** Waiting is counted from this time at the earliest, so that downtime does not count. */
   readonly #openedAt: number
   /** The record that has waited longest. */
   #oldest: { readonly entry: Entry; readonly since: number } | undefined
@@ -44,7 +44,10 @@ export class PurgeGate {
     return sequence <= settled.sequence && (record.kind === 'ended' || expiresAt(record) <= settled.expiredThrough)
   }
 
-  /** The time to ask again; undefined if the record may be purged now. @param dueAt when its purge was due */
+  /**
+   * Returns when to check a record again, or undefined if it may be purged now.
+   * @param dueAt when its purge was due
+   */
   holdsUntil(entry: Entry, dueAt: number, now: number): number | undefined {
     if (this.#isArchived(entry)) return undefined
     const since = Math.max(dueAt, this.#openedAt)

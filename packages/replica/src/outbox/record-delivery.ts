@@ -1,15 +1,18 @@
-/** Feeds a sink with whole records: first all, then each one that changes. It follows the feed, and so has no gaps. */
+/**
+ * Feeds a sink that has `records: true` with whole records: first all of them, and then each one that changes. It reads
+ * the feed (the latest state of every record, in commit order) instead of the journal, so it never has gaps.
+ */
 import { base64, type CloudEvent, encodeRecord, RestingRecord, type SessionKey } from '@sojourn/core/internal'
 import type { Entry, FeedCursor } from '@sojourn/store'
 import { BATCH_BYTES, Delivery } from './delivery.js'
 import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } from './journal-position.js'
 
 export class RecordDelivery extends Delivery {
-  delivered = this.#noted(journalPositionIn(this.options.reader.bookmark, 0, this.options.store))
+  delivered = this.#savePosition(journalPositionIn(this.options.reader.bookmark, 0, this.options.store))
 
-  #noted(mark: JournalPosition): JournalPosition {
+  #savePosition(position: JournalPosition): JournalPosition {
     const { reader, store, clock } = this.options
-    const timed = { ...mark, time: mark.time || clock.now() }
+    const timed = { ...position, time: position.time || clock.now() }
     reader.done(store.notes.head, bookmarkOf(timed))
     return timed
   }
@@ -23,16 +26,16 @@ export class RecordDelivery extends Delivery {
       while (this.delivered.sequence < end.sequence) {
         const { events, sequence } = await this.#batch(cursor, end.sequence)
         await courier.deliver(events)
-        this.delivered = this.#noted({ ...this.delivered, sequence })
+        this.delivered = this.#savePosition({ ...this.delivered, sequence })
         await this.pause()
       }
-      this.delivered = this.#noted({ ...end, sequence: this.delivered.sequence })
+      this.delivered = this.#savePosition({ ...end, sequence: this.delivered.sequence })
     } finally {
       store.index.closeFeed(cursor)
     }
   }
 
-  /** The next records, and the sequence through which they cover the feed. */
+  /** Returns the next batch of records, and the sequence through which it covers the feed. */
   async #batch(cursor: FeedCursor, end: number): Promise<{ events: CloudEvent[]; sequence: number }> {
     const { store, courier } = this.options
     const events: CloudEvent[] = []

@@ -1,4 +1,7 @@
-/** Writes the facts of each commit into the same journal entry, so that neither exists without the other. */
+/**
+ * Records events. It writes the *facts* (stored events) of each commit into the same journal entry as the commit, so
+ * that neither can exist without the other.
+ */
 import type { Clock, EventKind, FeedId, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
 import type { Commit, Entry, Reading, RecordStore, TransactOptions } from '@sojourn/store'
@@ -6,7 +9,7 @@ import { writeFact } from './fact-codec.js'
 import { expiryOf, type Fact, factOf, type Sender, stateOf, transitions } from './facts.js'
 import { type Filter, type Selection, select, selectionOf, wants } from './selection.js'
 
-/** Uses of old secrets are recorded once per session in this time, so that a thief cannot fill the journal. */
+/** The reuse of an old secret is recorded once per session in this period, so that a thief cannot fill the journal. */
 const REUSE_MS = 1_000
 
 export interface FactRecorderOptions {
@@ -21,7 +24,7 @@ export class Recorder {
   readonly #options: FactRecorderOptions
   readonly #selections: ReadonlyMap<EventKind, Selection | undefined>
   readonly #ownFeeds: ReadonlySet<FeedId>
-  /** The store has held no session before this time. */
+  /** The store had no sessions before this time. 0 if it is unknown. */
   readonly #foundedAt: number
   #reuses = { period: 0, keys: new Set<SessionKey>() }
 
@@ -37,26 +40,29 @@ export class Recorder {
 
   readonly committed = ({ key, entry, event }: Commit, reading: Reading, options: TransactOptions): void => {
     const isLocal = options.source === undefined
-    // Most commits are renewals.
+    // Fast path: most commits are renewals, which cause no event.
     if (entry === undefined || (isLocal && event === undefined && !this.#wasDue(reading))) return
     const before = reading.state === 'held' ? reading : undefined
     const { origin } = options
-    const sender = origin && !knowsMore(before, entry) ? { feed: origin.feed, at: origin.sequence } : undefined
+    const sender = origin && !hasMoreDetails(before, entry) ? { feed: origin.feed, at: origin.sequence } : undefined
     if (before && (!isLocal || this.#wasDue(before))) this.#revive(key, before, entry)
     for (const fact of transitions(key, before?.record, entry.record))
       this.#write(fact, fact.kind === 'ended' ? before : entry, sender)
     if (!before && !isLocal) this.#arrived(key, entry, options.passing ? sender : undefined)
-    // After a crash, the reaper would take this expiry for one that it has reported.
+    // The reaper has already passed this deadline, so after a crash it would assume that the expiry was recorded.
     if (this.#wasDue(entry)) this.expired(key, entry)
   }
 
-  /** True if the reaper has passed the deadline of this state. */
+  /** Returns true if the reaper has already passed the deadline of this state. */
   #wasDue(reading: Reading): boolean {
     if (reading.state !== 'held' || reading.record.kind !== 'live') return false
     return expiresAt(reading.record) <= this.#options.store.expiredThrough
   }
 
-  /** Does not ask whether the expiry was reported, because a crash or a late commit makes the reaper forget that. */
+  /**
+   * Records `revived` if a commit brings back an expired session. It does not check whether the expiry was reported,
+   * because a crash or a late commit can make the reaper forget that.
+   */
   #revive(key: SessionKey, before: Entry, after: Entry): void {
     if (before.record.kind !== 'live') return
     const now = this.#options.clock.now()
@@ -66,8 +72,8 @@ export class Recorder {
   }
 
   /**
-   * Adds the state of a session that is new here, if `created` may not say everything: a catch-up skips transitions,
-   * and an old session may have been reported as expired and purged while another region renewed it.
+   * Records the state of a session that is new here, if `created` alone may mislead: a catch-up skips transitions, and
+   * an old session may have been reported as expired and purged here while another region renewed it.
    * @param catchUp the sender, if the session came in a catch-up
    */
   #arrived(key: SessionKey, entry: Entry, catchUp: Sender | undefined): void {
@@ -75,11 +81,11 @@ export class Recorder {
     const { record } = entry
     const now = clock.now()
     if (!isVisible(record, now)) return
-    const mayBeBack = Math.max(record.limit.createdAt, this.#foundedAt) + purgeGraceMs <= now
-    if (mayBeBack || catchUp) this.#write(stateOf(key, record, now), entry, mayBeBack ? undefined : catchUp)
+    const mayBeRevived = Math.max(record.limit.createdAt, this.#foundedAt) + purgeGraceMs <= now
+    if (mayBeRevived || catchUp) this.#write(stateOf(key, record, now), entry, mayBeRevived ? undefined : catchUp)
   }
 
-  /** Every region records an expiry. The region of the last renewal delivers it. */
+  /** Records an expiry. Every region does so, but only the region of the last renewal delivers it. */
   expired(key: SessionKey, entry: Entry): void {
     const record = entry.record as LiveRecord
     const { actor: feed } = record.lease.stamp
@@ -87,7 +93,7 @@ export class Recorder {
     this.#write(expiryOf(key, record), entry, this.#ownFeeds.has(feed) ? undefined : { feed, at })
   }
 
-  /** Returns false if nothing was recorded. */
+  /** Records the use of a superseded secret. Returns false if nothing was recorded. */
   reused(key: SessionKey, reading: Reading): boolean {
     const period = Math.floor(this.#options.clock.now() / REUSE_MS)
     if (period !== this.#reuses.period) this.#reuses = { period, keys: new Set() }
@@ -105,12 +111,12 @@ export class Recorder {
   }
 }
 
-/** The selected data of a live record, for {@link Fact.data}. */
+/** Returns the selected data of a live record as JSON, for {@link Fact.data}. */
 export const dataOf = (store: RecordStore, entry: Entry, selection: Selection | undefined): string | undefined => {
   const view = selection && store.viewOf(entry)
   return view && JSON.stringify(dataToJson(select(view.data, selection!)))
 }
 
-/** True if a region ended the session without having it, so that its own event lacks the subject and the data. */
-const knowsMore = (before: Entry | undefined, { record }: Entry): boolean =>
+/** Returns true if a peer ended the session without having it, so that its event lacks the subject and data. */
+const hasMoreDetails = (before: Entry | undefined, { record }: Entry): boolean =>
   record.kind === 'ended' && before?.record.kind === 'live' && record.end.horizon > before.record.limit.horizon

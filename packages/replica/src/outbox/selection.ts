@@ -1,14 +1,14 @@
-/** Selects the events and the parts of session data that a reader may see. */
+/** Applies the `types` and `data` options of a sink, which select the events and the session data that it may see. */
 import { type Data, type EventKind, type EventSink, isPlainObject, keysOf, type Value } from '@sojourn/core/internal'
 
 export type Filter = Pick<EventSink, 'types' | 'data'>
 
-/** `true` selects a whole value. Otherwise, the keys of each pointer into it, where `*` stands for any key. */
+/** `true` selects a whole value. A list selects the paths of its JSON pointers, where `*` matches any key. */
 export type Selection = true | readonly (readonly string[])[]
 
 export const wants = ({ types }: Filter, kind: EventKind): boolean => types === undefined || types.includes(kind)
 
-/** The data that at least one of the filters allows; undefined for none. */
+/** Returns the union of the data that the filters allow, or undefined if they allow none. */
 export const selectionOf = (...filters: readonly Filter[]): Selection | undefined => {
   if (filters.some(({ data }) => data === 'all')) return true
   const paths = filters.flatMap(({ data }) => (Array.isArray(data) ? data.map(keysOf) : []))
@@ -16,8 +16,8 @@ export const selectionOf = (...filters: readonly Filter[]): Selection | undefine
 }
 
 /**
- * With `*`, an array stays an array, and has null for an item without fields. Otherwise, items are selected like
- * fields, so `/roles/0` gives `{ roles: { 0: … } }`.
+ * Returns the selected part of the data. With `*`, an array stays an array, with null for items that have no such
+ * fields. Otherwise items are selected like fields, so `/roles/0` gives `{ roles: { 0: … } }`.
  */
 export const select = (data: Data, selection: Selection): Data =>
   selection === true ? data : (partOf(data, selection) as Data)

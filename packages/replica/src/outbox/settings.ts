@@ -1,4 +1,4 @@
-/** Turns the options `events` and `archive` into the settings of the outbox. */
+/** Validates the `events` and `archive` options, and resolves them to the settings of the outbox. */
 import { defaultsOf, type EventSink, quoted, refuseOption, type SettingsOf } from '@sojourn/core/internal'
 import { IN_MEMORY } from '@sojourn/store'
 import type { REPLICA_OPTIONS } from '../option-table.js'
@@ -6,7 +6,7 @@ import { EVENTS_TABLE } from './option-table.js'
 import { optionalArchive } from './optional-archive.js'
 
 const MB = 1024 * 1024
-/** The journal has 16 named readers, and one keeps it for replays. */
+/** The journal allows 16 named readers, and one of them retains it for replays. */
 const MAX_SINKS = 15
 
 type Read = Pick<SettingsOf<typeof REPLICA_OPTIONS>, 'events' | 'archive' | 'erasureInterval'> & {
@@ -34,8 +34,8 @@ export const eventSettings = (read: Read, archiveSink: EventSink | undefined, sh
   const sinks = archive ? [...events.sinks, archive.sink] : events.sinks
   if (sinks.length > MAX_SINKS)
     refuseOption('events', `has ${sinks.length} sinks. Give at most ${MAX_SINKS}, including the archive`)
-  const twin = sinks.find(({ name }, at) => sinks.findIndex((other) => other.name === name) < at)
-  if (twin) refuseOption('events', `two sinks are named ${quoted(twin.name)}. Give each its own \`name\``)
+  const duplicate = sinks.find(({ name }, at) => sinks.findIndex((other) => other.name === name) < at)
+  if (duplicate) refuseOption('events', `two sinks are named ${quoted(duplicate.name)}. Give each its own \`name\``)
   return {
     /** True if events are always recorded and kept. */
     isOn: read.events !== undefined || archive !== undefined,

@@ -1,4 +1,7 @@
-/** The one connection of a process to a sink, which its shards share: one call at a time, a timeout, and backoff. */
+/**
+ * A process's single connection to a sink, which all its shards share. It makes one call at a time, applies the
+ * timeout, and reconnects with backoff after a failure.
+ */
 import type { Clock, CloudEvent, EventSink, Random, RejectedEvent } from '@sojourn/core/internal'
 import { SojournError, sleep } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net'
@@ -15,11 +18,14 @@ export interface SinkLineOptions {
   readonly maxRetryDelayMs: number
 }
 
-/** Settles like `work`, or rejects after a time. @param holds keeps the process alive meanwhile */
+/**
+ * Settles like `work`, or rejects after `ms`.
+ * @param holds keeps the process alive meanwhile
+ */
 export const within = <T>(clock: Clock, ms: number, work: Promise<T>, holds = false): Promise<T> =>
   new Promise((resolve, reject) => {
-    const late = () => reject(new SojournError('SINK_FAILED', `no answer within ${ms} ms (events.timeout)`))
-    const timer = clock.after(ms, late)
+    const timeOut = () => reject(new SojournError('SINK_FAILED', `no answer within ${ms} ms (events.timeout)`))
+    const timer = clock.after(ms, timeOut)
     if (holds) timer.hold()
     Promise.resolve(work)
       .then(resolve, reject)
@@ -34,18 +40,18 @@ export class SinkLine {
   readonly #backoff: Backoff
   #users = 0
   #isOpen = false
-  /** Resolves when the next call may start. Each user waits with at most one batch. */
-  #turn: Promise<void> = Promise.resolve()
+  /** Resolves when the next call may start. The queue is bounded, because each user has at most one batch waiting. */
+  #queue: Promise<void> = Promise.resolve()
 
   private constructor(sink: EventSink, options: SinkLineOptions, previous: SinkLine | undefined) {
     const { random, maxRetryDelayMs: maxMs } = options
     this.#sink = sink
     this.#options = options
     this.#backoff = new Backoff({ random, minMs: MIN_RETRY_MS, maxMs, leastShare: 0.5 })
-    if (previous) this.#turn = previous.#turn
+    if (previous) this.#queue = previous.#queue
   }
 
-  /** The line of a sink. Call {@link release} when you are done. */
+  /** Returns the shared connection of a sink. Call {@link release} when you are done. */
   static acquire(sink: EventSink, options: SinkLineOptions): SinkLine {
     const known = lines.get(sink)
     const line = known && known.#users > 0 ? known : new SinkLine(sink, options, known)
@@ -55,7 +61,7 @@ export class SinkLine {
   }
 
   /**
-   * Makes one attempt, after the pause that earlier failures call for. Without events, it only connects.
+   * Makes one attempt to send, after the backoff from earlier failures. With no events, it only connects.
    * @param check throws if the batch is no longer wanted
    */
   send(events: readonly CloudEvent[], check: () => void): Promise<readonly RejectedEvent[]> {
@@ -68,7 +74,7 @@ export class SinkLine {
       isSinkAtFault = false
       return result
     }
-    const attempt = this.#turn.then(async () => {
+    const attempt = this.#queue.then(async () => {
       if (!this.#isOpen) await call(() => this.#sink.open({ region, clock }))
       this.#isOpen = true
       if (events.length === 0) return []
@@ -76,7 +82,7 @@ export class SinkLine {
       this.#backoff.reset()
       return Array.isArray(rejected) ? rejected : []
     })
-    this.#turn = attempt.then(
+    this.#queue = attempt.then(
       () => {},
       () => (isSinkAtFault ? this.#recover() : undefined),
     )
@@ -84,7 +90,7 @@ export class SinkLine {
   }
 
   async #recover(): Promise<void> {
-    // A newer line may use the sink by now.
+    // Without users, a newer connection may have opened the sink by now, so do not close it.
     if (this.#users === 0) return
     await this.#close()
     await sleep(this.#options.clock, this.#backoff.next())
@@ -95,14 +101,14 @@ export class SinkLine {
     try {
       await within(this.#options.clock, CLOSE_MS, this.#sink.close(), true)
     } catch {
-      // Its events are in the journal, and the next `open` reports a lasting fault.
+      // No event is lost, because they stay in the journal. The next `open` reports a lasting fault.
     }
   }
 
-  /** The last user closes the sink, without waiting for a pending call. */
+  /** Releases the connection. The last user closes the sink, without waiting for a pending call. */
   async release(): Promise<void> {
     if (--this.#users > 0) return
-    this.#turn = this.#close()
-    await this.#turn
+    this.#queue = this.#close()
+    await this.#queue
   }
 }

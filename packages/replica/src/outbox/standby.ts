@@ -1,4 +1,7 @@
-/** Remembers where the journal has facts that other regions have yet to deliver to one sink. */
+/**
+ * Remembers where the journal has facts that other regions have yet to deliver to one sink. If such a region fails,
+ * this one rereads the journal from there and delivers them itself.
+ */
 import type { FeedId } from '@sojourn/core/internal'
 import type { Fact } from './facts.js'
 import type { JournalPosition } from './journal-position.js'
@@ -6,10 +9,10 @@ import type { Duty, Fate, PeerReports } from './peer-reports.js'
 
 /** Facts that were recorded within this time share a span. */
 const SPAN_MS = 1_000
-/** Beyond this many spans of a duty, the last one grows. */
+/** The maximum number of spans per duty. Beyond it, the last span grows. */
 const MAX_SPANS = 256
 
-/** Awaited facts after a mark, with their lowest and highest place in the measure of their duty. */
+/** A run of awaited facts after a journal position, with their lowest and highest position in their duty's measure. */
 interface Span {
   readonly after: JournalPosition
   lowest: number
@@ -26,7 +29,10 @@ export class Standby {
     this.#reports = reports
   }
 
-  /** The fate of a fact with a sender. An awaited one is remembered. @param after the mark before its entry */
+  /**
+   * Returns the delivery state of a peer's fact, and remembers the fact if it is still awaited.
+   * @param after the journal position before the fact's entry
+   */
   consider({ kind, sender }: Fact, after: JournalPosition): Fate {
     const { feed, at } = sender!
     const measure = kind === 'expired' ? 'expiredThrough' : 'sequence'
@@ -41,13 +47,13 @@ export class Standby {
     return fate
   }
 
-  /** The mark before the first awaited fact. */
+  /** The journal position before the first awaited fact. */
   get first(): JournalPosition | undefined {
-    const marks = Object.values(this.#spans).flatMap((feeds) => [...feeds.values()].map(([span]) => span!.after))
-    return marks.sort((a, b) => a.entry - b.entry)[0]
+    const positions = Object.values(this.#spans).flatMap((feeds) => [...feeds.values()].map(([span]) => span!.after))
+    return positions.sort((a, b) => a.entry - b.entry)[0]
   }
 
-  /** Forgets the facts that are confirmed by now. Returns true if others are orphaned. */
+  /** Forgets the facts that peers have confirmed meanwhile. Returns true if any of the rest are orphaned. */
   review(): boolean {
     let hasOrphans = false
     for (const measure of ['sequence', 'expiredThrough'] as const)

@@ -1,4 +1,8 @@
-/** Feeds a sink with the facts of the journal: those of this region, and those that another region has orphaned. */
+/**
+ * Feeds a sink with the transitions of sessions (created, ended and so on) from the journal. It sends this region's
+ * facts, and takes over those that another region has *orphaned* by failing to deliver them. If the journal has dropped
+ * entries that the sink needed, it sends a `gap` event and then the current state of the affected sessions.
+ */
 import { type CloudEvent, expiresAt, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry } from '@sojourn/store'
 import { positionsIn } from '@sojourn/wire'
@@ -9,42 +13,42 @@ import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } fro
 import { wants } from './selection.js'
 import { Standby } from './standby.js'
 
-/** After taking over facts of this many sessions, all later facts are repeated instead of only theirs. */
+/** If a takeover affects this many sessions, all later facts are resent, instead of only those of these sessions. */
 const MAX_REPEATED_SESSIONS = 100_000
-/** The position moves by whole entries, so the last batch of each step is not full. */
-const BATCHES_A_STEP = 4
-/** Records read before other tasks run. */
-const RECORDS_A_TURN = 128
+/** The position advances by whole entries, so the last batch of a step is partial. Larger steps waste less. */
+const BATCHES_PER_STEP = 4
+/** How many records are read before yielding to the event loop. */
+const RECORDS_PER_TICK = 128
 
 export class TransitionDelivery extends Delivery {
-  /** Where the sink was added. */
+  /** The position at which the sink was added. */
   readonly start: JournalPosition
-  /** The facts of this region are delivered through here. */
+  /** This region's facts are delivered through this position. */
   delivered: JournalPosition
-  /** The facts of all regions are delivered through here. Reading resumes at this mark after a restart. */
+  /** All regions' facts are delivered through this position. Reading resumes here after a restart. */
   settled: JournalPosition
-  /** The journal is read through here. A takeover moves it back. */
+  /** The journal has been read through this position. A takeover moves it back. */
   #cursor: JournalPosition
   readonly #standby: Standby
-  /** Sessions with a fact that was taken over late. Their later facts are repeated, so that the last one stays last. */
+  /** Sessions with a fact that was taken over late. Their later facts are resent, so that the last one arrives last. */
   readonly #repeated = new Set<SessionKey>()
-  /** The sink has missed facts after this mark, and still needs the state of the sessions that changed since. */
+  /** Set if the sink missed facts after this position, and still needs the state of the sessions changed since. */
   #gap: JournalPosition | undefined
 
   constructor(options: DeliveryOptions) {
     super(options)
     const { reader, store, clock, courier, reports } = options
     const isNew = reader.bookmark.length === 0 && reader.through > 0
-    const mark = (index: number) =>
+    const stored = (index: number) =>
       isNew ? endOfJournal(store, clock) : journalPositionIn(reader.bookmark, index, store)
-    this.#cursor = this.settled = mark(0)
-    this.delivered = mark(1)
-    this.start = mark(2)
+    this.#cursor = this.settled = stored(0)
+    this.delivered = stored(1)
+    this.start = stored(2)
     this.#standby = new Standby(courier.sink.name, reports)
-    this.#note()
+    this.#savePosition()
   }
 
-  #note(): void {
+  #savePosition(): void {
     this.options.reader.done(this.settled.entry, bookmarkOf(this.settled, this.delivered, this.start))
   }
 
@@ -61,36 +65,36 @@ export class TransitionDelivery extends Delivery {
       this.#standby.clear()
     }
     const end = endOfJournal(store, clock)
-    let mark = this.#cursor
+    let reached = this.#cursor
     let events: CloudEvent[] = []
     let bytes = 0
-    for await (const entries of store.notes.read(mark.entry, end.entry)) {
+    for await (const entries of store.notes.read(reached.entry, end.entry)) {
       for (const entry of entries) {
-        mark = this.#collect(entry, mark, events)
+        reached = this.#collect(entry, reached, events)
         bytes += entry.notes?.bytes.length ?? 0
-        if (events.length < BATCHES_A_STEP * courier.maxBatchEvents && bytes < BATCH_BYTES) continue
-        await this.#send(events, mark)
+        if (events.length < BATCHES_PER_STEP * courier.maxBatchEvents && bytes < BATCH_BYTES) continue
+        await this.#send(events, reached)
         await this.pause()
         events = []
         bytes = 0
       }
-      if (mark.entry < end.entry) await this.pause()
+      if (reached.entry < end.entry) await this.pause()
     }
     await this.#send(events, end)
   }
 
-  /** Adds the events of an entry, and returns the mark after it. */
+  /** Adds the events of an entry to `events`, and returns the position after the entry. */
   #collect({ number, notes }: NotedEntry, before: JournalPosition, events: CloudEvent[]): JournalPosition {
     const { envelopes, courier, region, shard, entryOffset } = this.options
     if (notes === undefined) {
-      this.#miss(before, events)
+      this.#noteGap(before, events)
       return { ...before, entry: number }
     }
     const facts = factsIn(notes.bytes)
     let position: string | undefined
     for (let index = 0; index < facts.length; index++) {
       const fact = facts[index]!
-      if (!wants(courier.sink, fact.kind) || !this.#isDue(fact, before)) continue
+      if (!wants(courier.sink, fact.kind) || !this.#shouldSend(fact, before)) continue
       position ??= positionsIn(region, notes.time, shard, entryOffset + number)
       events.push(envelopes.event(fact, this.selection, notes.time, position + index))
     }
@@ -98,7 +102,7 @@ export class TransitionDelivery extends Delivery {
     return { entry: number, sequence, expiredThrough: before.expiredThrough, time: notes.time || before.time }
   }
 
-  #isDue(fact: Fact, before: JournalPosition): boolean {
+  #shouldSend(fact: Fact, before: JournalPosition): boolean {
     const isReread = before.entry < this.delivered.entry
     if (isReread && (this.#repeated.has(fact.key) || this.#repeated.size >= MAX_REPEATED_SESSIONS)) return true
     if (fact.sender === undefined) return !isReread
@@ -108,21 +112,21 @@ export class TransitionDelivery extends Delivery {
     return true
   }
 
-  /** Delivers the events up to a mark. */
-  async #send(events: readonly CloudEvent[], mark: JournalPosition): Promise<void> {
+  /** Delivers events, and advances the positions to `reached`. */
+  async #send(events: readonly CloudEvent[], reached: JournalPosition): Promise<void> {
     await this.courier.deliver(events)
-    this.#cursor = mark
-    if (mark.entry < this.delivered.entry) return
+    this.#cursor = reached
+    if (reached.entry < this.delivered.entry) return
     this.#repeated.clear()
-    this.delivered = mark
-    // After a crash, an unfilled gap must be found again.
-    if (this.#gap === undefined) this.settled = this.#standby.first ?? mark
-    this.#note()
+    this.delivered = reached
+    // Do not settle past an unfilled gap, so that it is found again after a crash.
+    if (this.#gap === undefined) this.settled = this.#standby.first ?? reached
+    this.#savePosition()
   }
 
-  #miss(after: JournalPosition, events: CloudEvent[]): void {
+  #noteGap(after: JournalPosition, events: CloudEvent[]): void {
     const { envelopes, clock, courier } = this.options
-    // A new object tells a running scan that it must start again.
+    // Create a new object, so that a running `#fillGap` notices the new gap and starts again.
     this.#gap = { ...(this.#gap && this.#gap.entry < after.entry ? this.#gap : after) }
     const notice = envelopes.gap(this.#gap.entry, this.#gap.time, clock.now())
     if (events.at(-1)?.id === notice.id) return
@@ -133,7 +137,7 @@ export class TransitionDelivery extends Delivery {
     )
   }
 
-  /** Sends the state of every session that has changed or expired since a mark. */
+  /** Sends the state of every session that has changed or expired since a position. */
   async #fill(since: JournalPosition): Promise<void> {
     const { index } = this.options.store
     for (const keys of index.keys()) {
@@ -141,8 +145,8 @@ export class TransitionDelivery extends Delivery {
         const known = index.get(key)
         return known !== undefined && (known.sequence > since.sequence || known.isExpired)
       })
-      for (let start = 0; start < changed.length; start += RECORDS_A_TURN)
-        await this.#sendStates(changed.slice(start, start + RECORDS_A_TURN), since)
+      for (let start = 0; start < changed.length; start += RECORDS_PER_TICK)
+        await this.#sendStates(changed.slice(start, start + RECORDS_PER_TICK), since)
       await this.pause()
     }
     if (this.#gap === since) this.#gap = undefined
@@ -159,7 +163,8 @@ export class TransitionDelivery extends Delivery {
       if (sequence > since.sequence || (record.kind === 'live' && expiresAt(record) > since.expiredThrough))
         states[record.kind].push(this.stateEvent(key, entry))
     }
-    // The journal may have the end of a live session, and earlier facts of an ended one. The end must come last.
+    // A session's end must arrive last. The journal may have the end of a session that was read as live, and earlier
+    // facts of an ended one, so send it between the two groups.
     await this.courier.deliver(states.live)
     await this.#readJournal()
     await this.courier.deliver(states.ended)

@@ -1,4 +1,4 @@
-/** Reloads changed certificate files of links. */
+/** Reloads the TLS certificate files of links when they change, and reports failed TLS handshakes. */
 import { type Clock, SojournError, type Timer } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 
@@ -19,7 +19,7 @@ const MAX_REASONS = 16
 export class CertificateWatch {
   readonly #options: CertificateWatchOptions
   #timer: Timer | undefined
-  /** Reasons of failed handshakes. Each is reported once per check of the files. */
+  /** The reasons for failed handshakes that were reported since the files were last checked. */
   readonly #reasons = new Set<string>()
   #isWarned = false
 
@@ -37,7 +37,7 @@ export class CertificateWatch {
     })
     this.#timer = clock.after(certificates.reloadIntervalMs, () => {
       this.#reasons.clear()
-      // Reported here, because the opener of the replica has registered its listeners by now.
+      // Report the warning here instead of at the start, because the app has registered its listeners by now.
       const { warning } = certificates.files
       if (warning !== undefined && !this.#isWarned) failed(new SojournError('INVALID_OPTION', warning))
       this.#isWarned = true

@@ -1,4 +1,4 @@
-/** Dials regions with a known address, with growing delays, until they are linked. */
+/** Dials each peer that has an address, and redials with exponential backoff until it is linked. */
 import type {
   Clock,
   Connection,
@@ -12,8 +12,8 @@ import { Backoff } from '@sojourn/net'
 
 /** The delay before the first retry; it doubles with each further one. */
 const MIN_RECONNECT_DELAY_MS = 50
-/** How often a replica whose lease has lapsed looks whether it may dial again. Milliseconds. */
-const LAPSED_MS = 100
+/** How often a replica whose shard lease has lapsed checks whether it may dial again. */
+const LEASE_POLL_MS = 100
 
 export interface DialersOptions {
   readonly clock: Clock
@@ -24,7 +24,7 @@ export interface DialersOptions {
   readonly maxReconnectDelayMs: number
   /** Returns true if the region should be dialed now. */
   readonly isWanted: (region: string) => boolean
-  /** Returns false while the lease has lapsed. Peers would keep such a link, and refuse that of the next owner. */
+  /** Returns false while the shard lease has lapsed. Peers would keep a link dialed then, and refuse the next owner. */
   readonly isOwner: () => boolean
   /** Returns the handler for a connection to a dialed region. */
   readonly attend: (connection: Connection, region: string) => ConnectionHandler
@@ -87,7 +87,7 @@ export class Dialers {
     if (dialer) this.#dial(dialer)
   }
 
-  /** Stops dialing until {@link dialAll}, which then starts without a delay. */
+  /** Cancels the planned attempts and resets the backoff, so that the next {@link dialAll} starts at once. */
   rest(): void {
     for (const dialer of this.#dialers.values()) {
       dialer.timer?.cancel()
@@ -97,7 +97,10 @@ export class Dialers {
     }
   }
 
-  /** Called when a link is lost. `wasSteady`: it existed for some time, so the next attempt is made soon. */
+  /**
+   * Schedules a redial after a link was lost.
+   * @param wasSteady true if the link had lasted for a while, which resets the backoff
+   */
   lost(region: string, wasSteady: boolean): void {
     const dialer = this.#dialers.get(region)
     if (dialer === undefined) return
@@ -109,7 +112,7 @@ export class Dialers {
     const { isWanted, isOwner, attend, transport, transportOptions } = this.#options
     if (dialer.connection || dialer.timer || !isWanted(dialer.region)) return
     if (!isOwner()) {
-      this.#dialIn(dialer, LAPSED_MS)
+      this.#dialIn(dialer, LEASE_POLL_MS)
       return
     }
     let connection: Connection | undefined
@@ -143,8 +146,8 @@ export class Dialers {
     const { isWanted, isOwner } = this.#options
     const { region } = dialer
     if (dialer.timer || this.#dialers.get(region) !== dialer || !isWanted(region)) return
-    // Full jitter, so that two regions which lost each other do not dial in step forever.
-    this.#dialIn(dialer, isOwner() ? 1 + dialer.backoff.next() : LAPSED_MS)
+    // The backoff has full jitter, so that two regions that lost each other do not keep dialing simultaneously.
+    this.#dialIn(dialer, isOwner() ? 1 + dialer.backoff.next() : LEASE_POLL_MS)
   }
 
   #dialIn(dialer: Dialer, delayMs: number): void {

@@ -1,15 +1,15 @@
-/** Detects two processes that run as the same region, and keeps the links of the first one. */
+/**
+ * Detects two processes that run under the same region name, and keeps the link of the one that came first. Each run of
+ * a store has its own *feed* (its stream of writes), whose id tells the two apart.
+ */
 import type { Clock, FeedId } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { Link } from './link.js'
 
-/** The limit of remembered feeds per region. Each incarnation of its store creates one. */
-const MAX_FEEDS_A_REGION = 32
+/** The maximum number of feeds that are remembered per region. Each restart of its store creates one. */
+const MAX_FEEDS_PER_REGION = 32
 
-/**
- * The time allowed for a sign of life in addition to the heartbeat interval, because the answer is sent with the next
- * heartbeat. Milliseconds.
- */
+/** How long to wait for a sign of life beyond the heartbeat interval. The response comes with the next heartbeat. */
 const ANSWER_MS = 1_000
 
 type KnownLink = Pick<Link, 'peer' | 'isClosed' | 'challenge'> & {
@@ -22,34 +22,34 @@ export interface DuplicateRegionsOptions {
 }
 
 /**
- * A restarted process has a new feed, and its old one never returns. So a feed that returns after another one, or still
- * answers when another one connects, belongs to a second process. The region keeps the feed that was there first, which
- * the other regions know. When that is gone, the other one is accepted.
+ * A restarted process has a new feed, and its old feed never returns. So if a feed returns after another one, or still
+ * responds when another one connects, there are two processes. The feed that connected first wins, because the other
+ * regions already know it. Once it is gone, the other one is accepted.
  */
 export class DuplicateRegions {
   readonly #options: DuplicateRegionsOptions
   /** The feeds of each region in the order of their first connection. */
   readonly #feeds = new Map<string, FeedId[]>()
-  /** Links whose processes were asked for a sign of life, with the monotonic time. */
+  /** The links whose process was asked for a sign of life, and when (monotonic). */
   readonly #challenges = new WeakMap<KnownLink, number>()
 
   constructor(options: DuplicateRegionsOptions) {
     this.#options = options
   }
 
-  /** Called when a link with a region was accepted. */
+  /** Records the feed of a link that was accepted. */
   met(region: string, feed: FeedId): void {
     const feeds = this.#feeds.get(region) ?? []
     if (feeds.includes(feed)) return
     feeds.push(feed)
-    if (feeds.length > MAX_FEEDS_A_REGION) feeds.shift()
+    if (feeds.length > MAX_FEEDS_PER_REGION) feeds.shift()
     this.#feeds.set(region, feeds)
   }
 
   /**
-   * Call it when a region that is already linked connects with another feed, before the link is created, because
-   * creating it retires the earlier feeds. Returns an error if the existing link belongs to the second process and must
-   * be closed.
+   * Decides between an existing link and a new connection from the same region with a different feed. Call it before
+   * creating the new link, which retires earlier feeds. Returns an error if the existing link belongs to the second
+   * process and must be closed.
    * @throws LINK_REGION_TAKEN if this is the second process; LINK_DUPLICATE if it is not known yet whether the first
    * one is alive
    */
@@ -57,7 +57,7 @@ export class DuplicateRegions {
     const { region } = current.peer
     if (current.isClosed || current.peer.feed === feed) return undefined
     const isKnown = this.#feeds.get(region)?.includes(feed) ?? false
-    if (!isKnown && !this.#lives(current)) return undefined
+    if (!isKnown && !this.#isAlive(current)) return undefined
     this.met(region, feed)
     const feeds = this.#feeds.get(region)!
     const error = new SojournError(
@@ -69,11 +69,11 @@ export class DuplicateRegions {
   }
 
   /**
-   * True if the process behind the existing link is alive. Usually it is not: the region was restarted, and the old
-   * link has not been closed yet.
+   * Returns true if the process behind the existing link is alive. Usually it is not: the region has restarted, and the
+   * old link has not timed out yet.
    * @throws LINK_DUPLICATE while waiting for the answer; the caller will retry
    */
-  #lives(link: KnownLink): boolean {
+  #isAlive(link: KnownLink): boolean {
     const { clock, heartbeatMs } = this.#options
     const askedAt = this.#challenges.get(link)
     if (askedAt !== undefined && link.heartbeat.answeredSince(askedAt)) return true

@@ -1,7 +1,10 @@
-/** Lets quorum reads wait for the links of a replica that was just opened, for example because its shard has moved. */
+/**
+ * Lets quorum reads wait for the first links of a replica that has just opened, for example because its shard moved.
+ * They would otherwise fail at once for lack of peers.
+ */
 import { type Clock, SojournError } from '@sojourn/core/internal'
 
-/** How long after its first link a replica expects others, and replacements if both sides have dialed. */
+/** How long after its first link a replica expects further links, and replacements where both sides dialed. */
 const SETTLING_MS = 2_000
 
 export interface FirstLinksOptions {
@@ -15,7 +18,7 @@ export interface FirstLinksOptions {
 
 export class FirstLinks {
   readonly #options: FirstLinksOptions
-  /** Monotonic. */
+  /** The monotonic time after which no more links are expected. */
   #until: number
   #waiting: (() => void)[] = []
 
@@ -24,20 +27,20 @@ export class FirstLinks {
     this.#until = options.clock.monotonic() + options.linkTimeoutMs
   }
 
-  /** True if fewer regions are linked, and others may soon be. */
+  /** Returns true if fewer than `regions` are linked, but more may be soon. */
   areExpected(regions: number): boolean {
     return this.#options.linked() < regions && this.#options.clock.monotonic() < this.#until
   }
 
-  /** Called when a region was linked. */
+  /** Wakes the waiting reads after a region was linked. */
   changed(): void {
     this.#until = Math.min(this.#until, this.#options.clock.monotonic() + SETTLING_MS)
     for (const resolve of this.#waiting.splice(0)) resolve()
   }
 
   /**
-   * Resolves when so many regions are linked, or no more are expected.
-   * @param until monotonic
+   * Resolves when `regions` regions are linked, or no more links are expected.
+   * @param until the deadline (monotonic)
    * @throws OVERLOADED
    */
   async wait(regions: number, until: number): Promise<void> {

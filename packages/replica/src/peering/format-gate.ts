@@ -1,9 +1,9 @@
 /**
- * Switches a store to the newest format when all regions, and all processes of its own, can read it (ADR 48).
+ * Switches a store to the newest format once all regions, and all processes of this region, can read it (ADR 48).
  *
- * Each side of a link tells the other its format, and the latest one that it allows. A replica switches when all its
- * peers are linked and allow it. It follows a peer that has switched, unless it knows an obstacle; then the link is
- * refused. So a store never receives records of a later format than its own.
+ * Each side of a link announces its current format and the latest one that it allows. A replica switches when all its
+ * peers are linked and allow the newest format. It also follows a peer that has already switched, unless something
+ * prevents that, in which case it refuses the link. So a store never receives records in a later format than its own.
  */
 import { type Clock, FORMATS, quoted, SojournError, Task, warnOnce } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
@@ -17,9 +17,9 @@ import {
 } from '@sojourn/wire'
 import { GracePeriod } from './grace-period.js'
 
-/** The link between a shard and the other processes of its region. */
+/** The interface through which a shard coordinates the format with the other processes of its region. */
 export interface FormatHost {
-  /** The reason why the region does not allow the newest format; undefined if it does. */
+  /** Returns why the region does not allow the newest format, or undefined if it does. */
   obstacle(): string | undefined
   /** Called when the shard has the newest format. */
   reached(): void
@@ -52,25 +52,25 @@ export class FormatGate {
   readonly #options: FormatGateOptions
   readonly #task: Task
   /** The latest format that the peer of a link allows. */
-  readonly #theirs = new WeakMap<Link, number>()
-  /** The last message that each link has sent. */
-  readonly #told = new WeakMap<Link, string>()
-  readonly #company: GracePeriod
-  /** True from the switch until the journal has it. Meanwhile, a crash or another owner would undo it. */
+  readonly #allowedByPeer = new WeakMap<Link, number>()
+  /** The last announcement that was sent on each link. */
+  readonly #announced = new WeakMap<Link, string>()
+  readonly #gracePeriod: GracePeriod
+  /** True from the switch until the journal has it. Until then, a crash or a new owner would undo the switch. */
   #isUnwritten = false
   #writing: Promise<void> | undefined
 
   constructor(options: FormatGateOptions) {
     this.#options = options
     this.#task = new Task(options.clock)
-    this.#company = new GracePeriod(options)
+    this.#gracePeriod = new GracePeriod(options)
   }
 
   get #isReached(): boolean {
     return this.#options.store.format.current === FORMATS.newest
   }
 
-  /** The versions of a new link. With the newest format, earlier ones are refused in the handshake. */
+  /** The protocol versions to offer on a new link. With the newest format, earlier versions are refused. */
   get protocolOffer(): ProtocolOffer {
     return this.#isReached ? { ...protocolOfferOf(LINK_DIALECT), min: LINK_VERSION } : this.#options.protocolOffer
   }
@@ -80,41 +80,41 @@ export class FormatGate {
     return { current: this.#options.store.format.current, reasons: this.#isReached ? [] : this.#reasons }
   }
 
-  /** The option that holds the format back, with its value. */
-  get #hold(): string | undefined {
+  /** The option that prevents the switch, with its value. */
+  get #blockingOption(): string | undefined {
     const { maxFormat, protocolOffer } = this.#options
     if (maxFormat < FORMATS.newest) return `maxFormat is ${maxFormat}`
     return protocolOffer.max < LINK_VERSION ? `links.maxVersion is ${protocolOffer.max}` : undefined
   }
 
   get #ownObstacle(): string | undefined {
-    return this.#hold ?? this.#options.formatHost?.obstacle()
+    return this.#blockingOption ?? this.#options.formatHost?.obstacle()
   }
 
-  /** Undefined if the peer allows the newest format, or has not answered yet. */
+  /** Returns why a peer prevents the switch. Undefined if it allows it, or has not announced its format yet. */
   #obstacleAt(link: Link): string | undefined {
     const name = quoted(link.peer.region)
     if (!link.can('format')) return `${name} runs an earlier version, or has an earlier links.maxVersion`
-    const isBehind = (this.#theirs.get(link) ?? FORMATS.newest) < FORMATS.newest
+    const isBehind = (this.#allowedByPeer.get(link) ?? FORMATS.newest) < FORMATS.newest
     return isBehind ? `${name} has a lower maxFormat, or a process of an earlier version` : undefined
   }
 
   get #reasons(): string[] {
     const { peers, links } = this.#options
-    const { wait } = this.#company
+    const { wait } = this.#gracePeriod
     const own = this.#ownObstacle ?? wait
     if (own) return [own]
     return [...peers.keys()].flatMap((region) => {
       const link = links.get(region)
-      const isHeard = link !== undefined && this.#theirs.has(link)
-      return (link && this.#obstacleAt(link)) ?? (isHeard ? [] : `${quoted(region)} is not linked`)
+      const hasAnnounced = link !== undefined && this.#allowedByPeer.has(link)
+      return (link && this.#obstacleAt(link)) ?? (hasAnnounced ? [] : `${quoted(region)} is not linked`)
     })
   }
 
-  /** Resolves when a switch that needs no peer is stored. */
+  /** Starts checking. If the store can switch without any peer, resolves when that switch is stored. */
   async start(): Promise<void> {
     const { formatHost, region } = this.#options
-    const hold = this.#hold
+    const hold = this.#blockingOption
     if (this.#isReached) {
       formatHost?.reached()
       const text = `${hold}, but ${quoted(region)} has format ${FORMATS.newest} already, and keeps it. Only a backup from before leads back`
@@ -126,20 +126,23 @@ export class FormatGate {
     }
   }
 
-  /** @throws LINK_VERSION if the store has switched during the handshake */
+  /** Checks a completed handshake. @throws LINK_VERSION if the store has switched meanwhile and the peer is too old */
   admit({ capabilities }: Agreement): void {
     if (this.#isReached && !capabilities.includes('format'))
       throw new SojournError('LINK_VERSION', `${quoted(this.#options.region)} has switched to format ${FORMATS.newest}`)
   }
 
-  /** Call it before the link sends anything else. */
+  /** Announces the format on a new link. Call it before the link sends anything else. */
   greet(link: Link): void {
-    this.#tell(link)
+    this.#announce(link)
   }
 
-  /** @throws LINK_VERSION if the peer has a format that this store must not take */
+  /**
+   * Handles a peer's announcement.
+   * @throws LINK_VERSION if the peer has a format that this store must not adopt
+   */
   received(link: Link, { current, allowed }: Extract<Message, { type: 'format' }>): void {
-    this.#theirs.set(link, Math.max(current, allowed))
+    this.#allowedByPeer.set(link, Math.max(current, allowed))
     if (current > this.#options.store.format.current) this.#follow(current)
     else this.#check()
   }
@@ -158,19 +161,22 @@ export class FormatGate {
     const { links } = this.#options
     if (this.#isReached || this.#task.isClosed) return
     if (this.#reasons.length === 0) this.#switch()
-    else for (const link of links.values()) this.#tell(link)
+    else for (const link of links.values()) this.#announce(link)
   }
 
   #switch(): void {
     const { store, links, formatHost } = this.#options
     store.format.raise(FORMATS.newest)
-    for (const link of links.values()) this.#tell(link)
+    for (const link of links.values()) this.#announce(link)
     this.#isUnwritten = true
     this.#write()
     formatHost?.reached()
   }
 
-  /** Every entry of the journal names the format. The store reports a failure, and the next check tries again. */
+  /**
+   * Stores the switch by appending an entry, since every entry names the format. After a failure, the next check
+   * retries.
+   */
   #write(): void {
     const written = () => {
       this.#isUnwritten = false
@@ -179,12 +185,12 @@ export class FormatGate {
     this.#writing = this.#options.store.notes.write().then(written, () => {})
   }
 
-  #tell(link: Link): void {
+  #announce(link: Link): void {
     const { current } = this.#options.store.format
     const allowed = this.#ownObstacle ? current : FORMATS.newest
-    const told = `${current} ${allowed}`
-    if (!link.can('format') || this.#told.get(link) === told) return
-    this.#told.set(link, told)
+    const announcement = `${current} ${allowed}`
+    if (!link.can('format') || this.#announced.get(link) === announcement) return
+    this.#announced.set(link, announcement)
     link.send({ type: 'format', current, allowed })
   }
 

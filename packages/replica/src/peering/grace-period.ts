@@ -1,8 +1,11 @@
-/** Keeps a region that has had peers from deciding alone right after its start, because an app may add them later. */
+/**
+ * Keeps a region that has had peers from changing its format or splitting on its own right after it starts. The app may
+ * be about to add those peers with `addPeer`.
+ */
 import type { Clock } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 
-const ALONE_MS = 60_000
+const GRACE_MS = 60_000
 
 export interface GracePeriodOptions {
   readonly store: Pick<RecordStore, 'recovered'>
@@ -13,19 +16,19 @@ export interface GracePeriodOptions {
 export class GracePeriod {
   readonly #options: GracePeriodOptions
   /** When the replica was last seen to have peers, monotonic. */
-  #accompaniedAt: number
+  #hadPeersAt: number
 
   constructor(options: GracePeriodOptions) {
     const hadPeers = options.store.recovered.progress.vector.length > 0
     this.#options = options
-    this.#accompaniedAt = hadPeers ? options.clock.monotonic() : Number.NEGATIVE_INFINITY
+    this.#hadPeersAt = hadPeers ? options.clock.monotonic() : Number.NEGATIVE_INFINITY
   }
 
-  /** The reason to wait, if there is one. */
+  /** The reason to wait, or undefined if the region may decide now. */
   get wait(): string | undefined {
     const { peers, clock } = this.#options
-    if (peers.size > 0) this.#accompaniedAt = clock.monotonic()
-    else if (clock.monotonic() < this.#accompaniedAt + ALONE_MS)
+    if (peers.size > 0) this.#hadPeersAt = clock.monotonic()
+    else if (clock.monotonic() < this.#hadPeersAt + GRACE_MS)
       return 'the region has had peers, and waits a minute for them to be added'
     return undefined
   }

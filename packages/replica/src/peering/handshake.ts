@@ -1,4 +1,4 @@
-/** Authenticates both sides of a new link. */
+/** The handshake that opens a link between two regions: it negotiates the protocol and authenticates both sides. */
 import type { Connection, FeedId, Random } from '@sojourn/core/internal'
 import { isSojournError, parseError, quoted, SojournError } from '@sojourn/core/internal'
 import {
@@ -27,10 +27,10 @@ export interface HandshakeOptions {
   readonly connection: Connection
   readonly region: string
   readonly secret: string
-  /** The other side may prove this one instead. */
+  /** A second secret that the other side may use, during a rotation. */
   readonly acceptedSecret: string | undefined
   readonly random: Random
-  /** The expected region; undefined for an incoming connection. */
+  /** The region that this side dialed, or undefined for an incoming connection. */
   readonly dials: string | undefined
   /** The protocol versions of this side. */
   readonly protocolOffer: ProtocolOffer
@@ -43,7 +43,7 @@ export interface HandshakeOptions {
   readonly ready: (peer: Met) => void
 }
 
-/** An authenticated peer. */
+/** The result of a successful handshake. */
 export interface Met {
   readonly region: string
   readonly hello: Hello
@@ -51,12 +51,12 @@ export interface Met {
   readonly agreement: Agreement
 }
 
-/** The peer as known to the parts of a link. Each link has its own object, which therefore also identifies the link. */
+/** A peer as the parts of a link see it. Each link has its own object, so it also identifies the link. */
 export interface Peer {
   readonly region: string
-  /** The feed of its current incarnation. */
+  /** The id of the feed (the stream of writes) of its current run. */
   readonly feed: FeedId
-  /** Its own feed, and those that it receives over its own links. Entries from these need not be relayed to it. */
+  /** Its own feed, and the feeds that it receives directly. We need not relay their entries to it. */
   linked: ReadonlySet<FeedId>
 }
 
@@ -132,7 +132,7 @@ export class Handshake {
     const { region, secret, protocolOffer } = this.#options
     if (message.magic !== LINK_MAGIC)
       throw new SojournError('LINK_VERSION', 'the first frame is not a greeting of this protocol')
-    // So that the status of the link names the reason.
+    // Record the name before negotiating, so that a failure appears in the status of the right link.
     this.#peer = message.region
     const agreement = negotiate(protocolOffer, message)
     this.#admit(message.region)
@@ -173,7 +173,7 @@ export class Handshake {
     this.#peer = region
     if (region === this.#options.region || !this.#options.isMember(region))
       throw new SojournError('LINK_REGION', `${quoted(region)} is not a peer of ${quoted(this.#options.region)}`)
-    // All regions share the secret, so it does not prove which region this is.
+    // All regions share the secret, so only a certificate can prove which region this is.
     const refusal = connection.refusalOf?.(region) ?? shardRefusal(linkShard(connection.url), ONLY_SHARD)
     if (refusal !== undefined) throw parseError(refusal) ?? new SojournError('LINK_CERTIFICATE', refusal)
   }

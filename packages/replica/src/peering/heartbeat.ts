@@ -1,4 +1,7 @@
-/** The heartbeat of a link, which measures silence, round trips and clock differences. */
+/**
+ * The timing side of a link's heartbeats: it detects a silent peer, and measures the round-trip time and the skew
+ * between the two clocks. Each heartbeat echoes the send time of the last one received.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import type { Heartbeat } from '@sojourn/wire'
 import type { ShownClock, TrustedClock } from '../agreement/trusted-clock.js'
@@ -9,7 +12,7 @@ export interface LinkHeartbeatOptions {
   readonly heartbeatMs: number
   readonly linkTimeoutMs: number
   readonly maxClockSkewMs: number
-  /** The highest possible age of the peer's first message, which may have waited here while this process was paused. */
+  /** The maximum age of the peer's first message, which may have been delayed by a pause of this process. */
   readonly greetedMs: number
 }
 
@@ -17,18 +20,18 @@ export class LinkHeartbeat {
   readonly #options: LinkHeartbeatOptions
   readonly #openedAt: number
   readonly #greetedAt: number
-  #heardAt: number
+  #receivedAt: number
   #beatAt: number
-  /** The peer's last heartbeat, which our next one answers. */
+  /** The peer's last heartbeat, which our next one echoes. */
   #last: { readonly sentAt: number; readonly at: number } | undefined
-  /** The time when our last answered heartbeat was sent. */
+  /** The send time of our latest heartbeat that the peer has echoed. */
   #echoedAt = Number.NEGATIVE_INFINITY
   #rttMs: number | undefined
   #skewMs = 0
 
   constructor(options: LinkHeartbeatOptions) {
     this.#options = options
-    this.#openedAt = this.#heardAt = this.#beatAt = options.clock.monotonic()
+    this.#openedAt = this.#receivedAt = this.#beatAt = options.clock.monotonic()
     this.#greetedAt = this.#openedAt - options.greetedMs
   }
 
@@ -47,22 +50,22 @@ export class LinkHeartbeat {
     return this.#options.clock.monotonic() - this.#openedAt
   }
 
-  /** Called for every received frame. */
+  /** Records that a frame was received. */
   heard(): void {
-    this.#heardAt = this.#options.clock.monotonic()
+    this.#receivedAt = this.#options.clock.monotonic()
   }
 
-  /** Called at each beat. Returns true if the peer was silent for too long. */
+  /** Returns true if the peer has been silent for too long. Call it once per heartbeat interval. */
   isSilent(): boolean {
     const { clock, heartbeatMs, linkTimeoutMs } = this.#options
     const now = clock.monotonic()
-    // If this process was paused or busy, it could not read, and the peer may have sent something.
+    // If this timer fired late, the process was paused or busy, and the peer's frames may still be unread.
     const wasLate = now - this.#beatAt > heartbeatMs + linkTimeoutMs / 2
     this.#beatAt = now
-    return now - this.#heardAt > linkTimeoutMs && !wasLate
+    return now - this.#receivedAt > linkTimeoutMs && !wasLate
   }
 
-  /** The timing fields of our heartbeat. */
+  /** Returns the timing fields for our next heartbeat. */
   beat(): Pick<Heartbeat, 'sentAt' | 'echo' | 'echoAge' | 'clock' | 'isClockSure'> {
     const { clock } = this.#options
     const now = clock.monotonic()
@@ -74,26 +77,27 @@ export class LinkHeartbeat {
     }
   }
 
-  /** @throws LINK_SKEW */
+  /** Handles the timing fields of the peer's heartbeat. @throws LINK_SKEW */
   received({ sentAt, echo, echoAge, ...shown }: Heartbeat): void {
     const now = this.#options.clock.monotonic()
-    // The peer wrote it after it had received the heartbeat that it answers.
+    // The peer wrote this heartbeat after it received the one that it echoes, which bounds its age.
     const ageMs = echo > 0 ? Math.max(0, now - (echo + echoAge) / 1_000) : now - this.#greetedAt
     if (echo > 0) this.#rttMs = ageMs
-    // A forged value only harms the peer itself, whose link would be kept.
+    // The echo is not validated: a forged one would only keep the forger's own link open.
     this.#echoedAt = Math.max(this.#echoedAt, echo / 1_000)
     this.#last = { sentAt, at: now }
     this.checkSkew(shown, ageMs)
   }
 
-  /** True if the peer has confirmed a heartbeat that was sent after `time` on the monotonic clock. */
+  /** Returns true if the peer has echoed a heartbeat that was sent at or after `time` (monotonic). */
   answeredSince(time: number): boolean {
     return this.#echoedAt >= time
   }
 
   /**
+   * Passes the peer's clock reading to the trusted clock, and checks the skew.
    * @param theirs the peer's wall clock
-   * @param ageMs the highest possible age of that value
+   * @param ageMs the maximum age of that reading
    * @throws LINK_SKEW if the difference certainly exceeds the limit
    */
   checkSkew(theirs: ShownClock, ageMs: number): void {

@@ -1,4 +1,11 @@
-/** Receives a peer's feed, and claims its segments. */
+/**
+ * The receiving side of a link. A peer sends its *feed* (its writes, numbered by sequence) in *segments*.
+ *
+ * Quorums rely on acknowledgements, so a sequence is acknowledged only when everything up to it is on disk here. That
+ * takes more than storing the segment: the sender leaves out entries that we get from another region (`needs`), and a
+ * delta may lack its base record (`wants`). Each segment therefore queues pending acknowledgements, which complete in
+ * order.
+ */
 import type { FeedId, MaybePromise, SessionKey, VectorEntry } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { Segment } from '@sojourn/wire'
@@ -6,57 +13,57 @@ import type { Peer } from './handshake.js'
 import type { Applied, Arrived } from './intake.js'
 import type { ReplicationProgress } from './replication-progress.js'
 
-/** A pending claim: the feed is held up to `through` when the conditions are met. Claims are made in order. */
-interface Claim {
+/** An acknowledgement of the feed through `through`, which waits for the conditions below. */
+interface PendingAck {
   through: number
-  /** Segments whose commits are not on the disk yet. */
+  /** The number of its segments whose commits are not on disk yet. */
   unwritten: number
-  /** Sequences of other feeds that must be held first, because the sender left out entries that come from there. */
+  /** The sequences of other feeds that we must have first, because the sender left out entries from them. */
   readonly needs: Map<FeedId, number>
-  /** Requested records on which received deltas build. */
+  /** The base records that we requested for received deltas, and that have not arrived yet. */
   readonly wants: Set<SessionKey>
-  /** Sequences of other feeds that are held with this claim. */
+  /** The sequences of other feeds that we also have once this is acknowledged. */
   readonly holds: Map<FeedId, number>
   /** True if the sender waits for the ack. */
   prompt: boolean
-  /** True if the feed is then held up to `through`; false if only a scan has reached it. */
+  /** True if we then have the whole feed through `through`. False if only an unfinished scan has reached it. */
   whole: boolean
 }
 
-/** The limit of requested records per pending frame. */
-const WANTED_A_FRAME = 16
+/** The maximum number of requested records per pending frame. */
+const WANTS_PER_FRAME = 16
 
 export interface InboundOptions {
   readonly peer: Peer
   readonly progress: ReplicationProgress
-  /** The sequence through which the peer's feed is held here. */
+  /** The sequence through which we already have the peer's feed. */
   readonly from: number
   readonly maxPending: number
-  /** The limit of items that wait for records to be read, in bytes. */
+  /** The maximum size of the segments that are queued while records are being read. */
   readonly maxPendingBytes: number
   /** Commits the items of a segment, all or none. */
   readonly apply: (arrived: Arrived) => MaybePromise<Applied>
   readonly want: (keys: readonly SessionKey[]) => void
   readonly resume: (from: number, epoch: number) => void
-  /** Called when a segment is on the disk but cannot be claimed yet. */
+  /** Called when a segment is on disk but cannot be acknowledged yet, so that the peer can keep sending. */
   readonly received: (through: number, epoch: number) => void
-  /** Called when claims may have become possible on any link: see {@link settleAcknowledgements}. */
+  /** Called when acknowledgements may have become possible on any link. See {@link settleAcknowledgements}. */
   readonly settle: () => void
-  /** Called after claims. `whole`: the feed is now held as far as it was received. */
+  /** Called after an acknowledgement. `whole` is false if it only records the progress of a scan. */
   readonly onAcknowledged: (prompt: boolean, whole: boolean) => void
-  /** Called when a commit has failed. Later segments cannot be claimed. */
+  /** Called when a commit has failed. Later segments can then never be acknowledged. */
   readonly failed: (error: unknown) => void
 }
 
-/** Commits the segments of one peer's feed, and claims them when they are complete and on the disk. */
+/** Commits the segments of one peer's feed, and acknowledges them when they are complete and on disk. */
 export class Inbound {
   readonly #options: InboundOptions
   /** The end of the last consecutive segment. */
   #through: number
-  #claims: Claim[] = []
-  /** Counts the requests to send again. Segments sent before the last request are ignored. */
+  #pending: PendingAck[] = []
+  /** Incremented with each request to resend. Segments from an earlier epoch are not acknowledged. */
   #epoch = 0
-  /** Segments that arrived while records for the previous one were read. */
+  /** Segments that arrived while the records of an earlier one were being read. */
   #waiting: Segment[] = []
   #waitingBytes = 0
   #isReading = false
@@ -66,7 +73,10 @@ export class Inbound {
     this.#through = Math.max(options.from, options.progress.scannedThrough(options.peer.feed))
   }
 
-  /** @throws FRAME_INVALID and other codes for malformed items; the link must then be closed */
+  /**
+   * Handles a segment.
+   * @throws FRAME_INVALID and other codes for malformed items; the link must then be closed
+   */
   received(segment: Segment): void {
     if (segment.through < segment.from) throw new SojournError('FRAME_INVALID', 'a segment ends before it begins')
     if (this.#isReading) this.#wait(segment)
@@ -125,67 +135,68 @@ export class Inbound {
     const written = () => {
       for (const claim of own) claim.unwritten--
       settle()
-      if (this.#claims.includes(own.at(-1)!) || segment.mode === 'catchup')
+      if (this.#pending.includes(own.at(-1)!) || segment.mode === 'catchup')
         this.#options.received(segment.through, segment.epoch)
     }
     if (writes.length === 0) written()
     else Promise.all(writes).then(written, failed)
   }
 
-  /** Drops waiting segments, which the next link will bring again. */
+  /** Drops the queued segments. The peer resends them on the next link. */
   close(): void {
     this.#waiting = []
   }
 
   /**
-   * Converts a segment to claims: one for its end and, for a live segment, one before each entry with additional needs.
+   * Queues the acknowledgements of a segment: one for its end and, for a live segment, one before each entry that has
+   * further needs.
    */
-  #enqueue(segment: Segment, wants: readonly SessionKey[]): Claim[] {
+  #enqueue(segment: Segment, wants: readonly SessionKey[]): PendingAck[] {
     const { maxPending } = this.#options
     const isLive = segment.mode === 'live' || segment.mode === 'prompt'
-    const all = claimOf(segment.through, segment, {
+    const all = pendingAckOf(segment.through, segment, {
       needs: raiseAll(new Map(), segment.needs),
       holds: raiseAll(new Map(), segment.holds),
       wants: new Set(wants),
       whole: segment.mode !== 'catchup',
     })
-    const last = this.#claims.at(-1)
+    const last = this.#pending.at(-1)
     const half = maxPending / 2
-    // Scans and delayed needs can exceed the limit of the queue. Then claims are combined.
-    if (this.#claims.length > half && last && (all.whole || !last.whole)) {
+    // Long scans and delayed needs could overflow the queue, so merge into the last entry once it is half full.
+    if (this.#pending.length > half && last && (all.whole || !last.whole)) {
       extend(last, all)
       this.#checkWants(last)
       return [last]
     }
-    const isCut = isLive && wants.length === 0 && this.#claims.length + segment.needs.length <= half
-    const own = isCut ? cut(segment, all) : [all]
-    this.#claims.push(...own)
+    const isSplit = isLive && wants.length === 0 && this.#pending.length + segment.needs.length <= half
+    const own = isSplit ? splitAtNeeds(segment, all) : [all]
+    this.#pending.push(...own)
     this.#checkWants(all)
     return own
   }
 
-  /** A correct peer soon answers requests for records. */
-  #checkWants({ wants }: Claim): void {
-    const limit = this.#options.maxPending * WANTED_A_FRAME
+  /** Bounds the requested records. A correct peer supplies them promptly. */
+  #checkWants({ wants }: PendingAck): void {
+    const limit = this.#options.maxPending * WANTS_PER_FRAME
     if (wants.size > limit)
       throw new SojournError('LINK_OVERLOADED', `${limit} requested records have not arrived`, { limit })
   }
 
-  /** The claims that this link could make now, in order. */
-  get ready(): readonly Claim[] {
-    const blocked = this.#claims.findIndex((claim) => !isComplete(claim))
-    return blocked < 0 ? this.#claims : this.#claims.slice(0, blocked)
+  /** The leading acknowledgements that wait for nothing except, possibly, other feeds. */
+  get ready(): readonly PendingAck[] {
+    const blocked = this.#pending.findIndex((claim) => !isComplete(claim))
+    return blocked < 0 ? this.#pending : this.#pending.slice(0, blocked)
   }
 
-  /** The feed for which the next claim waits, if that is its only condition. */
+  /** The feed that the next acknowledgement waits for, if it waits for nothing else. */
   get awaited(): FeedId | undefined {
     const { next } = this
     return next && isComplete(next) ? unmetNeed(next, this.progress) : undefined
   }
 
-  /** The next claim. It is the same object until a claim is made. */
-  get next(): Claim | undefined {
-    return this.#claims[0]
+  /** The next pending acknowledgement. It stays the same object until it completes. */
+  get next(): PendingAck | undefined {
+    return this.#pending[0]
   }
 
   /** Everything up to this sequence was received. */
@@ -195,7 +206,7 @@ export class Inbound {
 
   /** True if received commits are not on the disk yet. */
   get isWriting(): boolean {
-    return this.#isReading || this.#claims.some(({ unwritten }) => unwritten > 0)
+    return this.#isReading || this.#pending.some(({ unwritten }) => unwritten > 0)
   }
 
   get feed(): FeedId {
@@ -206,10 +217,10 @@ export class Inbound {
     return this.#options.progress
   }
 
-  /** Makes the first `count` claims. */
+  /** Completes the first `count` pending acknowledgements. */
   acknowledge(count: number): void {
     const { progress, onAcknowledged: claimed } = this.#options
-    const done = this.#claims.splice(0, count)
+    const done = this.#pending.splice(0, count)
     for (const { through, whole } of done) {
       if (whole) progress.advance(this.feed, through)
       else progress.scanned(this.feed, through)
@@ -221,29 +232,29 @@ export class Inbound {
     )
   }
 
-  /** Called when requested records are on the disk, or the sender does not have them. */
+  /** Called when requested records are on disk, or the sender has reported that it lacks them. */
   supplied(keys: ReadonlySet<SessionKey>): void {
-    for (const { wants } of this.#claims) for (const key of keys) wants.delete(key)
+    for (const { wants } of this.#pending) for (const key of keys) wants.delete(key)
     this.#options.settle()
   }
 
   /**
-   * Handles the end of the peer's feed and its vector. If the feed is held up to that end, so is everything in the
-   * vector.
+   * Handles the head and vector in a peer's heartbeat. If we have its feed up to that head, we also have everything
+   * that its vector covers.
    */
   heard(head: number, vector: readonly VectorEntry[]): void {
     const { progress } = this.#options
-    if (this.#claims.length === 0 && this.#through >= head) {
+    if (this.#pending.length === 0 && this.#through >= head) {
       for (const { feed, through } of vector) progress.advance(feed, through)
       progress.advance(this.feed, head)
     }
     this.#options.settle()
   }
 
-  /** Requests the feed again after the last claim, because a frame or the link with left-out entries was lost. */
+  /** Asks the peer to resend from the last acknowledgement, after a frame or a link with needed entries was lost. */
   restart(): void {
     const { progress, from, resume } = this.#options
-    this.#claims = []
+    this.#pending = []
     progress.forgetScan(this.feed)
     this.#through = Math.max(from, progress.through(this.feed))
     resume(this.#through, ++this.#epoch)
@@ -252,31 +263,31 @@ export class Inbound {
 
 const bytesOf = ({ items }: Segment): number => items.reduce((sum, { length }) => sum + length, 0)
 
-const claimOf = (through: number, { mode }: Segment, more: Partial<Claim> = {}): Claim => ({
+const pendingAckOf = (through: number, { mode }: Segment, more: Partial<PendingAck> = {}): PendingAck => ({
   through,
   unwritten: 1,
   needs: new Map(),
   wants: new Set(),
   holds: new Map(),
-  // Catch-ups wait for acks as well, because the amount of unacknowledged data is limited.
+  // Catch-ups wait for acks too, because the amount of unacknowledged data is limited.
   prompt: mode !== 'live',
   whole: true,
   ...more,
 })
 
-/** Splits the claim before each entry with needs, so that earlier ones can be claimed without them. */
-const cut = (segment: Segment, all: Claim): Claim[] => {
-  const own: Claim[] = []
+/** Splits an acknowledgement before each entry with needs, so that the earlier entries need not wait for them. */
+const splitAtNeeds = (segment: Segment, all: PendingAck): PendingAck[] => {
+  const own: PendingAck[] = []
   let needs = new Map<FeedId, number>()
   for (const { at, feed, through } of segment.needs) {
-    own.push(claimOf(at - 1, segment, { needs }))
+    own.push(pendingAckOf(at - 1, segment, { needs }))
     needs = new Map([[feed, through]])
   }
   return [...own, { ...all, needs }]
 }
 
-/** Combines two claims. */
-const extend = (last: Claim, next: Claim): void => {
+/** Merges `next` into `last`. */
+const extend = (last: PendingAck, next: PendingAck): void => {
   last.through = Math.max(last.through, next.through)
   last.unwritten += next.unwritten
   last.whole = next.whole
@@ -294,11 +305,11 @@ const raiseAll = (held: Map<FeedId, number>, more: readonly VectorEntry[]): Map<
   return held
 }
 
-/** True if the claim is complete and on the disk, as far as its own link is concerned. */
-const isComplete = ({ unwritten, wants }: Claim): boolean => unwritten === 0 && wants.size === 0
+/** Returns true if all data that an acknowledgement expects from its own link is on disk. */
+const isComplete = ({ unwritten, wants }: PendingAck): boolean => unwritten === 0 && wants.size === 0
 
 const unmetNeed = (
-  { needs }: Claim,
+  { needs }: PendingAck,
   progress: ReplicationProgress,
   assumed: ReadonlyMap<FeedId, number> = new Map(),
 ): FeedId | undefined => {
@@ -308,13 +319,13 @@ const unmetNeed = (
 }
 
 /**
- * Makes all possible claims over all links together: the largest set of claims whose needs are already held or in the
- * set.
+ * Completes all possible acknowledgements on all links together: the largest set whose needs are either met already or
+ * met by the set itself.
  *
- * Links cannot be settled one after the other. Two peers may each leave out entries that the receiver gets from the
- * other, so each feed can need a part of the other one. Together they are complete, because an entry is only left out
- * if it came from the named feed, and was there earlier; this chain ends at a peer that sent it. Only entries sent over
- * a link count: `holds` is derived from the segment, so it cannot satisfy the segment's own needs.
+ * Links cannot be settled one by one. Two peers may each leave out entries that we get from the other, so each feed can
+ * need a part of the other. Together they are complete, because an entry is left out only if it came from the named
+ * feed and was there earlier, and this chain ends at a peer that sent it. Only entries sent over a link count: `holds`
+ * is derived from the segment, so it cannot satisfy the segment's own needs.
  */
 export const settleAcknowledgements = (inbounds: readonly Inbound[]): void => {
   const claims = inbounds.map((inbound) => ({ inbound, ready: inbound.ready, count: 0 }))

@@ -1,4 +1,7 @@
-/** Applies the items and records that peers send. */
+/**
+ * Merges the data that peers send into the store: the items of their feeds (deltas, renewals and whole records), and
+ * the records that they supply for repairs.
+ */
 import type {
   Decision,
   IdleDeadline,
@@ -32,24 +35,24 @@ export interface IntakeOptions {
   readonly failed: (error: SojournError) => void
 }
 
-/** A part of a peer's feed. */
+/** The items of one segment of a peer's feed. */
 export interface Arrived {
   readonly region: string
   readonly items: readonly Uint8Array[]
   readonly origin: Origin
-  /** True for catch-ups, whose many records do not change the cache. */
+  /** True during a catch-up, whose many records must not displace the cache. */
   readonly isCatchUp: boolean
 }
 
 export interface Applied {
-  /** Writes that must end before the items are held. */
+  /** The writes that must complete before the items can be acknowledged. */
   readonly writes: readonly Promise<void>[]
-  /** Keys of deltas whose base is missing here. */
+  /** The keys of deltas whose base record is missing here. */
   readonly wants: readonly SessionKey[]
 }
 
 /** The decision about an item, before it is committed. */
-interface Taken {
+interface DecidedItem {
   readonly key: SessionKey
   readonly decision: Decision
   /** The current state in the store, unless an earlier item has the same key. */
@@ -62,7 +65,7 @@ export const recordOf = (reading: Reading): SessionRecord | undefined =>
 
 export class Intake {
   readonly #options: IntakeOptions
-  /** Leases whose idle timeout the current merges have replaced. */
+  /** Idle deadlines whose chosen timeout was replaced by the merges in progress. */
   readonly #replaced = new Map<SessionKey, IdleDeadline>()
 
   constructor(options: IntakeOptions) {
@@ -75,9 +78,9 @@ export class Intake {
   }
 
   /**
-   * Commits the items of a segment. All are checked before the first is committed, so a malformed one changes nothing.
-   * Refused items are ignored and count as received; digests later find the difference, and bring the record when it is
-   * acceptable.
+   * Commits the items of a segment. All are validated before the first is committed, so a malformed one changes
+   * nothing. Refused items are skipped but count as received; digests later find the difference and fetch the record
+   * once it is acceptable.
    * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID, STORE_FAILED
    */
   apply(arrived: Arrived): MaybePromise<Applied> {
@@ -94,7 +97,7 @@ export class Intake {
     const latest = new Map<SessionKey, SessionRecord>()
     const wants = new Set<SessionKey>()
     const writes = new Set<Promise<void>>()
-    const taken: Taken[] = []
+    const taken: DecidedItem[] = []
     let refused = 0
     for (let at = 0; at < items.length; at++) {
       const item = items[at]!
@@ -105,22 +108,22 @@ export class Intake {
       if (decision.isMissing) wants.add(key)
       if (decision.isRefused) refused++
       if (decision.next) taken.push({ key, decision, reading, bytes: encoded[at]! })
-      // A known item may have arrived over another link a moment ago, and not be in the journal yet.
+      // A duplicate item may have just arrived over another link, so wait until that copy is in the journal.
       const written = decision.next === undefined && store.written(key)
       if (written) writes.add(written)
       if (decision.next) latest.set(key, decision.next)
     }
     if (refused > 0) this.#refused(region, refused)
     for (const { key, decision, reading, bytes } of taken) {
-      // The result of an earlier item is on its way to the journal, and therefore in memory.
+      // An earlier item changed this record. That commit is still pending, so the read is synchronous.
       const current = reading ?? (store.read(key) as Reading)
       const written = this.#enter(key, current, decision, { source: region, origin, bytes, passing: isCatchUp })
       if (written) writes.add(written)
     }
     for (const written of this.#restoreChoices()) writes.add(written)
-    // Delays the acknowledgement, which makes the peer pause.
-    const room = store.whenWritable()
-    if (room) writes.add(room)
+    // Backpressure: while the store is overloaded, delay the acknowledgement, which makes the peer pause.
+    const writable = store.whenWritable()
+    if (writable) writes.add(writable)
     return { writes: [...writes], wants: [...wants] }
   }
 
@@ -143,7 +146,7 @@ export class Intake {
     return made.done
   }
 
-  /** Writes the idle timeouts again that renewals of a peer have undone without knowing them. Returns the writes. */
+  /** Rewrites the chosen idle timeouts that a peer's concurrent renewals overwrote. Returns the pending writes. */
   #restoreChoices(): Promise<void>[] {
     const { store } = this.#options
     const replaced = [...this.#replaced]
@@ -159,7 +162,8 @@ export class Intake {
   }
 
   /**
-   * Merges whole records into those here. Resolves when they are in the journal. @throws RECORD_INVALID, STORE_FAILED
+   * Merges whole records into the store. Resolves when they are in the journal.
+   * @throws RECORD_INVALID, STORE_FAILED
    */
   async join(records: Records['records'], region: string): Promise<void> {
     const { store, limits } = this.#options

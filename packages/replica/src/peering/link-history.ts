@@ -1,18 +1,18 @@
-/** The failures and traffic of each region's connections, since the replica was opened. */
+/** Per-peer statistics that outlive single links: failures and traffic since the replica was opened. */
 import type { ErrorCode } from '@sojourn/core/internal'
 import type { LinkFailure, LinkReason } from '@sojourn/wire'
 
 /** A change of the connection to a region. `code` gives the reason if it was refused, lost, or not established. */
 export interface LinkChange {
   readonly region: string
-  /** `unreachable`: no Sojourn replica answered. The region is dialed again, and each failure reported. */
+  /** `unreachable` means that no Sojourn replica responded. The region is redialed, and each failure is reported. */
   readonly state: 'up' | 'live' | 'lagging' | 'down' | 'refused' | 'unreachable'
   readonly code?: ErrorCode
   /** The code, or the kind of connection failure. */
   readonly reason?: LinkReason
-  /** A description for people, from the system or from one of the sides. */
+  /** A human-readable description, from the operating system or from either side of the link. */
   readonly why?: string
-  /** For `lagging`: true if the whole feed is read, because the peer holds nothing of it. */
+  /** For `lagging`: true if the whole feed must be sent, because the peer has none of it. */
   readonly whole?: boolean
 }
 
@@ -22,54 +22,57 @@ export interface Failures {
   readonly failures: { readonly [reason in LinkReason]?: number }
 }
 
-/** Bytes of frames. */
+/** The bytes of all frames in each direction. */
 export interface Traffic {
   readonly sent: number
   readonly received: number
 }
 
-interface Known {
+interface PeerHistory {
   lastError: LinkFailure | undefined
   readonly failures: { [reason in LinkReason]?: number }
   readonly traffic: { sent: number; received: number }
-  /** True if it refused this region because of another process with the same name. */
+  /** True if the peer refused us because another process runs under our region name. */
   isTaken: boolean
 }
 
 export class LinkHistory {
-  readonly #regions = new Map<string, Known>()
+  readonly #regions = new Map<string, PeerHistory>()
 
-  #of(region: string): Known {
-    let known = this.#regions.get(region)
-    if (known === undefined) {
-      known = { lastError: undefined, failures: {}, traffic: { sent: 0, received: 0 }, isTaken: false }
-      this.#regions.set(region, known)
+  #historyOf(region: string): PeerHistory {
+    let history = this.#regions.get(region)
+    if (history === undefined) {
+      history = { lastError: undefined, failures: {}, traffic: { sent: 0, received: 0 }, isTaken: false }
+      this.#regions.set(region, history)
     }
-    return known
+    return history
   }
 
   failed(region: string, failure: LinkFailure): void {
-    const known = this.#of(region)
-    known.lastError = failure
-    known.failures[failure.reason] = (known.failures[failure.reason] ?? 0) + 1
-    if (failure.code === 'LINK_REGION_TAKEN') known.isTaken = true
+    const history = this.#historyOf(region)
+    history.lastError = failure
+    history.failures[failure.reason] = (history.failures[failure.reason] ?? 0) + 1
+    if (failure.code === 'LINK_REGION_TAKEN') history.isTaken = true
   }
 
   failuresOf(region: string): Failures {
-    const { lastError, failures } = this.#of(region)
+    const { lastError, failures } = this.#historyOf(region)
     return { lastError, failures: { ...failures } }
   }
 
   trafficWith(region: string): { sent: number; received: number } {
-    return this.#of(region).traffic
+    return this.#historyOf(region).traffic
   }
 
-  /** @param isOver returns true if the region has accepted this one since */
+  /**
+   * Returns the peers that refuse us because another process runs under our region name.
+   * @param isOver returns true if a peer has accepted us since
+   */
   takenAt(isOver: (region: string) => boolean): string[] {
     const taken: string[] = []
-    for (const [region, known] of this.#regions) {
-      if (known.isTaken && isOver(region)) known.isTaken = false
-      if (known.isTaken) taken.push(region)
+    for (const [region, history] of this.#regions) {
+      if (history.isTaken && isOver(region)) history.isTaken = false
+      if (history.isTaken) taken.push(region)
     }
     return taken
   }

@@ -1,4 +1,4 @@
-/** The parts of a replica that a link needs. */
+/** The interface through which a link uses the rest of its replica, and the other links. */
 import type { FeedId, Limits } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Digests } from '../agreement/digests.js'
@@ -23,17 +23,17 @@ export interface LinkHost<Link> {
   readonly heartbeatMs: number
   readonly linkTimeoutMs: number
   readonly maxClockSkewMs: number
-  /** The feeds that are received over links, except stalled ones. */
+  /** Returns the feeds that we receive directly, except those of stalled peers. */
   linked(): readonly FeedId[]
   isOwner(): boolean
   isAwaited(): boolean
   /** See {@link OutboundOptions.awaits}. */
   awaits(after: number, through: number): boolean
-  /** Called when a link has received new holdings. */
+  /** Called when a link has received news about the progress of other regions. */
   learned(from: Link): void
-  /** Makes all possible claims over all links. */
+  /** Completes all possible acknowledgements on all links. */
   settle(): void
-  /** Called when everything that the peer has sent is held here, and the peer is active. */
+  /** Called when we have everything that the peer has sent, which shows that it is not stalled. */
   delivered(link: Link): void
   /** See `ShardRole`. */
   readonly copiesEnded: (() => Promise<unknown> | undefined) | undefined

@@ -1,4 +1,8 @@
-/** The link to a peer: feeds in both directions, acks, heartbeats and questions. */
+/**
+ * An established link to one peer. Each side sends its *feed* (its writes in order) through `Outbound`, and receives
+ * the other's through `Inbound`. This file connects the two, sends heartbeats, and dispatches all other messages:
+ * acknowledgements, quorum reads, repairs and digests.
+ */
 import type { Connection, FeedId, Timer } from '@sojourn/core/internal'
 import { andThen, isSojournError, resumeFrom, SojournError } from '@sojourn/core/internal'
 import {
@@ -21,7 +25,7 @@ import { Outbound } from './outbound.js'
 import { Acknowledgements } from './replication-progress.js'
 import { SocketCapacity } from './socket-capacity.js'
 
-/** Why a replica that may have lost its shard has no links. */
+/** The reason for closing the links of a replica that may have lost its shard. */
 export const LAPSED = 'the process cannot renew its lease in the database'
 
 /** An authenticated connection to a peer. */
@@ -35,20 +39,20 @@ export class Link {
   readonly #connection: Connection
   readonly #outbound: Outbound
   readonly inbound: Inbound
-  /** The sequence through which the peer held our feed, according to its hello. */
-  readonly #heldFrom: number
+  /** The sequence through which the peer had our feed, according to its hello. */
+  readonly #peerStart: number
   readonly #acks: Acknowledgements
-  readonly #room: SocketCapacity
+  readonly #capacity: SocketCapacity
   #heartbeatTimer: Timer | undefined
   readonly heartbeat: LinkHeartbeat
-  /** The last reported end of the peer's feed. */
+  /** The head of the peer's feed in its latest heartbeat. */
   #peerHead: number | undefined
-  /** The first one. With continuous writes, the last one is always ahead. */
-  #goal = Number.POSITIVE_INFINITY
+  /** The head in the peer's first heartbeat. The latest head is no target, because continuous writes keep it ahead. */
+  #catchUpTarget = Number.POSITIVE_INFINITY
   #closed = false
   #closedFor: SojournError | undefined
 
-  /** @param greetedMs the highest possible age of the hello */
+  /** @param greetedMs the maximum age of the peer's hello */
   constructor(host: LinkHost<Link>, connection: Connection, peer: Met, greetedMs: number) {
     const { hello } = peer
     this.#host = host
@@ -72,7 +76,12 @@ export class Link {
       send: (acks) => this.send(acks),
     })
     const { maxBufferedBytes } = limits
-    this.#room = new SocketCapacity({ connection, clock, maxBufferedBytes, overloaded: (error) => this.close(error) })
+    this.#capacity = new SocketCapacity({
+      connection,
+      clock,
+      maxBufferedBytes,
+      overloaded: (error) => this.close(error),
+    })
     this.inbound = new Inbound({
       peer: this.peer,
       progress,
@@ -91,7 +100,7 @@ export class Link {
       failed: (error) => this.#fail(error),
     })
     const theirVector = new Map(hello.vector.map(({ feed, through }) => [feed, through]))
-    this.#heldFrom = resumeFrom(theirVector, store.actor, store.lineage)
+    this.#peerStart = resumeFrom(theirVector, store.actor, store.lineage)
     this.#outbound = new Outbound({
       frames: host.frames,
       connection,
@@ -100,7 +109,7 @@ export class Link {
       progress,
       limits,
       clock,
-      from: this.#heldFrom,
+      from: this.#peerStart,
       scanned: Math.min(hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0, store.committed),
       isAwaited: () => host.isAwaited(),
       awaits: (after, through) => host.awaits(after, through),
@@ -128,7 +137,7 @@ export class Link {
     }
   }
 
-  /** True if both sides have the capability. Others must not be used. */
+  /** Returns true if both sides have the capability. Otherwise it must not be used. */
   can(capability: LinkCapability): boolean {
     return this.#agreement.capabilities.includes(capability)
   }
@@ -141,9 +150,9 @@ export class Link {
     return this.#outbound.state === 'live'
   }
 
-  /** True if this replica holds all that the peer had when they were linked. */
+  /** True if this replica has everything that the peer had when the link opened. */
   get hasCaughtUp(): boolean {
-    return this.#host.progress.through(this.peer.feed) >= this.#goal
+    return this.#host.progress.through(this.peer.feed) >= this.#catchUpTarget
   }
 
   /** Everything up to this sequence was sent. */
@@ -154,10 +163,10 @@ export class Link {
   /** Starts to send. Call it after the link was registered with the host. */
   start(): void {
     this.#host.format.greet(this)
-    // The holdings in the hello count as an acknowledgement of the current feed.
+    // The vector in the hello counts as an acknowledgement of our current feed.
     const { store, progress } = this.#host
-    progress.learn({ region: this.peer.region, holder: this.peer.feed, feed: store.actor, through: this.#heldFrom })
-    // The holdings of other feeds were read when the link was created.
+    progress.learn({ region: this.peer.region, holder: this.peer.feed, feed: store.actor, through: this.#peerStart })
+    // Pass on the peer's progress on other feeds, which the constructor recorded.
     this.#host.learned(this)
     this.#host.options.greet(this)
     this.#host.outbox.greet(this)
@@ -170,7 +179,7 @@ export class Link {
     this.#outbound.pump()
   }
 
-  /** Sends an answer or a notification. A peer that requests more than it reads is disconnected. */
+  /** Sends a response or notification. A peer that requests more than it reads is disconnected. */
   send(message: Message): void {
     if (this.#closed) return
     const { maxBufferedBytes, maxFrameBytes } = this.#host.limits
@@ -180,12 +189,12 @@ export class Link {
     else this.#connection.send(encodeMessage(message))
   }
 
-  /** True if the socket has room for more data. */
+  /** True if the socket's send buffer is below its limit. */
   get hasCapacity(): boolean {
-    return this.#room.hasCapacity
+    return this.#capacity.hasCapacity
   }
 
-  /** @throws an error after which the connection must be closed */
+  /** Handles a frame. @throws an error after which the connection must be closed */
   received(frame: Uint8Array): void {
     this.heartbeat.heard()
     this.#dispatch(decodeMessage(frame, this.#host.limits.maxFrameBytes))
@@ -214,24 +223,26 @@ export class Link {
         this.#outbound.resume(Math.min(message.from, host.store.committed), message.epoch)
         break
       case 'ask':
-        // The peer asks again when the next owner has linked.
+        // Do not respond if we may have lost the shard. The peer asks again when the next owner has linked.
         this.#reply(host.repair.answer(message).then((reply) => (host.isOwner() ? reply : undefined)))
         break
       case 'tell':
         this.#reply(host.reads.answered(this.peer, message))
         break
       case 'want':
-        this.#follow(this.#sendAll(host.repair.wanted(message.keys)))
+        this.#closeOnFailure(this.#sendAll(host.repair.wanted(message.keys)))
         break
       case 'records':
         this.#supplied(message)
         break
       case 'digest':
-        // A peer that has not read earlier messages gets no answer. It will compare again.
+        // Do not respond to a peer that has not read our earlier messages. It will compare again.
         if (this.hasCapacity) this.#answer(host.digests.received(this.peer, message))
         break
       case 'versions':
-        this.#follow(host.digests.compared(this.peer, message).then((messages) => messages && this.#sendAll(messages)))
+        this.#closeOnFailure(
+          host.digests.compared(this.peer, message).then((messages) => messages && this.#sendAll(messages)),
+        )
         break
       case 'options':
         host.options.received(this.peer, message.hashes)
@@ -260,15 +271,17 @@ export class Link {
   #supplied(message: Records): void {
     const keys = new Set([...message.records.map(({ key }) => key), ...message.absent])
     const joined = this.#host.intake.join(message.records, this.peer.region)
-    this.#follow(joined.then(() => andThen(this.#host.copiesEnded?.(), () => this.inbound.supplied(keys))))
+    this.#closeOnFailure(joined.then(() => andThen(this.#host.copiesEnded?.(), () => this.inbound.supplied(keys))))
   }
 
-  /** A write may be a logout, so it is acknowledged only when no process of this region shows an older copy. */
+  /**
+   * Delays the acknowledgement until no process of this region caches an older copy, because a write may be a logout.
+   */
   #afterCopies(applied: Applied): Applied {
     const { copiesEnded } = this.#host
     if (copiesEnded === undefined) return applied
     const written = Promise.all(applied.writes).then(copiesEnded) as Promise<void>
-    // Nobody waits for a segment that the peer sends again.
+    // Avoid an unhandled rejection: nobody awaits a segment that the peer has to resend.
     written.catch(() => {})
     return { wants: applied.wants, writes: [written] }
   }
@@ -278,24 +291,24 @@ export class Link {
   }
 
   #reply(message: Promise<Message | undefined>): void {
-    this.#follow(message.then((reply) => this.#answer(reply)))
+    this.#closeOnFailure(message.then((reply) => this.#answer(reply)))
   }
 
-  /** Sends messages one after the other, as there is room. */
+  /** Sends messages one at a time, waiting for the socket to drain in between. */
   async #sendAll(messages: AsyncIterable<Message>): Promise<void> {
     for await (const message of messages) {
       this.send(message)
-      await this.#room.wait()
+      await this.#capacity.wait()
       if (this.#closed) return
     }
   }
 
   /** Closes the link if the work that a frame started fails. */
-  #follow(work: Promise<void>): void {
+  #closeOnFailure(work: Promise<void>): void {
     work.catch((error: unknown) => this.#fail(error))
   }
 
-  /** Called when a feed is held further here, so that left-out entries may be claimable. */
+  /** Called when this replica has more of a feed, which the peer may need to know. */
   onFeedAdvanced(feed: FeedId): void {
     if (feed !== this.peer.feed) {
       this.#outbound.onFeedAdvanced(feed)
@@ -303,14 +316,17 @@ export class Link {
     }
   }
 
-  /** Called when another link has brought the peer's holdings. */
+  /** Called when another link has reported progress, which may have to be relayed to this peer. */
   learned(): void {
     this.#acks.owe(false)
   }
 
-  /** Called when the linked feeds have changed. `lost`: entries that this peer left out may be lost. */
+  /**
+   * Called when the set of linked feeds has changed.
+   * @param lost true if entries that this peer left out may now never arrive
+   */
   linksChanged(lost: boolean): void {
-    // Acknowledgements that can no longer be sent directly must go through the peer.
+    // Acknowledgements that can no longer be sent directly must be relayed by this peer.
     this.#acks.owe(false)
     if (lost) this.inbound.restart()
     else this.challenge()
@@ -332,10 +348,10 @@ export class Link {
     }
   }
 
-  /** Sends a heartbeat, which the peer answers with its next one; {@link heartbeat} shows if that has arrived. */
+  /** Sends a heartbeat, which the peer echoes in its next one. `heartbeat.answeredSince` shows whether it has. */
   challenge(): void {
     const { store, progress } = this.#host
-    // A socket without room needs no additional heartbeats.
+    // Do not add heartbeats to a full send buffer.
     if (!this.hasCapacity) return
     this.#outbound.flushLeftOut()
     this.send({
@@ -355,7 +371,7 @@ export class Link {
     const { region, feed: holder } = this.peer
     this.#acked(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))
     this.#peerHead = message.head
-    this.#goal = Math.min(this.#goal, message.head)
+    this.#catchUpTarget = Math.min(this.#catchUpTarget, message.head)
     this.inbound.heard(message.head, message.vector)
     if (progress.through(this.peer.feed) >= message.head) this.#host.delivered(this)
     if (this.isLive && this.can('digest')) this.#answer(this.#host.digests.heard(this.peer, message.sum))
@@ -369,7 +385,7 @@ export class Link {
 
   drained(): void {
     this.#outbound.pump()
-    this.#room.drained()
+    this.#capacity.drained()
   }
 
   close(error: SojournError): void {
@@ -391,6 +407,6 @@ export class Link {
     this.inbound.close()
     this.#acks.close()
     this.#heartbeatTimer?.cancel()
-    this.#room.close()
+    this.#capacity.close()
   }
 }

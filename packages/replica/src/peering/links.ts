@@ -1,4 +1,7 @@
-/** The links of a replica, at most one per region. */
+/**
+ * Manages a replica's links to the other regions: it listens, dials, authenticates, and keeps at most one link for each
+ * region, whichever side dialed.
+ */
 import type { Connection, ConnectionHandler, FeedId, Listener, Random, Transport } from '@sojourn/core/internal'
 import { messageOf, parseError, quoted, SojournError } from '@sojourn/core/internal'
 import type { Hello, LinkFailure, ProtocolOffer } from '@sojourn/wire'
@@ -43,21 +46,21 @@ export interface LinksOptions
   readonly changed: (change: LinkChange) => void
 }
 
-/** A reason without its code. */
+/** Strips the error code from a close reason. */
 const textOf = (why: string): string => {
   const error = parseError(why)
   return error ? messageOf(error) : why
 }
 
-/** The time after which a link counts as steady. */
+/** A link that has lasted this long counts as steady, and is redialed without backoff. */
 const STEADY_MS = 100
 
 /**
- * A peer that is linked with another process of our region may accept us for a moment, until that process reconnects.
+ * A link that has lasted this long shows that the peer accepts us. A peer that is linked with another process of our
+ * region may accept us briefly, until that process reconnects.
  */
-const KEPT_MS = 2_000
+const ACCEPTED_MS = 2_000
 
-/** Opens, authenticates, keeps and replaces connections. Each region has at most one link, whichever side dialed. */
 export class Links {
   readonly #options: LinksOptions
   readonly #host: LinkHost<Link>
@@ -119,7 +122,7 @@ export class Links {
       maxReconnectDelayMs,
       isWanted: (region) => !this.#closed && !this.#isolated && !this.#links.has(region),
       isOwner: () => options.host.isOwner(),
-      attend: (connection, region) => this.#attend(connection, region),
+      attend: (connection, region) => this.#handle(connection, region),
     })
     for (const [region, url] of options.peers) this.#dialers.add(region, url)
   }
@@ -158,8 +161,8 @@ export class Links {
     return this.#links.get(region)
   }
 
-  /** Incoming connections. */
-  get #callers(): PendingLink[] {
+  /** The incoming connections that have not authenticated yet. */
+  get #incoming(): PendingLink[] {
     return [...this.#pending].filter(({ isCaller }) => isCaller)
   }
 
@@ -168,10 +171,10 @@ export class Links {
   }
 
   get unauthenticated(): NonNullable<Listener['unauthenticated']> {
-    return this.#listener?.unauthenticated ?? { connections: this.#callers.length, evicted: 0 }
+    return this.#listener?.unauthenticated ?? { connections: this.#incoming.length, evicted: 0 }
   }
 
-  /** Bytes of frames exchanged with a region, since the replica was opened. */
+  /** Returns the bytes exchanged with a region since the replica was opened. */
   trafficWith(region: string): Traffic {
     return { ...this.#history.trafficWith(region) }
   }
@@ -180,7 +183,7 @@ export class Links {
     return this.#isolated
   }
 
-  /** @throws INVALID_OPTION if it cannot listen on the address */
+  /** Starts accepting links. @throws INVALID_OPTION if it cannot listen on the address */
   async listen(at: { host: string; port: number }): Promise<void> {
     this.#listener = await this.#options.transport.listen(at, (connection) => this.#accept(connection), this.#transport)
   }
@@ -190,16 +193,16 @@ export class Links {
     return { maxFrameBytes, connectTimeoutMs: this.#host.linkTimeoutMs, maxHandshakes, maxHandshakesPerAddress }
   }
 
-  /** The failures of connections with a region, and the time of the next attempt, milliseconds since the epoch. */
+  /** Returns the connection failures of a region, and the time of the next dial in epoch milliseconds. */
   failuresOf(region: string): Failures & { readonly nextTryAt: number | undefined } {
-    // Not set if the other side has connected meanwhile.
+    // A planned dial is irrelevant if the other side has connected meanwhile.
     const nextTryAt = this.#links.has(region) ? undefined : this.#dialers.nextTryAt(region)
     return { ...this.#history.failuresOf(region), nextTryAt }
   }
 
-  /** Peers that keep the link to another process of this region. */
+  /** The peers that refuse us because they are linked with another process of this region. */
   get takenAt(): string[] {
-    return this.#history.takenAt((region) => (this.#links.get(region)?.heartbeat.ageMs ?? 0) >= KEPT_MS)
+    return this.#history.takenAt((region) => (this.#links.get(region)?.heartbeat.ageMs ?? 0) >= ACCEPTED_MS)
   }
 
   dialAll(): void {
@@ -209,7 +212,7 @@ export class Links {
   /** Closes all links and refuses new ones until {@link rejoin}. */
   isolate(why = 'the region isolates itself'): void {
     this.#isolated = true
-    this.#hangUp(new SojournError('LINK_CLOSED', why))
+    this.#closeAll(new SojournError('LINK_CLOSED', why))
   }
 
   rejoin(): void {
@@ -217,7 +220,7 @@ export class Links {
     this.dialAll()
   }
 
-  #hangUp(why: SojournError): void {
+  #closeAll(why: SojournError): void {
     this.#dialers.rest()
     for (const { connection } of this.#pending) connection.close(why.message)
     for (const link of [...this.#links.values()]) link.close(why)
@@ -227,16 +230,16 @@ export class Links {
     this.#closed = true
     this.#stalls.close()
     this.format.close()
-    this.#hangUp(new SojournError('LINK_CLOSED', 'the replica closes'))
+    this.#closeAll(new SojournError('LINK_CLOSED', 'the replica closes'))
     await this.#listener?.close()
   }
 
   #accept(connection: Connection): ConnectionHandler {
-    return this.#attend(connection, undefined)
+    return this.#handle(connection, undefined)
   }
 
   /** Handles a connection from its first frame to its end. */
-  #attend(connection: Connection, dials: string | undefined): ConnectionHandler {
+  #handle(connection: Connection, dials: string | undefined): ConnectionHandler {
     const { clock, limits, linkTimeoutMs, failed } = this.#host
     const { succession } = this.#options
     const pending = new PendingLink({
@@ -247,9 +250,9 @@ export class Links {
       handshake: (ready) => this.#handshake(connection, dials, ready),
       met: (peer, greetedMs) => {
         this.format.admit(peer.agreement)
-        this.#settleNames(peer.region, peer.hello.feed)
+        this.#resolveDuplicate(peer.region, peer.hello.feed)
         succession.greeted(peer.region, peer.hello)
-        return this.#admit(new Link(this.#host, this.#counted(connection, peer.region), peer, greetedMs))
+        return this.#admit(new Link(this.#host, this.#countingTraffic(connection, peer.region), peer, greetedMs))
       },
       heard: (region, bytes) => {
         this.#history.trafficWith(region).received += bytes
@@ -263,12 +266,12 @@ export class Links {
       failed,
     })
     this.#pending.add(pending)
-    // On a later turn, because the handler is not attached to an incoming connection yet.
+    // Refuse on a later tick, because the handler is not attached to an incoming connection yet.
     if (pending.isCaller && (this.#isolated || !this.#host.isOwner()))
       clock.soon(() =>
         pending.refuse(new SojournError('LINK_CLOSED', this.#isolated ? 'the region is isolated' : LAPSED)),
       )
-    else if (this.#callers.length > limits.maxHandshakes) this.#refuseOldest()
+    else if (this.#incoming.length > limits.maxHandshakes) this.#refuseOldest()
     return pending
   }
 
@@ -290,9 +293,11 @@ export class Links {
     })
   }
 
-  /** The newest connection may be a peer, and the oldest has had time to authenticate. */
+  /**
+   * Evicts the oldest unauthenticated connection. It has had time to authenticate, and the newest may be a real peer.
+   */
   #refuseOldest(): void {
-    this.#callers[0]?.refuse(new SojournError('OVERLOADED', 'too many handshakes at a time (limits.maxHandshakes)'))
+    this.#incoming[0]?.refuse(new SojournError('OVERLOADED', 'too many handshakes at a time (limits.maxHandshakes)'))
   }
 
   /** Called when a connection ended before it became a link. */
@@ -302,22 +307,22 @@ export class Links {
     if (code === 'LINK_DUPLICATE') return
     const known = code ?? (isDialed ? 'LINK_UNREACHABLE' : undefined)
     if (known === undefined || (known === 'LINK_CLOSED' && !isDialed)) return
-    // Reported once, because every attempt to dial fails alike.
+    // Report it only once, because every further dial fails in the same way.
     const isRepeated = this.#history.failuresOf(region).lastError?.code === known
     if (known === 'OPTIONS_DIFFER' && this.split.reports(region, isRepeated))
       this.#host.failed(new SojournError(known, `no link with ${quoted(region)}, because ${textOf(why)}`))
-    const failure = this.#noted({ region, code: known, fault, why })
+    const failure = this.#recordFailure({ region, code: known, fault, why })
     this.#options.changed({ region, state: known === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused', ...failure })
   }
 
-  #noted({ region, code = 'LINK_CLOSED', fault, why }: ConnectionEnd): Omit<LinkFailure, 'at'> {
+  #recordFailure({ region, code = 'LINK_CLOSED', fault, why }: ConnectionEnd): Omit<LinkFailure, 'at'> {
     const isUnreachable = code === 'LINK_UNREACHABLE' || (code === 'LINK_CLOSED' && fault !== undefined)
     const failure = { code, reason: isUnreachable ? (fault ?? 'other') : code, why }
     if (this.#options.peers.has(region)) this.#history.failed(region, { ...failure, at: this.#host.clock.now() })
     return failure
   }
 
-  #counted(connection: Connection, region: string): Connection {
+  #countingTraffic(connection: Connection, region: string): Connection {
     return {
       send: (frame) => {
         this.#history.trafficWith(region).sent += frame.length
@@ -330,19 +335,22 @@ export class Links {
     }
   }
 
-  /** @throws LINK_REGION_TAKEN, LINK_DUPLICATE: see {@link DuplicateRegions.settle} */
-  #settleNames(region: string, feed: FeedId): void {
+  /**
+   * Handles a second process of a region. See {@link DuplicateRegions.settle}.
+   * @throws LINK_REGION_TAKEN, LINK_DUPLICATE
+   */
+  #resolveDuplicate(region: string, feed: FeedId): void {
     const current = this.#links.get(region)
     const second = current && this.#duplicates.settle(current, feed)
     if (!second) return
-    const failure = this.#noted({ region, code: second.code, why: second.message })
+    const failure = this.#recordFailure({ region, code: second.code, why: second.message })
     this.#options.changed({ region, state: 'refused', ...failure })
     current.close(second)
   }
 
   /**
-   * If two regions dial each other at the same time, both keep the connection opened by the region whose name sorts
-   * first.
+   * Registers and starts a new link, replacing any current one. If two regions dial each other at the same time, both
+   * keep the connection that the region whose name sorts first opened.
    */
   #admit(link: Link): Link {
     const { region } = link.peer
@@ -352,8 +360,8 @@ export class Links {
     const current = this.#links.get(region)
     if (current) {
       const rival = current.peer.feed === link.peer.feed && current.dialed !== link.dialed
-      const mine = this.#options.region < region
-      if (rival && link.dialed !== mine)
+      const shouldDial = this.#options.region < region
+      if (rival && link.dialed !== shouldDial)
         throw new SojournError('LINK_DUPLICATE', `a link with ${quoted(region)} is open already`)
       current.close(
         rival
@@ -380,10 +388,10 @@ export class Links {
     if (this.#links.get(region) !== link) return
     this.#links.delete(region)
     for (const other of this.#links.values()) other.linksChanged(true)
-    const { reason } = this.#noted({ region, code, fault, why })
+    const { reason } = this.#recordFailure({ region, code, fault, why })
     this.#options.changed({ region, state: 'down', ...(code && { code }), reason, why })
-    // Without this check, a link that always fails at once, for example because of a full disk, would be dialed without
-    // delays.
+    // Keep the backoff for a link that fails at once, for example because of a full disk, or it would be redialed in a
+    // tight loop.
     this.#dialers.lost(region, link.heartbeat.ageMs >= STEADY_MS && code !== 'LINK_VERSION')
   }
 }

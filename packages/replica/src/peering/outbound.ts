@@ -1,6 +1,6 @@
 /**
- * Sends this replica's feed to a peer: recent commits as deltas from the journal's tail, and older ones as whole
- * records.
+ * The sending side of a link. It sends this replica's *feed* (its writes, numbered by sequence) to one peer: recent
+ * commits as deltas from the journal's tail in memory, and older ones as whole records, by scanning the store.
  */
 import type { Clock, Connection, FeedId, Limits, Timer } from '@sojourn/core/internal'
 import { encodeItem, nextTick } from '@sojourn/core/internal'
@@ -10,16 +10,16 @@ import type { ReplicationProgress } from './replication-progress.js'
 import { type LastFrame, Segments } from './segments.js'
 
 /**
- * On a quiet link, commits are sent at once. Otherwise, those of this time are combined, which saves frames and batches
- * of the peer, unless a write waits for them. Milliseconds.
+ * The minimum interval between segments. A quiet link sends at once; a busy one combines the commits of this interval,
+ * which saves frames and batches at the peer, unless a write is waiting for its quorum.
  */
 const MIN_GAP_MS = 4
 
-/** The delay after a failed scan. Milliseconds. */
+/** The delay before a failed scan is retried. */
 const SCAN_RETRY_MS = 1_000
 
-/** Records read before other tasks run. */
-const ROWS_A_TURN = 64
+/** How many records are read before yielding to the event loop. */
+const ROWS_PER_TICK = 64
 
 export interface OutboundOptions {
   readonly frames: LastFrame
@@ -29,7 +29,7 @@ export interface OutboundOptions {
   readonly progress: ReplicationProgress
   readonly limits: Limits
   readonly clock: Clock
-  /** The sequence through which the peer holds the feed. */
+  /** The sequence through which the peer already has the feed. */
   readonly from: number
   /** The sequence that an earlier, interrupted scan has reached. */
   readonly scanned: number
@@ -51,7 +51,7 @@ export interface OutboundOptions {
  *     scanning ──▶ pausing ──▶ behind   the store could not be read
  *
  * `isPartial`: an incomplete scan has reached the position. A record that it has passed may have moved to a later
- * place, where the journal's tail has only a delta from a state that was not sent. So only another scan may continue.
+ * position, where the journal's tail has only a delta from a state that was not sent. So only another scan may continue.
  */
 type State =
   | { readonly name: 'behind'; readonly isPartial: boolean }
@@ -63,7 +63,7 @@ type State =
 interface Scanning {
   readonly name: 'scanning'
   isPartial: boolean
-  /** Set while the scan waits for room on the link. */
+  /** Set while the scan waits for capacity on the link. */
   wake: (() => void) | undefined
 }
 
@@ -85,7 +85,7 @@ export class Outbound {
     this.#state = { name: 'behind', isPartial: options.scanned > options.from }
   }
 
-  /** Commits that the peer has not acknowledged, except those that it gets elsewhere. */
+  /** The number of commits that the peer has not acknowledged, except those that it gets from other regions. */
   get owed(): number {
     const { store, progress, peer } = this.#options
     const acked = progress.heldBy(peer.feed, store.actor)
@@ -111,18 +111,18 @@ export class Outbound {
     this.pump()
   }
 
-  /** Called when segments are on the peer's disk but not claimed yet. */
+  /** Called when the peer has stored segments that it cannot acknowledge yet. This frees the send window. */
   received(through: number, epoch: number): void {
     if (epoch === this.#segments.epoch) this.acked(through)
   }
 
-  /** Called when the peer holds the feed up to a sequence. */
+  /** Called when the peer has acknowledged the feed through a sequence. */
   acked(through: number): void {
     this.#segments.acked(through)
     this.pump()
   }
 
-  /** Called when more of another feed is held here. */
+  /** Called when this replica has more of another region's feed. */
   onFeedAdvanced(feed: FeedId): void {
     if (!this.#segments.onFeedAdvanced(feed)) return
     this.#options.clock.soon(() => {
@@ -143,7 +143,7 @@ export class Outbound {
     return connection.bufferedBytes > limits.maxBufferedBytes || this.#segments.unackedBytes > limits.maxUnackedBytes
   }
 
-  /** Sends everything that is possible now. Called after each commit, ack and drained socket. */
+  /** Sends as much as possible now. It is called after each commit, ack and socket drain. */
   pump(): void {
     const { store } = this.#options
     for (;;) {
@@ -168,7 +168,7 @@ export class Outbound {
     this.#report('live')
     if (this.#isFull()) return
     const { through, holdsDue } = this.#segments
-    // Left-out entries are reported later together with others, unless a write waits for the peer's ack.
+    // Left-out entries are normally reported with the next segment, but at once if a write waits for the peer's ack.
     if (this.#position > through && this.#options.awaits(through, this.#position))
       this.#segments.send([], this.#position, 'prompt')
     else if (holdsDue) this.#segments.send([], this.#position, 'live')
@@ -180,7 +180,7 @@ export class Outbound {
     this.#options.moved(state)
   }
 
-  /** Returns true if the next commits should wait briefly to be combined; then sends them by timer. */
+  /** Returns true if the next commits should wait briefly to be combined, and sets a timer that sends them. */
   #mayWait(): boolean {
     const { clock, isAwaited } = this.#options
     const waitMs = this.#sentAt + MIN_GAP_MS - clock.monotonic()
@@ -212,7 +212,10 @@ export class Outbound {
     if (items.length > 0) segments.send(items, this.#position, isAwaited() ? 'prompt' : 'live')
   }
 
-  /** Sends records in feed order up to the very end, because a record that moves there meanwhile must be sent whole. */
+  /**
+   * Sends whole records in feed order. It continues to the very end, because a record that is written during the scan
+   * moves there, and must also be sent whole.
+   */
   async #scan(isPartial: boolean): Promise<void> {
     const { store, failed, clock } = this.#options
     const scan: Scanning = { name: 'scanning', isPartial, wake: undefined }
@@ -232,7 +235,7 @@ export class Outbound {
   }
 
   #pause({ isPartial }: Scanning): void {
-    // Records read since the last segment were not sent.
+    // Rewind, because the records that were read since the last segment were not sent.
     this.#position = this.#segments.through
     const timer = this.#options.clock.after(SCAN_RETRY_MS, () => {
       const state = this.#state
@@ -254,13 +257,13 @@ export class Outbound {
       if (row === undefined) break
       scan.isPartial = true
       this.#position = Math.max(this.#position, row.sequence)
-      if (count % ROWS_A_TURN === 0) await nextTick(clock)
+      if (count % ROWS_PER_TICK === 0) await nextTick(clock)
       if (this.#state !== scan) return
       if (segments.leavesOut(row.sequence, row.origin)) continue
       const found = store.journaled(row.key)
       const held = found instanceof Promise ? await found : found
       if (this.#state !== scan) return
-      // Corrupt records are skipped. When a peer has healed them, they are committed again.
+      // Skip corrupt records. Once a peer has supplied a copy, they are committed and sent again.
       if (held.state !== 'held') continue
       const item = encodeItem({ type: 'record', key: row.key, record: held.encoded })
       segments.close()
@@ -270,7 +273,7 @@ export class Outbound {
       segments.send(items, row.sequence, 'catchup')
       items = []
       bytes = 0
-      if (this.#isFull()) await this.#room(scan)
+      if (this.#isFull()) await this.#waitForCapacity(scan)
       if (this.#state !== scan) return
     }
     this.#position = Math.max(this.#position, store.committed)
@@ -278,7 +281,7 @@ export class Outbound {
     if (items.length > 0 || segments.through > start) segments.send(items, this.#position, 'caughtup')
   }
 
-  #room(scan: Scanning): Promise<void> {
+  #waitForCapacity(scan: Scanning): Promise<void> {
     return new Promise((resolve) => {
       scan.wake = () => {
         scan.wake = undefined
@@ -288,8 +291,8 @@ export class Outbound {
   }
 
   /**
-   * Reports entries that were left out since the last segment, so that the peer can claim them. Called with each
-   * heartbeat.
+   * Reports the entries that were left out since the last segment, so that the peer can acknowledge them. It is called
+   * with each heartbeat.
    */
   flushLeftOut(): void {
     const state = this.#state

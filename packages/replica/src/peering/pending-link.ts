@@ -1,10 +1,13 @@
-/** A connection, which first performs a handshake and then becomes a link. */
+/**
+ * Handles one connection to another region from start to end. It runs the handshake under a timeout, and then forwards
+ * frames to the resulting link.
+ */
 import type { Clock, Connection, ConnectionFault, ConnectionHandler, ErrorCode, Timer } from '@sojourn/core/internal'
 import { isSojournError, parseError, SojournError } from '@sojourn/core/internal'
 import type { Handshake, Met } from './handshake.js'
 import type { Link } from './link.js'
 
-/** The end of a connection. */
+/** How a connection ended. */
 export interface ConnectionEnd {
   readonly region: string
   readonly code?: ErrorCode | undefined
@@ -21,12 +24,13 @@ export interface PendingLinkOptions {
   readonly timeoutMs: number
   readonly handshake: (ready: (peer: Met) => void) => Handshake
   /**
-   * Called when the peer is authenticated. @param greetedMs the highest possible age of its first message @throws an
-   * error that refuses it
+   * Creates the link once the peer is authenticated.
+   * @param greetedMs the maximum age of the peer's first message
+   * @throws an error that refuses the peer
    */
   readonly met: (peer: Met, greetedMs: number) => Link
   readonly heard: (region: string, bytes: number) => void
-  /** The connection has ended or become a link. */
+  /** Called when the handshake is over: the connection has ended or become a link. */
   readonly settled: (pending: PendingLink) => void
   readonly ended: (link: Link | undefined, ended: ConnectionEnd) => void
   /** Called with unexpected errors. */
@@ -39,7 +43,7 @@ type State = 'connecting' | 'greeting' | 'linked' | 'refused'
 export class PendingLink implements ConnectionHandler {
   readonly #options: PendingLinkOptions
   readonly #handshake: Handshake
-  readonly #patience: Timer
+  readonly #handshakeTimer: Timer
   #state: State
   #link: Link | undefined
   #refusal: SojournError | undefined
@@ -54,7 +58,7 @@ export class PendingLink implements ConnectionHandler {
       this.#link = options.met(peer, clock.monotonic() - startedAt)
       this.#state = 'linked'
     })
-    this.#patience = clock.after(timeoutMs, () => {
+    this.#handshakeTimer = clock.after(timeoutMs, () => {
       const [code, what] =
         this.#state === 'connecting'
           ? (['LINK_UNREACHABLE', 'connection'] as const)
@@ -73,7 +77,7 @@ export class PendingLink implements ConnectionHandler {
   }
 
   #settle(): void {
-    this.#patience.cancel()
+    this.#handshakeTimer.cancel()
     this.#options.settled(this)
   }
 
@@ -103,7 +107,7 @@ export class PendingLink implements ConnectionHandler {
     const isOurs = isSojournError(error)
     this.#refusal = isOurs ? error : new SojournError('FRAME_INVALID', String(error), { cause: error })
     this.#state = 'refused'
-    // Makes room at once, without waiting for the other side to disconnect.
+    // Free the handshake slot at once, without waiting for the other side to disconnect.
     this.#settle()
     if (!isOurs) this.#options.failed(error)
     this.#link?.stop()
@@ -113,7 +117,7 @@ export class PendingLink implements ConnectionHandler {
   closed(why: string, transportCode?: ErrorCode, fault?: ConnectionFault): void {
     this.#settle()
     const { dials, ended } = this.#options
-    // The reasons of unauthenticated callers are ignored. Peers and dialed servers may report a fault on our side.
+    // Trust the close reason only of peers and of servers that we dialed, not of unauthenticated callers.
     const isKnown = this.#link !== undefined || dials !== undefined
     const ours = this.#refusal ?? this.#link?.closedFor
     const code = ours?.code ?? transportCode ?? (isKnown ? parseError(why)?.code : undefined)

@@ -1,4 +1,8 @@
-/** Tracks the progress of all regions on all feeds. */
+/**
+ * Tracks how far each region has replicated each *feed*, the numbered writes of one run of a store. A *vector* maps
+ * feeds to the sequence through which a region has them on disk, and a *holder* is the replica that has a vector,
+ * identified by its own feed. Write quorums and catch-ups are based on these vectors.
+ */
 import type { Ancestor, Clock, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
 import { heldThrough, quoted, raise, SojournError } from '@sojourn/core/internal'
 import type { Acks, FeedProgress } from '@sojourn/wire'
@@ -15,25 +19,25 @@ export interface KnowledgeOptions {
   readonly feed: FeedId
   readonly restored: readonly VectorEntry[]
   readonly maxFeeds: number
-  /** The last sequence of this replica's own feed on the disk. */
+  /** Returns the last sequence of this replica's own feed that is on disk. */
   readonly committed: () => number
-  /** Called when a feed is held further here. */
+  /** Called when this replica has more of a feed. */
   readonly onFeedAdvanced: (feed: FeedId) => void
-  /** Called when a region holds more of this replica's own feed. */
+  /** Called when a region has acknowledged more of this replica's own feed. */
   readonly acked: (region: string, through: number) => void
 }
 
 /** This replica's vector, and the known vectors of the others. */
 export class ReplicationProgress {
   readonly #options: KnowledgeOptions
-  /** The progress on other feeds, raised only when the commits are on the disk. */
+  /** Our progress on other feeds. It is raised only when the commits are on disk. */
   readonly #vector = new Map<FeedId, number>()
   /** The progress of incomplete scans. It is not stored, so a reopened replica scans again. */
   readonly #scanned = new Map<FeedId, number>()
   readonly #holders = new Map<FeedId, Holder>()
   /** The current or last known feed of each region. */
-  readonly #present = new Map<string, FeedId>()
-  /** Feeds of earlier incarnations by region, which will not grow any more. */
+  readonly #currentFeeds = new Map<string, FeedId>()
+  /** For each region, the feeds of its earlier runs, which will never grow again. */
   readonly #retired = new Map<string, Set<FeedId>>()
 
   constructor(options: KnowledgeOptions) {
@@ -45,7 +49,7 @@ export class ReplicationProgress {
     return this.#vector
   }
 
-  /** The vector as a list, for messages and the store. */
+  /** Returns our vector as a list, for messages and for the store. */
   held(except: ReadonlySet<FeedId> = new Set()): VectorEntry[] {
     const out: VectorEntry[] = []
     for (const [feed, through] of this.#vector) if (!except.has(feed)) out.push({ feed, through })
@@ -56,7 +60,7 @@ export class ReplicationProgress {
     return heldThrough(this.#vector, feed)
   }
 
-  /** Raises the vector: everything of `feed` up to a sequence is on the disk here. */
+  /** Records that everything of `feed` through a sequence is on disk here. */
   advance(feed: FeedId, through: number): void {
     if (feed === this.#options.feed || this.#isRetired(feed) || !raise(this.#vector, feed, through)) return
     this.#trim(this.#vector)
@@ -64,12 +68,12 @@ export class ReplicationProgress {
     this.#options.onFeedAdvanced(feed)
   }
 
-  /** Incomplete scans. */
+  /** Returns the progress of the incomplete scans. */
   scans(): VectorEntry[] {
     return [...this.#scanned].map(([feed, through]) => ({ feed, through }))
   }
 
-  /** Stores the progress of a scan. Records that have moved to a later place may still be missing. */
+  /** Records the progress of a scan. Records that have moved to a later sequence may still be missing. */
   scanned(feed: FeedId, through: number): void {
     if (through <= this.through(feed) || !raise(this.#scanned, feed, through)) return
     this.#trim(this.#scanned)
@@ -84,15 +88,15 @@ export class ReplicationProgress {
   }
 
   /**
-   * Handles the hello of a peer, which replaces the known state of its region.
-   * @throws LINK_REGION if it claims another region's feed
+   * Handles the hello of a peer, whose vector replaces what we knew about its region.
+   * @throws LINK_REGION if it presents another region's feed as its own
    */
   introduce(region: string, holder: FeedId, vector: readonly VectorEntry[]): void {
     const owner = holder === this.#options.feed ? this.#options.region : this.#holders.get(holder)?.region
     if (owner !== undefined && owner !== region)
       throw new SojournError('LINK_REGION', `${quoted(region)} claims the feed of ${quoted(owner)} as its own`)
-    // A feed that a region writes now cannot be an earlier incarnation, even if a copy of its directory under another
-    // name has said so.
+    // A feed that is being written now cannot be retired, even if a copy of its directory, running under another region
+    // name, has listed it as an ancestor.
     for (const feeds of this.#retired.values()) feeds.delete(holder)
     for (const [feed, known] of this.#holders) if (known.region === region) this.#holders.delete(feed)
     if (this.#holders.size >= this.#options.maxFeeds) this.#forgetHolder()
@@ -101,21 +105,21 @@ export class ReplicationProgress {
   }
 
   /**
-   * Handles the lineage of a region. Progress on earlier incarnations carries over to the current feed, so the old
-   * entries are dropped, and not accepted again from peers that do not know it yet. Otherwise, the vectors would
-   * contain every incarnation that ever existed.
+   * Retires the feeds of a region's earlier runs (its lineage). Progress on them carries over to the current feed, so
+   * their entries are dropped, and ignored when other peers still report them. Otherwise, the vectors would grow with
+   * every restart.
    */
-  retire(region: string, present: FeedId, lineage: readonly Ancestor[]): void {
-    const last = this.#present.get(region)
+  retire(region: string, current: FeedId, lineage: readonly Ancestor[]): void {
+    const last = this.#currentFeeds.get(region)
     const retired = new Set(lineage.map(({ feed }) => feed))
-    if (last !== undefined && last !== present) retired.add(last)
+    if (last !== undefined && last !== current) retired.add(last)
     for (const feed of this.#retired.get(region) ?? [])
-      if (feed !== present && retired.size < this.#options.maxFeeds) retired.add(feed)
+      if (feed !== current && retired.size < this.#options.maxFeeds) retired.add(feed)
     // A region cannot retire the current feed of another one.
-    for (const [other, feed] of this.#present) if (other !== region) retired.delete(feed)
+    for (const [other, feed] of this.#currentFeeds) if (other !== region) retired.delete(feed)
     retired.delete(this.#options.feed)
-    retired.delete(present)
-    this.#present.set(region, present)
+    retired.delete(current)
+    this.#currentFeeds.set(region, current)
     this.#retired.set(region, retired)
     for (const feed of retired) {
       this.#vector.delete(feed)
@@ -130,28 +134,28 @@ export class ReplicationProgress {
     return false
   }
 
-  /** Drops the feed that has not changed for longest, but never a current one. */
+  /** Evicts the feed that has been idle longest if the vector is too large, but never a current feed. */
   #trim(vector: Map<FeedId, number>): void {
     if (vector.size <= this.#options.maxFeeds) return
-    const present = new Set([this.#options.feed, ...this.#present.values()])
+    const current = new Set([this.#options.feed, ...this.#currentFeeds.values()])
     for (const feed of vector.keys())
-      if (!present.has(feed)) {
+      if (!current.has(feed)) {
         vector.delete(feed)
         return
       }
   }
 
   #forgetHolder(): void {
-    const present = new Set(this.#present.values())
+    const current = new Set(this.#currentFeeds.values())
     for (const holder of this.#holders.keys())
-      if (!present.has(holder)) {
+      if (!current.has(holder)) {
         this.#holders.delete(holder)
         return
       }
   }
 
   /**
-   * Stores a reported holding. Returns true if it was new.
+   * Records the reported progress of a replica on a feed. Returns true if it was new.
    * @throws FRAME_INVALID for an acknowledgement of commits that were never sent, because quorums rely on it
    */
   learn({ region, holder, feed, through }: FeedProgress): boolean {
@@ -171,20 +175,20 @@ export class ReplicationProgress {
     return true
   }
 
-  /** The region that writes or wrote a feed, if it is known. */
+  /** Returns the region that writes or wrote a feed, if it is known. */
   regionOf(feed: FeedId): string | undefined {
     return this.#holders.get(feed)?.region
   }
 
-  /** The sequence through which a peer holds a feed. */
+  /** Returns the sequence through which a peer has a feed. */
   heldBy(holder: FeedId, feed: FeedId): number {
     return heldThrough(this.#holders.get(holder)?.vector ?? new Map(), feed)
   }
 
   /**
-   * The holdings to report to a peer: our own, and those of others to which it has no link. The writer of a feed gets
-   * our acknowledgement directly over its link. Without one, the peer must pass it on, although it receives that feed
-   * itself.
+   * Yields the progress to report to a peer: our own, and that of the regions to which it has no link. The writer of a
+   * feed gets our acknowledgement over its own link. If we have none to it, the peer must relay the acknowledgement,
+   * even though it receives that feed itself.
    * @param linked the feeds that the peer receives over its own links
    * @param linkedHere the feeds that this replica receives over its links
    */
@@ -199,8 +203,8 @@ export class ReplicationProgress {
   }
 }
 
-/** The longest delay of acknowledgements for which nobody waits. Milliseconds. */
-const LAZY_MS = 20
+/** The longest delay of an acknowledgement that no write is waiting for. */
+const ACK_DELAY_MS = 20
 
 export interface AcknowledgementsOptions {
   readonly peer: Peer
@@ -208,7 +212,7 @@ export interface AcknowledgementsOptions {
   /** The feeds that this replica receives over links. */
   readonly linked: () => readonly FeedId[]
   readonly clock: Clock
-  /** The limit of holdings that are remembered as reported. */
+  /** The maximum number of reported values to remember. */
   readonly maxHoldings: number
   readonly send: (acks: Acks) => void
 }
@@ -226,7 +230,7 @@ export class Acknowledgements {
   /** Schedules a report. @param prompt true if a write waits for it */
   owe(prompt: boolean): void {
     if (prompt) this.#report()
-    else this.#timer ??= this.#options.clock.after(LAZY_MS, () => this.#report())
+    else this.#timer ??= this.#options.clock.after(ACK_DELAY_MS, () => this.#report())
   }
 
   #report(): void {

@@ -1,11 +1,15 @@
-/** Splits a feed into consecutive segments, and tracks those that the peer has not acknowledged. */
+/**
+ * Packs the outgoing feed of a link into consecutive *segments* (one frame each), and tracks the unacknowledged ones
+ * for flow control. Entries that the peer gets directly from another region are left out; the segment then lists them
+ * as `needs`, which the peer must have before it acknowledges.
+ */
 import type { Connection, FeedId } from '@sojourn/core/internal'
 import type { Origin, RecordStore } from '@sojourn/store'
 import { encodeMessage, type Need, type Segment } from '@sojourn/wire'
 import type { Peer } from './handshake.js'
 import type { ReplicationProgress } from './replication-progress.js'
 
-/** The peer's memory for a decoded item until it is on the disk, in addition to its bytes. */
+/** The memory that the peer needs for a decoded item until it is on disk, in addition to its encoded size. */
 const RECEIVED_ITEM_BYTES = 2_048
 
 export interface SegmentsOptions {
@@ -22,14 +26,14 @@ export class Segments {
   readonly #options: SegmentsOptions
   /** The end of the last segment. */
   #through: number
-  /** Needs of the entries that were left out since then. */
+  /** The needs of the entries that were left out since the last segment. */
   #needs = new NeedList()
-  /** The number of the peer's last `resume`. It ignores segments of earlier epochs. */
+  /** The epoch of the peer's last `resume`. It does not acknowledge segments of earlier epochs. */
   #epoch = 0
   /** Unacknowledged segments, oldest first. */
   #unacked: { readonly through: number; readonly bytes: number }[] = []
   #unackedBytes = 0
-  /** True if the peer must be told which other feeds it holds together with this one. */
+  /** True if the next segment must report which other feeds the peer gets through ours (`holds`). */
   #holdsDue = true
 
   constructor(options: SegmentsOptions) {
@@ -72,8 +76,8 @@ export class Segments {
   }
 
   /**
-   * Called when more of another feed is held here. Returns true if the peer must be told, because it does not receive
-   * that feed itself.
+   * Called when this replica has more of another feed. Returns true if the peer must be notified, because it does not
+   * receive that feed itself.
    */
   onFeedAdvanced(feed: FeedId): boolean {
     const { peer } = this.#options
@@ -83,8 +87,8 @@ export class Segments {
   }
 
   /**
-   * True if the peer holds an entry or will get it elsewhere. Then the next segment names the feed on which that
-   * depends.
+   * Returns true if an entry can be left out, because the peer has it or will get it from its origin. In the second
+   * case, the next segment lists that feed as a need.
    */
   leavesOut(sequence: number, origin: Origin | undefined): boolean {
     if (origin === undefined) return false
@@ -95,14 +99,14 @@ export class Segments {
     return true
   }
 
-  /** Called when an entry is sent: the needs of earlier ones are complete. */
+  /** Ends the current run of left-out entries. Call it before adding an entry that is sent. */
   close(): void {
     this.#needs.close()
   }
 
   send(items: Uint8Array[], through: number, mode: Segment['mode']): void {
     const { connection, frames, progress, peer, store } = this.#options
-    // The vector is only valid for a peer that holds the feed up to its current end.
+    // Our vector applies to the peer only once it has our feed up to the current end.
     const isComplete = mode !== 'catchup' && mode !== 'caughtup' && through === store.committed
     const frame = frames.of({
       type: 'segment',
@@ -147,7 +151,7 @@ class NeedList {
   }
 }
 
-/** The last encoded segment. Links at the same position send the same one, so it is encoded once. */
+/** Caches the last encoded segment. Links at the same position send the same one, so it is encoded only once. */
 export class LastFrame {
   #segment: Segment | undefined
   #frame: Uint8Array | undefined
@@ -161,8 +165,7 @@ export class LastFrame {
 }
 
 /**
- * May return false for equal segments if comparing them would take long. Items are encoded once, so equal ones are the
- * same object.
+ * A cheap comparison that may return false for equal segments. Items are encoded once, so it compares them by identity.
  */
 const isSameSegment = (a: Segment, b: Segment): boolean =>
   a.from === b.from &&

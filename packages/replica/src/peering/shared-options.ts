@@ -1,4 +1,7 @@
-/** Compares the options that must be the same in all regions, by their hashes, when regions link. */
+/**
+ * Detects options that must be equal in all regions but differ. Both sides of a new link exchange hashes of them, and
+ * report a fault for any difference; the link stays open.
+ */
 import { createHash } from 'node:crypto'
 import { insideOf, type Options, quoted, SojournError } from '@sojourn/core/internal'
 import type { LinkCapability, Message } from '@sojourn/wire'
@@ -12,7 +15,7 @@ interface Peer {
   readonly region: string
 }
 
-/** By the path of the option, as in the message `options`. */
+/** The hash of each shared option with its path, as in the `options` message. */
 export type OptionHashes = readonly { readonly option: string; readonly hash: string }[]
 
 const HASH_DIGITS = 16
@@ -21,7 +24,10 @@ interface Settings {
   readonly [name: string]: unknown
 }
 
-/** @param settings the values of all options in the table */
+/**
+ * Hashes the options that a table marks as shared, except secrets.
+ * @param settings the values of all options in the table
+ */
 export const hashShared = (table: Options, settings: Settings, prefix = ''): OptionHashes =>
   Object.entries(table).flatMap(([name, option]) => {
     const path = `${prefix}${name}`
@@ -31,7 +37,7 @@ export const hashShared = (table: Options, settings: Settings, prefix = ''): Opt
     return option.isShared && !option.isSecret ? [{ option: path, hash: hashOf(value) }] : []
   })
 
-/** The order of a list does not matter. */
+/** Hashes a value. Lists are sorted, because their order does not matter. */
 const hashOf = (value: unknown): string =>
   createHash('sha256')
     .update(JSON.stringify(Array.isArray(value) ? value.toSorted() : (value ?? null)))
@@ -63,7 +69,7 @@ export class SharedOptions {
     this.#failed(new SojournError('OPTIONS_DIFFER', text))
   }
 
-  /** The names of options that differ; undefined until the peer has sent its hashes. */
+  /** Returns the names of the options that differ, or undefined until the peer has sent its hashes. */
   differing(peer: Peer): readonly string[] | undefined {
     return this.#differing.get(peer)
   }

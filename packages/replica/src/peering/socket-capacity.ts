@@ -1,8 +1,8 @@
-/** Delays messages until a link's socket has room. */
+/** Backpressure for a link's responses: it makes them wait while the socket's send buffer is full. */
 import type { Clock, Connection } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 
-/** The limit of waiting answers per link. */
+/** The maximum number of waiting responses per link. */
 const MAX_WAITING = 64
 
 export interface SocketCapacityOptions {
@@ -22,12 +22,12 @@ export class SocketCapacity {
     this.#options = options
   }
 
-  /** True if the socket has room, or the link is closed. */
+  /** True if the send buffer is below its limit, or the link is closed. */
   get hasCapacity(): boolean {
     return this.#closed || this.#options.connection.bufferedBytes <= this.#options.maxBufferedBytes
   }
 
-  /** Resolves when there is room, or the link is closed. */
+  /** Resolves when the socket has capacity, or the link is closed. */
   async wait(): Promise<void> {
     while (!this.hasCapacity) {
       if (this.#waiting.length < MAX_WAITING) await new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -39,8 +39,8 @@ export class SocketCapacity {
   }
 
   /**
-   * Called when the socket has drained. Continues one waiting message at a time, so that each checks the room after the
-   * previous one.
+   * Called when the socket has drained. It resumes one waiting response at a time, so that each sees the buffer as the
+   * previous one left it.
    */
   drained(): void {
     if (!this.hasCapacity) return

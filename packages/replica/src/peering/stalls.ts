@@ -1,4 +1,4 @@
-/** Detects hanging peers before their links time out. */
+/** Detects a hanging peer before its link times out, so that it does not block the quorums of other regions. */
 import type { Clock, Timer } from '@sojourn/core/internal'
 import type { Link } from './link.js'
 
@@ -15,25 +15,25 @@ export interface StallsOptions {
   readonly links: () => Iterable<Link>
 }
 
-/** A link whose claims wait for entries from another link. */
+/** A link whose next acknowledgement waits for entries from another link, the blocker. */
 interface Wait {
   readonly link: Link
   readonly next: unknown
-  readonly owing: Link
+  readonly blocker: Link
   readonly position: number
 }
 
 const isSame = (before: Wait, now: Wait | undefined): boolean =>
-  now !== undefined && before.next === now.next && before.owing === now.owing && before.position === now.position
+  now !== undefined && before.next === now.next && before.blocker === now.blocker && before.position === now.position
 
 /**
- * Peers leave out entries that this replica gets from another one. If that one hangs, it blocks the claims of the
- * others, and with them quorums that do not need it. So a hanging peer is treated as unlinked: the others are notified,
- * and send its entries themselves.
+ * Peers leave out the entries that this replica gets directly from another peer. If that peer hangs, their segments
+ * cannot be acknowledged, which blocks even quorums that do not need it. So a hanging peer is treated as unlinked: the
+ * others are notified, and send its entries themselves.
  */
 export class Stalls {
   readonly #options: StallsOptions
-  /** Stalled links, with the monotonic time since when. */
+  /** The stalled links, and when each stalled (monotonic). */
   readonly #stalled = new Map<Link, number>()
   #timer: Timer | undefined
 
@@ -45,38 +45,38 @@ export class Stalls {
     return this.#stalled.has(link)
   }
 
-  /** Called after all possible claims were made. Starts a timer for those that still wait. */
+  /** Starts a timer for the acknowledgements that are still blocked. Call it after all possible ones were made. */
   watch(): void {
     if (this.#timer) return
     const waits = [...this.#options.links()].flatMap((link) => this.#waitOf(link) ?? [])
     if (waits.length === 0) return
     this.#timer = this.#options.clock.after(STALL_MS, () => {
       this.#timer = undefined
-      this.#giveUp(waits.filter((wait) => isSame(wait, this.#waitOf(wait.link))))
+      this.#markStalled(waits.filter((wait) => isSame(wait, this.#waitOf(wait.link))))
       this.watch()
     })
   }
 
-  /** The link for which the claims of another one wait, if there is one. */
+  /** Describes what blocks a link's next acknowledgement, if another link does. */
   #waitOf(link: Link): Wait | undefined {
     const feed = link.isClosed ? undefined : link.inbound.awaited
     if (feed === undefined) return undefined
-    const owing = [...this.#options.links()].find((other) => other.peer.feed === feed)
-    // The peer is not to blame if its data is not on the disk yet, or if it waits for another feed itself.
-    if (owing === undefined || owing.inbound.isWriting || owing.inbound.awaited !== undefined) return undefined
-    return { link, next: link.inbound.next, owing, position: owing.inbound.position }
+    const blocker = [...this.#options.links()].find((other) => other.peer.feed === feed)
+    // The peer is not at fault if its data is merely being written here, or if it waits for another feed itself.
+    if (blocker === undefined || blocker.inbound.isWriting || blocker.inbound.awaited !== undefined) return undefined
+    return { link, next: link.inbound.next, blocker, position: blocker.inbound.position }
   }
 
-  /** Marks the peers of waits without progress as stalled. */
-  #giveUp(waits: readonly Wait[]): void {
+  /** Marks the blockers as stalled, and notifies all peers. */
+  #markStalled(waits: readonly Wait[]): void {
     const { clock, links } = this.#options
     if (waits.length === 0) return
-    for (const { owing } of waits) this.#stalled.set(owing, clock.monotonic())
+    for (const { blocker } of waits) this.#stalled.set(blocker, clock.monotonic())
     const stuck = new Set(waits.map(({ link }) => link))
     for (const link of links()) link.linksChanged(stuck.has(link))
   }
 
-  /** Called when everything that the peer has sent is held here. */
+  /** Clears the stall of a peer once we have everything that it has sent, but not before `minStallMs`. */
   delivered(link: Link): void {
     const since = this.#stalled.get(link)
     const { clock, minStallMs, links } = this.#options

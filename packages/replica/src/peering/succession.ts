@@ -1,38 +1,38 @@
-/** Finds out from the peers if this incarnation directly follows the last one that has written. */
+/**
+ * Asks the peers whether this *incarnation* (one run of a store) directly follows the last one that wrote. Only then
+ * may it reuse that incarnation's actors (see `Actors`).
+ */
 import type { Clock, FeedId } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Hello } from '@sojourn/wire'
 
-/**
- * The time after which a peer has stored that it met this incarnation, because it stores its progress every second.
- * Milliseconds.
- */
-const NOTED_MS = 5_000
+/** How long a peer may need to persist that it has met this incarnation. It stores its progress every second. */
+const PERSIST_MS = 5_000
 
-/** A peer's knowledge about this and other feeds at its last link. */
-interface Testimony {
+/** What a peer's latest hello said about our feeds and those of other regions. */
+interface PeerReport {
   /** The current feed of the peer. */
   readonly feed: FeedId | undefined
-  /** False if the peer may know of an incarnation between the last one and this one. This never changes back. */
+  /** False if the peer may know of an incarnation between the last one and this one. It never becomes true again. */
   readonly isClear: boolean
   /** The feeds in its vector. */
   readonly named: readonly FeedId[]
   /** The feeds that its region has written. */
   readonly written: ReadonlySet<FeedId>
-  /** The monotonic time when it first answered this incarnation. */
+  /** When the peer first responded to this incarnation (monotonic). */
   readonly answeredAt: number | undefined
 }
 
 /**
- * If a disk was reset to a snapshot, the store does not know of later incarnations, but the peers do. A replica removes
- * a feed from its vector when it meets the next incarnation, so a peer that still has the last feed has met no later
- * one.
+ * If a disk was rolled back to a snapshot, the store knows nothing of the later incarnations, but its peers do. A
+ * replica removes a feed from its vector when it meets the next incarnation, so a peer that still has our previous feed
+ * has met no later one.
  */
 export class Succession {
   readonly #store: Pick<RecordStore, 'actor' | 'lineage' | 'recovered'>
   readonly #clock: Clock
   readonly #peers: ReadonlyMap<string, unknown>
-  readonly #testimonies = new Map<string, Testimony>()
+  readonly #reports = new Map<string, PeerReport>()
   /** The feeds of this store, and those that the last incarnation knew. */
   readonly #known: ReadonlySet<FeedId>
 
@@ -54,27 +54,27 @@ export class Succession {
       actor,
       lineage: [last],
     } = this.#store
-    const before = this.#testimonies.get(region)
+    const before = this.#reports.get(region)
     const held = vector.find((each) => each.feed === last?.feed)
-    // The peer met this incarnation over a connection that was not kept, and has removed the last feed. This proves
-    // nothing.
-    const isSilent = held === undefined && vector.some((each) => each.feed === actor)
-    if (isSilent && before === undefined) return
-    this.#testimonies.set(region, {
+    // If the peer already met this incarnation over an earlier connection, it has removed our previous feed, so the
+    // absence of that feed proves nothing.
+    const isInconclusive = held === undefined && vector.some((each) => each.feed === actor)
+    if (isInconclusive && before === undefined) return
+    this.#reports.set(region, {
       feed,
-      isClear: before?.isClear !== false && (isSilent || (held !== undefined && held.through <= last!.through)),
+      isClear: before?.isClear !== false && (isInconclusive || (held !== undefined && held.through <= last!.through)),
       named: vector.map((each) => each.feed),
       written: new Set([feed, ...lineage.map((each) => each.feed)]),
       // A restarted peer that still has the last feed does not remember this incarnation.
-      answeredAt: isSilent || before?.feed === feed ? before?.answeredAt : undefined,
+      answeredAt: isInconclusive || before?.feed === feed ? before?.answeredAt : undefined,
     })
   }
 
   /** Called when a peer has sent something over a link, which proves that it has met this incarnation. */
   answered(region: string): void {
-    const testimony = this.#testimonies.get(region)
-    if (testimony && testimony.answeredAt === undefined)
-      this.#testimonies.set(region, { ...testimony, answeredAt: this.#clock.monotonic() })
+    const report = this.#reports.get(region)
+    if (report && report.answeredAt === undefined)
+      this.#reports.set(region, { ...report, answeredAt: this.#clock.monotonic() })
   }
 
   /** True if there are currently no peers. */
@@ -83,25 +83,25 @@ export class Succession {
   }
 
   /**
-   * True if there are peers, and all have shown that they know no incarnation after the last one, and have stored that
-   * they met this one.
+   * True if there are peers, and each has shown that it knows no incarnation after our previous one, and has had time
+   * to persist this one.
    */
   get isClear(): boolean {
     if (this.isAlone) return false
-    const since = this.#clock.monotonic() - NOTED_MS
+    const since = this.#clock.monotonic() - PERSIST_MS
     for (const region of this.#peers.keys()) {
-      const { isClear, answeredAt = Number.POSITIVE_INFINITY, named } = this.#testimonies.get(region) ?? UNHEARD
+      const { isClear, answeredAt = Number.POSITIVE_INFINITY, named } = this.#reports.get(region) ?? NO_REPORT
       if (!isClear || answeredAt > since || !named.every((feed) => this.#isKnown(feed))) return false
     }
     return true
   }
 
-  /** True if the feed cannot belong to a later incarnation of this store. */
+  /** Returns true if the feed is accounted for, and so cannot belong to a later incarnation of this store. */
   #isKnown(feed: FeedId): boolean {
     if (this.#known.has(feed)) return true
-    for (const { written } of this.#testimonies.values()) if (written.has(feed)) return true
+    for (const { written } of this.#reports.values()) if (written.has(feed)) return true
     return false
   }
 }
 
-const UNHEARD: Testimony = { feed: undefined, isClear: false, named: [], written: new Set(), answeredAt: undefined }
+const NO_REPORT: PeerReport = { feed: undefined, isClear: false, named: [], written: new Set(), answeredAt: undefined }

@@ -1,4 +1,4 @@
-/** The default transport of links: WebSockets. */
+/** The default transport for links between regions: WebSockets, optionally over TLS. */
 import {
   type Clock,
   type Connection,
@@ -97,7 +97,7 @@ const transport = (
       tls: dialOptions?.(),
       clock,
     })
-    return bound(connection, hostOf)
+    return withRegionCheck(connection, hostOf)
   },
 
   listen: (at, accept, { maxFrameBytes, connectTimeoutMs, maxHandshakes, maxHandshakesPerAddress }) =>
@@ -115,22 +115,19 @@ const transport = (
         clock,
         createServer,
       },
-      (connection) => withLinkCodes(accept(bound(connection, hostOf))),
+      (connection) => withLinkCodes(accept(withRegionCheck(connection, hostOf))),
     ),
 })
 
-/** Allows the other side to speak only for the region in its certificate. */
-const bound = (connection: SocketConnection, hostOf: HostOf | undefined): Connection =>
+/** Makes the connection accept only the region that the other side's certificate names. */
+const withRegionCheck = (connection: SocketConnection, hostOf: HostOf | undefined): Connection =>
   hostOf === undefined
     ? connection
     : Object.assign(connection, {
         refusalOf: (region: string) => certificateRefusal(connection.certificate, region, hostOf),
       })
 
-/**
- * Converts TLS errors to codes of links.
- * @param dialing the certificate that this side presents
- */
+/** Maps TLS failures to the error code LINK_TLS. @param dialing the certificate that this side presents */
 const withLinkCodes = (handler: ConnectionHandler, dialing?: TlsFiles): ConnectionHandler => {
   let isOpen = false
   return {
@@ -141,7 +138,7 @@ const withLinkCodes = (handler: ConnectionHandler, dialing?: TlsFiles): Connecti
     received: (frame) => handler.received(frame),
     drained: () => handler.drained(),
     closed: (why, code, fault) => {
-      // A server that refuses our certificate resets the connection without a reason.
+      // A server that refuses our certificate only resets the connection, so add the likely reason ourselves.
       const refusal = fault === 'reset' && !isOpen ? dialing?.warning : undefined
       if (refusal !== undefined) handler.closed(`${why}. ${refusal}`, 'LINK_TLS', 'tls')
       else handler.closed(why, code ?? (fault === 'tls' ? 'LINK_TLS' : undefined), fault)

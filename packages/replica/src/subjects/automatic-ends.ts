@@ -1,4 +1,7 @@
-/** Ends sessions automatically, after the use of a superseded secret or because a subject has too many. */
+/**
+ * Ends sessions without a call from the app: after a superseded secret was used, or because a subject (a user) has more
+ * sessions than its limit.
+ */
 import type { EndReason, SessionKey } from '@sojourn/core/internal'
 import { endSession, GONE } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
@@ -27,7 +30,7 @@ export class AutomaticEnds {
     return this.#reused
   }
 
-  /** Called when a superseded secret was used after its grace, or when two holders keep rotating. */
+  /** Reports that a superseded secret was used after its grace period, or that two parties keep rotating one id. */
   reuse(key: SessionKey): void {
     const { settings, events, outbox, failed } = this.#options
     this.#reused++
@@ -36,7 +39,7 @@ export class AutomaticEnds {
     if (settings.reuse === 'end') settings.ports.clock.soon(() => this.end(key, 'reused').catch(failed))
   }
 
-  /** Ends a session that is held here. Resolves when the end is in the journal. */
+  /** Ends a session that is stored here. Resolves when the end is in the journal. */
   async end(key: SessionKey, reason: EndReason): Promise<void> {
     const { store, settings } = this.#options
     const { maxLifetimeMs, ports } = settings

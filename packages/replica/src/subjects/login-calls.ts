@@ -1,4 +1,9 @@
-/** Creates sessions, logs users in, and rotates ids. */
+/**
+ * The calls that issue session ids: `create`, `elevate` (login) and `rotate`.
+ *
+ * An id usually keeps its handle and only gets a new secret. Where that is impossible or unsafe, the data moves to a
+ * *successor*, a new session with a new handle, and the old session ends.
+ */
 import type {
   CreateOptions,
   ElevateOptions,
@@ -52,10 +57,10 @@ export class LoginCalls {
   readonly #commits: Commits
   readonly #changes: Changes
   /**
-   * Sessions with a login in progress, which other logins must count. Each has a waiting caller, so their number is
-   * limited.
+   * The sessions with a login in progress, by subject, which concurrent logins must count toward the limit. Each
+   * belongs to a pending call, which bounds their number.
    */
-  readonly #underWay = new Map<SubjectHash, Set<SessionKey>>()
+  readonly #loginsInProgress = new Map<SubjectHash, Set<SessionKey>>()
 
   constructor(runtime: Runtime, commits: Commits, changes: Changes) {
     this.#runtime = runtime
@@ -71,16 +76,17 @@ export class LoginCalls {
     const { key, secret } = resolved
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout') ?? settings.idleTimeoutMs
     const lifetimeMs = lifetimeOf(settings, options.maxLifetime)
-    // Only a chosen id can be created in two regions. Data from another store is older than any write here.
+    // Only a chosen id can be created in two regions, so only then does the document need a time. Imported data gets
+    // none, so that any write here wins over it.
     const isTimed = options.id !== undefined && options.loggedInAt === undefined && this.#changes.format === 2
     const time = isTimed ? Math.floor(clock.now()) : undefined
     const document = createDocument(data, actors.mint(), this.#changes.dataOptions(options), time)
     const names = logins.namesOf(options)
-    // A login may start a new limit before this call ends.
+    // A later login may extend the absolute lifetime, so reserve time for that.
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
     const created = this.#commits.order.creating()
     const make = (made: WriteOptions) => {
-      // Created when it is its turn, so that the login is later than the ends for which it has waited.
+      // Stamp the login only now, so that it is later than the logouts that this call has waited for.
       const identity = logins.identity(secret, options, clock.now())
       const request = { document, idleTimeoutMs, lifetimeMs, prolongedMs, identity, stamps: store.actor }
       return this.#commits.write(
@@ -100,7 +106,9 @@ export class LoginCalls {
     if (options.id !== undefined) this.#commits.lookUp(key, options)
     const [subject] = names
     if (subject === undefined) return this.#commits.order.next(key, () => make(options))
-    return this.#login(names, key, options, async (late) => this.#withRoom(subject, key, late, () => make(late)))
+    return this.#login(names, key, options, async (late) =>
+      this.#withinSubjectLimit(subject, key, late, () => make(late)),
+    )
   }
 
   async elevate<T extends object>(id: string, options: ElevateOptions): Promise<Session<T>> {
@@ -112,7 +120,8 @@ export class LoginCalls {
   }
 
   /**
-   * Logins of a subject do not wait for each other, but for earlier ends of its sessions, and later ends wait for them.
+   * Orders a login. Logins of one subject run concurrently, but each waits for earlier logouts of that subject, and
+   * later logouts wait for it.
    */
   #login<O extends WriteOptions, T extends object>(
     names: readonly SubjectHash[],
@@ -124,13 +133,13 @@ export class LoginCalls {
     const cutoffs = names.map(cutoffKey)
     const make = async (late: O) => {
       const session = await login(late)
-      // Ends that were called meanwhile did not know the new session.
+      // Logouts that were called meanwhile did not know the new handle, so make calls on it wait for them.
       for (const cutoff of cutoffs) order.follow(session.handle, cutoff)
       return session
     }
-    const underWay = { key, names }
-    order.logins.add(underWay)
-    return order.late([key, ...names], options, make, [key, ...cutoffs]).finally(() => order.logins.delete(underWay))
+    const pending = { key, names }
+    order.logins.add(pending)
+    return order.late([key, ...names], options, make, [key, ...cutoffs]).finally(() => order.logins.delete(pending))
   }
 
   async #elevate<T extends object>(
@@ -152,15 +161,15 @@ export class LoginCalls {
       ? entry?.record.kind !== 'live'
       : needsSuccessor(resolved, entry, subject, clock.now() + lifetimeMs)
     if (hasSuccessor)
-      return this.#withRoom(subject, key, options, () =>
-        this.#succeed<T>(id, options, created, (newSecret) => ({
+      return this.#withinSubjectLimit(subject, key, options, () =>
+        this.#moveToSuccessor<T>(id, options, created, (newSecret) => ({
           identity: login(newSecret),
           lifetimeMs,
           prolongedMs: settings.maxLifetimeMs,
           idleTimeoutMs,
         })),
       )
-    return this.#withRoom(subject, key, options, () => {
+    return this.#withinSubjectLimit(subject, key, options, () => {
       const newId = withNewSecret(id, random, writeIdOf(options)?.newId)
       const identity = login(resolveId(newId).secret)
       const request = { identity, lifetimeMs, renewal: this.#changes.renewal(idleTimeoutMs, 0), stamps: store.actor }
@@ -181,7 +190,7 @@ export class LoginCalls {
     this.#commits.lookUp(key, options)
     if (secret === undefined) {
       const created = order.creating()
-      return order.late([key], options, (late) => this.#succeed<T>(id, late, created))
+      return order.late([key], options, (late) => this.#moveToSuccessor<T>(id, late, created))
     }
     const newId = withNewSecret(id, this.#runtime.settings.ports.random, writeIdOf(options)?.newId)
     const graceMs = options.grace === undefined || options.grace === 0 ? 0 : parseDuration(options.grace, 'grace')
@@ -203,8 +212,8 @@ export class LoginCalls {
     )
   }
 
-  /** Moves the data to a new session with another handle, and ends the old one. */
-  async #succeed<T extends object>(
+  /** Moves the data to a new session with a different handle, and ends the old one. */
+  async #moveToSuccessor<T extends object>(
     id: string,
     options: WriteOptions,
     created: Created,
@@ -228,8 +237,8 @@ export class LoginCalls {
     )
   }
 
-  /** Runs a login if the subject may have another session, counting logins in progress. @throws SUBJECT_LIMIT */
-  #withRoom<T>(
+  /** Runs a login unless the subject is at its session limit, counting logins in progress. @throws SUBJECT_LIMIT */
+  #withinSubjectLimit<T>(
     subject: SubjectHash,
     key: SessionKey,
     options: WriteOptions,
@@ -237,13 +246,18 @@ export class LoginCalls {
   ): MaybePromise<T> {
     const { maxPerSubject, atLimit } = this.#runtime.settings
     if (maxPerSubject === undefined || atLimit !== 'refuse' || this.#commits.wasMade(options)) return login()
-    return this.#ifRoom(subject, key, maxPerSubject, login)
+    return this.#checkSubjectLimit(subject, key, maxPerSubject, login)
   }
 
-  async #ifRoom<T>(subject: SubjectHash, key: SessionKey, limit: number, login: () => MaybePromise<T>): Promise<T> {
-    const others = this.#underWay.get(subject) ?? new Set()
+  async #checkSubjectLimit<T>(
+    subject: SubjectHash,
+    key: SessionKey,
+    limit: number,
+    login: () => MaybePromise<T>,
+  ): Promise<T> {
+    const others = this.#loginsInProgress.get(subject) ?? new Set()
     const before = [...others]
-    this.#underWay.set(subject, others.add(key))
+    this.#loginsInProgress.set(subject, others.add(key))
     try {
       const shown = await this.#runtime.subjects.shownOf(subject)
       const taken = new Set([...before, ...shown.map((each) => each.key)])
@@ -253,13 +267,13 @@ export class LoginCalls {
       throw new SojournError('SUBJECT_LIMIT', why, { limit })
     } finally {
       others.delete(key)
-      if (others.size === 0) this.#underWay.delete(subject)
+      if (others.size === 0) this.#loginsInProgress.delete(subject)
     }
   }
 
   /**
-   * Commits both in one journal entry, the new session first, so that everybody who has seen the end also has the
-   * successor.
+   * Commits the successor and the end of the old session in one journal entry. The successor comes first, so that every
+   * region that sees the end also has it.
    */
   #handOver(
     id: ResolvedId,
@@ -269,12 +283,12 @@ export class LoginCalls {
     writeId: WriteId | undefined,
   ): MaybePromise<Committed> {
     const { store, settings } = this.#runtime
-    return store.load([id.key, newId.key], ([before, room]) => {
+    return store.load([id.key, newId.key], ([before, successor]) => {
       const now = settings.ports.clock.now()
       if (writeId && store.writeIds.has(writeId)) {
-        const again = this.#commits.repeated(newId, writeId, room!)
+        const again = this.#commits.repeated(newId, writeId, successor!)
         if ('refusal' in again) throw again.refusal
-        return store.enter(newId.key, room!, again, {})
+        return store.enter(newId.key, successor!, again, {})
       }
       if (before!.state === 'corrupt') throw UNREADABLE.refusal
       const entry = before!.state === 'held' ? before : undefined
@@ -288,7 +302,7 @@ export class LoginCalls {
       if ('refusal' in decided) throw decided.refusal
       const ending = this.#commits.ending(id.key, entry?.record, now, 'rotated')
       if ('refusal' in ending) throw ending.refusal
-      const created = store.enter(newId.key, room!, decided, { writeId })
+      const created = store.enter(newId.key, successor!, decided, { writeId })
       const ended = store.enter(id.key, before!, ending, { isAdmitted: true })
       return { ...created, sequence: ended.sequence, done: ended.done, bytes: created.bytes + ended.bytes }
     })
@@ -296,9 +310,11 @@ export class LoginCalls {
 }
 
 /**
- * True if a login needs a new handle: an id without a secret cannot get a new one, the new limit may exceed the horizon
- * until which the old session is remembered, and a handle that was given out for one subject, for example in a token,
- * must not stand for another.
+ * Returns true if a login needs a new handle, for one of three reasons:
+ * - The id has no secret that could be replaced.
+ * - The new lifetime exceeds the horizon until which the old session is remembered.
+ * - The subject changes. A handle that was given out for one subject, for example in a token, must not stand for
+ *   another.
  */
 const needsSuccessor = ({ secret }: ResolvedId, entry: Entry | undefined, subject: SubjectHash, deadline: number) => {
   if (secret === undefined) return true

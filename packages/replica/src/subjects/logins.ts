@@ -1,4 +1,7 @@
-/** Converts logins between calls and records. */
+/**
+ * Converts login details between the form in calls and the form in records. A record has the *subject* (the user) only
+ * as a keyed hash and in encrypted form, and a *stamp* that orders the login against logouts.
+ */
 import type {
   ActorId,
   Authentication,
@@ -42,14 +45,14 @@ export interface Login {
         readonly sid?: string | undefined
       }
     | undefined
-  /** Set for a session from another store. */
+  /** The time of the original login, for a session that is imported from another store. */
   readonly loggedInAt?: number | undefined
 }
 
-/** A time in 1973. Lower values are in seconds, and no login is that old. */
+/** A time in 1973, in milliseconds. No login is that old, so a lower value must be in seconds. */
 const EARLIEST_MS = 1e11
 
-/** The error for the `auth_time` of an ID token, which is in seconds. */
+/** The error for a time in seconds, such as the unconverted `auth_time` of an ID token. */
 const inSeconds = (time: number): SojournError =>
   new SojournError('INVALID_OPTION', `auth.time is in milliseconds; ${time} looks like seconds: multiply by 1000`, {
     option: 'auth.time',
@@ -84,30 +87,31 @@ export class Logins {
     this.#subjects = subjects
   }
 
-  /** @throws INVALID_OPTION without a configured key */
-  get #keyed(): SubjectKeys {
+  /** The subject keys. @throws INVALID_OPTION if no key is configured */
+  get #requiredKeys(): SubjectKeys {
     const why = 'the replica has no key for subjects. Set `subjectKey`, or `secret`, the same in all regions'
     return this.#keys ?? refuseOption('subject', why)
   }
 
-  /** @throws INVALID_OPTION for an invalid subject, or without a configured key */
+  /** Hashes a subject. @throws INVALID_OPTION if it is invalid, or no key is configured */
   hashOf(subject: string): SubjectHash {
     checkOption(subject, 'subject', SUBJECT_RULE)
-    return subject.startsWith(KEY_SUBJECT) ? sessionKey(subject) : this.#keyed.hashOf(subject)
+    return subject.startsWith(KEY_SUBJECT) ? sessionKey(subject) : this.#requiredKeys.hashOf(subject)
   }
 
   /**
-   * The names by which a cutoff can end the session of a login: the subject and the provider's session. @throws
-   * INVALID_OPTION
+   * Returns the hashes under which a cutoff can end this login's session: those of its subject and of its session at
+   * the identity provider.
+   * @throws INVALID_OPTION
    */
   namesOf({ subject, auth }: Login): readonly SubjectHash[] {
     if (subject === undefined) return []
     return auth?.sid ? [this.hashOf(subject), this.providerSession(auth.sid)] : [this.hashOf(subject)]
   }
 
-  /** The name of a provider's `sid`. @throws INVALID_OPTION without a configured key */
+  /** Hashes the `sid` of an identity provider. @throws INVALID_OPTION without a configured key */
   providerSession(sid: string): ProviderSession {
-    return this.#keyed.providerSession(sid)
+    return this.#requiredKeys.providerSession(sid)
   }
 
   /**
@@ -129,7 +133,7 @@ export class Logins {
     if (amr.length > MAX_AMR) refuseOption('auth.amr', `has ${amr.length} methods. Give at most ${MAX_AMR}`)
     const hash = subject === undefined ? undefined : this.hashOf(subject)
     const encryptedSubject =
-      subject === undefined || subject.startsWith(KEY_SUBJECT) ? undefined : this.#keyed.encrypt(subject)
+      subject === undefined || subject.startsWith(KEY_SUBJECT) ? undefined : this.#requiredKeys.encrypt(subject)
     const details = encodeDetails({ encryptedSubject, device, time, acr: auth?.acr, amr, region: this.#region })
     const providerSession = this.#providerSession(login)
     const stamp =
@@ -139,13 +143,13 @@ export class Logins {
     return { secret, authentication: { stamp, subject: hash, details }, providerSession }
   }
 
-  /** The provider's session of a login. @throws INVALID_OPTION if the provider has already ended it */
+  /** Returns the hashed provider session of a login. @throws INVALID_OPTION if the provider has already ended it */
   #providerSession({ subject, auth: { sid, time } = {} }: Login): ProviderSession | undefined {
     if (sid === undefined || sid === '') return undefined
     if (subject === undefined) refuseOption('auth.sid', 'nobody is logged in. Give the `subject`, too')
     const session = this.providerSession(sid)
     const ends = this.#subjects.cutoffOf(session)?.entries ?? []
-    // The provider's logout arrived before the login.
+    // The provider's logout may have arrived before this login.
     if (time !== undefined && ends.some(({ stamp }) => stamp.time >= time))
       refuseOption(
         'auth.sid',
@@ -156,12 +160,12 @@ export class Logins {
 
   /**
    * Creates a stamp that is later than the session's last login, the latest cutoff under its names, and the last login
-   * here. Otherwise, two logins in the same millisecond could have equal stamps, and their order would depend on their
-   * keys.
+   * in this region. Otherwise, two logins in the same millisecond could have equal stamps, and their order would depend
+   * on their keys.
    */
   #stamp(names: readonly (SubjectHash | undefined)[], now: number, before: Stamp | undefined): Stamp {
     const cutoffs = names.flatMap((name) => (name === undefined ? [] : (this.#subjects.cutoffOf(name)?.entries ?? [])))
-    // Ignores stamps that were made with a wrong clock, or that other regions refuse.
+    // Ignore stamps from a wrong clock: a stamp after them would be refused by other regions.
     const last = this.#last && this.#last.time <= now + this.#maxClockSkewMs ? this.#last : undefined
     const own = [before, ...cutoffs.map(({ stamp }) => stamp)].filter((stamp) => stamp && !isFarAhead({ stamp }, now))
     const known = [last, ...own].filter((stamp) => stamp !== undefined)
@@ -170,28 +174,28 @@ export class Logins {
   }
 
   /**
-   * The visible details of a login. Cached as long as the record is in memory, because they are read far more often
-   * than changed.
+   * Decodes and decrypts the details of a login. They are read far more often than changed, so they are cached while
+   * the record is in memory.
    */
   shown({ details }: Authentication): ShownIdentity {
     const known = this.#shown.get(details)
     if (known) return known
-    const shown = this.#open(details)
+    const shown = this.#decode(details)
     this.#shown.set(details, shown)
     return shown
   }
 
-  /** Undefined if the subject was encrypted with another key. */
+  /** Decrypts a subject. Returns undefined if it was encrypted with a different key. */
   openSubject(sealed: Uint8Array): string | undefined {
     return this.#keys?.open(sealed)
   }
 
-  #open(details: Uint8Array): ShownIdentity {
+  #decode(details: Uint8Array): ShownIdentity {
     const { encryptedSubject, device, time, acr, amr } = decodeDetails(details)
     return {
       subject: encryptedSubject && this.openSubject(encryptedSubject),
       device,
-      // Shared by all readers of the record.
+      // Frozen, because all readers of the record share this object.
       auth: Object.freeze({
         time,
         ...(acr !== undefined && { acr }),
@@ -200,7 +204,7 @@ export class Logins {
     }
   }
 
-  /** A session in the list of a subject's sessions. */
+  /** Converts a session to the form that `sessionsOf` returns. */
   listed(session: SubjectEntry): SubjectSession {
     const { key: handle, lease, limit, authentication } = session
     const { device, auth } = this.shown(authentication)

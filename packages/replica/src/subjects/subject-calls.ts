@@ -1,4 +1,7 @@
-/** Lists and ends the sessions of a subject. */
+/**
+ * The calls that list and end the sessions of a *subject* (a user). To end them all, a call writes a *cutoff*: a record
+ * that ends every session with an earlier login, even one that this region has not received yet.
+ */
 import type {
   CutoffEntry,
   Decided,
@@ -60,7 +63,7 @@ export class SubjectCalls {
     const reason = options.reason ?? DEFAULT_END_REASON
     this.#commits.lookUp(handle, options)
     return this.#commits.order.late([handle], options, (late) =>
-      this.#acknowledged(late, (write, made) =>
+      this.#withReceipt(late, (write, made) =>
         this.#ends.one(handle, reason, write, (commit) => made(commit.sequence, commit.decision.wasVisible ? 1 : 0)),
       ),
     )
@@ -74,7 +77,7 @@ export class SubjectCalls {
     const end = (late: EndHandleOptions) => this.#endOthers(id, late)
     return subject === undefined
       ? this.#commits.order.late([key], options, end)
-      : this.#ending(subject, [key], options, end)
+      : this.#ordered(subject, [key], options, end)
   }
 
   async #endOthers(id: string, options: EndHandleOptions): Promise<EndReceipt> {
@@ -85,7 +88,7 @@ export class SubjectCalls {
     const subject = entry.record.identity?.authentication?.subject
     return subject === undefined
       ? refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')
-      : this.#cut(subject, [resolved.key], options)
+      : this.#writeCutoff(subject, [resolved.key], options)
   }
 
   async endSubject(user: string | number | undefined, options: EndSubjectOptions): Promise<EndReceipt> {
@@ -96,14 +99,14 @@ export class SubjectCalls {
     const { logins } = this.#runtime
     const session = sid ? logins.providerSession(sid) : undefined
     const hash = subject === undefined && session ? undefined : logins.hashOf(subject!)
-    return this.#ending((hash ?? session)!, except, options, async (late) =>
-      this.#cut(await this.#nameOf(hash, session, isIfKnown(options)), except, late),
+    return this.#ordered((hash ?? session)!, except, options, async (late) =>
+      this.#writeCutoff(await this.#nameOf(hash, session, isIfKnown(options)), except, late),
     )
   }
 
   /**
-   * The name by which to end sessions: that of the provider's session if a region knows it or no subject is given,
-   * otherwise the subject. Right after a start, the regions that know it may not be linked yet.
+   * Chooses the name under which to end sessions: the provider's session if any region knows it or no subject is given,
+   * and otherwise the subject. Just after a start, it waits for the links to the regions that may know it.
    * @throws SESSION_NOT_FOUND if the provider's session must be known, and is not
    */
   async #nameOf(
@@ -123,8 +126,8 @@ export class SubjectCalls {
     return subject
   }
 
-  /** Ends sessions after earlier logins of the subject, and before later calls about them. */
-  #ending(
+  /** Orders a logout after earlier logins of the subject, and before later calls on its sessions. */
+  #ordered(
     name: SubjectHash,
     except: readonly SessionKey[],
     options: EndHandleOptions,
@@ -135,12 +138,16 @@ export class SubjectCalls {
     return this.#commits.order.late(holds, options, end, [name, ...except, ...holds])
   }
 
-  async #cut(subject: SubjectHash, except: readonly SessionKey[], options: EndHandleOptions): Promise<EndReceipt> {
+  async #writeCutoff(
+    subject: SubjectHash,
+    except: readonly SessionKey[],
+    options: EndHandleOptions,
+  ): Promise<EndReceipt> {
     const { subjects, store } = this.#runtime
     const reason = options.reason ?? DEFAULT_END_REASON
     const shown = await subjects.shownOf(subject)
-    const { entry, ended } = this.#cutoffOf(subject, shown, except, reason)
-    // A login that was stamped by a wrong clock is later than any valid cutoff, so its session is ended individually.
+    const { entry, ended } = this.#newCutoff(subject, shown, except, reason)
+    // A login stamped by a wrong clock is later than any valid cutoff, so end its session individually.
     const ahead = shown.filter(
       ({ key, authentication }) => isFarAhead(authentication, entry.stamp.time) && !except.includes(key),
     )
@@ -149,7 +156,7 @@ export class SubjectCalls {
       reading.state === 'corrupt'
         ? UNREADABLE
         : cutOff(reading.state === 'held' ? reading.record : undefined, subject, entry)
-    return this.#acknowledged(options, (write, made) =>
+    return this.#withReceipt(options, (write, made) =>
       this.#commits.run(
         write,
         () => store.transact(cutoffKey(subject), decide),
@@ -159,7 +166,7 @@ export class SubjectCalls {
   }
 
   /** Creates a cutoff that is later than every known login, except those with invalid stamps. */
-  #cutoffOf(
+  #newCutoff(
     subject: SubjectHash,
     shown: readonly SubjectEntry[],
     except: readonly SessionKey[],
@@ -186,24 +193,25 @@ export class SubjectCalls {
   }
 
   /**
-   * Waits for all linked regions within the call's timeout, but fails only if the requested level is not met.
+   * Commits an end, and returns its receipt. It waits for all linked regions within the call's timeout, but fails only
+   * if the requested level is not met.
    * @param end commits, and reports the sequence and the number of ended sessions
    */
-  async #acknowledged(
+  async #withReceipt(
     options: EndHandleOptions,
     end: (write: WriteOptions, made: (sequence: number, ended: number) => void) => unknown,
   ): Promise<EndReceipt> {
     const { settings, links } = this.#runtime
-    const asked = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
+    const required = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
     const linked = 1 + [...links].filter(({ isLive }) => isLive).length
     let [at, count] = [0, 0]
     try {
-      await end({ ...options, write: Math.max(asked, linked) }, (sequence, ended) => {
+      await end({ ...options, write: Math.max(required, linked) }, (sequence, ended) => {
         at = sequence
         count = ended
       })
     } catch (error) {
-      if (!isSojournError(error, 'QUORUM_UNMET') || (error.got ?? 0) < asked) throw error
+      if (!isSojournError(error, 'QUORUM_UNMET') || (error.got ?? 0) < required) throw error
     }
     return { ended: count, regions: this.#regions(at) }
   }

@@ -1,6 +1,9 @@
 /**
- * Finds the sessions that cutoffs end, and those that exceed the limit of a subject. All regions derive the same result
- * from the records.
+ * Enforces the rules that span the sessions of a *subject* (a user): cutoffs and the session limit.
+ *
+ * A *cutoff* is a record that ends all sessions whose login is earlier, by subject or by the session at an identity
+ * provider. Reads apply cutoffs immediately; a background task then ends those sessions one by one, and also ends those
+ * above `session.maxPerSubject`. All regions derive the same result from the same records.
  */
 import type {
   Authentication,
@@ -35,9 +38,9 @@ import {
 import type { Commit, Reading, RecordStore } from '@sojourn/store'
 import { glance } from '../calls/call-order.js'
 
-/** Sessions checked before other tasks run. */
-const SESSIONS_A_TURN = 64
-/** The delay after a failed end. Milliseconds. */
+/** How many sessions are checked before yielding to the event loop. */
+const SESSIONS_PER_TICK = 64
+/** The delay before a failed end is retried. */
 const RETRY_MS = 1_000
 
 /** The behaviour when a subject has too many sessions. */
@@ -63,7 +66,7 @@ export interface SubjectEntry {
   readonly providerSession: ProviderSession | undefined
 }
 
-/** A login with a provider's session. */
+/** A login that has a session at an identity provider. `holder` is its subject. */
 interface ProviderLogin {
   readonly holder: SubjectHash
   readonly stamp: Stamp
@@ -73,14 +76,14 @@ interface ProviderLogin {
 /** The sessions of subjects and of identity providers' sessions. Cutoffs can end sessions by either name. */
 export class Subjects {
   readonly #options: SubjectsOptions
-  /** Subjects with cutoffs. */
+  /** The cutoffs, by subject or provider session. */
   readonly #cutoffs = new Map<SubjectHash, Cutoff>()
-  /** The key of each record with cutoffs, to notice when it is purged. */
-  readonly #places = new Map<SessionKey, SubjectHash>()
-  /** Subjects whose sessions must be checked. Their number is limited by that of the sessions. */
+  /** The subject of each cutoff record, by key, so that its purge can be noticed. */
+  readonly #cutoffKeys = new Map<SessionKey, SubjectHash>()
+  /** The subjects whose sessions must be checked. The number of sessions bounds this set. */
   readonly #due = new Set<SubjectHash>()
-  /** Logins whose provider session is not recorded yet. Limited in the same way. */
-  readonly #origins = new Map<ProviderSession, ProviderLogin>()
+  /** The logins whose provider session is not stored yet. The number of sessions bounds this map. */
+  readonly #providerLogins = new Map<ProviderSession, ProviderLogin>()
   readonly #task: Task
 
   constructor(options: SubjectsOptions) {
@@ -88,22 +91,22 @@ export class Subjects {
     this.#task = new Task(options.clock)
   }
 
-  /** Loads all cutoffs, and ends the sessions that the previous process may have left. */
+  /** Loads all cutoffs, and resumes applying them, in case the previous process did not finish. */
   async start(): Promise<void> {
     const { store } = this.#options
     const keys = [...store.index.cutoffKeys()]
     for (const [at, key] of keys.entries()) {
       store.readAhead(keys, at)
-      this.#note(key, await store.read(key, 'scan'))
+      this.#loadCutoff(key, await store.read(key, 'scan'))
     }
-    for (const subject of this.#cutoffs.keys()) this.#look(subject)
+    for (const subject of this.#cutoffs.keys()) this.#schedule(subject)
   }
 
-  #note(key: SessionKey, reading: Reading): void {
+  #loadCutoff(key: SessionKey, reading: Reading): void {
     if (reading.state !== 'held' || reading.record.kind !== 'ended' || !reading.record.cutoff) return
     const { cutoff } = reading.record
     this.#cutoffs.set(cutoff.subject, cutoff)
-    this.#places.set(key, cutoff.subject)
+    this.#cutoffKeys.set(key, cutoff.subject)
   }
 
   /** Called when commits are in the journal. */
@@ -112,8 +115,8 @@ export class Subjects {
       if (entry === undefined) this.#forget(key)
       else if (entry.record.kind === 'ended') {
         if (!entry.record.cutoff) continue
-        this.#note(key, entry)
-        this.#look(entry.record.cutoff.subject)
+        this.#loadCutoff(key, entry)
+        this.#schedule(entry.record.cutoff.subject)
       } else {
         const isLogin = event?.name === 'created' || event?.name === 'elevated'
         this.#changed(key, entry.record, isLogin)
@@ -126,15 +129,16 @@ export class Subjects {
     const { stamp, subject } = record.identity?.authentication ?? {}
     if (stamp === undefined || subject === undefined) return
     const session = record.others && providerSessionOf(record)
-    if (session && isLogin) this.#origins.set(session, { holder: subject, stamp, horizon: record.limit.deadline })
+    if (session && isLogin)
+      this.#providerLogins.set(session, { holder: subject, stamp, horizon: record.limit.deadline })
     const isCut = this.cutOf(key, record) !== undefined
-    if (isCut || this.#options.maxPerSubject !== undefined) this.#look(subject)
-    if (session && (isCut || isLogin)) this.#look(session)
+    if (isCut || this.#options.maxPerSubject !== undefined) this.#schedule(subject)
+    if (session && (isCut || isLogin)) this.#schedule(session)
   }
 
   /**
-   * The sessions whose visibility some commits may change. For a cutoff, these are all sessions that it may end, before
-   * each end is committed.
+   * Returns the keys of the sessions that some commits may affect, for cache invalidation. For a cutoff, these are all
+   * sessions that it may end, even before those ends are committed.
    */
   changedBy(commits: readonly Commit[]): readonly SessionKey[] {
     const keys: SessionKey[] = []
@@ -143,16 +147,17 @@ export class Subjects {
       keys.push(key)
       const cutoff = entry.record.kind === 'ended' ? entry.record.cutoff : undefined
       if (cutoff === undefined) continue
-      const holder = this.#origins.get(cutoff.subject)?.holder ?? providerSubjectOf(entry.record) ?? cutoff.subject
+      const holder =
+        this.#providerLogins.get(cutoff.subject)?.holder ?? providerSubjectOf(entry.record) ?? cutoff.subject
       for (const session of this.#options.store.index.keysOfSubject(holder)) keys.push(session)
     }
     return keys
   }
 
   #forget(key: SessionKey): void {
-    const subject = this.#places.get(key)
+    const subject = this.#cutoffKeys.get(key)
     if (subject === undefined) return
-    this.#places.delete(key)
+    this.#cutoffKeys.delete(key)
     this.#cutoffs.delete(subject)
   }
 
@@ -161,17 +166,17 @@ export class Subjects {
     return this.#cutoffs.size
   }
 
-  /** The current cutoffs of a subject. */
+  /** Returns the current cutoffs of a subject. */
   cutoffOf(subject: SubjectHash): Cutoff | undefined {
     return this.#cutoffs.get(subject)
   }
 
-  /** True if a session is live at `now` and no cutoff has ended it. */
+  /** Returns true if a session is live at `now` and no cutoff has ended it. */
   shows(key: SessionKey, record: SessionRecord, now: number): record is LiveRecord {
     return isVisible(record, now) && this.cutOf(key, record) === undefined
   }
 
-  /** The cutoff that ends a session, if there is one. */
+  /** Returns the cutoff that ends a session, if there is one. */
   cutOf(key: SessionKey, record: LiveRecord): CutoffEntry | undefined {
     if (this.#cutoffs.size === 0) return undefined
     const { authentication } = record.identity ?? {}
@@ -181,46 +186,49 @@ export class Subjects {
     return session === undefined ? cut : cutByEntry(this.#cutoffs.get(session)?.entries ?? [], key, authentication)
   }
 
-  /** True if a login or logout with this provider's session is known here. @param subject its possible owner */
+  /**
+   * Returns true if this region knows a login or logout with this provider session.
+   * @param subject the subject that it may belong to
+   */
   async knows(session: ProviderSession, subject: SubjectHash | undefined): Promise<boolean> {
-    if (this.#cutoffs.has(session) || (await this.#holderOf(session)) !== undefined) return true
+    if (this.#cutoffs.has(session) || (await this.#subjectOf(session)) !== undefined) return true
     if (subject === undefined) return false
     const login = (await this.shownOf(subject)).find(({ providerSession }) => providerSession === session)
     if (login === undefined) return false
     const { authentication, limit } = login
-    this.#origins.set(session, { holder: subject, stamp: authentication.stamp, horizon: limit.deadline })
+    this.#providerLogins.set(session, { holder: subject, stamp: authentication.stamp, horizon: limit.deadline })
     return true
   }
 
-  /** The sessions that may belong to a name, and possibly some others, as far as this is known without waiting. */
+  /** Returns a superset of the sessions of a subject or provider session, as far as it is known synchronously. */
   keysNow(name: SubjectHash): readonly SessionKey[] {
     const { store } = this.#options
-    const holder = this.#origins.get(name)?.holder ?? holderIn(glance(store, cutoffKey(name)))
+    const holder = this.#providerLogins.get(name)?.holder ?? holderIn(glance(store, cutoffKey(name)))
     return store.index.keysOfSubject(holder ?? name)
   }
 
-  async #holderOf(name: SubjectHash): Promise<SubjectHash | undefined> {
-    return this.#origins.get(name)?.holder ?? holderIn(await this.#options.store.read(cutoffKey(name), 'scan'))
+  async #subjectOf(name: SubjectHash): Promise<SubjectHash | undefined> {
+    return this.#providerLogins.get(name)?.holder ?? holderIn(await this.#options.store.read(cutoffKey(name), 'scan'))
   }
 
-  /** The sessions that may belong to a name, and possibly some others. */
+  /** Returns a superset of the sessions of a subject or provider session. */
   async #keysOf(name: SubjectHash): Promise<readonly SessionKey[]> {
-    return this.#options.store.index.keysOfSubject((await this.#holderOf(name)) ?? name)
+    return this.#options.store.index.keysOfSubject((await this.#subjectOf(name)) ?? name)
   }
 
-  /** The live sessions of a subject or provider's session, oldest login first. */
+  /** Returns the live sessions of a subject or provider session, oldest login first. */
   async shownOf(name: SubjectHash): Promise<SubjectEntry[]> {
     const { store, clock } = this.#options
     const shown: SubjectEntry[] = []
     const keys = await this.#keysOf(name)
     for (const [count, key] of keys.entries()) {
-      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await nextTick(clock)
+      if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await nextTick(clock)
       store.readAhead(keys, count)
       const entry = await store.readCommitted(key, 'scan')
       if (entry.state !== 'held' || !isVisible(entry.record, clock.now())) continue
       const { lease, limit, identity } = entry.record
       const authentication = identity?.authentication
-      // Excludes the credentials, which are views of the record's memory and would keep all its data.
+      // The result omits the credentials, which share memory with the record and would keep all its data alive.
       const providerSession = providerSessionOf(entry.record)
       const isNamed = authentication?.subject === name || providerSession === name
       if (authentication && isNamed && this.cutOf(key, entry.record) === undefined)
@@ -229,7 +237,7 @@ export class Subjects {
     return shown.sort(byLogin)
   }
 
-  #look(subject: SubjectHash): void {
+  #schedule(subject: SubjectHash): void {
     this.#due.add(subject)
     if (!this.#task.isClosed && !this.#task.isBusy) void this.#work()
   }
@@ -239,16 +247,16 @@ export class Subjects {
     await nextTick(this.#options.clock)
     for (const subject of this.#due) {
       if (this.#task.isClosed) break
-      // Deleted first, so that later changes are handled again.
+      // Delete it first, so that a change during the work schedules it again.
       this.#due.delete(subject)
       try {
-        await this.#hold(subject)
-        await this.#cut(subject)
+        await this.#recordProviderSession(subject)
+        await this.#applyCutoff(subject)
         await this.#displace(subject)
       } catch (error) {
         this.#options.failed(error)
         this.#due.add(subject)
-        this.#task.after(RETRY_MS, () => this.#look(subject))
+        this.#task.after(RETRY_MS, () => this.#schedule(subject))
         break
       }
     }
@@ -256,8 +264,8 @@ export class Subjects {
   }
 
   /** Records the subject of a provider's session, so that a logout that names only this session finds it. */
-  async #hold(session: ProviderSession): Promise<void> {
-    const origin = this.#origins.get(session)
+  async #recordProviderSession(session: ProviderSession): Promise<void> {
+    const origin = this.#providerLogins.get(session)
     if (origin === undefined) return
     const made = await this.#options.store.transact(cutoffKey(session), (reading) => {
       const current = reading.state === 'held' ? reading.record : undefined
@@ -266,15 +274,15 @@ export class Subjects {
       return current && sameRecord(current, next) ? GONE : { next, item: undefined, event: undefined }
     })
     await made.done
-    if (this.#origins.get(session) === origin) this.#origins.delete(session)
+    if (this.#providerLogins.get(session) === origin) this.#providerLogins.delete(session)
   }
 
   /** Ends the sessions to which a cutoff applies, so that their data is removed. */
-  async #cut(subject: SubjectHash): Promise<void> {
+  async #applyCutoff(subject: SubjectHash): Promise<void> {
     const { store, clock } = this.#options
     if (!this.#cutoffs.has(subject)) return
     for (const [count, key] of (await this.#keysOf(subject)).entries()) {
-      if (count % SESSIONS_A_TURN === SESSIONS_A_TURN - 1) await nextTick(clock)
+      if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await nextTick(clock)
       const made = await store.transact(key, (reading) => {
         if (reading.state !== 'held' || reading.record.kind !== 'live') return GONE
         const entry = this.cutOf(key, reading.record)
