@@ -1,11 +1,11 @@
-/** The exit codes, as in the README. */
+/** The exit codes of the `sojourn` command, and the mapping from errors to them. Scripts rely on these values. */
 import { isSojournError } from '@sojourn/core/internal'
 
 export const EXIT = {
   ok: 0,
   /**
-   * The answer is no: no such session, regions that differ, regions that do not know of an end yet, or sessions that
-   * cannot be imported.
+   * The command worked, but its answer is negative: there is no such session, regions differ or have not received an
+   * end yet, or some sessions cannot be imported.
    */
   no: 1,
   /** Invalid settings or arguments. */
@@ -20,21 +20,21 @@ export const EXIT = {
   cut: 6,
   /** A region of `sojourn dev` could not start, or all have ended on their own. */
   child: 7,
-  /** A bug. */
+  /** An unexpected error, which indicates a bug. */
   bug: 70,
 } as const
 
-/** The code that shells report after a signal. `serve` uses it after the second one. */
+/** Returns the code that shells report for a signal. `serve` exits with it after a second signal. */
 export const exitOfSignal = (signal: 'SIGTERM' | 'SIGINT'): number => 128 + (signal === 'SIGTERM' ? 15 : 2)
 
 /** System calls that fail when a listener starts. */
 const LISTENING = ['listen', 'getaddrinfo']
 
-/** The exit code for an error. */
+/** Returns the exit code for an error. */
 export const exitOf = (error: unknown): number => {
   if (!isSojournError(error)) return EXIT.bug
   if (error.code === 'INVALID_OPTION' || error.code === 'INVALID_DATA') {
-    // The error names the setting of the address, although its value is valid.
+    // A failure to listen is reported as INVALID_OPTION, too, so its system call distinguishes it.
     const { syscall } = (error.cause ?? {}) as NodeJS.ErrnoException
     return LISTENING.includes(syscall ?? '') ? EXIT.listen : EXIT.usage
   }

@@ -1,4 +1,7 @@
-/** Parses the command line, runs the command, and sets the exit code. */
+/**
+ * The entry point of the `sojourn` command. It parses the command line, runs the command, prints any error, and sets
+ * the exit code.
+ */
 import { isSojournError, VERSION } from '@sojourn/core/internal'
 import { CommanderError } from 'commander'
 import { type CommandEntry, flagName, isGroup } from './commands/command.js'
@@ -22,12 +25,12 @@ Commands take tokens from SOJOURN_TOKEN or --token-file, never from a flag. NO_C
 \`sojourn <command> --help\` shows the rest.
 `
 
-/** Ids in the current and the former format that start with a dash, as one in 64 does. */
+/** Matches a session id that starts with a dash, as one in 64 does, in the current or the former format. */
 const DASHED_ID = /^-(?:[\w-]{21}\.[\w-]{22}|[\w-]{42})$/
 
 /**
- * Loads only the group of commands that contains the word, because server code takes longer to load than most
- * commands run.
+ * Loads the commands that are needed for the first word. The full table includes server code, which takes longer to
+ * load than most commands take to run.
  */
 const entriesFor = async (word: string | undefined): Promise<readonly CommandEntry[]> => {
   if (word === '--version' || word === '-V') return []
@@ -44,13 +47,13 @@ const withHelpLast = (argv: readonly string[], entries: readonly CommandEntry[])
   return [node!, script!, name, ...rest, ...(isKnown ? ['--help'] : [])]
 }
 
-/** Moves an id that looks like an option behind `--`. */
+/** Moves a session id that starts with a dash behind `--`, so that it is not parsed as a flag. */
 const withIdLast = (argv: readonly string[], entries: readonly CommandEntry[]): readonly string[] => {
   const command = entries.find(({ name }) => name === argv[2])
   if (command === undefined || isGroup(command) || command.arguments[0]?.name !== 'id') return argv
   const flags = Object.keys(command.flags).map(flagName)
-  const at = argv.findIndex((arg, index) => index > 2 && DASHED_ID.test(arg) && !flags.includes(arg))
-  return at < 0 || argv.includes('--') ? argv : [...argv.toSpliced(at, 1), '--', argv[at]!]
+  const idIndex = argv.findIndex((arg, index) => index > 2 && DASHED_ID.test(arg) && !flags.includes(arg))
+  return idIndex < 0 || argv.includes('--') ? argv : [...argv.toSpliced(idIndex, 1), '--', argv[idIndex]!]
 }
 
 const textOf = (error: unknown): string =>
@@ -70,7 +73,7 @@ export const main = async ([node = '', script = '', ...words]: readonly string[]
     process.exitCode = code
     isDone = true
   }
-  const written = endWithReader()
+  const flushOutput = endWithReader()
   const fail = (error: unknown): void => {
     out.aside(`${out.paintAside('red', 'sojourn:')} ${textOf(error)}`)
     done(exitOf(error))
@@ -99,7 +102,8 @@ export const main = async ([node = '', script = '', ...words]: readonly string[]
     if (error instanceof CommanderError) done(error.exitCode === 0 ? EXIT.ok : EXIT.usage)
     else fail(error)
   }
+  // A command without an exit code, such as `serve`, is still running and keeps the listeners.
   if (!isDone) return
-  await written()
+  await flushOutput()
   process.off('uncaughtException', unexpected)
 }

@@ -1,4 +1,6 @@
-/** Builds the parser and the help from the table of commands. */
+/**
+ * Builds the commander parser and its help from the declared commands. It is the only file that configures commander.
+ */
 import { Option, Command as Parser } from 'commander'
 import {
   argumentName,
@@ -11,7 +13,7 @@ import {
 } from './commands/command.js'
 import { refused } from './flags/flags.js'
 
-/** The environment of a command. */
+/** The environment variables and streams with which a command runs. */
 export type Surroundings = Pick<Invocation, 'env' | 'input' | 'out'>
 
 export interface ProgramOptions {
@@ -34,7 +36,9 @@ const optionOf = (name: string, { about, value, short, default: fallback, group,
   return option
 }
 
-/** Turns parsed arguments into the call of a command. @throws INVALID_OPTION */
+/**
+ * Validates the arguments and parses the flags, and returns them as the input of the command. @throws INVALID_OPTION
+ */
 const callOf = (
   { flags, arguments: declared }: CliCommand,
   args: Invocation['args'],
@@ -69,7 +73,7 @@ const addCommand = (parent: Parser, path: string, command: CliCommand, options: 
     'after',
     `\nExample:\n  ${line}\n      ${does}.${command.more === undefined ? '' : `\n${command.more}`}`,
   )
-  refuseIn(parser, path)
+  reportUsageErrors(parser, path)
   parser.action(async (...given: unknown[]) => {
     const args = given.slice(0, command.arguments.length) as (string | undefined)[]
     const code = await command.run(callOf(command, args, parser.opts(), options.surroundings))
@@ -77,8 +81,8 @@ const addCommand = (parent: Parser, path: string, command: CliCommand, options: 
   })
 }
 
-/** Throws usage errors with a line that names the command's help. */
-const refuseIn = (parser: Parser, path: string): void => {
+/** Makes the parser throw on usage errors instead of exiting, and adds a line that points to the command's help. */
+const reportUsageErrors = (parser: Parser, path: string): void => {
   parser.exitOverride()
   parser.configureOutput({
     outputError: (text, write) => {
@@ -92,17 +96,17 @@ const refuseIn = (parser: Parser, path: string): void => {
   })
 }
 
-const add = (parent: Parser, entries: readonly CommandEntry[], path: string, options: ProgramOptions): void => {
+const addEntries = (parent: Parser, entries: readonly CommandEntry[], path: string, options: ProgramOptions): void => {
   for (const entry of entries) {
-    const below = `${path} ${entry.name}`
+    const entryPath = `${path} ${entry.name}`
     if (isGroup(entry)) {
       const group = parent
         .command(entry.name)
         .description(`${entry.about}.`)
         .helpOption(...HELP)
-      refuseIn(group, below)
-      add(group, entry.commands, below, options)
-    } else addCommand(parent, below, entry, options)
+      reportUsageErrors(group, entryPath)
+      addEntries(group, entry.commands, entryPath, options)
+    } else addCommand(parent, entryPath, entry, options)
   }
 }
 
@@ -119,7 +123,7 @@ export const programOf = (options: ProgramOptions): Parser => {
       styleSubcommandText: (text) => options.surroundings.out.paint('cyan', text),
       styleOptionText: (text) => options.surroundings.out.paint('cyan', text),
     })
-  refuseIn(root, 'sojourn')
-  add(root, options.entries, 'sojourn', options)
+  reportUsageErrors(root, 'sojourn')
+  addEntries(root, options.entries, 'sojourn', options)
   return root
 }

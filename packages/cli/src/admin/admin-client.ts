@@ -1,4 +1,4 @@
-/** Creates the commands' clients for admin listeners from flags and the environment. */
+/** Creates the HTTP clients with which commands call a server's admin API, from flags and environment variables. */
 import { SojournError } from '@sojourn/core/internal'
 import { readText, type TlsOptions } from '@sojourn/net'
 import { AdminClient } from '@sojourn/server/parts'
@@ -7,6 +7,7 @@ export type { AdminClient }
 
 export const DEFAULT_ADMIN_URL = 'http://127.0.0.1:7402'
 
+/** The flags and variables that the client's error messages point to. */
 export const NAMES = {
   address: '--admin',
   authorities: '--ca-file',
@@ -23,7 +24,7 @@ export interface AdminFlags {
   readonly keyFile?: string | undefined
 }
 
-/** `host:port` means HTTP without TLS. @throws INVALID_OPTION */
+/** Parses an admin address. A bare `host:port` means HTTP without TLS. @throws INVALID_OPTION */
 const parseUrl = (text: string): URL => {
   const url = /^(?:[\w.-]+|\[[\da-f:]+\]):\d+$/i.test(text) ? `http://${text}` : text
   if (URL.canParse(url) && /^https?:$/.test(new URL(url).protocol)) return new URL(url)
@@ -36,7 +37,7 @@ const parseUrl = (text: string): URL => {
   )
 }
 
-/** The token and the certificates of the flags or the environment. @throws INVALID_OPTION */
+/** Reads the token and the certificates that the flags or the environment name. @throws INVALID_OPTION */
 export const credentialsOf = (
   flags: Omit<AdminFlags, 'admin'>,
   env: NodeJS.ProcessEnv,
@@ -51,11 +52,11 @@ export const credentialsOf = (
   return { token: token || undefined, tls: { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) } }
 }
 
-/** Clients for the regions in the flags, in the given order. @throws INVALID_OPTION */
+/** Returns a client for each `--admin` address, in the given order. @throws INVALID_OPTION */
 export const adminClients = (flags: AdminFlags, env: NodeJS.ProcessEnv): [AdminClient, ...AdminClient[]] => {
   const urls = flags.admin ?? env.SOJOURN_ADMIN_URL?.split(',') ?? [DEFAULT_ADMIN_URL]
   const { token, tls } = credentialsOf(flags, env)
-  // A user who lists several servers knows that they exist.
+  // A user who lists several servers knows that they exist, and needs no advice to start one.
   const names = urls.length > 1 ? { ...NAMES, noServer: undefined } : NAMES
   const [first, ...rest] = urls.map((url) => new AdminClient(parseUrl(url.trim()), token, tls, names))
   return [first!, ...rest]

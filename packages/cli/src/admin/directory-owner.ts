@@ -1,24 +1,27 @@
-/** Makes a command that root runs act as the app's user, who could not open the files and sockets of root. */
+/**
+ * Switches a command that runs as root to the user who owns an app's data directory. Otherwise it would leave
+ * root-owned files and sockets there, which the app could no longer open.
+ */
 import { accessSync, constants, existsSync, type Stats, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
 
-/** The app has made one of these. The directory itself may be a volume of root. */
-const MADE_BY_APP = ['processes', 'region', '']
+/** The paths whose owner is the app's user, best first. The directory itself may be a root-owned volume. */
+const OWNER_PROBES = ['processes', 'region', '']
 
-/** The number of directories for which this process has changed its user. */
-let holders = 0
+/** The number of directories for which this process currently acts as the owner. */
+let switchCount = 0
 
-const refused = (directory: string, why: string): SojournError =>
+const accessError = (directory: string, why: string): SojournError =>
   new SojournError('STORE_FAILED', `${directory} ${why}. Run the command as the app's user, where the app runs`)
 
-/** Undefined if there is no such directory. @throws STORE_FAILED if it cannot be entered */
+/** Returns the stats that name the owner; undefined if the directory is missing. @throws STORE_FAILED without access */
 const ownerOf = (directory: string): Stats | undefined => {
-  for (const name of MADE_BY_APP)
+  for (const name of OWNER_PROBES)
     try {
       return statSync(join(directory, name))
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'EACCES') throw refused(directory, 'is closed to this user')
+      if ((error as NodeJS.ErrnoException).code === 'EACCES') throw accessError(directory, 'is closed to this user')
     }
   return undefined
 }
@@ -33,7 +36,8 @@ const mayWrite = (directory: string): boolean => {
 }
 
 /**
- * Load all other code and open all other files first: the app's user may not be allowed to.
+ * Switches to the directory's owner if this process is root, and otherwise checks that it can write there. Load all
+ * other code and open all other files first, because the app's user may not be allowed to.
  * @returns a function that makes this process root again
  * @throws STORE_FAILED if the process cannot act as that user
  */
@@ -43,25 +47,26 @@ export const actAsOwner = async (directory: string): Promise<() => void> => {
   if (owner === undefined || process.getuid === undefined) return () => {}
   if (process.getuid() !== 0) {
     if (mayWrite(directory)) return () => {}
-    throw refused(directory, `belongs to the user ${owner.uid}`)
+    throw accessError(directory, `belongs to the user ${owner.uid}`)
   }
-  if (holders > 0 && owner.uid !== process.geteuid!())
-    throw refused(directory, 'has another owner than the first location')
+  if (switchCount > 0 && owner.uid !== process.geteuid!())
+    throw accessError(directory, 'has another owner than the first location')
   const gid = process.getgid!()
-  if (holders++ === 0 && owner.uid !== 0) {
+  if (switchCount++ === 0 && owner.uid !== 0) {
     process.setegid!(owner.gid)
     process.seteuid!(owner.uid)
   }
   const restore = () => {
-    if (--holders > 0 || owner.uid === 0) return
+    if (--switchCount > 0 || owner.uid === 0) return
     process.seteuid!(0)
     process.setegid!(gid)
   }
+  // Check that the new user can reach the directory.
   try {
     ownerOf(directory)
   } catch {
     restore()
-    throw refused(directory, `lies in a directory that its owner, the user ${owner.uid}, cannot enter`)
+    throw accessError(directory, `lies in a directory that its owner, the user ${owner.uid}, cannot enter`)
   }
   return restore
 }
@@ -71,15 +76,15 @@ export const actAsOwner = async (directory: string): Promise<() => void> => {
  * unless that user cannot reach it.
  */
 export const actAsCreator = async (directory: string): Promise<() => void> => {
-  let known = resolve(directory)
-  while (!existsSync(known) && dirname(known) !== known) known = dirname(known)
-  return existsSync(directory) ? actAsOwner(directory) : actAsOwner(known).catch(() => () => {})
+  let ancestor = resolve(directory)
+  while (!existsSync(ancestor) && dirname(ancestor) !== ancestor) ancestor = dirname(ancestor)
+  return existsSync(directory) ? actAsOwner(directory) : actAsOwner(ancestor).catch(() => () => {})
 }
 
-/** Throws an error again. If a file was closed to the app's user, it says why that matters to root. */
+/** Rethrows an error. If it is a permission error after a switch of user, the message explains the switch. */
 export const nameUser = (error: unknown): never => {
-  const user = holders > 0 && process.geteuid!()
-  // Sinks keep only the text of the system's error.
+  const user = switchCount > 0 && process.geteuid!()
+  // Match the message, because sinks keep only the text of the system's error.
   if (!user || !isSojournError(error) || !/\bEACCES\b/.test(error.message)) throw error
   const why = `The command acts as the user ${user}, who owns the location. Give files that this user may open`
   throw new SojournError(error.code, `${messageOf(error)}. ${why}`, { cause: error })

@@ -1,4 +1,7 @@
-/** Answers the admin calls of a command in its own process, which joins the region at the first call. */
+/**
+ * The admin client for `--location`. Instead of sending HTTP requests to a server, it attaches the command to the
+ * region on the first call, and runs the admin handlers in this process. Commands use both kinds of client alike.
+ */
 import { pathToFileURL } from 'node:url'
 import { systemClock } from '@sojourn/core/internal'
 import { bodyOf, readText } from '@sojourn/net'
@@ -17,15 +20,16 @@ export interface LocationCall extends Pick<Invocation, 'env' | 'out'> {
   readonly flags: Invocation<typeof LOCATION_FLAGS>['flags'] & AdminFlags & { readonly showData?: string | undefined }
 }
 
+/** The longest delay that a timer accepts. */
 const FOREVER_MS = 2 ** 31 - 1
 
-/** The store in the data directory of a server; any other location as it is. */
+/** Returns the path of the store if the location is a server's data directory, and otherwise the location itself. */
 const storeAt = (location: string): string => {
   const { store } = dataPathsIn(location)
   return !isDatabase(location) && holdsSessions(store) ? store : location
 }
 
-/** The options of a region that come from flags and variables. @throws INVALID_OPTION */
+/** Reads the region's secrets, keys and certificates from flags and variables. @throws INVALID_OPTION */
 export const secretsOf = ({ flags, env }: { readonly flags: AdminFlags; readonly env: NodeJS.ProcessEnv }) => {
   const { certFile, keyFile, caFile } = flags
   const settings = loadAttachSettings(configInput({ ...flags }, env))
@@ -37,12 +41,12 @@ export class LocationClient extends AdminClient {
   readonly #options: Parameters<typeof AttachedRegion.join>[0]
   #joining: Promise<AttachedRegion> | undefined
   #guest: AttachedRegion | undefined
-  readonly #undo: (() => void)[] = []
+  readonly #cleanups: (() => void)[] = []
 
-  /** @param all the clients of the command, including this one */
+  /** @param all the clients of the command, to which this one is added later */
   private constructor(location: string, call: LocationCall, all: readonly LocationClient[]) {
     const { token, tls } = credentialsOf(call.flags, call.env)
-    // The address only tells the clients of a command apart.
+    // This URL is never requested. It only distinguishes the clients of one command.
     super(pathToFileURL(`/${all.length}`), token, tls, NAMES)
     this.#location = location
     this.#options = {
@@ -53,7 +57,7 @@ export class LocationClient extends AdminClient {
     }
   }
 
-  /** A client for each location in the flags. @throws INVALID_OPTION */
+  /** Creates a client for each location in the flags. @throws INVALID_OPTION */
   static allOf(call: LocationCall): LocationClient[] {
     const { location = [], locationFile } = call.flags
     const inFile =
@@ -66,11 +70,12 @@ export class LocationClient extends AdminClient {
     return all
   }
 
-  /** Without the password of a database. */
+  /** The name in messages. A database address is not shown, because it may contain a password. */
   override get name(): string {
     return isDatabase(this.#location) ? 'the database' : this.#location
   }
 
+  /** Attaches to the region, once. */
   join(): Promise<AttachedRegion> {
     this.#joining ??= this.#join().catch(nameFlag)
     return this.#joining
@@ -78,11 +83,11 @@ export class LocationClient extends AdminClient {
 
   async #join(): Promise<AttachedRegion> {
     const { AttachedRegion } = await import('@sojourn/server')
-    // The timers and sockets of a region do not keep a process alive.
+    // The timers and sockets of a region do not keep a process alive, so hold a timer that does.
     const alive = systemClock.after(FOREVER_MS, () => {})
     alive.hold()
-    this.#undo.push(alive.cancel)
-    if (!isDatabase(this.#location)) this.#undo.push(await actAsOwner(String(this.#options.visit.location)))
+    this.#cleanups.push(alive.cancel)
+    if (!isDatabase(this.#location)) this.#cleanups.push(await actAsOwner(String(this.#options.visit.location)))
     this.#guest = await AttachedRegion.join(this.#options)
     return this.#guest
   }
@@ -91,12 +96,12 @@ export class LocationClient extends AdminClient {
     return bodyOf(await (await this.join()).answer(name, request).catch(nameFlag))
   }
 
-  /** Leaves the region, and hands its shards back. */
+  /** Detaches from the region, hands back any shards that this command ran, and restores the user. */
   override async close(): Promise<void> {
     try {
       await (await this.#joining?.catch(() => undefined))?.close()
     } finally {
-      for (const undo of this.#undo.splice(0)) undo()
+      for (const cleanup of this.#cleanups.splice(0)) cleanup()
     }
   }
 }

@@ -1,4 +1,7 @@
-/** Encrypts and decrypts files for `age` identities as streams. */
+/**
+ * Encrypts and decrypts backups as streams in the `age` format. A backup is encrypted to recipients (public keys), and
+ * only their identities (private keys) can decrypt it, so the machine that takes backups needs no secret.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { keyRefused } from '@sojourn/store/keys'
@@ -16,7 +19,7 @@ const MAX_HEADER_BYTES = 1024 * 1024
 /** A warning of early releases of Node.js 20, which users cannot avoid. */
 const X25519_WARNING = /\bX25519\b.* experimental/
 
-const hushX25519 = (): void => {
+const suppressX25519Warning = (): void => {
   const warn = process.emitWarning
   process.emitWarning = (warning: string | Error, ...rest: unknown[]): void => {
     if (!X25519_WARNING.test(String(warning))) Reflect.apply(warn, process, [warning, ...rest])
@@ -25,21 +28,21 @@ const hushX25519 = (): void => {
 
 let library: Promise<typeof import('age-encryption')> | undefined
 
-/** Loaded on demand, so that other commands start without it. */
+/** Loads the library on demand, so that other commands start faster. */
 const loadAge = (): Promise<typeof import('age-encryption')> => {
-  if (library === undefined) hushX25519()
+  if (library === undefined) suppressX25519Warning()
   library ??= import('age-encryption')
   return library
 }
 
-/** The lines of a key file without comments, with their numbers. */
+/** Reads the lines of a key file with their line numbers, without comments and empty lines. */
 const linesOf = (path: string, flag: string): { readonly line: string; readonly number: number }[] =>
   readText(path, flag)
     .split(/\r?\n/)
     .map((line, index) => ({ line: line.trim(), number: index + 1 }))
     .filter(({ line }) => line !== '' && !line.startsWith('#'))
 
-/** Repeats neither the value nor the library's error, because either may contain an identity. */
+/** Builds an error that quotes neither the value nor the library's error, because either may contain an identity. */
 const refused = (flag: string, where: string, allowed: string): SojournError =>
   new SojournError('INVALID_OPTION', `${flag}: ${where}. Give ${allowed}`, { option: flag.slice(2) })
 
@@ -49,15 +52,16 @@ const IDENTITY = 'a file of age identities (AGE-SECRET-KEY-1…), which `age-key
 interface GivenKey {
   readonly key: string
   readonly flag: string
-  /** The position for errors: `value 2`, or a line of a file. */
+  /** Where the key was given, for error messages: `value 2`, or a line of a file. */
   readonly where: string
 }
 
-/** `age1pq1…`, or `age1tagpq1…` for hardware keys. */
+/** Matches `age1pq1…`, and `age1tagpq1…` for hardware keys. */
 const isPostQuantum = ({ key }: GivenKey): boolean => /^age1(tag)?pq1/.test(key)
 
 /**
- * A file is as safe as its weakest recipient, so `age` does not mix these kinds; the library would.
+ * Rejects a mix of post-quantum and classic keys, because a file is only as safe as its weakest recipient. The `age`
+ * command does the same, but the library does not.
  * @throws INVALID_OPTION
  */
 const refuseMixed = (all: readonly GivenKey[]): void => {
@@ -71,9 +75,9 @@ const refuseMixed = (all: readonly GivenKey[]): void => {
     )
 }
 
-/** The recipients of an encrypted file. */
+/** The public keys to which a backup is encrypted. */
 export class AgeRecipients {
-  /** At least 1. */
+  /** The number of recipients, at least 1. */
   readonly count: number
   readonly #encrypter: Encrypter
 
@@ -83,8 +87,9 @@ export class AgeRecipients {
   }
 
   /**
+   * Validates and loads the recipients.
    * @param keys public keys, `age1…`
-   * @param files with one such key a line; `#` starts a comment line
+   * @param files files with one such key per line; `#` starts a comment line
    * @returns undefined if neither is given
    * @throws INVALID_OPTION
    */
@@ -102,7 +107,7 @@ export class AgeRecipients {
     refuseMixed(all)
     for (const { key, flag, where } of all)
       try {
-        // The library finds some invalid keys only when it uses them.
+        // The library detects some invalid keys only when it encrypts with them.
         const probe = new Encrypter()
         probe.addRecipient(key)
         await probe.encrypt(new Uint8Array())
@@ -113,13 +118,13 @@ export class AgeRecipients {
     return new AgeRecipients(encrypter, all.length)
   }
 
-  /** Encrypts a stream in chunks of 64 KiB, as fast as its reader takes them. */
+  /** Encrypts a stream in chunks of 64 KiB, with backpressure. */
   async *encrypt(stream: Bytes): AsyncGenerator<Uint8Array> {
     yield* await this.#encrypter.encrypt(ReadableStream.from(stream))
   }
 }
 
-/** The identities that can decrypt a file. */
+/** The private keys with which a backup can be decrypted. */
 export class AgeIdentities {
   readonly #decrypter: Decrypter
 
@@ -128,9 +133,10 @@ export class AgeIdentities {
   }
 
   /**
-   * @param files with one identity a line; `#` starts a comment line
+   * Validates and loads the identities.
+   * @param files files with one identity per line; `#` starts a comment line
    * @returns undefined if no file is given
-   * @throws INVALID_OPTION, without any identity
+   * @throws INVALID_OPTION, with a message that shows no identity
    */
   static async of(files: readonly string[] = []): Promise<AgeIdentities | undefined> {
     if (files.length === 0) return undefined
@@ -147,7 +153,7 @@ export class AgeIdentities {
           throw refused(flag, `line ${number} of ${file} is not an identity`, IDENTITY)
         }
     }
-    // Called last, if no identity matches a recipient of the file.
+    // The library tries this one last, when no real identity has matched. It gives that case a clear error.
     decrypter.addIdentity({
       unwrapFileKey: () => {
         throw keyRefused(
@@ -159,32 +165,32 @@ export class AgeIdentities {
   }
 
   /**
-   * Decrypts a stream, and returns each chunk after it was authenticated. @throws STORE_CORRUPT, ENCRYPTION_KEY,
-   * and errors of the stream
+   * Decrypts a stream, and yields each chunk once it is authenticated.
+   * @throws STORE_CORRUPT, ENCRYPTION_KEY, and the errors of the stream
    */
   async *decrypt(stream: Bytes): AsyncGenerator<Uint8Array> {
-    let fault: unknown
-    let isOpen = false
+    let sourceError: unknown
+    let isPastHeader = false
     const source = async function* (): AsyncGenerator<Uint8Array> {
       let bytes = 0
       try {
         for await (const chunk of stream) {
           bytes += chunk.length
-          if (!isOpen && bytes > MAX_HEADER_BYTES)
+          if (!isPastHeader && bytes > MAX_HEADER_BYTES)
             throw new SojournError('STORE_CORRUPT', 'the backup is damaged: its age header is too long')
           yield chunk
         }
       } catch (error) {
-        fault = error
+        sourceError = error
         throw error
       }
     }
     try {
       const plain = await this.#decrypter.decrypt(ReadableStream.from(source()))
-      isOpen = true
+      isPastHeader = true
       yield* plain
     } catch (error) {
-      if (error === fault || error instanceof SojournError) throw error
+      if (error === sourceError || error instanceof SojournError) throw error
       throw new SojournError('STORE_CORRUPT', 'the backup is damaged: its age encryption was altered or truncated', {
         cause: error,
       })
@@ -193,8 +199,7 @@ export class AgeIdentities {
 }
 
 /**
- * Returns the backup in a file, decrypted if necessary.
- * @param identities undefined if none are given
+ * Yields the backup in a file, and decrypts it if the file is in the `age` format.
  * @throws ENCRYPTION_KEY if identities are missing or wrong; INVALID_OPTION if the file needs none; STORE_CORRUPT
  */
 export const openAge = async function* (
@@ -212,10 +217,10 @@ export const openAge = async function* (
     yield head
     yield* { [Symbol.asyncIterator]: () => source }
   }
-  const begins = (bytes: Buffer): boolean => head.subarray(0, bytes.length).equals(bytes)
-  if (begins(ARMOR))
+  const startsWith = (bytes: Buffer): boolean => head.subarray(0, bytes.length).equals(bytes)
+  if (startsWith(ARMOR))
     throw new SojournError('STORE_FORMAT', 'the file is an armored age file. Decrypt it with `age --decrypt` first')
-  if (!begins(MAGIC)) {
+  if (!startsWith(MAGIC)) {
     if (identities !== undefined)
       throw refused('--age-identity', 'the backup is not encrypted with age', 'a backup that is, or leave the flag out')
     yield* whole()

@@ -1,4 +1,7 @@
-/** Writes a backup to a file, and verifies it. */
+/**
+ * The two ways in which `sojourn backup` writes a region's stream to a file: unchanged, or encrypted with `age`. Each
+ * can verify the file afterwards, so that a damaged backup is noticed when it is taken.
+ */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { PassThrough } from 'node:stream'
@@ -10,7 +13,7 @@ type Bytes = AsyncIterable<Uint8Array>
 type Checked = Awaited<ReturnType<typeof checkBackup>>
 
 export interface BackupCopy {
-  /** Returns the contents of the file. */
+  /** Turns the stream from the region into the content of the file. */
   written(from: Bytes): Bytes
   /** Verifies the file after it was written. @throws STORE_CORRUPT */
   check(file: Bytes): Promise<Checked>
@@ -22,11 +25,11 @@ export const plainCopy: BackupCopy = {
   check: (file) => checkBackup(file, 'closed'),
 }
 
-/** Passes chunks on and gives them to a second reader at the same pace. */
-const shared = async function* <T>(from: Bytes, read: (copy: Bytes) => Promise<T>, done: (result: T) => void) {
+/** Passes chunks through, and feeds them to a second reader, with backpressure. `done` gets that reader's result. */
+const tee = async function* <T>(from: Bytes, read: (copy: Bytes) => Promise<T>, done: (result: T) => void) {
   const copy = new PassThrough()
   const reading = read(copy)
-  // If the stream fails, so does this reader, and nobody awaits it.
+  // If the stream fails, the reader fails too, and nobody awaits it.
   reading.catch(() => {})
   try {
     for await (const chunk of from) {
@@ -41,16 +44,16 @@ const shared = async function* <T>(from: Bytes, read: (copy: Bytes) => Promise<T
 }
 
 /**
- * Encrypts the backup. This process cannot decrypt it, so it checks the backup while it writes, and compares the
- * file with what was written.
+ * Encrypts the backup. This process cannot decrypt the result, so it verifies the plain stream while it writes, and
+ * later compares the file's checksum with that of the written bytes.
  */
 export const encryptedCopy = (recipients: AgeRecipients): BackupCopy => {
-  const sum = createHash('sha256')
+  const writtenHash = createHash('sha256')
   let checked: Checked | undefined
   return {
     async *written(from) {
       const read = (copy: Bytes) => checkBackup(copy, 'closed')
-      const noted = (result: Checked): void => {
+      const onChecked = (result: Checked): void => {
         if (result.header.sealed)
           throw new SojournError(
             'UNAVAILABLE',
@@ -58,15 +61,15 @@ export const encryptedCopy = (recipients: AgeRecipients): BackupCopy => {
           )
         checked = result
       }
-      for await (const chunk of recipients.encrypt(shared(from, read, noted))) {
-        sum.update(chunk)
+      for await (const chunk of recipients.encrypt(tee(from, read, onChecked))) {
+        writtenHash.update(chunk)
         yield chunk
       }
     },
     async check(file) {
-      const again = createHash('sha256')
-      for await (const chunk of file) again.update(chunk)
-      if (checked !== undefined && again.digest().equals(sum.digest())) return checked
+      const fileHash = createHash('sha256')
+      for await (const chunk of file) fileHash.update(chunk)
+      if (checked !== undefined && fileHash.digest().equals(writtenHash.digest())) return checked
       throw new SojournError(
         'STORE_CORRUPT',
         'the file differs from the data that was written. Check the disk, and back up again',

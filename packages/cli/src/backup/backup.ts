@@ -1,4 +1,7 @@
-/** `sojourn backup` copies a region's records to a file. */
+/**
+ * `sojourn backup` copies the records of a running region to a file. It writes a temporary file, reads it back, and
+ * only then renames it, so a file with the final name is always complete.
+ */
 import { once } from 'node:events'
 import { createWriteStream, existsSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -13,7 +16,7 @@ import type { AgeRecipients } from './age.js'
 import { encryptedCopy, plainCopy } from './backup-copy.js'
 
 export interface BackupOptions {
-  /** The new file. */
+  /** The file to create. It must not exist. */
   readonly file: string
   /** Recipients of the encrypted file. Without them, the region's key ring encrypts it, if there is one. */
   readonly recipients?: AgeRecipients | undefined
@@ -25,22 +28,25 @@ export interface BackupOptions {
 
 const BROKEN_OFF = 'the backup broke off, because the connection was lost or the server could not read a shard'
 
-/** The number of records that the region has found corrupt, and not repaired; 0 if it does not answer. */
-const corruptIn = async (client: AdminClient): Promise<number> => {
+/** Returns the number of corrupt records that the region has not repaired, or 0 if it does not answer. */
+const countCorrupt = async (client: AdminClient): Promise<number> => {
   const totals = (await client.ask('status', {}).catch(() => undefined))?.replica.totals
   return totals ? totals.corrupt - totals.repaired.corrupt : 0
 }
 
-/** Explains why a backup broke off, which its stream cannot say. @throws STORE_CORRUPT, CONNECTION_LOST, or the error */
+/**
+ * Throws the reason why a backup stream broke off. The stream cannot carry an error, so this asks for the status.
+ * @throws STORE_CORRUPT, CONNECTION_LOST, or `cause`
+ */
 export const explainBreak = async (client: AdminClient, cause: unknown): Promise<never> => {
   const isReset = (cause as NodeJS.ErrnoException).code === 'ECONNRESET'
-  const corrupt = isReset || isSojournError(cause, 'STORE_CORRUPT') ? await corruptIn(client) : 0
+  const corrupt = isReset || isSojournError(cause, 'STORE_CORRUPT') ? await countCorrupt(client) : 0
   if (corrupt <= 0) throw isReset ? new SojournError('CONNECTION_LOST', BROKEN_OFF, { cause }) : cause
   const remedy = 'Try again when peers have repaired them, or save the others with `sojourn backup --skip-corrupt`'
   throw new SojournError('STORE_CORRUPT', `the backup would lack corrupt records: ${corrupt}. ${remedy}`, { cause })
 }
 
-/** Backs up a region. The file gets its name after it was written and read back. */
+/** Backs up a region, prints a summary, and returns the exit code. */
 export const backUp = async (
   client: AdminClient,
   { file, recipients, skipsCorrupt, isJson, isQuiet }: BackupOptions,
@@ -48,46 +54,56 @@ export const backUp = async (
 ): Promise<number> => {
   if (existsSync(file))
     throw new SojournError('INVALID_OPTION', `${file} exists already. Give another name`, { option: 'file' })
-  const draft = `${file}.part`
-  // The file contains sessions, so only its owner may read it. An existing draft may have other permissions.
-  rmSync(draft, { force: true })
+  const tempFile = `${file}.part`
+  // The file contains sessions, so only its owner may read it. A leftover file may have other permissions.
+  rmSync(tempFile, { force: true })
   const copy = recipients ? encryptedCopy(recipients) : plainCopy
   const progress = out.progress(isQuiet)
-  const to = createWriteStream(draft, { flags: 'wx', mode: 0o600, flush: true })
-  const unwritten = failed(`${draft} cannot be written`)
+  const output = createWriteStream(tempFile, { flags: 'wx', mode: 0o600, flush: true })
+  const writeFailed = failed(`${tempFile} cannot be written`)
   try {
-    // A client that joins a region may act as another user until it is closed.
-    await once(to, 'open').catch(unwritten)
-    const from = await client.open('backup', { seal: recipients && 'none', corrupt: skipsCorrupt ? 'skip' : undefined })
+    // Open the file first, because a client with `--location` may switch to another user until it is closed.
+    await once(output, 'open').catch(writeFailed)
+    const input = await client.open('backup', {
+      seal: recipients && 'none',
+      corrupt: skipsCorrupt ? 'skip' : undefined,
+    })
     const copied = (bytes: number) => progress.report(() => `${file}: ${megabytes(bytes)} copied`)
-    await pipeline(from, (stream) => copy.written(counted(stream, copied)), to)
+    await pipeline(input, (stream) => copy.written(counted(stream, copied)), output)
       .catch((error) => explainBreak(client, error))
-      .catch(unwritten)
-    const corrupt = skipsCorrupt ? await corruptIn(client) : 0
+      .catch(writeFailed)
+    const corrupt = skipsCorrupt ? await countCorrupt(client) : 0
     await client.close()
-    const readBack = (bytes: number) => progress.report(() => `${file}: ${percent(bytes, to.bytesWritten)} read back`)
+    const readBack = (bytes: number) =>
+      progress.report(() => `${file}: ${percent(bytes, output.bytesWritten)} read back`)
     const { header, rows } = await copy
-      .check(readCounted(draft, readBack))
-      .catch(failed(`${draft} cannot be read back`))
+      .check(readCounted(tempFile, readBack))
+      .catch(failed(`${tempFile} cannot be read back`))
     progress.end()
-    renameSync(draft, file)
+    renameSync(tempFile, file)
     syncDirectory(dirname(file))
     if (corrupt > 0) out.aside(`the backup lacks corrupt records: ${corrupt}`)
     if (isJson)
-      out.json({ file, ...header, rows, bytes: to.bytesWritten, ...(recipients && { recipients: recipients.count }) })
+      out.json({
+        file,
+        ...header,
+        rows,
+        bytes: output.bytesWritten,
+        ...(recipients && { recipients: recipients.count }),
+      })
     else {
-      const sealed = header.sealed ? `, sealed with key ${header.sealed.key}` : ''
-      const encrypted = recipients ? `, encrypted to age recipients: ${recipients.count}` : ''
+      const ringNote = header.sealed ? `, sealed with key ${header.sealed.key}` : ''
+      const ageNote = recipients ? `, encrypted to age recipients: ${recipients.count}` : ''
       out.text(
-        `${file}: ${rows} rows of ${JSON.stringify(header.region)}, ${to.bytesWritten} bytes${sealed}${encrypted}`,
+        `${file}: ${rows} rows of ${JSON.stringify(header.region)}, ${output.bytesWritten} bytes${ringNote}${ageNote}`,
       )
     }
     return EXIT.ok
   } catch (error) {
     progress.end()
-    to.destroy()
+    output.destroy()
     await client.close()
-    rmSync(draft, { force: true })
+    rmSync(tempFile, { force: true })
     throw error
   }
 }

@@ -1,4 +1,7 @@
-/** `sojourn restore --from kafka://…` creates a region from the records in a topic. */
+/**
+ * `sojourn restore --from kafka://…` rebuilds a region from a topic of session records, as `sojourn events snapshot`
+ * and sinks with `records` write it. It merges all records in memory, and then fills the new store.
+ */
 import {
   type CloudEvent,
   decodeRecord,
@@ -21,12 +24,12 @@ import { isDatabase } from '../flags/location-flags.js'
 import type { Output } from '../terminal/output.js'
 import { checkTarget, fillTarget, type RestoreOptions, type RestoreTarget } from './restore.js'
 
-/** The defaults of a new region, because a topic does not tell. */
+/** The default shard counts of a new region. A topic does not record the count. */
 const SHARDS = { directory: 1, database: 16 }
 
 /**
  * Merges the record of an event as regions do, so an end wins in any order.
- * @throws STORE_CORRUPT instead of skipping an invalid record, which may be an end
+ * @throws STORE_CORRUPT for an invalid record, which must not be skipped because it may be an end
  */
 const mergeEvent = (
   records: Map<SessionKey, Uint8Array>,
@@ -39,16 +42,17 @@ const mergeEvent = (
       'the topic has an event without a record. Give a topic that only `sojourn events snapshot` and sinks with `records: true` write',
     )
   const record = decodeRecord(Buffer.from(data.record, 'base64'), OWN_LIMITS, 'STORE_CORRUPT')
-  const held = records.get(key)
-  // A region would have purged a record that is due, and its key may belong to a new session by now.
-  if (held !== undefined) records.set(key, encodeRecord(joinRecords(decodeRecord(held, OWN_LIMITS), record)))
+  const existing = records.get(key)
+  // Skip a record that is due for purging: a region would have deleted it, and a new session may reuse its key.
+  if (existing !== undefined) records.set(key, encodeRecord(joinRecords(decodeRecord(existing, OWN_LIMITS), record)))
   else if (dueAt(record) > now) records.set(key, encodeRecord(record))
 }
 
+/** Groups the records by shard, and yields them as the rows of a backup. */
 const copiesOf = async function* (records: Iterable<EncodedRecord>, shards: number) {
   const byShard = Array.from({ length: shards }, (): EncodedRecord[] => [])
   for (const record of records) byShard[shardOf(record[0], shards)]!.push(record)
-  for (const some of byShard) yield* copyOfRecords(some)
+  for (const shardRecords of byShard) yield* copyOfRecords(shardRecords)
 }
 
 export const restoreTopic = async (
@@ -64,19 +68,19 @@ export const restoreTopic = async (
   const progress = out.progress(isQuiet)
   let events = 0
   try {
-    for await (const some of readKafka(url)) {
-      for (const event of some) mergeEvent(records, event, takenAt)
-      events += some.length
+    for await (const batch of readKafka(url)) {
+      for (const event of batch) mergeEvent(records, event, takenAt)
+      events += batch.length
       progress.report(() => `${events} events read`)
     }
   } finally {
     progress.end()
   }
   if (events === 0) refuseOption('from', 'the topic is empty')
-  const place = await fillTarget(target, { isForeign: true, shards, takenAt }, copiesOf(records, shards))
+  const destination = await fillTarget(target, { isForeign: true, shards, takenAt }, copiesOf(records, shards))
   const ended = [...records.values()].filter(isEndedRecord).length
   const sessions = records.size - ended
   if (isJson) out.json({ region, shards, events, sessions, ended })
-  else out.text(`${place}: ${sessions} sessions and ${ended} ends from ${events} events, shards: ${shards}`)
+  else out.text(`${destination}: ${sessions} sessions and ${ended} ends from ${events} events, shards: ${shards}`)
   return EXIT.ok
 }

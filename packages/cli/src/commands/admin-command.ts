@@ -1,4 +1,7 @@
-/** Declares the commands that ask servers, or join a region with `--location`. */
+/**
+ * Declares admin commands, which talk to a running region. Such a command either calls servers over HTTP (`--admin`),
+ * or attaches to the region itself (`--location`). This file adds those flags and creates the clients.
+ */
 import { type AdminClient, adminClients } from '../admin/admin-client.js'
 import { nameUser } from '../admin/directory-owner.js'
 import type { LocationCall, LocationClient } from '../admin/location-client.js'
@@ -10,32 +13,32 @@ import { type CliCommand, command, type Flags, type Invocation } from './command
 const FLAGS = { ...ADMIN_FLAGS, ...LOCATION_FLAGS }
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
-/** Runs a command with the regions in its flags, and leaves them afterwards, also after a signal. */
+/** Runs a command with a client for each `--location`, and detaches afterwards, even after a signal. */
 export const atLocations = async <T>(
   call: LocationCall,
   run: (clients: LocationClient[]) => Promise<T>,
 ): Promise<T> => {
   const { LocationClient } = await import('../admin/location-client.js')
   const clients = LocationClient.allOf(call)
-  const leave = () => Promise.all(clients.map((client) => client.close()))
+  const detach = () => Promise.all(clients.map((client) => client.close()))
   let interrupted: Promise<never> | undefined
   const interrupt = (signal: (typeof SIGNALS)[number]) => {
     const exit = () => process.exit(exitOfSignal(signal))
-    interrupted = interrupted ? exit() : leave().then(exit, exit)
+    interrupted = interrupted ? exit() : detach().then(exit, exit)
   }
   for (const signal of SIGNALS) process.on(signal, interrupt)
   try {
     return await run(clients).catch(nameUser)
   } finally {
-    // The calls that leaving has broken off are no errors.
-    await (interrupted ?? leave())
+    // After a signal this never resolves, so calls that were aborted by detaching are not reported as errors.
+    await (interrupted ?? detach())
     for (const signal of SIGNALS) process.off(signal, interrupt)
   }
 }
 
 type Clients = readonly [AdminClient, ...AdminClient[]]
 
-/** Like `command`, with the flags that name regions. It runs with a client for each, locations first. */
+/** Like `command`, but adds the flags that select regions. `run` gets a client for each, locations first. */
 export const adminCommand = <const F extends Flags>(
   declared: Omit<Parameters<typeof command>[0], 'flags' | 'run'> & {
     readonly flags: F

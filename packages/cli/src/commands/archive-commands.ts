@@ -1,4 +1,7 @@
-/** `sojourn archive find` and `forget`, which connect to the archive and need no running server. */
+/**
+ * `sojourn archive find` and `forget`, which search and erase the archive of ended sessions. They connect to the
+ * archive directly, and need no running server.
+ */
 
 import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { type Archive, type ArchiveEntry, openArchive } from '@sojourn/events'
@@ -19,7 +22,7 @@ const FLAGS = {
   ...JSON_FLAG,
 }
 
-const moment = (about: string): Flag<Date | undefined> => ({
+const timeFlag = (about: string): Flag<Date | undefined> => ({
   about: `${about}: a date, a time in RFC 3339, or an age such as 7d`,
   value: '<time>',
   read(given, name) {
@@ -48,8 +51,8 @@ const find = command({
   flags: {
     ...FLAGS,
     handle: handle({ about: 'Only this session' }),
-    since: moment('Only sessions that ended at or after this'),
-    until: moment('Only sessions that ended before this'),
+    since: timeFlag('Only sessions that ended at or after this'),
+    until: timeFlag('Only sessions that ended before this'),
     limit: count({ about: 'The most entries to list', default: '100' }, 50_000),
   },
   example: {
@@ -59,9 +62,9 @@ const find = command({
   async run(call) {
     const { flags, input, out } = call
     const { handle, since, until, limit } = flags
-    const whose = flags.subject !== undefined && { subject: await readSubject(flags.subject, input) }
+    const bySubject = flags.subject !== undefined && { subject: await readSubject(flags.subject, input) }
     const found = await withArchive(call, (archive) =>
-      archive.find({ ...whose, handle, since, until, limit: limit + 1 }),
+      archive.find({ ...bySubject, handle, since, until, limit: limit + 1 }),
     )
     const entries = found.slice(0, limit)
     const more = found.length > limit

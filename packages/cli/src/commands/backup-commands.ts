@@ -1,4 +1,4 @@
-/** Commands for backups. */
+/** Declares `sojourn backup` and `sojourn restore`. The folder backup/ implements them. */
 import { refuseOption } from '@sojourn/core/internal'
 import { loadPart } from '@sojourn/server/parts'
 import { AgeIdentities, AgeRecipients } from '../backup/age.js'
@@ -88,17 +88,19 @@ export const restoring = command({
       const settings = loadPart(configInput(flags, env), region)
       return { ...settings, location: location ?? settings.location, servesAtOnce }
     }
-    const advise = (code: number): number => {
+    const printNextStep = (code: number): number => {
       if (location !== undefined && !json) out.text(nextStep(location, servesAtOnce))
       return code
     }
     const options = { isJson: json, isQuiet: quiet }
     if (/^\w+:\/\//.test(source)) {
       const { restoreTopic } = await import('../backup/topic-restore.js')
-      return advise(await restoreTopic(source, targetOf(), options, out))
+      return printNextStep(await restoreTopic(source, targetOf(), options, out))
     }
     const identities = await AgeIdentities.of(flags.ageIdentity)
-    const known = fromRegion === undefined ? await regionOf(source, identities) : undefined
-    return advise(await restore(source, { ...targetOf(known), fromRegion }, { ...options, identities }, out))
+    const backupRegion = fromRegion === undefined ? await regionOf(source, identities) : undefined
+    return printNextStep(
+      await restore(source, { ...targetOf(backupRegion), fromRegion }, { ...options, identities }, out),
+    )
   },
 })

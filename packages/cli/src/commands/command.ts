@@ -1,7 +1,10 @@
-/** Declares commands once; parsing, help and completion follow from the declarations. */
+/**
+ * The types with which CLI commands are declared. A command is declared once, with its arguments, flags and an example.
+ * The parser, the help and the shell completion are all derived from these declarations.
+ */
 import type { Output } from '../terminal/output.js'
 
-/** Suggestions of the shell for a value. */
+/** The values that shell completion suggests for a flag or argument. */
 export interface Offer {
   readonly choices?: readonly string[]
   readonly files?: 'file' | 'directory'
@@ -12,7 +15,7 @@ export interface Flag<T = unknown> extends Offer {
   readonly about: string
   /** The placeholder in the help, such as `<duration>`. Without one, the flag is a switch. */
   readonly value?: string
-  /** One letter. */
+  /** The one-letter form, without its dash. */
   readonly short?: string
   /** The value if the flag is missing. */
   readonly default?: string
@@ -20,7 +23,7 @@ export interface Flag<T = unknown> extends Offer {
   readonly repeats?: true
   /** The heading of the help under which the flag is listed. */
   readonly group?: string
-  /** @param name the flag as typed, such as `--interval`. @throws INVALID_OPTION */
+  /** Parses the value. @param name the flag as typed, such as `--interval` @throws INVALID_OPTION */
   read(text: string | true | readonly string[] | undefined, name: string): T
 }
 
@@ -35,7 +38,7 @@ export interface Argument extends Offer {
   readonly about: string
 }
 
-/** The arguments of a running command. */
+/** The parsed arguments and flags of a running command, with its environment and streams. */
 export interface Invocation<F extends Flags = Flags> {
   /** One for each declared argument, undefined if missing. */
   readonly args: readonly (string | undefined)[]
@@ -45,26 +48,26 @@ export interface Invocation<F extends Flags = Flags> {
   readonly out: Output
 }
 
-/** Names and help texts. */
-interface Words {
+/** The name and summary that commands and groups share. */
+interface Described {
   readonly name: string
   /** The first line of the help, without a full stop. */
   readonly about: string
 }
 
-export interface CliCommand extends Words {
+export interface CliCommand extends Described {
   readonly arguments: readonly Argument[]
   readonly flags: Flags
   /** A command line that can be pasted, and its effect. */
   readonly example: { readonly line: string; readonly does: string }
   /** The last lines of the help. */
   readonly more?: string
-  /** @returns a code of `exit-codes.ts`, or undefined if the command ends the process itself */
+  /** Runs the command. @returns a code of `exit-codes.ts`, or undefined if the command ends the process itself */
   run(call: Invocation): Promise<number | undefined>
 }
 
 /** Commands with a common first word, such as `sojourn region add`. */
-export interface Group extends Words {
+export interface Group extends Described {
   readonly commands: readonly CliCommand[]
 }
 
@@ -72,7 +75,7 @@ export type CommandEntry = CliCommand | Group
 
 export const isGroup = (entry: CommandEntry): entry is Group => 'commands' in entry
 
-/** Declares a command, with the types of its flags. */
+/** Declares a command. The types of `call.flags` are inferred from the declared flags. */
 export const command = <const F extends Flags>(
   declared: Omit<CliCommand, 'flags' | 'arguments' | 'run'> & {
     readonly arguments?: readonly Argument[]
@@ -81,13 +84,13 @@ export const command = <const F extends Flags>(
   },
 ): CliCommand => ({ arguments: [], ...declared, run: (call) => declared.run(call as Invocation<F>) })
 
-/** The argument in a usage line: `<id>`, or `[id]` if it is optional. */
+/** Formats an argument for a usage line: `<id>`, or `[id]` if it is optional. */
 export const argumentName = ({ name, isOptional }: Argument): string => (isOptional ? `[${name}]` : `<${name}>`)
 
-/** `tokenFile` → `--token-file` */
+/** Converts a flag's name in code to its form on the command line: `tokenFile` → `--token-file`. */
 export const flagName = (name: string): string => `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
 
-/** Every command with its words, such as `['region', 'add']`. */
+/** Flattens groups, and returns every command with the words that invoke it, such as `['region', 'add']`. */
 export const commandPaths = (
   entries: readonly CommandEntry[],
 ): { readonly path: readonly string[]; readonly command: CliCommand }[] =>

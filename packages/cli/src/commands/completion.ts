@@ -1,6 +1,6 @@
 /**
- * `sojourn completion` writes scripts for bash, zsh and fish from the table of commands. They run nothing
- * themselves.
+ * `sojourn completion` generates completion scripts for bash, zsh and fish from the table of commands. The scripts are
+ * static, so pressing Tab never has to start Node.js.
  */
 import {
   type Argument,
@@ -21,38 +21,42 @@ const HELP: readonly [names: readonly string[], flag: Pick<Flag, 'about'>] = [
   { about: 'Show the help' },
 ]
 
-type Named = readonly [names: readonly string[], flag: Pick<Flag, 'about' | 'value' | 'choices' | 'files' | 'repeats'>]
+/** A flag with its spellings, such as `-c` and `--config`. */
+type NamedFlag = readonly [
+  names: readonly string[],
+  flag: Pick<Flag, 'about' | 'value' | 'choices' | 'files' | 'repeats'>,
+]
 
-const flagsOf = ({ flags }: CliCommand): readonly Named[] => [
+const flagsOf = ({ flags }: CliCommand): readonly NamedFlag[] => [
   ...Object.entries(flags).map(
-    ([name, flag]): Named => [[...(flag.short === undefined ? [] : [`-${flag.short}`]), flagName(name)], flag],
+    ([name, flag]): NamedFlag => [[...(flag.short === undefined ? [] : [`-${flag.short}`]), flagName(name)], flag],
   ),
   HELP,
 ]
 
 const groupsOf = (entries: readonly CommandEntry[]) => entries.filter(isGroup)
 
-/** The first clause of a help text. */
+/** Returns the first clause of a help text. */
 const brief = (about: string): string => about.split(/[.;:](?: |$)/)[0]!
 
-/** Single quotes for bash and zsh. */
+/** Quotes a text for bash and zsh. */
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
 
 const INDENT = '        '
 
-/** A statement of a bash script that offers words, files, or nothing. */
+/** Returns the bash statement that suggests words, files or nothing. */
 const bashOffer = ({ choices, files }: Offer): string => {
   if (choices !== undefined) return `words=${quote(choices.join(' '))}`
   if (files !== undefined) return `_sojourn_files ${files === 'directory' ? '-d' : '-f'}; return`
   return 'return'
 }
 
-/** Arguments of which only some can be offered: those come wherever no flag does. */
-const offeredOf = ({ arguments: args }: CliCommand): Argument | undefined =>
+/** Returns the first argument that has suggestions. They are offered wherever no flag or flag value is expected. */
+const completableArgument = ({ arguments: args }: CliCommand): Argument | undefined =>
   args.find(({ choices, files }) => choices !== undefined || files !== undefined)
 
-/** Flags by what is offered after them, so that the script has a line for each offer, not for each flag. */
-const bashValues = (flags: readonly Named[]): string[] => {
+/** Returns the `case` branches for flag values. Flags with the same suggestions share one, to keep the script short. */
+const bashValues = (flags: readonly NamedFlag[]): string[] => {
   const byOffer = new Map<string, string[]>()
   for (const [names, flag] of flags) {
     if (flag.value === undefined) continue
@@ -67,7 +71,7 @@ const bashValues = (flags: readonly Named[]): string[] => {
 
 const bashCase = (path: readonly string[], command: CliCommand): string => {
   const flags = flagsOf(command)
-  const offered = offeredOf(command)
+  const offered = completableArgument(command)
   const rest = `if [[ $current == -* ]]; then words=$flags; else ${offered === undefined ? 'return' : bashOffer(offered)}; fi`
   return `${INDENT}${quote(path.join(' '))})
 ${INDENT}  flags=${quote(flags.map(([names]) => names.at(-1)!).join(' '))}
@@ -81,7 +85,7 @@ const bash = (entries: readonly CommandEntry[]): string => {
   const lists = groups.map(
     ({ name, commands }) => `${INDENT}${quote(name)}) words=${quote(commands.map((each) => each.name).join(' '))} ;;`,
   )
-  // Nothing here is newer than bash 3.2, which macOS has.
+  // The script must work in bash 3.2, which macOS ships.
   return `# bash completion for sojourn. Load it with: source <(sojourn completion bash)
 _sojourn_files() {
   compopt -o filenames 2>/dev/null
@@ -116,7 +120,7 @@ complete -F _sojourn sojourn
 `
 }
 
-/** Characters with a special meaning for `_arguments` and `_describe`. */
+/** Escapes the characters that are special to `_arguments` and `_describe`. */
 const zshText = (text: string): string => text.replace(/[[\]\\:]/g, '\\$&').replaceAll('\n', ' ')
 
 const zshOffer = ({ choices, files }: Offer): string => {
@@ -124,14 +128,16 @@ const zshOffer = ({ choices, files }: Offer): string => {
   return files === undefined ? ' ' : files === 'directory' ? '_files -/' : '_files'
 }
 
-const zshFlag = ([names, flag]: Named): string => {
+const zshFlag = ([names, flag]: NamedFlag): string => {
   const isOptional = flag.value?.startsWith('[') === true
   const message = zshText((flag.value ?? '').replace(/[<>[\]]/g, ''))
-  const takes = flag.value === undefined ? '' : `${isOptional ? '::' : ':'}${message}:${zshOffer(flag)}`
-  const once = flag.repeats ? '*' : names.length === 1 ? '' : `(${names.join(' ')})`
-  // With the sign, a value may stand after it, or in the next word.
+  const valueSpec = flag.value === undefined ? '' : `${isOptional ? '::' : ':'}${message}:${zshOffer(flag)}`
+  const repetition = flag.repeats ? '*' : names.length === 1 ? '' : `(${names.join(' ')})`
+  // A trailing `=` lets the value follow either after an equals sign or as the next word.
   const sign = (name: string) => (flag.value !== undefined && name.startsWith('--') ? '=' : '')
-  return names.map((name) => quote(`${once}${name}${sign(name)}[${zshText(brief(flag.about))}]${takes}`)).join(' ')
+  return names
+    .map((name) => quote(`${repetition}${name}${sign(name)}[${zshText(brief(flag.about))}]${valueSpec}`))
+    .join(' ')
 }
 
 const zshFunction = (path: readonly string[]): string => ['_sojourn', ...path].join('_')
@@ -144,7 +150,7 @@ const zshCommand = (path: readonly string[], command: CliCommand): string => {
 }`
 }
 
-/** Completes the next word out of a list, and goes on with the function of what was chosen. */
+/** Returns a function that completes the name of a subcommand, and then delegates to that subcommand's function. */
 const zshList = (path: readonly string[], entries: readonly CommandEntry[]): string => {
   const described = entries.map(({ name, about }) => quote(`${zshText(name)}:${zshText(about)}`))
   const cases = entries.map(({ name }) => `        ${name}) ${zshFunction([...path, name])} ;;`)
@@ -180,16 +186,17 @@ if [[ $funcstack[1] == _sojourn ]]; then _sojourn "$@"; else compdef _sojourn so
 
 const fishQuote = (text: string): string => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
 
-const fishTakes = ({ choices, files }: Offer): string => {
+const fishValue = ({ choices, files }: Offer): string => {
   if (choices !== undefined) return `-x -a ${fishQuote(choices.join(' '))}`
   return files === undefined ? '-x' : files === 'directory' ? "-x -a '(__fish_complete_directories)'" : '-r -F'
 }
 
-const fishFlag = (where: string, [names, flag]: Named): string => {
-  const spelt = names.map((name) => (name.startsWith('--') ? `-l ${name.slice(2)}` : `-s ${name.slice(1)}`))
+const fishFlag = (condition: string, [names, flag]: NamedFlag): string => {
+  const options = names.map((name) => (name.startsWith('--') ? `-l ${name.slice(2)}` : `-s ${name.slice(1)}`))
   const isOptional = flag.value?.startsWith('[') === true
-  const takes = flag.value === undefined ? '' : ` ${isOptional ? fishTakes(flag).replace('-x', '-f') : fishTakes(flag)}`
-  return `complete -c sojourn -n ${where} ${spelt.join(' ')}${takes} -d ${fishQuote(brief(flag.about))}`
+  const valueSpec =
+    flag.value === undefined ? '' : ` ${isOptional ? fishValue(flag).replace('-x', '-f') : fishValue(flag)}`
+  return `complete -c sojourn -n ${condition} ${options.join(' ')}${valueSpec} -d ${fishQuote(brief(flag.about))}`
 }
 
 const fishList = (path: readonly string[], entries: readonly CommandEntry[]): string[] =>
@@ -199,13 +206,13 @@ const fishList = (path: readonly string[], entries: readonly CommandEntry[]): st
   )
 
 const fishCommand = (path: readonly string[], command: CliCommand): string[] => {
-  const where = fishQuote(`__sojourn_below ${path.join(' ')}`)
-  const offered = offeredOf(command)
+  const condition = fishQuote(`__sojourn_below ${path.join(' ')}`)
+  const offered = completableArgument(command)
   const args =
     offered === undefined
       ? []
-      : [`complete -c sojourn -n ${where} ${offered.choices ? `-a ${fishQuote(offered.choices.join(' '))}` : '-F'}`]
-  return [...flagsOf(command).map((each) => fishFlag(where, each)), ...args]
+      : [`complete -c sojourn -n ${condition} ${offered.choices ? `-a ${fishQuote(offered.choices.join(' '))}` : '-F'}`]
+  return [...flagsOf(command).map((each) => fishFlag(condition, each)), ...args]
 }
 
 const fish = (

@@ -1,4 +1,7 @@
-/** Commands that show the console's figures and explanations in a terminal. */
+/**
+ * Declares `sojourn console`, which serves the web console for an embedded region, and `activity`, `history` and
+ * `inspect`, which show the console's data in a terminal.
+ */
 
 import { pointerFault, refuseOption, systemPause } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
@@ -10,7 +13,7 @@ import { activityText, historyText } from '../status/activity.js'
 import { adminCommand, atLocations } from './admin-command.js'
 import { command } from './command.js'
 
-/** An app samples its calls only since it was asked. Milliseconds. */
+/** How long to wait for the first samples. An app only starts sampling its calls when it is first asked. */
 const MEASURE_MS = 3_500
 
 export const activity = adminCommand({
@@ -67,8 +70,8 @@ export const webConsole = command({
           'location',
           'give the directory or database of the app. A server has its console at /console/ on its admin port',
         )
-      const wrong = flags.showData?.split(',').find((pointer) => pointerFault(pointer.trim()))
-      if (wrong !== undefined) throw refused('--show-data', wrong, 'JSON pointers, such as /cart,/locale')
+      const invalid = flags.showData?.split(',').find((pointer) => pointerFault(pointer.trim()))
+      if (invalid !== undefined) throw refused('--show-data', invalid, 'JSON pointers, such as /cart,/locale')
       const { serveConsole } = await import('@sojourn/server')
       const join = async () => (await Promise.all(clients.map((client) => client.join())))[0]!
       const { link } = await serveConsole(join, flags.port ?? 0, (error) => out.aside(`sojourn: ${error}`))

@@ -1,4 +1,4 @@
-/** Commands for durable events. */
+/** Declares `sojourn events tail` and `replay`, which read a region's log of session events. */
 
 import { text } from '../flags/flags.js'
 import { adminCommand } from './admin-command.js'

@@ -1,4 +1,4 @@
-/** Commands that import the sessions of other stores. */
+/** Declares `sojourn import` for Redis, PostgreSQL, MongoDB and JSON lines. The folder import/ implements it. */
 import { keysOf, pointerFault, SojournError, systemClock } from '@sojourn/core/internal'
 import { duration, JSON_FLAG, QUIET_FLAG, refused, text, toggle } from '../flags/flags.js'
 import { importSessions } from '../import/import-sessions.js'
@@ -47,7 +47,10 @@ const ADDRESS = {
   about: 'The address of the database, or - to read it from standard input, because other users can read arguments',
 }
 
-/** Drivers take other texts as the name of a host. @throws INVALID_OPTION, without the address: it may have a password */
+/**
+ * Reads the address and checks its scheme, because drivers would take any other text as a host name.
+ * @throws INVALID_OPTION, without the address, which may contain a password
+ */
 const addressOf = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, protocol: RegExp): Promise<string> => {
   const words = { what: 'address', option: 'address', maxChars: MAX_ADDRESS_CHARS }
   const address = await givenOrRead(args[0]!, input, words)
@@ -57,16 +60,20 @@ const addressOf = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, pr
   })
 }
 
-const run = async ({ flags, env, out }: Invocation<typeof FLAGS>, opened: Promise<ImportSource>): Promise<number> => {
-  const source = await opened
+/** Imports from a source into the target that the flags name, and closes both. */
+const runImport = async (
+  { flags, env, out }: Invocation<typeof FLAGS>,
+  opening: Promise<ImportSource>,
+): Promise<number> => {
+  const source = await opening
   try {
     const target = flags.dryRun ? undefined : await openTarget({ flags, env })
     try {
       const { subject, idleTimeout, json, quiet } = flags
-      const known = target
+      const targetInfo = target
         ? { isLifetimeGuessed: target.isLifetimeGuessed }
         : { limits: await limitsAt(flags.location) }
-      const options = { subject, idleTimeout, ...known, isJson: json, isQuiet: quiet, clock: systemClock }
+      const options = { subject, idleTimeout, ...targetInfo, isJson: json, isQuiet: quiet, clock: systemClock }
       return await importSessions(source, target?.sessions, options, out)
     } finally {
       await target?.close()
@@ -86,7 +93,8 @@ const redis = command({
     does: 'The server has all sessions of Redis, which keeps its own',
   },
   more: MORE,
-  run: async (call) => run(call, openRedis(await addressOf(call, /^rediss?:\/\//), call.flags.prefix, systemClock)),
+  run: async (call) =>
+    runImport(call, openRedis(await addressOf(call, /^rediss?:\/\//), call.flags.prefix, systemClock)),
 })
 
 const postgres = command({
@@ -99,7 +107,7 @@ const postgres = command({
     does: 'The command says how many sessions it can import, and what is wrong with the others',
   },
   more: MORE,
-  run: async (call) => run(call, openPostgres(await addressOf(call, /^postgres(ql)?:\/\//), call.flags.table)),
+  run: async (call) => runImport(call, openPostgres(await addressOf(call, /^postgres(ql)?:\/\//), call.flags.table)),
 })
 
 const mongodb = command({
@@ -112,7 +120,8 @@ const mongodb = command({
     does: 'The app that opens this directory has all sessions of the database',
   },
   more: MORE,
-  run: async (call) => run(call, openMongo(await addressOf(call, /^mongodb(\+srv)?:\/\//), call.flags.collection)),
+  run: async (call) =>
+    runImport(call, openMongo(await addressOf(call, /^mongodb(\+srv)?:\/\//), call.flags.collection)),
 })
 
 const jsonl = command({
@@ -127,7 +136,7 @@ const jsonl = command({
   more: `
 A line: {"id":"…","data":{"user":"ada"},"expiresAt":1798070400000}. The time is in seconds, milliseconds, or a text such as 2026-12-24T00:00:00Z.
 ${MORE.trimStart()}`,
-  run: (call) => run(call, openJsonLines(call.args[0]!, call.input)),
+  run: (call) => runImport(call, openJsonLines(call.args[0]!, call.input)),
 })
 
 export const importing = {

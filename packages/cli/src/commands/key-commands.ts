@@ -1,4 +1,4 @@
-/** Commands for encryption keys. */
+/** Declares `sojourn keygen` and `sojourn rekey`, which create and rotate the keys for encryption at rest. */
 import { systemClock, systemRandom } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
 import { ADMIN_FLAGS, clientsOf, REAL_TIME } from '../flags/admin-flags.js'

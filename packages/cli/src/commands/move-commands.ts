@@ -1,4 +1,7 @@
-/** Commands for the old location of a move. */
+/**
+ * Declares `sojourn move release` and `undo`. After a region has moved to another location, its old data is kept for a
+ * while. These commands erase it early, or return the region to it.
+ */
 import { refuseOption } from '@sojourn/core/internal'
 import { dataPathsIn, loadPart } from '@sojourn/server/parts'
 import { actAsOwner } from '../admin/directory-owner.js'
@@ -8,7 +11,7 @@ import { isDatabase } from '../flags/location-flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { command, type Group, type Invocation } from './command.js'
 
-const PLACE_FLAGS = {
+const CURRENT_LOCATION_FLAGS = {
   ...CONFIG_FLAG,
   data: SETTING_FLAGS.data!,
   location: text(
@@ -20,9 +23,12 @@ const PLACE_FLAGS = {
 
 const ORIGIN_FLAGS = { movedFrom: SETTING_FLAGS.movedFrom!, movedFromFile: SETTING_FLAGS.movedFromFile! } as const
 
-const settle = async ({ flags, env }: Invocation<typeof PLACE_FLAGS>, choice: 'release' | 'undo'): Promise<void> => {
+const settle = async (
+  { flags, env }: Invocation<typeof CURRENT_LOCATION_FLAGS>,
+  choice: 'release' | 'undo',
+): Promise<void> => {
   const { settleMove } = await import('@sojourn/region')
-  // The location knows the name of its region.
+  // The name of the region is a placeholder, because the real one is stored in the location.
   const settings = loadPart(configInput(flags, env), 'any')
   const location = flags.location ?? (flags.data ? undefined : settings.location) ?? dataPathsIn(settings.data).store
   const { data, location: origin } = (choice === 'undo' && settings.readMovedFrom()) || {}
@@ -35,7 +41,7 @@ const settle = async ({ flags, env }: Invocation<typeof PLACE_FLAGS>, choice: 'r
 const release = command({
   name: 'release',
   about: 'Let a region erase its old location now, instead of an hour after the switch',
-  flags: PLACE_FLAGS,
+  flags: CURRENT_LOCATION_FLAGS,
   example: { line: 'sojourn move release --location-file new.url', does: 'The move is done, and cannot be undone' },
   async run(call) {
     await settle(call, 'release')
@@ -50,7 +56,7 @@ const undo = command({
   name: 'undo',
   about: 'Return a stopped region to its old location, if the new one has lost the sessions',
   flags: {
-    ...PLACE_FLAGS,
+    ...CURRENT_LOCATION_FLAGS,
     ...ORIGIN_FLAGS,
     dangerouslyDropChanges: toggle('Accept that the logins, writes and logouts since the switch are lost'),
   },

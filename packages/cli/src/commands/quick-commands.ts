@@ -1,4 +1,7 @@
-/** Commands that ask running regions. They load no server code, which halves their start time. */
+/**
+ * The subset of commands that only query running regions. main.ts loads this list first, because leaving out the
+ * server's code halves their start time.
+ */
 import type { CommandEntry } from './command.js'
 import { region, status, top, verifying } from './region-commands.js'
 import { end, get, sessions, touch } from './session-commands.js'

@@ -1,4 +1,4 @@
-/** Commands for regions. */
+/** Declares the commands that inspect and change a cluster of regions: `status`, `top`, `verify` and `region`. */
 import { SojournError } from '@sojourn/core/internal'
 import { ADMIN_FLAGS, clientsOf, REAL_TIME } from '../flags/admin-flags.js'
 import { count, duration, QUIET_FLAG, text, toggle } from '../flags/flags.js'

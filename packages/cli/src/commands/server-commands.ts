@@ -1,4 +1,4 @@
-/** Commands that run servers or check their settings. */
+/** Declares the commands that run servers or show their settings: `serve`, `dev`, `settings` and `config check`. */
 import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { settingsTable } from '@sojourn/server/parts'
 import { parseRegions } from '../dev/plan.js'
@@ -75,7 +75,7 @@ When a region cannot start, or all have ended by themselves, the command ends wi
     const { runCluster } = await import('../dev/cluster.js')
     const { regions, data, port, idle, visitors, verbose, json } = flags
     if (idle && visitors) refuseOption('idle', 'give --idle or --visitors, not both')
-    // Programs count the sessions that they have made.
+    // With --json a program is driving the cluster, and sample visitors would distort its session counts.
     const isIdle = idle || (json && !visitors)
     return runCluster({ regions, data, port, isIdle, isVerbose: verbose, isJson: json, clock: systemClock, env }, out)
   },

@@ -1,4 +1,7 @@
-/** Commands for sessions. */
+/**
+ * Declares `sojourn get`, `touch`, `sessions` and `end`. Ids and subjects can be read from standard input, because
+ * other users of a machine can see a process's arguments.
+ */
 
 import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS, SojournError } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS, RECENT_SESSIONS } from '@sojourn/wire'
@@ -94,11 +97,11 @@ export const sessions = adminCommand({
   more: SUBJECT_MORE,
   run: async ({ flags, input, out }, [client]) => {
     const { recent, before, limit } = flags
-    if (recent && flags.subject !== undefined) throw refused('recent', 'give --subject or --recent, not both')
+    if (recent && flags.subject !== undefined) throw usageError('recent', 'give --subject or --recent, not both')
     if (recent) return listRecent(client, { before, limit }, flags.json, out)
-    if (before !== undefined || limit !== undefined) throw refused('recent', '--before and --limit need --recent')
+    if (before !== undefined || limit !== undefined) throw usageError('recent', '--before and --limit need --recent')
     if (flags.subject === undefined)
-      throw refused('subject', '--subject is not given. Give whose sessions to list, or --recent')
+      throw usageError('subject', '--subject is not given. Give whose sessions to list, or --recent')
     return listSessions(client, await readSubject(flags.subject, input), flags.json, out)
   },
 })
@@ -114,20 +117,20 @@ const END_FLAGS = {
   ...QUIET_FLAG,
 } as const
 
-const refused = (option: string, why: string): SojournError => new SojournError('INVALID_OPTION', why, { option })
+const usageError = (option: string, why: string): SojournError => new SojournError('INVALID_OPTION', why, { option })
 
-/** The kind of target; a call names exactly one. @throws INVALID_OPTION */
+/** Returns the kind of target of `sojourn end`. @throws INVALID_OPTION unless exactly one is given */
 const targetOf = ({ args, flags }: Invocation<typeof END_FLAGS>): 'id' | 'subject' | 'handle' | 'all' => {
   const given = (['subject', 'handle', 'all'] as const).filter(
     (name) => flags[name] !== undefined && flags[name] !== false,
   )
   const [target = 'id'] = given
   if (given.length + (args[0] === undefined ? 0 : 1) !== 1)
-    throw refused('end', `give one of <id>, ${(['subject', 'handle', 'all'] as const).map(flagName).join(', ')}`)
+    throw usageError('end', `give one of <id>, ${(['subject', 'handle', 'all'] as const).map(flagName).join(', ')}`)
   if (flags.except !== undefined && target !== 'subject')
-    throw refused('except', '--except needs --subject. Give both, or neither')
+    throw usageError('except', '--except needs --subject. Give both, or neither')
   if (flags.wait !== undefined && (target === 'id' || flags.wait > MAX_ADMIN_WAIT_MS))
-    throw refused('wait', '--wait needs --subject, --handle or --all, and a duration of at most 1h')
+    throw usageError('wait', '--wait needs --subject, --handle or --all, and a duration of at most 1h')
   return target
 }
 

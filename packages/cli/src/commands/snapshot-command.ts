@@ -1,4 +1,7 @@
-/** `sojourn events snapshot` copies a running region into a compacted Kafka topic. */
+/**
+ * `sojourn events snapshot` copies all session records of a running region into a compacted Kafka topic. It takes a
+ * backup stream, and sends each record as a `state` event.
+ */
 import { refuseOption, SojournError, systemClock } from '@sojourn/core/internal'
 import { kafkaSink } from '@sojourn/events'
 import { decodeBackup, stateEventsOf } from '@sojourn/server/parts'
@@ -28,8 +31,8 @@ export const snapshot = adminCommand({
     try {
       await sink.open({ region, clock: systemClock })
       const { header, rows } = await decodeBackup(await client.open('backup', { seal: 'none' }))
-      for await (const some of rows) {
-        const events = stateEventsOf(some, header)
+      for await (const batch of rows) {
+        const events = stateEventsOf(batch, header)
         const [rejected] = (await sink.send(events)) ?? []
         if (rejected) throw new SojournError('SINK_FAILED', `the snapshot is incomplete: ${rejected.reason}`)
         for (const { data } of events) counts[data.state!]++

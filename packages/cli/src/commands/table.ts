@@ -1,4 +1,7 @@
-/** The table of commands. Each loads its code when it runs. */
+/**
+ * The table of all CLI commands, from which the parser, the help and shell completion are built. Commands with heavy
+ * dependencies import them only when they run.
+ */
 
 import { EXIT } from '../exit-codes.js'
 import { archive } from './archive-commands.js'
@@ -32,7 +35,7 @@ const completion = command({
   },
 })
 
-/** In the order of the help. */
+/** All commands and groups, in the order of the help. */
 export const COMMANDS: readonly CommandEntry[] = [
   serve,
   dev,

@@ -1,4 +1,7 @@
-/** `sojourn dev` runs a local cluster with one child process per region, until a signal or the end of all regions. */
+/**
+ * `sojourn dev` runs a local cluster for trying Sojourn out, with one `sojourn serve` child process per region. It
+ * chooses ports, prints how to connect, and runs until a signal arrives or all regions have exited.
+ */
 import { type Clock, systemRandom } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
@@ -12,7 +15,7 @@ import { Workload } from './workload.js'
 
 export interface DevOptions {
   readonly regions: readonly string[]
-  /** The directory to keep. Default: a temporary one. */
+  /** The data directory, which is kept. Default: a temporary one. */
   readonly data: string | undefined
   /** The first port. Default: free ports. */
   readonly port: number | undefined
@@ -24,11 +27,11 @@ export interface DevOptions {
   readonly env: NodeJS.ProcessEnv
 }
 
-/** Another process may take a port between its choice and its use. */
+/** Startup is retried, because another process may take a port between choosing it and listening on it. */
 const MAX_TRIES = 3
 const STYLES = ['cyan', 'yellow', 'magenta', 'green'] as const
 
-/** The requested ports, those of the last run in this directory, or new ones. */
+/** Assigns ports to the regions: those from `--port`, those of the last run in this directory, or free ones. */
 const choosePlan = async (
   { regions, port }: DevOptions,
   { lastPlan }: ClusterDirectory,
@@ -39,11 +42,14 @@ const choosePlan = async (
   return isSame && tries === 0 ? lastPlan! : planFrom(regions, await freePorts(regions.length))
 }
 
-/** The exit code after a region has ended on its own: its code, if that tells users what to do. */
+/** Returns the exit code after a region has exited on its own. Its own code is kept if it names a cause. */
 const codeOf = ({ code }: ProcessExit): number =>
   code === EXIT.usage || code === EXIT.store || code === EXIT.listen ? code : EXIT.child
 
-/** Runs until a signal, a closed output, or the end of all regions. @throws INVALID_OPTION, STORE_FAILED, STORE_LOCKED */
+/**
+ * Runs the cluster until a signal arrives, the output is closed, or all regions have exited.
+ * @throws INVALID_OPTION, STORE_FAILED, STORE_LOCKED
+ */
 export const runCluster = async (options: DevOptions, out: Output): Promise<number> => {
   const directory = await openClusterDirectory(options.data)
   try {
@@ -63,7 +69,10 @@ export const runCluster = async (options: DevOptions, out: Output): Promise<numb
   }
 }
 
-/** @returns the region that could not start, or was the last to end on its own */
+/**
+ * Runs the cluster on one set of ports. Returns undefined if it was asked to stop, and otherwise the region that failed
+ * to start or was the last to exit.
+ */
 const runPlan = async (
   plan: readonly RegionPlan[],
   directory: ClusterDirectory,
@@ -74,26 +83,26 @@ const runPlan = async (
   directory.write(plan)
   const width = Math.max(...plan.map(({ name }) => name.length))
   let isUp = false
-  const wrote = ({ region, text, brief, weight }: OutputLine): void => {
-    // Regions miss each other while they start and stop, which needs no warning.
+  const printLine = ({ region, text, brief, weight }: OutputLine): void => {
+    // Regions cannot reach each other while they start and stop, so warnings are hidden then.
     if (!isVerbose && (weight === 'news' || (weight === 'warning' && !isUp))) return
     const style = STYLES[plan.findIndex(({ name }) => name === region) % STYLES.length]!
     out.aside(`${out.paintAside(style, region.padEnd(width))}  ${isVerbose ? text : brief}`)
   }
   const regions = new LocalCluster({
     names: plan.map(({ name }) => name),
-    spawn: (name) => new ServerProcess(name, directory.settingsOf(name), env, wrote),
+    spawn: (name) => new ServerProcess(name, directory.settingsOf(name), env, printLine),
     clock,
     lost: (end) => {
       if (isUp) out.aside(out.paintAside('red', `${end.region} ${endText(end)}. "start ${end.region}" brings it back.`))
     },
   })
   const starting = regions.startAll()
-  const asked = askedToStop(regions, out)
+  const stopRequest = listenForStop(regions, out)
   let workload: Workload | undefined
   let stopReading = () => {}
   try {
-    const started = await Promise.race([starting, asked.promise])
+    const started = await Promise.race([starting, stopRequest.promise])
     if (started === 'ready') {
       isUp = true
       const ports = { clock, random: systemRandom, isUp: (name: string) => regions.isUp(name) }
@@ -102,35 +111,35 @@ const runPlan = async (
       else out.text(guideText(plan, directory, isIdle, out.paint))
       stopReading = readControls(regions, out.aside)
     }
-    const end = started === 'ready' ? await Promise.race([regions.lastEnd, asked.promise]) : started
+    const end = started === 'ready' ? await Promise.race([regions.lastEnd, stopRequest.promise]) : started
     if (end === 'asked') return undefined
     return { end, wasReady: started === 'ready' }
   } finally {
     isUp = false
     stopReading()
     await Promise.all([workload?.close(), regions.stopAll()])
-    asked.release()
+    stopRequest.release()
   }
 }
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
-/** Resolves at the first signal. A second one stops the regions at once. */
-const askedToStop = (regions: LocalCluster, out: Output) => {
+/** Resolves on the first signal, or when the output is closed. A second signal stops the regions immediately. */
+const listenForStop = (regions: LocalCluster, out: Output) => {
   let resolve: (value: 'asked') => void = () => {}
   const promise = new Promise<'asked'>((done) => {
     resolve = done
   })
-  const asked = () => {
+  const onStop = () => {
     if (regions.isStopping) void regions.stopAll()
     resolve('asked')
   }
-  for (const signal of SIGNALS) process.on(signal, asked)
-  out.whenUnread(asked)
+  for (const signal of SIGNALS) process.on(signal, onStop)
+  out.whenUnread(onStop)
   return {
     promise,
     release: () => {
-      for (const signal of SIGNALS) process.off(signal, asked)
+      for (const signal of SIGNALS) process.off(signal, onStop)
     },
   }
 }

@@ -1,11 +1,11 @@
-/** The commands that a user types into `sojourn dev`, such as `cut us`. */
+/** The interactive commands of `sojourn dev`, such as `cut us` or `stop eu`, with which a user tries out failures. */
 
 import { spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { printable } from '../terminal/output.js'
 import type { LocalCluster } from './regions.js'
 
-/** Resolves with the outcome, which follows the region's name. */
+/** Runs a command on a region. Resolves with a message that is printed after the region's name. */
 type Control = (regions: LocalCluster, name: string) => Promise<string>
 
 const whileUp =
@@ -46,17 +46,17 @@ const CONTROLS = new Map<string, Control>([
 export const controlsText = (names: readonly string[]): string =>
   `${[...CONTROLS.keys()].join(', ')} with a region, such as "cut ${names.at(-1)}"`
 
-const obey = async (line: string, regions: LocalCluster): Promise<string> => {
+const runLine = async (line: string, regions: LocalCluster): Promise<string> => {
   const { names } = regions
-  const [verb = '', name = '', more] = line.toLowerCase().match(/[^\s"']+/g) ?? []
+  const [verb = '', name = '', extra] = line.toLowerCase().match(/[^\s"']+/g) ?? []
   const control = CONTROLS.get(verb)
-  if (control === undefined || name === '' || more !== undefined)
+  if (control === undefined || name === '' || extra !== undefined)
     return `Type one of ${controlsText(names)}. Now: ${names.map((each) => `${each} ${regions.stateOf(each)}`).join(', ')}.`
   if (names.includes(name)) return `${name} ${await control(regions, name)}.`
   return `There is no region "${printable(name.slice(0, 32))}". Give one of ${names.join(', ')}.`
 }
 
-/** A terminal suspends a background job that reads from it. `ps` marks the foreground with a plus. */
+/** A terminal suspends a background job that reads from it. `ps` shows a plus for foreground processes. */
 const isInBackground = (): boolean => {
   if (!process.stdin.isTTY) return false
   const { status, stdout } = spawnSync('ps', ['-o', 'stat=', '-p', String(process.pid)], { encoding: 'utf8' })
@@ -64,16 +64,16 @@ const isInBackground = (): boolean => {
 }
 
 /**
- * Obeys the lines of standard input, one after the other. The end of the input changes nothing.
+ * Runs the lines of standard input as commands, one at a time. The end of the input does not stop the cluster.
  * @returns a function that stops reading
  */
-export const readControls = (regions: LocalCluster, answer: (text: string) => void): (() => void) => {
+export const readControls = (regions: LocalCluster, print: (text: string) => void): (() => void) => {
   if (isInBackground()) return () => {}
   const lines = createInterface({ input: process.stdin })
   const read = async () => {
     for await (const line of lines) {
-      const text = regions.isStopping || line.trim() === '' ? undefined : await obey(line, regions)
-      if (text !== undefined && !regions.isStopping) answer(text)
+      const text = regions.isStopping || line.trim() === '' ? undefined : await runLine(line, regions)
+      if (text !== undefined && !regions.isStopping) print(text)
     }
   }
   // The regions keep running if the input cannot be read, as under `nohup`.

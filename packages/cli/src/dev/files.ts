@@ -1,4 +1,7 @@
-/** The directory of a local cluster: secrets, tokens, settings and data. */
+/**
+ * The working directory of `sojourn dev`. It holds the generated secrets and tokens, the ports of the last run, and a
+ * config file and a data directory for each region.
+ */
 import { createHash } from 'node:crypto'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,35 +13,36 @@ import { lockDirectory, makePrivateDirectory } from '@sojourn/store'
 import { HOST, type RegionPlan } from './plan.js'
 
 const SECRET_BYTES = 24
-/** Short, because somebody waits at a terminal. */
+/** Shorter than the default, because a user is waiting at the terminal. */
 const SHUTDOWN_TIMEOUT = '5s'
-/** The fields of the sample visitors, and those that apps usually have. */
+/** The session fields that the console shows: those of the sample visitors, and those common in apps. */
 const SHOWN_DATA = ['/cart', '/locale', '/user', '/passport', '/views']
 
-/** Tokens of clients and commands. */
+/** The generated tokens for apps and for operators. */
 export interface DevTokens {
-  /** Scope `write`. */
+  /** Has the scope `write`. */
   readonly app: string
-  /** Scope `admin`. */
+  /** Has the scope `admin`. */
   readonly ops: string
 }
 
 export interface ClusterDirectory {
   readonly path: string
-  /** The directory is removed at the end, with all sessions. */
+  /** True if the directory is removed on exit, with all sessions. */
   readonly isTemporary: boolean
   readonly tokens: DevTokens
   /** The plan of the previous run in this directory. */
   readonly lastPlan: readonly RegionPlan[] | undefined
   /** Writes the settings of each region. @throws STORE_FAILED */
   write(plan: readonly RegionPlan[]): void
+  /** Returns the path of a region's config file. */
   settingsOf(region: string): string
   /** Unlocks the directory, or removes a temporary one. */
   close(): Promise<void>
 }
 
-/** Reads a secret, or creates it. It is kept, so that clients of a previous run still work. */
-const secretIn = (file: string): string => {
+/** Reads a secret, or creates it on first use. It is kept, so that clients of a previous run still work. */
+const ensureSecret = (file: string): string => {
   if (!existsSync(file)) writeWhole(file, `${Buffer.from(systemRandom.bytes(SECRET_BYTES)).toString('base64url')}\n`)
   return readText(file, 'data').trim()
 }
@@ -47,8 +51,8 @@ const hashed = (token: string): string => `sha256:${createHash('sha256').update(
 
 const settingsText = (plan: readonly RegionPlan[], own: RegionPlan, directory: string): string => {
   const others = plan.filter(({ name }) => name !== own.name)
-  const addresses = (of: (region: RegionPlan) => string) => {
-    const entries = others.map((region) => `${region.name}: ${of(region)}`)
+  const addresses = (addressOf: (region: RegionPlan) => string) => {
+    const entries = others.map((region) => `${region.name}: ${addressOf(region)}`)
     return `{ ${entries.join(', ')} }`.replace('{  }', '{}')
   }
   const file = (name: string) => JSON.stringify(join(directory, name))
@@ -73,13 +77,13 @@ const readPlan = (file: string): readonly RegionPlan[] | undefined => {
   try {
     return JSON.parse(readFileSync(file, 'utf8')) as readonly RegionPlan[]
   } catch {
-    // The plan is missing or damaged; new ports are chosen.
+    // The file is missing or damaged, so new ports are chosen.
     return undefined
   }
 }
 
 /**
- * @param given the directory. Default: a temporary one
+ * Creates or reopens the directory, and locks it. Without a path, it creates a temporary one.
  * @throws STORE_FAILED; STORE_LOCKED if another cluster uses it
  */
 export const openClusterDirectory = async (given: string | undefined): Promise<ClusterDirectory> => {
@@ -89,8 +93,8 @@ export const openClusterDirectory = async (given: string | undefined): Promise<C
   const lock = lockDirectory(path)
   await lock.secure()
   lock.confirm()
-  secretIn(join(path, 'link.secret'))
-  const tokens = { app: secretIn(join(path, 'app.token')), ops: secretIn(join(path, 'ops.token')) }
+  ensureSecret(join(path, 'link.secret'))
+  const tokens = { app: ensureSecret(join(path, 'app.token')), ops: ensureSecret(join(path, 'ops.token')) }
   const planFile = join(path, 'ports.json')
   writeWhole(join(path, 'tokens'), `app:write:${hashed(tokens.app)}\nops:admin:${hashed(tokens.ops)}\n`)
   const settingsOf = (region: string): string => join(path, `${region}.yaml`)

@@ -1,11 +1,11 @@
-/** Explains how to reach a local cluster, as text or JSON. */
+/** The instructions that `sojourn dev` prints once its cluster is up: addresses, tokens and code to copy. */
 import type { Paint } from '../terminal/colour.js'
 import { table } from '../terminal/table.js'
 import { controlsText } from './controls.js'
 import type { ClusterDirectory } from './files.js'
 import { HOST, type RegionPlan } from './plan.js'
 
-/** Split, so that tests of imports do not take it for one of this file. */
+/** Kept apart from the module name, so that the tests that scan imports do not take it for a real one. */
 const IMPORT = 'import { connect } from'
 
 const urlsOf = ({ links, clients, admin }: RegionPlan) => ({
@@ -19,7 +19,7 @@ const pagesOf = (region: RegionPlan) => ({
   demo: `${urlsOf(region).admin}/demo/`,
 })
 
-/** One line of JSON for programs. */
+/** Returns the addresses, tokens and process ids for `--json`. */
 export const guideJson = (
   plan: readonly RegionPlan[],
   { path, isTemporary, tokens }: ClusterDirectory,
@@ -32,7 +32,7 @@ export const guideJson = (
   regions: Object.fromEntries(plan.map((region) => [region.name, { ...urlsOf(region), pid: pids.get(region.name) }])),
 })
 
-/** Code for an app in one region, with the other regions as fallback. */
+/** Returns the line that connects an app to one region, with the other regions as fallbacks. */
 const snippet = (plan: readonly RegionPlan[], own: RegionPlan, token: string): string => {
   const urls = [own, ...plan.filter((each) => each !== own)].map((each) => `'${urlsOf(each).clients}'`)
   const address = urls.length === 1 ? `url: ${urls[0]}` : `urls: [${urls.join(', ')}]`

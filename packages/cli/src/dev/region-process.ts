@@ -1,4 +1,7 @@
-/** One region of a local cluster: `sojourn serve` as a child process. */
+/**
+ * Runs one region of `sojourn dev` as a `sojourn serve` child process. It parses the child's JSON log, to detect when
+ * the region is ready and why it exited.
+ */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -6,12 +9,12 @@ import { ENDS_WITH_PARENT, type ParentMessage } from '../flags/settings-flags.js
 
 const BIN = fileURLToPath(new URL('../../bin/sojourn.js', import.meta.url))
 
-/** The end of a child process. */
+/** How a region's process exited. */
 export interface ProcessExit {
   readonly region: string
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
-  /** The reason that it gave. */
+  /** The last error that it printed. */
   readonly why: string | undefined
 }
 
@@ -23,8 +26,9 @@ export interface OutputLine {
   readonly region: string
   /** The original text. */
   readonly text: string
-  /** A short form for people. */
+  /** A short, human-readable form. */
   readonly brief: string
+  /** The severity, which decides whether the line is shown without `--verbose`. */
   readonly weight: 'news' | 'warning' | 'fault'
 }
 
@@ -37,7 +41,7 @@ interface LogLine {
 
 const WEIGHT: { readonly [level: string]: OutputLine['weight'] } = { warn: 'warning', error: 'fault', fatal: 'fault' }
 
-/** Without control characters, because peers choose parts of the text and it is printed to a terminal. */
+/** Summarizes a log line. Control characters are replaced, because parts of the text come from peers. */
 const briefOf = ({ msg, peer, why }: LogLine): string =>
   [msg, ...(peer === undefined ? [] : [JSON.stringify(peer)]), ...(why === undefined ? [] : [`(${why})`])]
     .join(' ')
@@ -51,8 +55,8 @@ const parseLog = (text: string): LogLine | undefined => {
   }
 }
 
-/** The environment without settings: variables would override each region's file. */
-const surroundings = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => ({
+/** Removes Sojourn's variables from the environment, because they would override each region's config file. */
+const childEnv = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => ({
   ...Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('SOJOURN_'))),
   [ENDS_WITH_PARENT]: 'true',
 })
@@ -63,30 +67,30 @@ export class ServerProcess {
   readonly ready: Promise<void>
   readonly ended: Promise<ProcessExit>
   readonly #child: ChildProcess
-  #why: string | undefined
-  #becameReady = () => {}
+  #lastError: string | undefined
+  #resolveReady = () => {}
 
-  constructor(region: string, settings: string, env: NodeJS.ProcessEnv, wrote: (line: OutputLine) => void) {
+  constructor(region: string, settings: string, env: NodeJS.ProcessEnv, onLine: (line: OutputLine) => void) {
     this.region = region
     this.ready = new Promise((resolve) => {
-      this.#becameReady = resolve
+      this.#resolveReady = resolve
     })
-    // In its own process group, so that Ctrl-C reaches only this process, which then stops each region once. The
-    // channel closes when this process ends.
-    const options = { env: surroundings(env), detached: true, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] as const }
+    // The child gets its own process group, so that Ctrl-C reaches only this process, which then stops each region
+    // once. The IPC channel closes when this process ends, which stops the child.
+    const options = { env: childEnv(env), detached: true, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] as const }
     this.#child = spawn(process.execPath, [BIN, 'serve', '--config', settings], {
       ...options,
       stdio: [...options.stdio],
     })
-    createInterface({ input: this.#child.stdout! }).on('line', (text) => this.#logged(text, wrote))
+    createInterface({ input: this.#child.stdout! }).on('line', (text) => this.#handleLog(text, onLine))
     createInterface({ input: this.#child.stderr! }).on('line', (text) => {
-      this.#why = text.replace(/^sojourn: /, '')
-      wrote({ region, text, brief: text, weight: 'fault' })
+      this.#lastError = text.replace(/^sojourn: /, '')
+      onLine({ region, text, brief: text, weight: 'fault' })
     })
-    // A message to a child that has just ended fails, and `close` reports its end.
+    // Sending to a child that has just exited fails. That can be ignored, because `close` reports the exit.
     this.#child.on('error', () => {})
     this.ended = new Promise((resolve) => {
-      this.#child.once('close', (code, signal) => resolve({ region, code, signal, why: this.#why }))
+      this.#child.once('close', (code, signal) => resolve({ region, code, signal, why: this.#lastError }))
     })
   }
 
@@ -94,7 +98,7 @@ export class ServerProcess {
     return this.#child.pid
   }
 
-  /** Stops the region; a second call ends it at once. */
+  /** Stops the region gracefully. A second call makes it exit immediately. */
   stop(): void {
     this.#child.kill('SIGTERM')
   }
@@ -103,18 +107,18 @@ export class ServerProcess {
     this.#child.kill('SIGKILL')
   }
 
-  /** Resolves when the region has closed its links or allows them again, or has ended. */
+  /** Cuts or restores the region's links. Resolves when the child has confirmed it, or has exited. */
   async isolate(isCutOff: boolean): Promise<void> {
     const done = new Promise((resolve) => this.#child.once('message', resolve))
     this.#child.send({ isCutOff } satisfies ParentMessage)
     await Promise.race([done, this.ended])
   }
 
-  #logged(text: string, wrote: (line: OutputLine) => void): void {
+  #handleLog(text: string, onLine: (line: OutputLine) => void): void {
     const line = parseLog(text)
-    if (line?.level === 'fatal') this.#why = briefOf(line)
+    if (line?.level === 'fatal') this.#lastError = briefOf(line)
     const brief = line === undefined ? text : briefOf(line)
-    wrote({ region: this.region, text, brief, weight: line === undefined ? 'fault' : (WEIGHT[line.level] ?? 'news') })
-    if (line?.msg === 'ready') this.#becameReady()
+    onLine({ region: this.region, text, brief, weight: line === undefined ? 'fault' : (WEIGHT[line.level] ?? 'news') })
+    if (line?.msg === 'ready') this.#resolveReady()
   }
 }

@@ -1,11 +1,14 @@
-/** The regions of a local cluster, each of which can be stopped, started and cut off. */
+/**
+ * Supervises the region processes of `sojourn dev`. It tracks the state of each, and can start it, stop it, or cut it
+ * off from the others.
+ */
 import { type Clock, deferred } from '@sojourn/core/internal'
 import { endText, type ProcessExit, type ServerProcess } from './region-process.js'
 
-/** Longer than the regions' shutdownTimeout. */
+/** How long a region may take to stop before it is killed. It is longer than the regions' shutdownTimeout. */
 const STOP_MS = 8_000
 
-/** `stopped`: on request. `ended`: on its own. */
+/** A region is `stopped` if that was requested, and `ended` if it exited on its own. */
 type State = 'starting' | 'running' | 'cut off' | 'stopped' | 'ended'
 
 interface Region {
@@ -43,7 +46,7 @@ export class LocalCluster {
     return this.#isStopping
   }
 
-  /** Resolves when all regions have ended on their own. */
+  /** Resolves with the last exit, once all regions have exited on their own. */
   get lastEnd(): Promise<ProcessExit> {
     return this.#lastEnd.promise
   }
@@ -56,7 +59,7 @@ export class LocalCluster {
     return ['running', 'cut off'].includes(this.stateOf(name))
   }
 
-  /** Resolves when all regions accept clients, or when one has ended. */
+  /** Starts all regions. Resolves when all of them accept clients, or as soon as one exits. */
   startAll(): Promise<'ready' | ProcessExit> {
     const all = this.names.map((name) => this.#spawn(name))
     return Promise.race([
@@ -65,7 +68,7 @@ export class LocalCluster {
     ])
   }
 
-  /** Starts a region that is not up, on its data and ports. @returns why it could not start */
+  /** Starts a stopped region again with its data and ports. @returns the reason if it could not start */
   async start(name: string): Promise<string | undefined> {
     if (this.#isStopping) return 'is not started, because all regions stop'
     const { ready, ended } = this.#spawn(name)
@@ -89,7 +92,7 @@ export class LocalCluster {
     return region.process
   }
 
-  /** A region that does not stop in time is killed, which its store survives. */
+  /** Stops a region. One that takes too long is killed, which its store survives. */
   async stop(name: string, how: 'stop' | 'kill' = 'stop'): Promise<void> {
     const region = this.#regions.get(name)!
     region.state = 'stopped'
@@ -99,14 +102,14 @@ export class LocalCluster {
     timer.cancel()
   }
 
-  /** Closes and refuses the links of a region that is up, or allows them again. Its clients stay connected. */
+  /** Cuts or restores the links of a running region. Its clients stay connected. */
   async isolate(name: string, isCutOff: boolean): Promise<void> {
     const region = this.#regions.get(name)!
     region.state = isCutOff ? 'cut off' : 'running'
     await region.process.isolate(isCutOff)
   }
 
-  /** A second call stops the regions at once. */
+  /** Stops all regions. A second call makes them exit immediately. */
   async stopAll(): Promise<void> {
     this.#isStopping = true
     await Promise.all(this.names.map((name) => this.stop(name)))

@@ -1,16 +1,19 @@
-/** Sample visitors of a shop, so that the console of a local cluster has something to show. */
+/**
+ * Simulates the visitors of a shop, so that the console of `sojourn dev` has something to show. They create sessions,
+ * fill carts, log in and out, and sometimes use another region.
+ */
 import { type Client, openClient } from '@sojourn/client'
 import { type Clock, isSojournError, type Random, Task } from '@sojourn/core/internal'
 import { HOST, type RegionPlan } from './plan.js'
 
-/** The pause between two requests, of all visitors together. */
+/** The interval between requests, across all visitors. */
 const REQUEST_MS = 40
-/** The number of visitors rises and falls between these, once in the period. */
+/** The number of visitors swings between `min` and `max` once per period. */
 const VISITORS = { min: 30, max: 60, periodMs: 240_000 }
-/** Short, so that sessions expire while somebody watches, and are soon gone from a directory that is kept. */
+/** Short, so that a user can watch sessions expire, and so that they soon leave a directory that is kept. */
 const IDLE_TIMEOUT = '1m'
 
-/** The chance of each action in a request, besides reading the session. */
+/** The probability of each action in a request, in addition to touching the session. */
 const CHANCE = { order: 0.15, login: 0.15, logout: 0.012, leave: 0.008, travel: 0.03 }
 
 const USERS = ['ada', 'alan', 'barbara', 'edsger', 'frances', 'grace', 'katherine', 'leslie', 'margaret', 'radia']
@@ -44,7 +47,7 @@ export class Workload {
   readonly #task: Task
   /** Visitors without a request in flight. */
   readonly #waiting: Visitor[] = []
-  /** Including those whose request is in flight, so that a hung region collects no more than these. */
+  /** Counts visitors with a request in flight, too, so that requests cannot pile up at a hung region. */
   #visitors = 0
 
   constructor(options: WorkloadOptions) {
@@ -62,7 +65,7 @@ export class Workload {
     await Promise.all([this.#task.close(), ...[...this.#clients.values()].map((client) => client.close())])
   }
 
-  /** From 0 up to, but not including, 1. */
+  /** Returns a random number from 0 up to, but not including, 1. */
   #roll(): number {
     const [high, low] = this.#options.random.bytes(2)
     return (high! * 256 + low!) / 65_536
@@ -72,6 +75,7 @@ export class Workload {
     return choices[Math.floor(this.#roll() * choices.length)]!
   }
 
+  /** Sends one request, from a new visitor or from a random waiting one. */
   #step(): void {
     const { clock, isUp } = this.#options
     const up = [...this.#clients.keys()].filter(isUp)
@@ -99,7 +103,7 @@ export class Workload {
     return { id, home, device, isLoggedIn: false }
   }
 
-  /** @returns the visitor, if it stays */
+  /** Makes one request of a visitor. Returns the visitor, or undefined if it has left. */
   async #request(visitor: Visitor, sessions: Client): Promise<Visitor | undefined> {
     const { id, device, isLoggedIn } = visitor
     const happens = (chance: number) => this.#roll() < chance

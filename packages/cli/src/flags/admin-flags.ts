@@ -1,4 +1,4 @@
-/** The flags of every command that asks running regions. */
+/** The flags that select and authenticate to admin listeners, shared by all commands that query running regions. */
 import { systemClock, systemPause } from '@sojourn/core/internal'
 import { adminClients, DEFAULT_ADMIN_URL } from '../admin/admin-client.js'
 import type { Invocation } from '../commands/command.js'
@@ -18,7 +18,8 @@ export const ADMIN_FLAGS = {
   keyFile: file({ about: 'The PEM private key of that certificate' }),
 } as const
 
-/** Clients for the named regions, in the given order. @throws INVALID_OPTION */
+/** Returns a client for each `--admin` address, in the given order. @throws INVALID_OPTION */
 export const clientsOf = ({ flags, env }: Pick<Invocation<typeof ADMIN_FLAGS>, 'flags' | 'env'>) =>
   adminClients(flags, env)
+/** The real clock and sleep function, for commands that take them as options. */
 export const REAL_TIME = { clock: systemClock, pause: systemPause }

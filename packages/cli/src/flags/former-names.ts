@@ -1,9 +1,9 @@
-/** Flags of earlier versions, which still work and warn. */
+/** Keeps renamed flags working. A former name is replaced before parsing, with a deprecation warning. */
 import { SojournError } from '@sojourn/core/internal'
 
 const SETTINGS = { '--clients-limits-max-walks': '--clients-limits-max-scans' }
 
-/** By the first word of the command. */
+/** The current name of each former flag, by the first word of the command. */
 const FORMER: { readonly [command: string]: { readonly [flag: string]: string } } = {
   get: { '--level': '--read' },
   touch: { '--level': '--write' },
@@ -12,23 +12,19 @@ const FORMER: { readonly [command: string]: { readonly [flag: string]: string } 
   config: SETTINGS,
 }
 
-/**
- * Replaces former names of flags.
- * @param warn is called for each of them
- * @throws INVALID_OPTION if both names are given
- */
+/** Replaces the former names of flags, and calls `warn` for each. @throws INVALID_OPTION if both names are given */
 export const withPresentFlags = (argv: readonly string[], warn: (text: string) => void): readonly string[] => {
   const flags = FORMER[argv[2] ?? ''] ?? {}
   const nameOf = (arg: string): string => arg.split('=')[0]!
   return argv.map((arg) => {
     const former = nameOf(arg)
-    const present = Object.hasOwn(flags, former) ? flags[former] : undefined
-    if (present === undefined) return arg
-    if (argv.some((each) => nameOf(each) === present))
-      throw new SojournError('INVALID_OPTION', `${former} is the former name of ${present}. Give ${present} only`, {
-        option: present.slice(2),
+    const current = Object.hasOwn(flags, former) ? flags[former] : undefined
+    if (current === undefined) return arg
+    if (argv.some((each) => nameOf(each) === current))
+      throw new SojournError('INVALID_OPTION', `${former} is the former name of ${current}. Give ${current} only`, {
+        option: current.slice(2),
       })
-    warn(`${former} is deprecated. Use ${present}`)
-    return present + arg.slice(former.length)
+    warn(`${former} is deprecated. Use ${current}`)
+    return current + arg.slice(former.length)
   })
 }

@@ -1,10 +1,13 @@
-/** The flags with which a command joins a region, instead of asking a server. */
+/**
+ * The flags with which a command attaches to a region directly (`--location`), instead of calling a server. This file
+ * also rewrites the region's errors so that they name these flags.
+ */
 import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
 import { file, texts } from './flags.js'
 
 const group = 'For a region inside an app:'
 
-/** The secrets that the processes of a region have. The names are those of a server's settings. */
+/** The secrets that all processes of a region share. The flags have the names of the server's settings. */
 export const SECRET_FLAGS = {
   secretFile: file({
     about: 'A file with the secret, which a database needs [SOJOURN_SECRET: the secret itself]',
@@ -33,13 +36,13 @@ export const LOCATION_FLAGS = {
   ...SECRET_FLAGS,
 } as const
 
-/** False for a directory. */
+/** True for a database address, false for a directory. */
 export const isDatabase = (location: string): boolean => location.includes('://')
 
 const SECRET = '--secret-file or SOJOURN_SECRET'
 
-/** The text of an error, with the flag that helps; undefined if none does. */
-const withFlagText = (error: SojournError): string | undefined => {
+/** Returns the error's message with advice about the flag that fixes it, or undefined if no flag does. */
+const messageWithAdvice = (error: SojournError): string | undefined => {
   const text = messageOf(error)
   if (error.code === 'TOKEN_REFUSED') return `the app has another secret than the one in ${SECRET}`
   if (error.code === 'ENCRYPTION_KEY')
@@ -52,10 +55,10 @@ const withFlagText = (error: SojournError): string | undefined => {
   return `the key for subjects is missing, or is not the app's. While no app runs, give its subjectKey in --subject-key-file or SOJOURN_SUBJECT_KEY; if it has none, its secret in ${SECRET}. An app with neither has no subjects`
 }
 
-/** Throws an error of a region again, and names the flag if a secret or key is missing. */
+/** Rethrows an error of a region. If a secret or key is missing, the message names the flag to give. */
 export const nameFlag = (error: unknown): never => {
   if (!isSojournError(error)) throw error
-  const text = withFlagText(error)
+  const text = messageWithAdvice(error)
   if (text === undefined) throw error
   throw new SojournError(error.code === 'TOKEN_REFUSED' ? 'INVALID_OPTION' : error.code, text, { cause: error })
 }

@@ -1,27 +1,27 @@
-/** A flag for each setting of a server. */
+/** Generates a flag for each setting of the server, and turns parsed flags back into input for the config loader. */
 import { type ConfigInput, SETTINGS, type Setting } from '@sojourn/server/parts'
 import type { Flag, Flags } from '../commands/command.js'
 import { file } from './flags.js'
 
-/** Set by `sojourn dev`: the server stops when its parent ends. */
+/** The variable that `sojourn dev` sets to make a server stop when its parent process ends. */
 export const ENDS_WITH_PARENT = 'SOJOURN_ENDS_WITH_PARENT'
 
-/** From `sojourn dev` to a server that is ready, which sends it back when it has obeyed. */
+/** The IPC message with which `sojourn dev` cuts or restores a server's links. The server echoes it when done. */
 export interface ParentMessage {
   readonly isCutOff: boolean
 }
 
-/** Variables with the same prefix that are not settings. */
+/** The `SOJOURN_` variables that are not settings, and must not be reported as misspelt. */
 export const OTHER_VARIABLES = ['SOJOURN_CONFIG', 'SOJOURN_TOKEN', 'SOJOURN_ADMIN_URL', ENDS_WITH_PARENT]
 
 export const CONFIG_FLAG = {
   config: file({ about: 'A file of settings in YAML [SOJOURN_CONFIG]', short: 'c' }),
 }
 
-const notesOf = ({ about, allowed, env, default: fallback }: Setting): string =>
+const helpOf = ({ about, allowed, env, default: fallback }: Setting): string =>
   `${about}. Give ${allowed}.${fallback === undefined ? '' : ` Default: ${fallback}.`} [${env}]`
 
-const VALUE: { readonly [kind in Setting['kind']]: string } = {
+const PLACEHOLDERS: { readonly [kind in Setting['kind']]: string } = {
   text: '<text>',
   integer: '<number>',
   boolean: '[true|false]',
@@ -46,20 +46,20 @@ const offerOf = ({ kind, path, allowed }: Setting): Pick<Flag, 'choices' | 'file
       : {}
 }
 
-/** `--clients-tls-cert-file` → `clientsTlsCertFile` */
+/** Converts a flag to its name in code: `--clients-tls-cert-file` → `clientsTlsCertFile`. */
 const codeName = (flag: string): string => flag.slice(2).replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
 const withFlags = SETTINGS.filter((setting): setting is Setting & { flag: string } => setting.flag !== undefined)
 
-/** Repeated lists add up. An empty one discards those before it. */
+/** Concatenates the values of a repeated list flag. An empty value discards those before it. */
 const joined = (lists: readonly string[]): string => lists.slice(lists.lastIndexOf('') + 1).join(',')
 
-/** Values are passed on as text, and the schema checks all settings together. */
+/** Creates the flag of a setting. Its value stays text, because the config loader validates all settings together. */
 const flagOf = (setting: Setting): Flag<string | undefined> => {
   const group = setting.path.split('.').slice(0, -1).join('.')
   return {
-    about: notesOf(setting),
-    value: VALUE[setting.kind],
+    about: helpOf(setting),
+    value: PLACEHOLDERS[setting.kind],
     group: group === '' ? 'Settings:' : `Settings of ${group}:`,
     ...offerOf(setting),
     ...((setting.kind === 'list' || setting.kind === 'map') && { repeats: true }),
@@ -67,17 +67,17 @@ const flagOf = (setting: Setting): Flag<string | undefined> => {
   }
 }
 
-/** Grouped as in sojourn.yaml. */
+/** The flags of all settings that are not secret, grouped in the help as in sojourn.yaml. */
 export const SETTING_FLAGS: { readonly [name: string]: Flag<string | undefined> } = Object.fromEntries(
   withFlags.map((setting) => [codeName(setting.flag), flagOf(setting)]),
 )
 
-/** Secrets have no flags, but the help lists them. */
+/** The help text for the secret settings, which have variables but no flags. */
 export const SECRETS = SETTINGS.filter(({ secret }) => secret)
   .map((setting) => `  ${setting.env}\n      ${setting.about}. Give ${setting.allowed}.`)
   .join('\n')
 
-/** Collects the sources of settings. @param paths the settings that the command has as flags. Default: all */
+/** Builds the input of the config loader from a command's parsed flags and its environment. */
 export const configInput = (
   given: { readonly [name in keyof Flags]: unknown },
   env: NodeJS.ProcessEnv,

@@ -1,4 +1,7 @@
-/** Fills a region with the sessions of another store. */
+/**
+ * The core of `sojourn import`: it copies the sessions of another store into a region, many at a time, and prints a
+ * summary. It never overwrites or revives a session, so an interrupted import can simply be run again.
+ */
 import {
   type Clock,
   createDocument,
@@ -18,23 +21,23 @@ import type { Foreign, ImportSource } from './source.js'
 export interface ImportOptions {
   /** A JSON pointer to the id of the user. */
   readonly subject: string | undefined
-  /** For sessions without an expiry, in milliseconds. */
+  /** The idle timeout for sessions without an expiry, in milliseconds. */
   readonly idleTimeout?: number | undefined
-  /** Refuses sessions that outlive `session.maxLifetime`, instead of shortening them for good. */
+  /** True if the app's `session.maxLifetime` is unknown. Longer sessions then fail instead of being shortened. */
   readonly isLifetimeGuessed?: boolean | undefined
-  /** Those of the app, for a dry run. */
+  /** The app's limits, which a dry run checks against. */
   readonly limits?: Partial<Limits> | undefined
   readonly isJson: boolean
   readonly isQuiet: boolean
   readonly clock: Clock
 }
 
-/** Creations that wait for their answers. */
-const MAX_UNDER_WAY = 256
+/** The limit of concurrent `create` calls. */
+const MAX_IN_FLIGHT = 256
 /** Further problems are only counted. */
 const MAX_SHOWN_PROBLEMS = 10
-/** Any actor will do for a document that is not kept. */
-const NOBODY = '0'.repeat(32)
+/** A placeholder actor id for the documents that a dry run builds and discards. */
+const DRY_RUN_ACTOR = '0'.repeat(32)
 
 const DAY_MS = 86_400_000
 
@@ -42,8 +45,9 @@ const DAY_MS = 86_400_000
 type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'failed'
 
 /**
- * Creates each session with its id, data and remaining lifetime, and leaves those alone that the region knows.
- * @param sessions undefined to only check them
+ * Creates each session with its id, data and remaining lifetime, and skips those that the region already has.
+ * @param sessions the target; undefined for a dry run
+ * @returns the exit code
  */
 export const importSessions = async (
   { total, sessions: foreign }: ImportSource,
@@ -53,17 +57,17 @@ export const importSessions = async (
 ): Promise<number> => {
   const counts = { imported: 0, shortened: 0, existing: 0, ended: 0, expired: 0, failed: 0 }
   const problems: string[] = []
-  const take = async (each: Foreign): Promise<Outcome> => {
+  const importOne = async (entry: Foreign): Promise<Outcome> => {
     try {
-      const moved = movedSession(each, subject, clock.now())
+      const moved = movedSession(entry, subject, clock.now())
       if (moved.leftMs !== undefined && moved.leftMs <= 0) return 'expired'
       if (sessions === undefined) return check(moved, limits)
       const lifeMs = moved.leftMs ?? idleTimeout
       if (isLifetimeGuessed) await checkLifetime(sessions, moved.id, lifeMs)
       return await create(sessions, moved, lifeMs && Math.ceil(lifeMs))
     } catch (error) {
-      if (!isSojournError(error) || !UNFIT.includes(error.code)) throw error
-      const { position: place = typeof each.id === 'string' ? `session ${sessionKey(each.id)}` : 'a session' } = each
+      if (!isSojournError(error) || !PER_SESSION_ERRORS.includes(error.code)) throw error
+      const { position: place = typeof entry.id === 'string' ? `session ${sessionKey(entry.id)}` : 'a session' } = entry
       if (problems.length < MAX_SHOWN_PROBLEMS) problems.push(`${place}: ${messageOf(error)}`)
       return 'failed'
     }
@@ -71,10 +75,10 @@ export const importSessions = async (
   const progress = out.progress(isQuiet)
   let read = 0
   try {
-    await eachOf(foreign, async (each) => {
+    await forEachConcurrently(foreign, async (entry) => {
       read++
       progress.report(() => `${read}${total === undefined ? '' : ` of about ${total}`} sessions read`)
-      const outcome = await take(each)
+      const outcome = await importOne(entry)
       counts[outcome]++
       if (outcome === 'shortened') counts.imported++
     })
@@ -88,41 +92,41 @@ export const importSessions = async (
     progress.end()
   }
   if (isJson) out.json({ dryRun: sessions === undefined, ...counts, problems })
-  else out.text(textOf(counts, problems, sessions === undefined))
+  else out.text(summaryText(counts, problems, sessions === undefined))
   return counts.failed > 0 ? EXIT.no : EXIT.ok
 }
 
-/** Calls a function for each value, for many at a time. @throws its first error, after the calls under way */
-const eachOf = async <T>(values: AsyncIterable<T>, call: (value: T) => Promise<void>): Promise<void> => {
-  let underWay = 0
-  let changed = () => {}
+/** Calls `call` for each value, with bounded concurrency. @throws the first error, once running calls have ended */
+const forEachConcurrently = async <T>(values: AsyncIterable<T>, call: (value: T) => Promise<void>): Promise<void> => {
+  let inFlight = 0
+  let wake = () => {}
   const errors: unknown[] = []
-  const atMost = async (calls: number) => {
-    while (underWay > calls)
+  const waitUntilAtMost = async (calls: number) => {
+    while (inFlight > calls)
       await new Promise<void>((resolve) => {
-        changed = resolve
+        wake = resolve
       })
   }
   try {
     for await (const value of values) {
-      underWay++
+      inFlight++
       call(value)
         .catch((error: unknown) => errors.push(error))
         .finally(() => {
-          underWay--
-          changed()
+          inFlight--
+          wake()
         })
-      await atMost(MAX_UNDER_WAY)
+      await waitUntilAtMost(MAX_IN_FLIGHT)
       if (errors.length > 0) break
     }
   } finally {
-    await atMost(0)
+    await waitUntilAtMost(0)
   }
   if (errors.length > 0) throw errors[0]
 }
 
-/** Faults of one session. The others can be imported. */
-const UNFIT: readonly string[] = ['INVALID_DATA', 'SESSION_TOO_LARGE', 'SUBJECT_LIMIT']
+/** Errors that concern only one session, so the import continues. */
+const PER_SESSION_ERRORS: readonly string[] = ['INVALID_DATA', 'SESSION_TOO_LARGE', 'SUBJECT_LIMIT']
 
 /** @throws INVALID_DATA if the region would shorten a session that it does not have yet */
 const checkLifetime = async (sessions: SessionApi, id: string, lifeMs = 0): Promise<void> => {
@@ -141,29 +145,29 @@ const create = async (
   idleTimeout: number | undefined,
 ): Promise<Outcome> => {
   try {
-    // The login was before every logout of the user that Sojourn knows.
-    const made = await sessions.create(data, { id, subject, idleTimeout, loggedInAt: 0, write: 'local' })
-    return made.expiresAt - made.createdAt < (idleTimeout ?? 0) ? 'shortened' : 'imported'
+    // `loggedInAt: 0` dates the login before any logout of this user in Sojourn, so such a logout also applies.
+    const created = await sessions.create(data, { id, subject, idleTimeout, loggedInAt: 0, write: 'local' })
+    return created.expiresAt - created.createdAt < (idleTimeout ?? 0) ? 'shortened' : 'imported'
   } catch (error) {
     if (!isSojournError(error, 'SESSION_EXISTS')) throw error
     return error.state === 'live' ? 'existing' : 'ended'
   }
 }
 
-/** Checks a session as a region with these limits would. @throws INVALID_DATA, SESSION_TOO_LARGE */
+/** Checks a session as a region with these limits would, for a dry run. @throws INVALID_DATA, SESSION_TOO_LARGE */
 const check = ({ data }: MovedSession, limits: ImportOptions['limits']): Outcome => {
   const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = { ...DEFAULT_LIMITS, ...limits }
-  const { length } = createDocument(data, NOBODY, { maxDepth, maxKeyBytes, maxBytes })
+  const { length } = createDocument(data, DRY_RUN_ACTOR, { maxDepth, maxKeyBytes, maxBytes })
   if (length <= maxBytes) return 'imported'
   throw new SojournError('SESSION_TOO_LARGE', `it has ${length} bytes, and limits.maxSessionBytes is ${maxBytes}`)
 }
 
-const textOf = (
+const summaryText = (
   { imported, shortened, existing, ended, expired, failed }: { readonly [outcome in Outcome]: number },
   problems: readonly string[],
   isDry: boolean,
 ): string => {
-  const unseen = failed - problems.length
+  const unlisted = failed - problems.length
   return [
     isDry ? `can be imported: ${imported}. Nothing was written` : `imported: ${imported}`,
     shortened > 0 && `  of these, shortened to session.maxLifetime: ${shortened}`,
@@ -172,7 +176,7 @@ const textOf = (
     expired > 0 && `expired: ${expired}`,
     failed > 0 && `not possible: ${failed}`,
     ...problems.map((problem) => `  ${printable(problem)}`),
-    unseen > 0 && `  … and ${unseen} more`,
+    unlisted > 0 && `  … and ${unlisted} more`,
   ]
     .filter((line) => line !== false)
     .join('\n')

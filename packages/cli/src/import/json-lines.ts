@@ -1,4 +1,7 @@
-/** Sessions in a file with one JSON object a line, which any database can write. */
+/**
+ * The import source for JSON Lines files, with one session per line, to which any store can be exported. It accepts
+ * gzip, UTF-8 and UTF-16, and the field names of common session stores.
+ */
 import { open } from 'node:fs/promises'
 import { pipeline, Readable } from 'node:stream'
 import { TextDecoder } from 'node:util'
@@ -9,8 +12,8 @@ import { STANDARD_INPUT } from '../flags/flags.js'
 import { failed } from '../terminal/counted.js'
 import type { Foreign, ImportSource } from './source.js'
 
-/** Fields by the names that stores and exports give them. */
-const NAMES = {
+/** The accepted names of each field, as various stores and export tools write them. */
+const FIELD_NAMES = {
   id: ['id', 'sid', '_id', 'session_id'],
   data: ['data', 'sess', 'session'],
   expiresAt: ['expiresAt', 'expires', 'expire', 'expires_at'],
@@ -22,7 +25,7 @@ const GZIP = 0x1f
 
 export const openJsonLines = async (file: string, input: AsyncIterable<Uint8Array>): Promise<ImportSource> => {
   if (file === STANDARD_INPUT) return { sessions: read(input, 'standard input'), close: async () => {} }
-  // Opened now, because the command may act as another user later.
+  // Open the file now, because the command may switch to another user later.
   const opened = await open(file).catch(failed(`${file} cannot be read`))
   return { sessions: read(opened.createReadStream({ autoClose: false }), file), close: () => opened.close() }
 }
@@ -32,13 +35,14 @@ const read = async function* (bytes: AsyncIterable<Uint8Array>, name: string): A
   try {
     for await (const line of linesOf(unzipped(bytes))) {
       number++
-      if (line.trim() !== '') yield foreignIn(line, `line ${number}`)
+      if (line.trim() !== '') yield parseLine(line, `line ${number}`)
     }
   } catch (error) {
     failed(`${name} cannot be read after line ${number}`)(error as Error)
   }
 }
 
+/** Decompresses the stream if it is in the gzip format. */
 const unzipped = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const chunks = bytes[Symbol.asyncIterator]()
   const first = await chunks.next()
@@ -47,14 +51,15 @@ const unzipped = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenera
     yield first.value
     yield* { [Symbol.asyncIterator]: () => chunks }
   }
-  // The last function would get an error that the reader of the stream gets as well.
+  // The callback can ignore errors, because the reader of the stream gets them too.
   yield* first.value[0] === GZIP ? pipeline(Readable.from(all()), createGunzip(), () => {}) : all()
 }
 
-/** Lines without their ends. The decoder drops a byte-order mark, and refuses bytes that it would have to replace. */
+/** Decodes and splits lines. The decoder drops a byte-order mark, and throws on invalid bytes. */
 const linesOf = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   let decoder: TextDecoder | undefined
   let rest = ''
+  /** True if the last chunk ended in CR, so that an LF at the start of the next belongs to the same line break. */
   let isAfterReturn = false
   for await (const chunk of bytes) {
     decoder ??= new TextDecoder(encodingOf(chunk), { fatal: true })
@@ -70,15 +75,21 @@ const linesOf = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerat
   yield rest + (decoder?.decode() ?? '')
 }
 
-const foreignIn = (line: string, place: string): Foreign => {
+const parseLine = (line: string, position: string): Foreign => {
   const value = jsonIn(line)
   const fields = isPlainObject(value) ? value : {}
   const find = (names: readonly string[]) => fields[names.find((name) => fields[name] !== undefined) ?? '']
   const fault = fields === value ? undefined : faultOf(line)
-  return { id: find(NAMES.id), data: find(NAMES.data), expiresAt: find(NAMES.expiresAt), position: place, fault }
+  return {
+    id: find(FIELD_NAMES.id),
+    data: find(FIELD_NAMES.data),
+    expiresAt: find(FIELD_NAMES.expiresAt),
+    position,
+    fault,
+  }
 }
 
-/** Without the parser's message, which quotes the line. */
+/** Explains why a line is invalid. The parser's own message is not used, because it quotes the line. */
 const faultOf = (line: string): string =>
   line.trimStart().startsWith('[')
     ? "it begins an array; give one JSON object a line, as jq -c '.[]' writes them"

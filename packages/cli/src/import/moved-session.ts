@@ -1,4 +1,7 @@
-/** Gives a session of another store the form in which Sojourn keeps it. */
+/**
+ * Validates a session that was read from another store, and normalizes it for import: its id, its data as a plain
+ * object, its subject, and its remaining lifetime.
+ */
 import {
   boundedId,
   isDate,
@@ -20,7 +23,7 @@ export interface MovedSession {
   readonly leftMs: number | undefined
 }
 
-/** Milliseconds since the epoch. Lower values are in seconds. */
+/** A timestamp below this value is in seconds. As milliseconds it would be before 1974. */
 const EARLIEST_MS = 1e11
 const MAX_DATE_CHARS = 100
 
@@ -29,13 +32,14 @@ const refuse = (why: string): never => {
 }
 
 /**
+ * Normalizes a session of another store.
  * @param subject a JSON pointer to the id of the user
- * @throws INVALID_DATA, without the id and the data
+ * @throws INVALID_DATA, with a message that shows neither the id nor the data
  */
 export const movedSession = (foreign: Foreign, subject: string | undefined, now: number): MovedSession => {
   const { id, fault } = foreign
   if (fault !== undefined) return refuse(fault)
-  // MongoDB has values of its own, such as ObjectId.
+  // `toPlain` converts MongoDB's own types, such as ObjectId.
   const data = toPlain(typeof foreign.data === 'string' ? jsonIn(foreign.data) : foreign.data)
   if (id === undefined) return refuse('it has no id')
   if (typeof id !== 'string' || boundedId(id) !== id)
@@ -46,7 +50,7 @@ export const movedSession = (foreign: Foreign, subject: string | undefined, now:
   const expiresAt = timeOf(foreign.expiresAt)
   return {
     id,
-    // Stores do not renew the cookie's own deadline, so it may have passed.
+    // Drop `cookie.expires`. Stores do not renew it, so it may have passed although the session is live.
     data: idleMs === undefined ? data : { ...data, cookie },
     subject: subject === undefined ? undefined : subjectAt(data, subject),
     leftMs: expiresAt === undefined ? idleMs : expiresAt - now,
@@ -64,10 +68,10 @@ const subjectAt = (data: unknown, pointer: string): string | undefined => {
     : refuse(`${pointer} is not the id of a user`)
 }
 
-/** Begins with its year, or names its month. `Date.parse` would also take 01/02/2027, as the second of January. */
-const CLEAR_DATE = /^\s*\d{4}[-/]\d|[a-z]{3}.*\b\d{4}\b/i
+/** Matches dates that begin with the year or name the month. `Date.parse` would also guess at 01/02/2027. */
+const UNAMBIGUOUS_DATE = /^\s*\d{4}[-/]\d|[a-z]{3}.*\b\d{4}\b/i
 
-/** Reads a date in any usual form, also those of `mongoexport`. @throws INVALID_DATA */
+/** Parses an expiry in any common form, including those of `mongoexport`. @throws INVALID_DATA */
 const timeOf = (value: unknown): number | undefined => {
   if (value === undefined || value === null || value === '') return undefined
   if (isDate(value)) return value.getTime()
@@ -75,7 +79,7 @@ const timeOf = (value: unknown): number | undefined => {
   const text = String(value)
   const number = Number(text)
   if (!Number.isNaN(number)) return number < EARLIEST_MS ? number * 1_000 : number
-  const time = text.length <= MAX_DATE_CHARS && CLEAR_DATE.test(text) ? Date.parse(text) : Number.NaN
+  const time = text.length <= MAX_DATE_CHARS && UNAMBIGUOUS_DATE.test(text) ? Date.parse(text) : Number.NaN
   return Number.isNaN(time)
     ? refuse('its expiry is not a time; give one such as 2027-01-31T18:00:00Z, or seconds since the epoch')
     : time

@@ -1,11 +1,11 @@
-/** Sessions of connect-pg-simple. */
+/** The import source for PostgreSQL. It reads the table that connect-pg-simple writes. */
 import type { Client } from 'pg'
 import { driver, type Foreign, hostOf, type ImportSource, unavailable } from './source.js'
 
-const ROWS_AT_ONCE = 500
+const BATCH_SIZE = 500
 const CONNECT_TIMEOUT_MS = 10_000
 
-/** @param table with its schema, if that is not on the search path: `app.session` */
+/** Connects to a table. @param table includes its schema if that is not on the search path: `app.session` */
 export const openPostgres = async (address: string, table: string): Promise<ImportSource> => {
   const { default: pg } = await driver('pg', import('pg'))
   const name = table.split('.').map(pg.escapeIdentifier).join('.')
@@ -13,7 +13,7 @@ export const openPostgres = async (address: string, table: string): Promise<Impo
   const client = new pg.Client({ connectionString: address, connectionTimeoutMillis: CONNECT_TIMEOUT_MS })
   // Drivers before 8.23.1 omit an IP address, and Node.js 20 then checks the certificate against "localhost".
   if (typeof client.ssl === 'object') Object.assign(client.ssl, { host: client.host })
-  // Each call gets the error as well.
+  // This event can be ignored, because each pending query gets the error too.
   client.on('error', () => {})
   await client.connect().catch(failed)
   const close = () => client.end()
@@ -26,19 +26,19 @@ export const openPostgres = async (address: string, table: string): Promise<Impo
   }
 }
 
-/** Reads in the order of ids instead of with a cursor, which would keep a transaction open and old rows alive. */
+/** Pages through the table by id. A cursor would keep a transaction open, and so keep old rows from being vacuumed. */
 const read = async function* (
   client: Client,
   table: string,
   failed: (error: unknown) => never,
 ): AsyncGenerator<Foreign> {
   const text = `SELECT sid, sess::text AS data, extract(epoch FROM expire::timestamptz)::float8 * 1000 AS "expiresAt"
-    FROM ${table} WHERE sid > $1 ORDER BY sid LIMIT ${ROWS_AT_ONCE}`
+    FROM ${table} WHERE sid > $1 ORDER BY sid LIMIT ${BATCH_SIZE}`
   let last = ''
   for (;;) {
     const { rows } = await client.query(text, [last]).catch(failed)
     for (const { sid, data, expiresAt } of rows) yield { id: sid, data, expiresAt }
-    if (rows.length < ROWS_AT_ONCE) return
+    if (rows.length < BATCH_SIZE) return
     last = rows.at(-1).sid
   }
 }

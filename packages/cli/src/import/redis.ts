@@ -1,16 +1,19 @@
-/** Sessions in Redis, each under a key of its own: connect-redis, @fastify/session, koa-session. */
+/**
+ * The import source for Redis, where connect-redis, @fastify/session and koa-session keep one key per session. It scans
+ * the keys with the prefix, on every primary if the server is a cluster.
+ */
 import type { Clock } from '@sojourn/core/internal'
 import { checkIdentityOr } from '@sojourn/net'
 import type { Redis } from 'ioredis'
 import { driver, type Foreign, hostOf, type ImportSource, unavailable } from './source.js'
 
-/** Their values are in memory together. */
-const KEYS_AT_ONCE = 200
-/** So many keys are spread over more than one node of any cluster. */
+/** The number of keys per SCAN. Their values are in memory together. */
+const BATCH_SIZE = 200
+/** The number of probe keys. This many are spread over more than one node of any cluster. */
 const PROBES = 64
 
-/** A range of slots, and its primary. */
-type Range = readonly [first: number, last: number, host: string, port: number]
+/** A range of cluster slots, and the address of its primary. */
+type SlotRange = readonly [first: number, last: number, host: string, port: number]
 
 interface Server {
   readonly redis: Redis
@@ -26,28 +29,28 @@ export const openRedis = async (address: string, prefix: string, clock: Clock): 
   const connect = async (redis: Redis, name: string): Promise<Server> => {
     opened.push(redis)
     const failed = unavailable(`Redis at ${name}`)
-    // Each call gets the error as well.
-    let fault: unknown
+    // Keep the error of this event, because `connect` may reject with a less specific one.
+    let lastError: unknown
     redis.on('error', (error) => {
-      fault = error
+      lastError = error
     })
-    await redis.connect().catch((error) => failed(fault ?? error))
+    await redis.connect().catch((error) => failed(lastError ?? error))
     return { redis, failed }
   }
   try {
-    const given = await connect(new Redis(address, { lazyConnect: true, retryStrategy: () => null }), hostOf(address))
-    const ranges = await rangesOf(given, prefix)
-    // A cluster may name its nodes by addresses that its certificate lacks.
-    const tls = given.redis.options.tls && { checkServerIdentity: checkIdentityOr([given.redis.options.host!]) }
-    const servers = ranges.length === 0 ? [given] : []
+    const seed = await connect(new Redis(address, { lazyConnect: true, retryStrategy: () => null }), hostOf(address))
+    const ranges = await rangesOf(seed, prefix)
+    // A cluster may announce addresses that its certificate lacks, so also accept the host name that was given.
+    const tls = seed.redis.options.tls && { checkServerIdentity: checkIdentityOr([seed.redis.options.host!]) }
+    const servers = ranges.length === 0 ? [seed] : []
     for (const [name, node] of new Map(ranges.map(([, , host, port]) => [`${host}:${port}`, { host, port }])))
-      servers.push(await connect(given.redis.duplicate({ ...node, ...(tls && { tls }) }), name))
+      servers.push(await connect(seed.redis.duplicate({ ...node, ...(tls && { tls }) }), name))
     const sizes = await Promise.all(servers.map(({ redis, failed }) => redis.dbsize().catch(failed)))
     const all = async function* () {
       for (const server of servers) yield* read(server, prefix, clock)
-      // A key may have moved to a node that was read before.
-      if (ranges.length > 0 && String(await rangesOf(given, prefix)) !== String(ranges))
-        given.failed(new Error('slots of the cluster have moved, so sessions may be missing. Import again'))
+      // If slots have moved, a key may have gone to a node that was already scanned.
+      if (ranges.length > 0 && String(await rangesOf(seed, prefix)) !== String(ranges))
+        seed.failed(new Error('slots of the cluster have moved, so sessions may be missing. Import again'))
     }
     return { total: sizes.reduce((sum, size) => sum + size), sessions: all(), close }
   } catch (error) {
@@ -56,16 +59,18 @@ export const openRedis = async (address: string, prefix: string, clock: Clock): 
   }
 }
 
-/** Empty for a server that is not a node of a cluster. */
-const rangesOf = async ({ redis, failed }: Server, prefix: string): Promise<Range[]> => {
+/** Returns the slot ranges of the cluster, or an empty list for a standalone server. */
+const rangesOf = async ({ redis, failed }: Server, prefix: string): Promise<SlotRange[]> => {
   try {
     const slots = await redis.cluster('SLOTS')
     return slots
-      .map(([first, last, primary]): Range => [first, last, primary![0] || redis.options.host!, primary![1]])
+      .map(([first, last, primary]): SlotRange => [first, last, primary![0] || redis.options.host!, primary![1]])
       .sort(([a], [b]) => a - b)
   } catch (error) {
-    // A cluster may refuse the command, too.
-    const probes = await Promise.allSettled(Array.from({ length: PROBES }, (_, at) => redis.pttl(`${prefix}${at}`)))
+    // A cluster may refuse the command too, so probe for redirects before assuming a standalone server.
+    const probes = await Promise.allSettled(
+      Array.from({ length: PROBES }, (_, index) => redis.pttl(`${prefix}${index}`)),
+    )
     return probes.some((probe) => 'reason' in probe && /^MOVED/.test(probe.reason.message)) ? failed(error) : []
   }
 }
@@ -74,7 +79,7 @@ const read = async function* ({ redis, failed }: Server, prefix: string, clock: 
   const pattern = `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`
   let cursor = '0'
   do {
-    const [next, keys] = await redis.scan(cursor, 'MATCH', pattern, 'COUNT', KEYS_AT_ONCE).catch(failed)
+    const [next, keys] = await redis.scan(cursor, 'MATCH', pattern, 'COUNT', BATCH_SIZE).catch(failed)
     cursor = next
     const calls = redis.pipeline()
     for (const key of keys) calls.get(key).pttl(key)
@@ -82,7 +87,7 @@ const read = async function* ({ redis, failed }: Server, prefix: string, clock: 
     for (const [index, key] of keys.entries()) {
       const [error, data] = answers[2 * index]!
       const leftMs = Number(answers[2 * index + 1]![1])
-      // A value of another type, such as a hash, is refused as data. A key that has expired meanwhile has no value.
+      // A value of another type, such as a hash, is reported later as invalid data. An expired key is skipped.
       if (error !== null && !error.message.startsWith('WRONGTYPE')) failed(error)
       if (error === null && data === null) continue
       yield { id: key.slice(prefix.length), data, expiresAt: leftMs < 0 ? undefined : clock.now() + leftMs }

@@ -1,23 +1,23 @@
-/** What the sources of `sojourn import` have in common. */
+/** The interface that each source of `sojourn import` implements, and helpers for their database drivers. */
 import { SojournError } from '@sojourn/core/internal'
 
-/** A session as another store has it. */
+/** A session as it was read from another store, not yet validated. */
 export interface Foreign {
   readonly id: unknown
   /** An object, or its JSON. */
   readonly data: unknown
   /** A date, milliseconds or seconds since the epoch, or a text. Undefined or null if it is not known. */
   readonly expiresAt: unknown
-  /** Where it stands, for errors. Default: its handle. */
+  /** Its position in the source, such as `line 7`, for error messages. Default: its handle. */
   readonly position?: string
   /** The reason why it could not be read. */
   readonly fault?: string | undefined
 }
 
 export interface ImportSource {
-  /** About as many sessions as there are; undefined if only reading tells. */
+  /** The approximate number of sessions, for progress reports; undefined if it is not known in advance. */
   readonly total?: number
-  /** Reads a few hundred at a time. @throws UNAVAILABLE, STORE_FAILED */
+  /** Yields the sessions, which are read a few hundred at a time. @throws UNAVAILABLE, STORE_FAILED */
   readonly sessions: AsyncIterable<Foreign>
   close(): Promise<void>
 }
@@ -31,13 +31,13 @@ export const driver = async <T>(name: string, load: Promise<T>): Promise<T> => {
   }
 }
 
-/** The server of an address, without user and password. */
+/** Returns the host of an address, without user and password, for error messages. */
 export const hostOf = (address: string): string => (URL.canParse(address) && new URL(address).host) || 'its address'
 
-/** Gives a driver's error a code. @throws UNAVAILABLE */
+/** Returns an error handler that rethrows a driver's error as UNAVAILABLE. */
 export const unavailable =
-  (what: string) =>
+  (source: string) =>
   (cause: unknown): never => {
     const { code, message } = cause as NodeJS.ErrnoException
-    throw new SojournError('UNAVAILABLE', `${what} cannot be read: ${message || code}`, { cause })
+    throw new SojournError('UNAVAILABLE', `${source} cannot be read: ${message || code}`, { cause })
   }

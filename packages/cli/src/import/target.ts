@@ -1,4 +1,6 @@
-/** The region that `sojourn import` fills: a running server, or the directory of an app. */
+/**
+ * Opens the target of `sojourn import`: a running server (`--url`), or an app's directory or database (`--location`).
+ */
 import { type Limits, type SessionApi, SojournError } from '@sojourn/core/internal'
 import { loadPart } from '@sojourn/server/parts'
 import { credentialsOf } from '../admin/admin-client.js'
@@ -34,14 +36,14 @@ export interface ImportTarget {
   close(): Promise<void>
 }
 
-/** The limits that the app at `--location` has noted. Opens no region. */
+/** Reads the limits that the app has recorded at `--location`, without opening the region. */
 export const limitsAt = async (location: string | undefined): Promise<Partial<Limits> | undefined> =>
   location === undefined ? undefined : (await (await import('@sojourn/region')).notedOptions(location)).app?.limits
 
-/** How long a session may wait while the server restarts. */
+/** The timeout of each write. It is long enough for a restart of the server. */
 const TIMEOUT = '30s'
 
-/** @throws INVALID_OPTION, and the errors of `connect` and `openRegion` */
+/** Opens the target that the flags name. @throws INVALID_OPTION, and the errors of `connect` and `openRegion` */
 export const openTarget = async ({
   flags,
   env,
@@ -62,10 +64,10 @@ export const openTarget = async ({
   const options = { ...secretsOf({ flags, env }), session: maxLifetime === undefined ? undefined : { maxLifetime } }
   const restoreUser = isDatabase(location!) ? () => {} : await actAsCreator(location!)
   try {
-    // Only a command that names a region may create it.
-    const isNamed =
+    // A region is only created if its name was given. An existing region needs no name.
+    const needsName =
       flags.region !== undefined || env.SOJOURN_REGION || env.SOJOURN_CONFIG || !(await regionAt(location!))
-    const { region, keys = options.encryption } = isNamed ? loadPart(configInput(flags, env)) : {}
+    const { region, keys = options.encryption } = needsName ? loadPart(configInput(flags, env)) : {}
     const sessions = await visitRegion({ ...options, encryption: keys, region, location: location! }).catch(nameFlag)
     return {
       sessions,

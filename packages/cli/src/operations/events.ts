@@ -1,4 +1,7 @@
-/** `sojourn events tail` and `sojourn events replay`. */
+/**
+ * Implements `sojourn events tail`, which follows a region's event stream, and `sojourn events replay`, which sends
+ * past events to a sink or to standard output.
+ */
 import type { CloudEvent, EventSink } from '@sojourn/core/internal'
 import {
   eventKind,
@@ -17,7 +20,7 @@ import { type Output, printable } from '../terminal/output.js'
 
 const RECONNECT_MS = 1_000
 const BATCH_EVENTS = 1_000
-/** An event with all data of a large session, as JSON. */
+/** The limit of one line. It fits an event with all data of a large session. */
 const MAX_EVENT_BYTES = 16 * 1024 * 1024
 
 interface EventFlags {
@@ -28,17 +31,17 @@ interface EventFlags {
 
 const lineOf = (event: CloudEvent): string => {
   const { subject, state, reason, since, session } = event.data
-  const more = [
+  const details = [
     subject,
     state,
     reason,
     since && `events since ${since} are missing`,
     session && JSON.stringify(session),
   ]
-  return printable([event.time, eventKind(event).padEnd(8), event.subject, ...more].filter(Boolean).join('  '))
+  return printable([event.time, eventKind(event).padEnd(8), event.subject, ...details].filter(Boolean).join('  '))
 }
 
-/** The messages of the event stream. The server writes `data` last, on one line. */
+/** Parses Server-Sent Events. It relies on the server writing `data` last, and on one line. */
 const messagesOf = async function* (lines: AsyncIterable<string>) {
   let fields: { id?: string; event?: string } = {}
   for await (const line of lines) {
@@ -55,7 +58,7 @@ const messagesOf = async function* (lines: AsyncIterable<string>) {
   }
 }
 
-/** Runs until it is interrupted. After a lost connection, it continues behind the last event. */
+/** Prints events until it is interrupted. After a lost connection, it resumes after the last event. */
 export const tailEvents = async (
   client: AdminClient,
   { from, types, json }: EventFlags,
@@ -83,7 +86,7 @@ export const tailEvents = async (
   }
 }
 
-/** Returns the number of rejected events. @throws SINK_FAILED */
+/** Sends the events in batches, and empties the array. Returns the number of rejected ones. @throws SINK_FAILED */
 const sendAll = async (sink: EventSink, events: CloudEvent[]): Promise<number> => {
   let rejected = 0
   while (events.length > 0)
@@ -91,7 +94,7 @@ const sendAll = async (sink: EventSink, events: CloudEvent[]): Promise<number> =
   return rejected
 }
 
-/** The exit code says whether all events since `from` were there and accepted. */
+/** Replays the events since `from`. Exits with 1 if some are no longer in the journal or were rejected. */
 export const replayEvents = async (
   client: AdminClient,
   { from, types, sink: target, json }: EventFlags & { readonly sink: string | undefined },
@@ -104,28 +107,35 @@ export const replayEvents = async (
       { option: 'from' },
     )
   const isPrinted = target === undefined || /^(-|stdout:?)$/.test(target)
-  const own = !isPrinted && target.includes(':') ? sinkFromUrl(target) : undefined
-  if (own?.records) refuseOption('sink', 'takes records, and a replay has transitions. Use `sojourn events snapshot`')
+  // A URL is a sink that this command opens itself. A plain name is one of the server's sinks.
+  const localSink = !isPrinted && target.includes(':') ? sinkFromUrl(target) : undefined
+  if (localSink?.records)
+    refuseOption('sink', 'takes records, and a replay has transitions. Use `sojourn events snapshot`')
   const batch: CloudEvent[] = []
-  let done = { events: 0, gaps: 0, rejected: 0, position: from }
+  let totals = { events: 0, gaps: 0, rejected: 0, position: from }
   try {
-    await own?.open({ region: (await client.ask('status', {})).region, clock: systemClock })
-    const request = { from, types: types ?? own?.types?.join(), sink: own || isPrinted ? undefined : target }
+    await localSink?.open({ region: (await client.ask('status', {})).region, clock: systemClock })
+    const request = {
+      from,
+      types: types ?? localSink?.types?.join(),
+      sink: localSink || isPrinted ? undefined : target,
+    }
     for await (const line of client.lines('replay', request, MAX_EVENT_BYTES))
-      if ('position' in line) done = { ...line, rejected: done.rejected + (own ? await sendAll(own, batch) : 0) }
-      else if (own) batch.push(line.event as CloudEvent)
+      if ('position' in line)
+        totals = { ...line, rejected: totals.rejected + (localSink ? await sendAll(localSink, batch) : 0) }
+      else if (localSink) batch.push(line.event as CloudEvent)
       else out.json(line.event)
   } catch (error) {
-    if (done.events > 0) out.aside(`${done.events} events were replayed. Continue with --from ${done.position}`)
+    if (totals.events > 0) out.aside(`${totals.events} events were replayed. Continue with --from ${totals.position}`)
     throw error
   } finally {
-    await own?.close()
+    await localSink?.close()
   }
-  if (!isPrinted) out.text(json ? JSON.stringify(done) : `replayed ${done.events} events`)
-  if (done.rejected > 0) out.aside(`the sink rejected ${done.rejected} events`)
-  if (done.gaps > 0)
+  if (!isPrinted) out.text(json ? JSON.stringify(totals) : `replayed ${totals.events} events`)
+  if (totals.rejected > 0) out.aside(`the sink rejected ${totals.rejected} events`)
+  if (totals.gaps > 0)
     out.aside(
       'the journal does not reach back that far, so earlier events are missing (events.retainBytes, events.retainFor)',
     )
-  return done.gaps + done.rejected > 0 ? EXIT.no : EXIT.ok
+  return totals.gaps + totals.rejected > 0 ? EXIT.no : EXIT.ok
 }

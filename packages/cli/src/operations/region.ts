@@ -1,4 +1,7 @@
-/** `sojourn region add` and `remove`. */
+/**
+ * Implements `sojourn region add` and `remove`. It asks one region to change the member list, and prints which of the
+ * other regions have been notified.
+ */
 import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
 import type { AdminRequest, Notice } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
@@ -6,7 +9,7 @@ import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
 import { table } from '../terminal/table.js'
 
-const MEANING: { readonly [notice in Notice]: string } = {
+const NOTICE_TEXTS: { readonly [notice in Notice]: string } = {
   notified: 'knows',
   unreachable: 'cannot be reached, and learns of the change as soon as it is linked',
   refused: 'refused the change, and its log says why',
@@ -23,10 +26,10 @@ export const changeRegions = async (
   out: Output,
 ): Promise<number> => {
   const answer = await client.ask('members', call).catch((error: unknown) => {
-    // The server names its own option, but none if it is unavailable.
+    // `option` is `url` if the new region did not answer, and unset if the server itself is unavailable.
     if (isSojournError(error, 'UNAVAILABLE') && error.option === 'url')
       throw new SojournError('UNAVAILABLE', `${messageOf(error)}. ${START_FIRST}`, { cause: error })
-    // Servers of earlier versions have no checks.
+    // An older server rejects the field `check`, so retry without it.
     if (call.call !== 'add' || !call.check || !isSojournError(error, 'INVALID_OPTION') || error.option) throw error
     const { check: _, ...unchecked } = call
     return client.ask('members', unchecked)
@@ -40,7 +43,7 @@ export const changeRegions = async (
         answer.members.map(({ region, url }) => [
           region,
           url ?? undefined,
-          answer.notified[region] && MEANING[answer.notified[region]],
+          answer.notified[region] && NOTICE_TEXTS[answer.notified[region]],
         ]),
       ),
     )

@@ -1,4 +1,4 @@
-/** `sojourn rekey` encrypts a region under another key of its ring, and `sojourn keygen` makes keys. */
+/** Implements `sojourn rekey`, which re-encrypts a region with the active key of its key ring, and `sojourn keygen`. */
 import { parseError, type Random, SojournError } from '@sojourn/core/internal'
 import { isKeyId, KEY_BYTES, KEY_IDS } from '@sojourn/store/keys'
 import type { AdminClient } from '../admin/admin-client.js'
@@ -11,7 +11,7 @@ export interface RekeyOptions {
   readonly pause: (ms: number) => Promise<void>
 }
 
-const STEP_MS = 200
+const POLL_MS = 200
 
 /**
  * Starts a rekey, or joins one in progress, and waits for its end. The region finishes it even if the command is
@@ -33,27 +33,27 @@ export const rekey = async (
         progress.report(
           () => `${region}: ${encryption.waiting} records wait to be sealed with key ${encryption.active}`,
         )
-        await pause(STEP_MS)
+        await pause(POLL_MS)
         continue
       }
       if (encryption.failure !== undefined)
         throw parseError(encryption.failure) ?? new SojournError('STORE_FAILED', encryption.failure)
       progress.end()
       const { active, ringKeys } = encryption
-      const others = ringKeys.filter((key) => key !== active).join(', ')
-      const rest = others
-        ? `but still needs ${others}. An app that runs shards must call rekey, too`
+      const otherKeys = ringKeys.filter((key) => key !== active).join(', ')
+      const rest = otherKeys
+        ? `but still needs ${otherKeys}. An app that runs shards must call rekey, too`
         : 'and needs no other key'
       if (isJson) out.json({ region, active, ringKeys })
       else out.text(`${JSON.stringify(region)} is sealed with key ${active}, ${rest}`)
-      return others ? EXIT.no : EXIT.ok
+      return otherKeys ? EXIT.no : EXIT.ok
     }
   } finally {
     progress.end()
   }
 }
 
-/** A line `id=key` for a key file. @param id default: the date and a random suffix */
+/** Generates a line `id=key` for a key file. The default id is the date with a random suffix. */
 export const newKeyLine = (id: string | undefined, now: number, random: Random): string => {
   const name = id ?? `${new Date(now).toISOString().slice(0, 10)}-${Buffer.from(random.bytes(2)).toString('hex')}`
   if (!isKeyId(name))

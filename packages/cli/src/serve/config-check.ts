@@ -1,4 +1,7 @@
-/** `sojourn config check` lists errors in a server's settings, or the effective settings with their sources. */
+/**
+ * `sojourn config check` validates a server's settings without starting it. It prints all errors, or else the effective
+ * value of each setting with its source. Secrets and passwords are never shown.
+ */
 import {
   isSojournError,
   messageOf,
@@ -27,23 +30,23 @@ import { table } from '../terminal/table.js'
 
 export interface CheckOptions {
   readonly isJson: boolean
-  /** Omits defaults. */
+  /** True to omit the settings that have their default value. */
   readonly isGivenOnly: boolean
 }
 
 /** An effective setting. */
-interface InForce {
+interface EffectiveSetting {
   readonly path: string
-  /** A description instead of a secret. */
+  /** The value, or a placeholder if it is secret. */
   readonly value: unknown
   /** A file, variable, flag or `default`; undefined if the setting has no value. */
   readonly from: string | undefined
 }
 
 const valueAt = (settings: object, path: string): unknown =>
-  path.split('.').reduce<unknown>((at, name) => (at as Record<string, unknown> | undefined)?.[name], settings)
+  path.split('.').reduce<unknown>((node, name) => (node as Record<string, unknown> | undefined)?.[name], settings)
 
-/** Addresses may contain a proxy's password. */
+/** Redacts the passwords in a value. An address may contain that of a proxy. */
 const withoutPasswords = (value: unknown): unknown => {
   if (typeof value === 'string') return withoutPassword(value)
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
@@ -63,7 +66,7 @@ const durationText = (ms: number): string => {
   return ms === 0 ? '0' : `${ms / size}${unit}`
 }
 
-const inForce = ({ settings, from }: Config, { path, secret, kind }: Setting): InForce => {
+const effectiveSetting = ({ settings, from }: Config, { path, secret, kind }: Setting): EffectiveSetting => {
   const value = valueAt(settings, path)
   if (value === undefined) return { path, value, from: undefined }
   const source = from.get(path) ?? 'default'
@@ -76,18 +79,19 @@ const inForce = ({ settings, from }: Config, { path, secret, kind }: Setting): I
 
 const WARNING = 'no setting has this variable'
 
+/** Warns about `SOJOURN_` variables that are not settings, and suggests the closest name. */
 const warningsOf = (env: NodeJS.ProcessEnv): string[] =>
   strangeVariables(env, OTHER_VARIABLES).map((name) => {
-    const near = nearestName(
+    const closest = nearestName(
       name,
       SETTINGS.map((setting) => setting.env),
     )
-    return `${name}: ${WARNING}${near === undefined ? '' : `; did you mean ${near}?`}`
+    return `${name}: ${WARNING}${closest === undefined ? '' : `; did you mean ${closest}?`}`
   })
 
 const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'] as const
 
-/** The warnings that a server logs when it starts. */
+/** Collects the warnings that a server would log at startup. */
 const startWarnings = (config: Config): string[] => {
   const warnings: string[] = []
   const warn = (about: object | string, message?: unknown): void => {
@@ -101,20 +105,20 @@ const startWarnings = (config: Config): string[] => {
   return [...warnings, ...LISTENERS.flatMap((name) => certificatesOf(config.settings, name).warning ?? [])]
 }
 
-/** Checks of the files that settings name. */
+/** Returns the checks of the certificate and key files that the settings name. */
 const checksOf = (settings: Config['settings']): (() => unknown)[] => [
   ...LISTENERS.map((name) => () => certificatesOf(settings, name)),
   () => checkKeyFiles(settings),
 ]
 
-/** Errors about settings have one line for each. */
+/** Splits an error about settings into its problems, which have one line each. */
 const faultsOf = (error: SojournError): string[] =>
   messageOf(error)
     .trim()
     .split('\n')
     .map((line) => line.trim())
 
-const shown = (value: unknown): string => {
+const valueText = (value: unknown): string => {
   if (value === undefined) return '–'
   if (typeof value === 'string') return value
   if (Array.isArray(value)) return value.join(', ') || '–'
@@ -127,8 +131,8 @@ const shown = (value: unknown): string => {
 }
 
 /**
- * Exits with 2 if there are errors. Unknown variables cause a warning only, because other programs may use the
- * prefix.
+ * Runs the check, and returns exit code 2 if there are errors. Unknown variables only cause a warning, because other
+ * programs may use the prefix.
  */
 export const checkConfig = (input: ConfigInput, { isJson, isGivenOnly }: CheckOptions, out: Output): number => {
   const warnings = warningsOf(input.env)
@@ -141,13 +145,13 @@ export const checkConfig = (input: ConfigInput, { isJson, isGivenOnly }: CheckOp
     return EXIT.usage
   }
   warnings.push(...startWarnings(config))
-  const all = SETTINGS.map((setting) => inForce(config, setting))
+  const all = SETTINGS.map((setting) => effectiveSetting(config, setting))
   const rows = all.filter(({ path }) => !isGivenOnly || config.from.has(path))
   if (isJson) {
     const settings = Object.fromEntries(rows.map(({ path, value, from }) => [path, { value, from }]))
     out.json({ valid: true, settings, warnings })
   } else {
-    const cells = rows.map(({ path, value, from }) => [path, shown(value), from])
+    const cells = rows.map(({ path, value, from }) => [path, valueText(value), from])
     out.text(table(['SETTING', 'VALUE', 'FROM'], cells, out.paint))
     for (const warning of warnings) out.aside(out.paintAside('yellow', `sojourn: ${warning}`))
   }

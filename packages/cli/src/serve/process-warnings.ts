@@ -1,12 +1,15 @@
-/** Writes the warnings of a server's process to its log, because Node.js would print plain text between the lines. */
+/**
+ * Redirects Node.js process warnings to the server's log. Otherwise they would appear as plain text among its JSON
+ * lines.
+ */
 import type { openLog } from '@sojourn/server/parts'
 
-/** The codes and types in `--disable-warning`. */
+/** Returns the codes and types that `--disable-warning` options name. */
 const disabledIn = (options: string): string[] =>
   [...options.matchAll(/--disable-warning[= ]"?([^\s"]+)/g)].map(([, name]) => name!)
 
 export const logWarnings = (log: ReturnType<typeof openLog>, env: NodeJS.ProcessEnv): void => {
-  // With `--no-warnings`, Node.js has no listener.
+  // Find the default listener of Node.js, which prints warnings. With `--no-warnings` there is none.
   const print = process.listeners('warning').find(({ name }) => name === 'onWarning')
   if (print === undefined) return
   process.off('warning', print)

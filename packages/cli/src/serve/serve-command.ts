@@ -1,4 +1,7 @@
-/** `sojourn serve` runs a region's server in this process. */
+/**
+ * `sojourn serve` runs a region's server in this process. It handles signals, and turns the way in which the server
+ * stops into an exit code.
+ */
 import { isSojournError } from '@sojourn/core/internal'
 import type { Running } from '@sojourn/server'
 import { type ConfigInput, loadConfig, openLog, strangeVariables } from '@sojourn/server/parts'
@@ -6,53 +9,53 @@ import { EXIT, exitOf, exitOfSignal } from '../exit-codes.js'
 import { ENDS_WITH_PARENT, OTHER_VARIABLES, type ParentMessage } from '../flags/settings-flags.js'
 import { logWarnings } from './process-warnings.js'
 
-/** Resolves when the store is open; signals then stop the server. @throws the errors of `serve` */
+/** Starts the server, and resolves once its store is open. A signal stops it later. @throws the errors of `serve` */
 export const serveHere = async (input: ConfigInput): Promise<void> => {
   const config = loadConfig(input)
   const { settings } = config
   const log = openLog(settings.log.level, settings.region)
   logWarnings(log, input.env)
-  // Loaded here, so that other commands start in half the time.
+  // Imported here, so that other commands start in half the time.
   const { serve } = await import('@sojourn/server')
-  const leave = (code: number): never => process.exit(code)
-  const bug = (error: unknown): never => {
+  const exit = (code: number): never => process.exit(code)
+  const crash = (error: unknown): never => {
     log.fatal({ err: error }, 'unexpected')
-    return leave(EXIT.bug)
+    return exit(EXIT.bug)
   }
   // Runs before the command line's own listener, so that the error reaches the log.
-  process.prependListener('uncaughtException', bug)
-  process.on('unhandledRejection', bug)
+  process.prependListener('uncaughtException', crash)
+  process.on('unhandledRejection', crash)
   for (const name of strangeVariables(input.env, OTHER_VARIABLES)) log.warn({ name }, 'no setting has this variable')
 
-  let asked = false
+  let isStopRequested = false
   let running: Running | undefined
-  const notStopped = (error: unknown): never => {
-    // For example, a full disk. Acknowledged writes are safe, and only the final notes of the store are missing.
-    if (!isSojournError(error)) return bug(error)
+  const stopFailed = (error: unknown): never => {
+    // The disk may be full, for example. Acknowledged writes are safe; only the store's final bookkeeping is missing.
+    if (!isSojournError(error)) return crash(error)
     log.fatal({ why: error.message }, 'cannot close the store')
-    return leave(exitOf(error))
+    return exit(exitOf(error))
   }
   const stop = (): void => {
-    void running?.stop().then((outcome) => leave(outcome === 'cut' ? EXIT.cut : EXIT.ok), notStopped)
+    void running?.stop().then((outcome) => exit(outcome === 'cut' ? EXIT.cut : EXIT.ok), stopFailed)
   }
   for (const signal of ['SIGTERM', 'SIGINT'] as const)
     process.on(signal, () => {
-      if (asked) leave(exitOfSignal(signal))
-      asked = true
+      if (isStopRequested) exit(exitOfSignal(signal))
+      isStopRequested = true
       stop()
     })
   process.on('SIGHUP', () => running?.reload())
   if (input.env[ENDS_WITH_PARENT]) {
     // The parent was killed, so nobody else would stop this process.
     process.once('disconnect', () => {
-      asked = true
+      isStopRequested = true
       stop()
     })
     process.on('message', (message: ParentMessage) => {
-      if (!asked) running?.isolate(message.isCutOff)
+      if (!isStopRequested) running?.isolate(message.isCutOff)
       process.send?.(message, () => {})
     })
-    // The listeners must not keep a process alive that failed to start.
+    // The IPC channel must not keep a process alive that failed to start.
     process.channel?.unref()
   }
 
@@ -61,10 +64,10 @@ export const serveHere = async (input: ConfigInput): Promise<void> => {
     log,
     failed: (error) => {
       log.fatal({ why: isSojournError(error) ? error.message : String(error) }, 'cannot serve clients')
-      leave(exitOf(error))
+      exit(exitOf(error))
     },
   })
   running = opened
   // A signal arrived while the store was opening.
-  if (asked) stop()
+  if (isStopRequested) stop()
 }

@@ -1,11 +1,14 @@
-/** `sojourn end` for a subject, a handle or all sessions. */
+/**
+ * Implements `sojourn end` for a subject, a handle or all sessions. Each prints a receipt: the number of sessions
+ * ended, the regions that have the end (`held`), and those that do not have it yet (`pending`).
+ */
 import { SojournError } from '@sojourn/core/internal'
 import { type AdminReceipt, type AdminRequest, fillReceipt } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
 
-/** The session may still be visible in regions that do not know of the end yet. */
+/** Exits with 1 while a region is pending, because the session may still be live there. */
 const exitOf = ({ regions }: AdminReceipt): number => (Object.values(regions).includes('pending') ? EXIT.no : EXIT.ok)
 
 const regionsWith = ({ regions }: AdminReceipt, state: 'held' | 'pending'): string =>
@@ -31,6 +34,7 @@ interface ReceiptOptions {
   readonly waitMs: number | undefined
 }
 
+/** Waits for pending regions if `--wait` is given, prints the receipt, and returns the exit code. */
 const showEnd = async (
   client: AdminClient,
   first: AdminReceipt,
@@ -62,7 +66,7 @@ export const endSubject = async (
   out: Output,
 ): Promise<number> => showEnd(client, await client.ask('end', { call: 'subject', ...request }), options, out)
 
-/** Ends one session. If there is none, the exit code says so. */
+/** Ends the session with a handle. Exits with 1 if there is none. */
 export const endHandle = async (
   client: AdminClient,
   request: Omit<Extract<AdminRequest<'end'>, { readonly call: 'handle' }>, 'call'>,
@@ -74,6 +78,7 @@ export const endHandle = async (
   return receipt.ended === 0 ? EXIT.no : code
 }
 
+/** Ends all sessions of the region, and reports the progress. */
 export const endAll = async (
   client: AdminClient,
   request: AdminRequest<'endAll'>,

@@ -1,4 +1,4 @@
-/** `sojourn sessions --recent` lists a page of the sessions that were written last, without ids and data. */
+/** `sojourn sessions --recent` lists one page of the most recently written sessions, without their ids or data. */
 import { deviceName } from '@sojourn/core/internal'
 import type { AdminRequest } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'

@@ -1,4 +1,4 @@
-/** `sojourn get`, `touch`, `end` and `inspect`: one session, by its id or its handle. */
+/** Implements the commands for a single session: `sojourn get`, `touch` and `end` by id, and `inspect` by handle. */
 import { type AdminRequest, explainEnd, type Inspection } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
@@ -22,7 +22,7 @@ const detailsText = (session: Partial<Omit<Inspection, 'data'>> & { readonly han
   return rows.flatMap(([name, text]) => (text ? [`${name.padEnd(9)}${text}`] : [])).join('\n')
 }
 
-/** If the region has no readable record of the session, the exit code says so. */
+/** Shows a session, or why it ended. Exits with 1 if the region has no readable record of it. */
 export const inspectSession = async (
   client: AdminClient,
   handle: string,
@@ -38,6 +38,7 @@ export const inspectSession = async (
   return session.state === 'unknown' || session.state === 'corrupt' ? EXIT.no : EXIT.ok
 }
 
+/** Gets, touches or ends a session by its id. Exits with 1 if no live session has the id. */
 export const callSession = async (
   client: AdminClient,
   call: AdminRequest<'session'>,

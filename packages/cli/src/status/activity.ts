@@ -1,22 +1,23 @@
-/** `sojourn activity` and `sojourn history`: the console's charts as tables. */
+/** Formats the output of `sojourn activity` and `sojourn history`, which show the console's charts as tables. */
 import { type Activity, type AdminAnswer, callRates } from '@sojourn/wire'
 import { dateText } from '../sessions/subject-sessions.js'
 import type { Paint } from '../terminal/colour.js'
 import { megabytes } from '../terminal/counted.js'
 import { table, time } from '../terminal/table.js'
 
-/** One minute. */
+/** The samples of one minute, at one per second. */
 const SAMPLES = 60
 
-const bound = (ms: number | undefined) => (ms === Number.POSITIVE_INFINITY ? 'over 5 s' : time(ms))
+/** Formats a latency quantile, which is the upper bound of a histogram bucket. */
+const latencyText = (ms: number | undefined) => (ms === Number.POSITIVE_INFINITY ? 'over 5 s' : time(ms))
 
 export const activityText = ({ samples, servers }: Activity, paint: Paint): string => {
   const calls = callRates(samples.slice(-SAMPLES)).map(({ call, perSecond, errorsPerSecond, p50Ms, p99Ms }) => [
     call,
     Number(perSecond.toFixed(2)),
     Number(errorsPerSecond.toFixed(2)),
-    bound(p50Ms),
-    bound(p99Ms),
+    latencyText(p50Ms),
+    latencyText(p99Ms),
   ])
   const resources = servers.map(({ host, memory, disk }) => [
     host,

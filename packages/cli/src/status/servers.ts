@@ -1,12 +1,14 @@
-/** The servers of a region, for `sojourn status` and `top`. */
+/**
+ * Helpers of `sojourn status` and `top` for regions with several servers: a table of the servers, and totals over them.
+ */
 import { type AdminStatus, connectionsOf, rangesOf } from '@sojourn/wire'
 import type { RegionReport } from '../admin/regions.js'
 import type { Paint } from '../terminal/colour.js'
 import { table, time } from '../terminal/table.js'
 
-/** The servers and the shards that they run. Undefined if every region has one server. */
-export const serverTable = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
-  const rows = asked.flatMap(({ region, status }) =>
+/** Formats a table of the servers and their shards. Undefined if every region has a single server. */
+export const serverTable = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+  const rows = reports.flatMap(({ region, status }) =>
     (status?.servers ?? []).map(({ host, role, ready, reasons, shards, sessions, clients, uptimeSeconds }) => [
       `${region} ${host}${role ? ` ${role}` : ''}`,
       ready
@@ -21,9 +23,9 @@ export const serverTable = (asked: readonly RegionReport[], paint: Paint): strin
   return rows.length === 0 ? undefined : table(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], rows, paint)
 }
 
-/** Names shards that no server runs; undefined if there are none. */
-export const freeShardText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = asked.flatMap(({ region, status }) => {
+/** Formats a warning about shards that no server runs. Undefined if there are none. */
+export const freeShardText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+  const lines = reports.flatMap(({ region, status }) => {
     const { shards = 1, servers } = status ?? {}
     const taken = new Set(servers?.flatMap((server) => server.shards))
     const free = Array.from({ length: shards }, (_, shard) => shard).filter((shard) => !taken.has(shard))
@@ -32,13 +34,13 @@ export const freeShardText = (asked: readonly RegionReport[], paint: Paint): str
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
-/** The connected clients of all servers of a region. */
+/** Counts the clients that are connected to any server of a region. */
 export const clientsOf = (status: AdminStatus): number | undefined =>
   status.servers?.some(({ role }) => !role)
     ? status.servers.reduce((sum, server) => sum + (server.clients ?? 0), 0)
     : connectionsOf(status)
 
-/** The calls of all servers of a region between two answers. */
+/** Sums the calls of a region's servers between two status reports. Servers are matched by id, as they may change. */
 export const callsBetween = (now: AdminStatus, before: AdminStatus): AdminStatus['calls'] => {
   const serversOf = ({ servers, calls }: AdminStatus) => servers ?? [{ id: undefined, calls }]
   const sum = { requests: 0, errors: 0, seconds: 0 }

@@ -1,4 +1,4 @@
-/** The lines of `sojourn status` about sinks and the archive. */
+/** Formats the part of `sojourn status` that shows each event sink's progress, and warnings about the archive. */
 
 import type { RegionReport } from '../admin/regions.js'
 import type { Paint } from '../terminal/colour.js'
@@ -8,9 +8,9 @@ import { type Cell, table, time } from '../terminal/table.js'
 const stateOf = (lastError: string | undefined): Cell =>
   lastError === undefined ? { text: 'ok', style: 'green' } : { text: printable(lastError), style: 'red' }
 
-/** Undefined if no region has a sink. */
-export const sinkText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
-  const rows = asked.flatMap(({ region, status }) =>
+/** Returns the table and the warnings, or undefined if no region has a sink. */
+export const sinkText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+  const rows = reports.flatMap(({ region, status }) =>
     Object.entries(status?.replica.events?.sinks ?? {}).map(([name, sink]) => [
       `${region} → ${name}`,
       sink.delivered,
@@ -26,7 +26,7 @@ export const sinkText = (asked: readonly RegionReport[], paint: Paint): string |
   const lines = [
     table(['SINK', 'DELIVERED', 'BEHIND', 'LAG', 'FAILURES', 'DEAD LETTERS', 'GAPS', 'STATE'], rows, paint),
   ]
-  for (const { region, status } of asked) {
+  for (const { region, status } of reports) {
     const { purgeDelayMs, maxPurgeDelayMs, purgedUnarchived } = status?.replica.events?.archive ?? {}
     if (purgeDelayMs)
       lines.push(

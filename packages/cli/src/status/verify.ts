@@ -1,4 +1,7 @@
-/** `sojourn verify` compares the records of regions. */
+/**
+ * `sojourn verify` checks that all regions hold the same records, and prints those that differ. The comparison itself
+ * is in @sojourn/server, because the console uses it too.
+ */
 import { type CompareOptions, compareRegions, differingText, verdictOf } from '@sojourn/server/parts'
 import type { AdminAnswer } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
@@ -16,8 +19,8 @@ export interface VerifyOptions extends CompareOptions {
 /** Further keys are only counted. */
 const MAX_SHOWN_KEYS = 20
 
-const show = (
-  asked: readonly RegionReport[],
+const printVerdict = (
+  reports: readonly RegionReport[],
   { differ, moving, records }: AdminAnswer<'verify'>,
   out: Output,
 ): void => {
@@ -25,7 +28,7 @@ const show = (
   out.text(
     table(
       ['REGION', 'RECORDS'],
-      asked.map(({ region, why }) => [region, records[region] ?? why]),
+      reports.map(({ region, why }) => [region, records[region] ?? why]),
     ),
   )
   for (const { key, versions } of differ.slice(0, MAX_SHOWN_KEYS))
@@ -34,20 +37,21 @@ const show = (
   if (moving > 0) out.text(`${moving} records differ because writes are in flight`)
   if (differ.length > 0) out.text(out.paint('red', differingText(differ.length)))
   else {
-    const others = asked.length > names.length ? '. The other regions did not answer' : ''
+    const others = reports.length > names.length ? '. The other regions did not answer' : ''
     const same = `${names.map((name) => JSON.stringify(name)).join(', ')} hold the same records`
     out.text(out.paint('green', `${names.length > 1 ? same : 'There was no other region to compare with'}${others}`))
   }
 }
 
+/** Exits with 1 if records differ, and with 5 if the others agree but a region did not answer. */
 export const verify = async (clients: readonly AdminClient[], options: VerifyOptions, out: Output): Promise<number> => {
-  const asked = await askRegions(clients)
-  if (!options.isJson) nameUnasked(asked, out)
-  const regions = asked.flatMap(({ region, client, status }) => (client && status ? [{ region, client }] : []))
+  const reports = await askRegions(clients)
+  if (!options.isJson) nameUnasked(reports, out)
+  const regions = reports.flatMap(({ region, client, status }) => (client && status ? [{ region, client }] : []))
   const progress = out.progress(options.isQuiet)
-  const verdict = verdictOf(await compareRegions(regions, options, progress).finally(progress.end), asked)
+  const verdict = verdictOf(await compareRegions(regions, options, progress).finally(progress.end), reports)
   if (options.isJson) out.json(verdict)
-  else show(asked, verdict, out)
+  else printVerdict(reports, verdict, out)
   if (!verdict.agree) return EXIT.no
   return verdict.complete ? EXIT.ok : EXIT.unreachable
 }

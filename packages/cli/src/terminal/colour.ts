@@ -1,7 +1,8 @@
-/** Decides about colours and live output. */
+/** Decides whether an output stream gets colours, and whether its lines can be redrawn. */
 import { styleText } from 'node:util'
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'cyan' | 'magenta'
+/** Styles a text, or returns it unchanged if colours are off. */
 export type Paint = (style: Style, text: string) => string
 
 /** The properties of an output stream that matter here. */

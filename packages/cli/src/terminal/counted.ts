@@ -1,33 +1,36 @@
-/** Counts the bytes of files and streams for progress reports, and gives their errors a code. */
+/**
+ * Helpers for commands that copy files: counting the bytes of a stream, formatting progress, and wrapping I/O errors.
+ */
 import { createReadStream } from 'node:fs'
 import { SojournError } from '@sojourn/core/internal'
 
-/** Passes chunks on and reports the total. */
+/** Passes chunks through, and reports the running total of bytes. */
 export const counted = async function* (
   stream: AsyncIterable<Uint8Array>,
-  came: (bytes: number) => void,
+  onBytes: (bytes: number) => void,
 ): AsyncGenerator<Uint8Array> {
   let bytes = 0
   for await (const chunk of stream) {
     bytes += chunk.length
-    came(bytes)
+    onBytes(bytes)
     yield chunk
   }
 }
 
-export const readCounted = (file: string, came: (bytes: number) => void): AsyncGenerator<Uint8Array> =>
-  counted(createReadStream(file) as AsyncIterable<Buffer>, came)
+export const readCounted = (file: string, onBytes: (bytes: number) => void): AsyncGenerator<Uint8Array> =>
+  counted(createReadStream(file) as AsyncIterable<Buffer>, onBytes)
 
-/** `12.3 MB` */
+/** Formats a size, such as `12.3 MB`. */
 export const megabytes = (bytes: number): string => `${(bytes / 1_000_000).toFixed(1)} MB`
 
-/** `38 %` */
-export const percent = (bytes: number, all: number): string => `${all === 0 ? 100 : Math.floor((bytes / all) * 100)} %`
+/** Formats a share, such as `38 %`. */
+export const percent = (bytes: number, total: number): string =>
+  `${total === 0 ? 100 : Math.floor((bytes / total) * 100)} %`
 
-/** Adds a code to the error of a stream. @throws STORE_FAILED, or the error if it has a code */
+/** Returns an error handler that rethrows an I/O error as STORE_FAILED. A Sojourn error passes through unchanged. */
 export const failed =
-  (what: string) =>
+  (description: string) =>
   (cause: Error): never => {
     if (cause instanceof SojournError) throw cause
-    throw new SojournError('STORE_FAILED', `${what} (${cause.message})`, { cause })
+    throw new SojournError('STORE_FAILED', `${description} (${cause.message})`, { cause })
   }

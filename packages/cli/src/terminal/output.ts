@@ -1,9 +1,12 @@
-/** Writes output, and handles readers that close it. */
+/**
+ * The output of CLI commands. Results go to standard output, and notices and progress to standard error. Text is
+ * escaped so that session data cannot control the terminal, and a closed pipe ends the command quietly.
+ */
 import { SojournError, systemClock } from '@sojourn/core/internal'
 import { isLive, type Paint, paintFor } from './colour.js'
 import { NO_PROGRESS, openProgress, type ProgressReporter } from './progress.js'
 
-/** Text for people, or JSON with `--json`. */
+/** The interface through which a command prints: text for people, or JSON with `--json`. */
 export interface Output {
   text(text: string): void
   json(value: unknown): void
@@ -15,7 +18,7 @@ export interface Output {
   readonly paint: Paint
   /** Colours for {@link aside}. */
   readonly paintAside: Paint
-  /** Called when the reader closes the output. By default, the command then ends successfully. */
+  /** Sets the handler for when the reader closes the output. By default, the command then exits successfully. */
   whenUnread(then: () => void): void
   /** Marks the output as a log: the command continues if it cannot be written. */
   isLog(): void
@@ -24,19 +27,24 @@ export interface Output {
 }
 
 const DEFAULT_COLUMNS = 80
-const leave = (): void => process.exit()
-let unread = leave
+const exit = (): void => process.exit()
+let onPipeClosed = exit
 let isLog = false
 
-/** Characters that control a terminal, reorder a line or are invisible. The two joiners are part of words and emoji. */
+/**
+ * Characters that control a terminal, reorder a line or are invisible, except the joiners that words and emoji need.
+ */
 const UNPRINTABLE = /(?![\u200c\u200d])[\p{C}\u2028\u2029]/gu
 
-/** For a label that a user has chosen. */
+/** Replaces unprintable characters with `?`. Use it for any text that a user has chosen. */
 export const printable = (text: string): string => text.replace(UNPRINTABLE, '?')
 
 const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
 
-/** Escapes the characters that `JSON.stringify` leaves, so JSON keeps its value. Lines and colours use the others. */
+/**
+ * Ends a line, and escapes its unprintable characters as `\uXXXX`, so that JSON keeps its value. ASCII control
+ * characters pass, because line breaks and colours need them and `JSON.stringify` has escaped those in data.
+ */
 const lineOf = (text: string): string =>
   `${text.replace(UNPRINTABLE, (found) => (found < ' ' ? found : found.split('').map(escaped).join('')))}\n`
 
@@ -50,7 +58,7 @@ export const processOutput = (env: NodeJS.ProcessEnv): Output => {
     paint: paintFor(stdout, env),
     paintAside: paintFor(stderr, env),
     whenUnread: (then) => {
-      unread = then
+      onPipeClosed = then
     },
     isLog: () => {
       isLog = true
@@ -70,32 +78,32 @@ export const processOutput = (env: NodeJS.ProcessEnv): Output => {
 }
 
 /**
- * Ends the command successfully if the reader of a pipe has seen enough (`sojourn top | head`). A full disk is an
- * error.
- * @returns a function that waits until everything is written and removes the listeners
+ * Makes the command exit successfully when the reader closes the pipe, as in `sojourn top | head`. Other write errors,
+ * such as a full disk, are thrown.
+ * @returns a function that waits until everything is written, and removes the listeners
  */
 export const endWithReader = (): (() => Promise<void>) => {
   const { stdout, stderr } = process
-  const failed = (error: NodeJS.ErrnoException): void => {
+  const stdoutFailed = (error: NodeJS.ErrnoException): void => {
     if (isLog) return
     if (error.code !== 'EPIPE')
       throw new SojournError('STORE_FAILED', `standard output cannot be written: ${error.message}`, { cause: error })
-    unread()
+    onPipeClosed()
   }
-  const failedAside = (error: NodeJS.ErrnoException): void => {
+  const stderrFailed = (error: NodeJS.ErrnoException): void => {
     if (!isLog && error.code !== 'EPIPE') throw error
   }
-  stdout.on('error', failed)
-  stderr.on('error', failedAside)
+  stdout.on('error', stdoutFailed)
+  stderr.on('error', stderrFailed)
   return async () => {
-    await Promise.all([stdout, stderr].map(written))
-    stdout.off('error', failed)
-    stderr.off('error', failedAside)
-    unread = leave
+    await Promise.all([stdout, stderr].map(flushed))
+    stdout.off('error', stdoutFailed)
+    stderr.off('error', stderrFailed)
+    onPipeClosed = exit
     isLog = false
   }
 }
 
-/** Errors of a stream are reported after the call, so the listeners stay for one more turn. */
-const written = (stream: NodeJS.WriteStream): Promise<void> =>
+/** Resolves one tick after a stream is flushed, because its write errors are emitted asynchronously. */
+const flushed = (stream: NodeJS.WriteStream): Promise<void> =>
   new Promise((resolve) => stream.write('', () => systemClock.soon(resolve)))

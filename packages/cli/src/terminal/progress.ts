@@ -1,8 +1,11 @@
-/** Reports progress on standard error: a live line on a terminal, occasional lines elsewhere. */
+/**
+ * Reports the progress of a long command on standard error. A terminal gets one line that is redrawn, and a pipe gets a
+ * plain line every few seconds.
+ */
 import type { Clock } from '@sojourn/core/internal'
 
 export interface ProgressReporter {
-  /** Call it with every change; it limits the output. */
+  /** Reports the current state. It can be called for every change, because the output is throttled. */
   report(text: () => string): void
   /** Clears the live line. */
   end(): void
@@ -21,7 +24,7 @@ const CLEAR_LINE = '\r\u001b[K'
 
 export const NO_PROGRESS: ProgressReporter = { report() {}, end() {} }
 
-/** Short commands write no plain lines, which keeps scripts quiet. */
+/** Creates a reporter. In a pipe, the first line comes after five seconds, so that short commands print nothing. */
 export const openProgress = (sink: ProgressSink, clock: Pick<Clock, 'monotonic'>): ProgressReporter => {
   const everyMs = sink.isLive ? LIVE_EVERY_MS : PLAIN_EVERY_MS
   // A live line is cleared at the end, so it may appear at once.
@@ -33,7 +36,7 @@ export const openProgress = (sink: ProgressSink, clock: Pick<Clock, 'monotonic'>
       if (now - shownAt < everyMs) return
       shownAt = now
       isShown = true
-      // A wrapped line could not be cleared.
+      // Truncate the line, because a wrapped one could not be cleared.
       sink.write(sink.isLive ? `${CLEAR_LINE}${text().slice(0, sink.columns - 1)}` : `${text()}\n`)
     },
     end() {

@@ -2,8 +2,8 @@
 import { SojournError } from '@sojourn/core/internal'
 import { STANDARD_INPUT } from '../flags/flags.js'
 
-/** The most bytes of one UTF-8 character. */
-const BYTES_A_CHAR = 4
+/** The maximum size of one UTF-8 character. */
+const MAX_BYTES_PER_CHAR = 4
 
 export interface LineWords {
   /** Names the value in errors, such as `session id`. */
@@ -28,7 +28,7 @@ export const givenOrRead = async (
   for await (const chunk of input) {
     chunks.push(chunk)
     bytes += chunk.length
-    if (bytes > maxChars * BYTES_A_CHAR || chunk.includes(10)) break
+    if (bytes > maxChars * MAX_BYTES_PER_CHAR || chunk.includes(10)) break
   }
   const line = Buffer.concat(chunks).toString('utf8').split(/\r?\n/)[0]!
   if (line.trim() === '' || line.length > maxChars)

@@ -1,4 +1,4 @@
-/** Formats tables and times. */
+/** Formats aligned text tables and durations for the terminal. */
 import type { Paint, Style } from './colour.js'
 
 export type Cell = string | number | undefined | { readonly text: string; readonly style: Style }
@@ -16,16 +16,16 @@ export const table = (
     const cell = rows[row - 1]?.[column]
     return row === 0 ? paint('bold', text) : typeof cell === 'object' ? paint(cell.style, text) : text
   }
-  const goesOver = (row: readonly string[], column: number) => row.length < head.length && column === row.length - 1
+  const spansRest = (row: readonly string[], column: number) => row.length < head.length && column === row.length - 1
   const widths = head.map((_, column) =>
-    Math.max(...text.map((row) => (goesOver(row, column) ? 0 : (row[column]?.length ?? 0)))),
+    Math.max(...text.map((row) => (spansRest(row, column) ? 0 : (row[column]?.length ?? 0)))),
   )
   const isNumeric = head.map((_, column) => rows.some((row) => typeof row[column] === 'number'))
   return text
     .map((row, index) =>
       row
         .map((cell, column) => {
-          if (goesOver(row, column)) return painted(cell, index, column)
+          if (spansRest(row, column)) return painted(cell, index, column)
           const space = ' '.repeat(widths[column]! - cell.length)
           const shown = painted(cell, index, column)
           return isNumeric[column] ? `${space}${shown}` : `${shown}${space}`
@@ -36,7 +36,7 @@ export const table = (
     .join('\n')
 }
 
-/** `1.2 s`, `350 ms`, `3 h` */
+/** Formats a duration, such as `350 ms`, `1.2 s` or `3 h`. */
 export const time = (ms: number | undefined): string | undefined => {
   if (ms === undefined) return undefined
   const abs = Math.abs(ms)

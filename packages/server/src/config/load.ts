@@ -157,7 +157,9 @@ export const loadConfig = (input: ConfigInput): Config => {
  * @throws INVALID_OPTION
  */
 export const loadPart = (input: ConfigInput, region?: string) => {
-  const defaults: SettingsSource = new Map(region === undefined ? [] : [['region', { value: region, from: 'the backup' }]])
+  const defaults: SettingsSource = new Map(
+    region === undefined ? [] : [['region', { value: region, from: 'the backup' }]],
+  )
   const { data, shards, location, locationFile, encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
   const keys = { encryptionKeys, encryptionKeysFile, encryptionActive }
   const { movedFrom, movedFromFile } = SERVER_OPTIONS
