@@ -30,7 +30,7 @@ const anchorOf = (heading) =>
     .replace(/[^\p{L}\p{N} _-]/gu, '')
     .replaceAll(' ', '-')
 
-/** Pictures are left out for their size. A link to another file of the repository becomes text with a tooltip. */
+/** Omits images because of their size. A link to a file outside the manual becomes text with a tooltip. */
 const rendererFor = (path, names) => ({
   html: ({ text }) => (/^<\/?(details|summary|br)\b/.test(text) ? text : ''),
   image: () => '',
@@ -63,7 +63,7 @@ const htmlOf = (path, names, { style, icon }) => {
 `
 }
 
-/** The plugin for Vite. */
+/** The Vite plugin that adds the manual to the demo's bundle. */
 export const manual = {
   name: 'manual',
   generateBundle(_options, bundle) {

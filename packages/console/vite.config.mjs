@@ -1,5 +1,5 @@
 /**
- * How Vite builds a page; the mode names it. `npm run build` builds both.
+ * The Vite configuration of the console and the demo. `--mode` selects the page, and `npm run build` builds both.
  * @example npx vite build -c packages/console/vite.config.mjs --mode demo --watch
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -10,31 +10,31 @@ import { manual } from './manual.mjs'
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url))
 
-const port = (name) => here(`web/demo/platform/${name}.ts`)
+const shimPath = (name) => here(`web/demo/platform/${name}.ts`)
 
-/** Modules of Node.js that the replica uses in the demo. Each has a file in web/demo/platform. */
+/** The Node.js modules that the replica uses in the demo. Each has a browser version in web/demo/platform. */
 const PORTED = /^node:(crypto|events|zlib|util|buffer)$/
 /** Parts of the replica that the demo's options never select: see web/demo/platform/absent.ts. */
 const ADAPTERS =
   /\/(engines\/level|peering\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox|snapshot)\.js$|events\/src\/index\.ts$/
-/** Entry points re-export code that imports these. The bundler drops it. */
+/** Modules that only re-exported, unused code imports. The bundler drops that code. */
 const UNUSED = /^(node:|ws$|level$)/
 
 const browserPlatform = {
   name: 'browser-platform',
   enforce: 'pre',
   resolveId(id, importer) {
-    if (PORTED.test(id)) return port(id.slice('node:'.length))
-    if (ADAPTERS.test(id) && /packages\/(store|replica|net)\//.test(importer)) return port('absent')
+    if (PORTED.test(id)) return shimPath(id.slice('node:'.length))
+    if (ADAPTERS.test(id) && /packages\/(store|replica|net)\//.test(importer)) return shimPath('absent')
     return UNUSED.test(id) ? { id, external: true, moduleSideEffects: false } : null
   },
   generateBundle(_options, bundle) {
     const missing = Object.values(bundle).flatMap(({ imports = [] }) => imports.filter((id) => UNUSED.test(id)))
-    if (missing.length > 0) this.error(`the page uses ${missing.join(', ')}. Add a port to ${port('*')}`)
+    if (missing.length > 0) this.error(`the page uses ${missing.join(', ')}. Add a port to ${shimPath('*')}`)
   },
 }
 
-/** Brotli takes a second, which a server must not spend on a request. */
+/** Writes compressed copies at build time, because Brotli is too slow to run for each request. */
 const compressedCopies = {
   name: 'compressed-copies',
   writeBundle({ dir }, bundle) {

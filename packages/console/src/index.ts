@@ -1,2 +1,2 @@
-/** The entry point of `@sojourn/console`: the built files of the console and the demo, as HTTP answers. */
+/** The entry point of `@sojourn/console`, which serves the built files of the web console and the demo page. */
 export { pageAnswer } from './pages.js'

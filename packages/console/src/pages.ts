@@ -1,4 +1,7 @@
-/** Answers requests for the static files of the two pages. */
+/**
+ * Serves the static files of the two web pages, the console and the demo, with their security and cache headers. The
+ * admin listener and the demo app both use it. Files are read into memory on first use.
+ */
 import { readdirSync, readFileSync } from 'node:fs'
 import { extname } from 'node:path'
 import { Readable } from 'node:stream'
@@ -15,16 +18,16 @@ const TYPES: { readonly [extension: string]: string } = {
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-/** The demo can share an origin with the admin API, and may not call it. */
+/** The Content-Security-Policy of each page. The demo may share an origin with the admin API, but must not call it. */
 const POLICIES = new Map([
   ['console', `${POLICY}; connect-src 'self'`],
   ['demo', POLICY],
 ])
 
-/** The build writes a compressed copy of each file for these encodings. The smaller comes first. */
+/** The build writes a compressed copy of each file for these encodings, listed in order of preference. */
 const ENCODINGS = ['br', 'gzip']
 
-/** Files by page and name. A request selects among them and never names a path on the disk. */
+/** The files by page and name. A request only selects from this map, so it can never name a path on disk. */
 const loaded = new Map<string, ReadonlyMap<string, Buffer>>()
 
 const load = (page: string): ReadonlyMap<string, Buffer> => {
@@ -44,7 +47,7 @@ const encodingFor = (acceptEncoding: string): string | undefined => {
 }
 
 /**
- * The answer to a `GET` or `HEAD` request for `/console`, `/demo` or one of their files.
+ * Answers a `GET` or `HEAD` request for `/console`, `/demo` or one of their files.
  *
  * @example
  * const answer = pageAnswer(request.url, request.headers['accept-encoding'])
@@ -56,7 +59,7 @@ export const pageAnswer = (target: string, acceptEncoding = ''): HttpAnswer | un
   const [, page = '', rest, query = ''] = /^\/(\w+)(?:\/([\w.-]*))?(\?[!-~]*)?$/.exec(target) ?? []
   const policy = POLICIES.get(page)
   if (policy === undefined) return undefined
-  // All addresses are relative, so the pages also work behind a proxy that adds a prefix.
+  // The redirect is relative, like all addresses in the pages, so they work behind a proxy that adds a prefix.
   if (rest === undefined) return { status: 308, text: '', headers: { location: `${page}/${query}` } }
   const name = rest || 'index.html'
   const files = loaded.get(page) ?? load(page)

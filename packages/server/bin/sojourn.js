@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The command has a package of its own. Whoever installed this one for it goes on.
+// The command has moved to @sojourn/cli. This forwards to it, for those who installed this package for the command.
 import('@sojourn/cli').then(
   ({ main }) => main(process.argv),
   (error) => {

@@ -1,4 +1,4 @@
-/** Session events as they happen. */
+/** The Events page, which lists session events as they happen, with a filter and a pause button. */
 import type { CloudEvent } from '@sojourn/core'
 import { useRef, useState } from 'preact/hooks'
 import { pause, subscribe } from './api.js'
@@ -7,10 +7,10 @@ import { useWhileVisible } from './hooks.js'
 import { Badge, Card, Choice, Device, Empty, Failure, HandleLink, Table } from './parts/blocks.js'
 
 const MAX_EVENTS = 100
-/** A busy region has thousands of events a second, so they are drawn in batches. */
+/** The interval of redraws. A busy region has thousands of events a second, so they are drawn in batches. */
 const DRAW_MS = 500
 
-/** After a longer pause, the list continues at the present instead of replaying everything. */
+/** After a longer pause, the list continues with new events instead of replaying all that it missed. */
 const MAX_REPLAY_MS = 600_000
 
 const FILTERS = {
@@ -21,7 +21,7 @@ const FILTERS = {
 }
 type Filter = keyof typeof FILTERS
 
-/** The server adds the region where it happened; `region` is always the console's own. */
+/** `origin` is the region where the event happened. `region` is always the one that serves the console. */
 type StreamedEvent = CloudEvent & { readonly origin?: string }
 
 const Kind = ({ type }: Pick<CloudEvent, 'type'>) => {
@@ -33,10 +33,10 @@ const Kind = ({ type }: Pick<CloudEvent, 'type'>) => {
 
 const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) => {
   const [events, setEvents] = useState<readonly StreamedEvent[]>()
-  const [error, failed] = useState<Error>()
+  const [error, setError] = useState<Error>()
   const position = useRef('')
   const leftAt = useRef(0)
-  /** By id, because an event may be delivered twice. */
+  /** The latest events by id, because an event may be delivered twice. */
   const latest = useRef(new Map<string, StreamedEvent>()).current
   useWhileVisible(
     async (signal) => {
@@ -48,12 +48,12 @@ const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) 
       let isOpen = false
       const opened = () => {
         isOpen = true
-        failed(undefined)
+        setError(undefined)
       }
       const received = (event: StreamedEvent) => {
         if (latest.set(event.id, event).size > MAX_EVENTS) latest.delete(latest.keys().next().value!)
       }
-      void subscribe(`events?types=${FILTERS[filter]}`, signal, { position, opened, received, failed })
+      void subscribe(`events?types=${FILTERS[filter]}`, signal, { position, opened, received, failed: setError })
       for (; !signal.aborted; await pause(DRAW_MS)) if (isOpen) setEvents([...latest.values()].reverse())
     },
     [isPaused],

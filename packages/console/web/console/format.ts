@@ -1,4 +1,4 @@
-/** Formats figures and times. A missing value is a dash. */
+/** Formats numbers, sizes, durations and times for the console. A missing value is shown as a dash. */
 
 const orDash = (format: (value: number) => string) => (value: number | null | undefined) =>
   value === undefined || value === null ? '–' : format(value)
@@ -9,7 +9,7 @@ const digits = (value: number) =>
     signDisplay: 'negative',
   })
 
-/** @param units each with its size, smallest first */
+/** Returns a formatter that picks the largest unit that fits. @param units the size of each unit, smallest first */
 const scaled = (units: Record<string, number>) =>
   orDash((value) => {
     const all = Object.entries(units)
@@ -36,7 +36,7 @@ export const relative = orDash((time) => {
   return Math.abs(ms) < 5_000 ? 'just now' : ms < 0 ? `${duration(-ms)} ago` : `in ${duration(ms)}`
 })
 
-/** The server's messages are phrases. Names and addresses at their start keep their case. */
+/** Turns a server's message into a sentence. It capitalizes only common words, so that names keep their case. */
 export const sentence = (text: string): string =>
   text
     .replace(/^(the|this|that|there|its?|an?|no|only) /, (word) => word[0]!.toUpperCase() + word.slice(1))

@@ -1,12 +1,16 @@
-/** Judges the state of a cluster: which regions and links work, and what needs attention. */
+/**
+ * Derives the console's health verdict from the status of all regions. It produces findings, each a problem or note
+ * with a severity (its tone), for the overview page and the badge in the header.
+ */
 import type { Activity, AdminStatus, EventsStatus, LinkStatus } from '@sojourn/wire'
 import { callRate, moveText } from '@sojourn/wire/edge'
 import { bytes, count, duration, list, sentence } from './format.js'
 
+/** The console's view of one region: its last status and its recent activity. */
 export interface Region extends Activity {
   readonly name: string
   readonly status?: AdminStatus | undefined
-  /** The reason for a missing status. Undefined while the first one is awaited. */
+  /** The reason why the status is missing. Undefined while the first status is still awaited. */
   readonly why?: string | undefined
 }
 
@@ -14,15 +18,17 @@ export type Tone = 'good' | 'warn' | 'bad' | 'muted'
 
 export interface Finding {
   readonly tone: Tone
-  /** Without changing figures, because screen readers announce it. */
+  /** A headline without changing numbers, because screen readers announce every change of it. */
   readonly title: string
   readonly detail: string
 }
 
-/** Well above the heartbeat, with which an idle peer acknowledges. */
+/** The lag at which a link counts as slow. It is well above the heartbeat, which carries an idle peer's acks. */
 const SLOW_LINK_MS = 5_000
 const SLOW_SINK_MS = 60_000
+/** The share of a disk or of memory above which it counts as almost full. */
 export const FULL_SHARE = 0.9
+/** A certificate that expires within this time causes a warning. */
 const CERTIFICATE_MS = 14 * 86_400_000
 
 /** One direction of a link, as its sender reports it. */
@@ -39,7 +45,7 @@ export const linkState = (directions: readonly Direction[]): 'up' | 'slow' | 'do
   return directions.some(({ state, lag }) => state === 'lagging' || lag >= SLOW_LINK_MS) ? 'slow' : 'up'
 }
 
-/** Each pair of regions, with the worse figures of its two directions. */
+/** Returns a link for each pair of regions, with the worse figures of its two directions. */
 export const linksOf = (regions: readonly Region[]) => {
   const all = directionsOf(regions)
   return regions.flatMap(({ name: from }, index) =>
@@ -51,7 +57,7 @@ export const linksOf = (regions: readonly Region[]) => {
   )
 }
 
-/** A region without a status is still known to run if another one is linked to it. */
+/** Returns the state of a region. Without a status, it still counts as running if another region is linked to it. */
 export const regionState = ({ name, status }: Region, regions: readonly Region[]): [label: string, Tone] => {
   if (status) return status.ready ? ['ready', 'good'] : ['not ready', 'warn']
   const isLinked = directionsOf(regions).some(({ to, state }) => to === name && state !== 'down')
@@ -123,7 +129,7 @@ const sinkFindings = function* (region: string, { sinks, archive }: EventsStatus
     )
 }
 
-/** At least this share of the calls of ten seconds must fail. Apps cause some errors in normal operation. */
+/** The share of failed calls in ten seconds that causes a warning. Apps cause some errors in normal operation. */
 const FAILING_SHARE = 0.1
 
 const loadFindings = function* ({ name, servers, samples }: Region): Generator<Finding> {
@@ -166,6 +172,7 @@ const linkFindings = function* ({
     yield finding('warn', `${from} and ${to} have different settings`, `Set the same ${list(options)} in all regions.`)
 }
 
+/** Explains whether the console's own region can still reach a majority. */
 const majorityText = (regions: readonly Region[]): string => {
   const { name, status, why } = regions[0]!
   if (status === undefined)
@@ -177,9 +184,9 @@ const majorityText = (regions: readonly Region[]): string => {
 
 const ORDER: readonly Tone[] = ['bad', 'warn', 'good', 'muted']
 
-/** Most urgent first, and never empty. The links of an unreachable region are not listed again. */
+/** Returns at least one finding, most urgent first. The links of an unreachable region are not reported again. */
 export const findingsOf = (regions: readonly Region[], now: number): Finding[] => {
-  const gone = regions.filter((region) => regionState(region, regions)[1] === 'bad').map(({ name }) => name)
+  const unreachable = regions.filter((region) => regionState(region, regions)[1] === 'bad').map(({ name }) => name)
   const found = regions.flatMap((region, index) => {
     const { name, status, why } = region
     if (status)
@@ -188,7 +195,7 @@ export const findingsOf = (regions: readonly Region[], now: number): Finding[] =
         ...loadFindings(region),
         ...sinkFindings(name, status.replica.events),
       ]
-    if (gone.includes(name)) return finding('bad', `${name} is unreachable`, majorityText(regions))
+    if (unreachable.includes(name)) return finding('bad', `${name} is unreachable`, majorityText(regions))
     // If a peer has never reported, the usual cause is a missing setting, which does no harm.
     return why
       ? finding(
@@ -198,7 +205,7 @@ export const findingsOf = (regions: readonly Region[], now: number): Finding[] =
         )
       : []
   })
-  const links = linksOf(regions).filter(({ from, to }) => !gone.includes(from) && !gone.includes(to))
+  const links = linksOf(regions).filter(({ from, to }) => !unreachable.includes(from) && !unreachable.includes(to))
   found.push(...links.flatMap((link) => [...linkFindings(link)]))
   if (found.every(({ tone }) => tone === 'muted')) {
     const isKnown = regions.every(({ status }) => status)

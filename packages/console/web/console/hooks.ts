@@ -1,7 +1,7 @@
-/** Hooks for requests, streams and the state of the browser. */
+/** Preact hooks that the console's pages share, for DOM events, background work and forms. */
 import { useEffect, useReducer, useRef, useState } from 'preact/hooks'
 
-/** Renders again on each event. */
+/** Re-renders the component whenever the target emits the event. */
 export const useRenderOn = (target: EventTarget, type: string): void => {
   const [, render] = useReducer<number, unknown>((count) => count + 1, 0)
   useEffect(() => {
@@ -10,7 +10,7 @@ export const useRenderOn = (target: EventTarget, type: string): void => {
   }, [target, type])
 }
 
-/** Runs only while the tab is visible: browsers allow six connections to a server, for all tabs together. */
+/** Runs an effect only while the tab is visible, because all tabs share the browser's six connections to a server. */
 export const useWhileVisible = (run: (signal: AbortSignal) => unknown, inputs: readonly unknown[]): void => {
   useRenderOn(document, 'visibilitychange')
   useEffect(() => {
@@ -26,7 +26,7 @@ interface TaskState<T> {
   readonly error?: Error
 }
 
-/** The state of the latest piece of work. Results of earlier ones are dropped. */
+/** Tracks the state of an async task. If several overlap, only the result of the latest is kept. */
 export const useTask = <T>(): [TaskState<T>, run: (work: () => Promise<T>) => Promise<void>] => {
   const [state, setState] = useState<TaskState<T>>({})
   const latest = useRef(0)
@@ -42,7 +42,7 @@ export const useTask = <T>(): [TaskState<T>, run: (work: () => Promise<T>) => Pr
   return [state, run]
 }
 
-/** A submit handler that passes on the fields of its form. */
+/** Returns a submit handler that passes the form's fields to `use`. */
 export const onFields = (use: (fields: Record<string, string>) => unknown) => (event: Event) => {
   event.preventDefault()
   use(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>)

@@ -1,4 +1,4 @@
-/** Starts the console. */
+/** The entry point of the web console. It renders the sign-in form, and then the console's pages. */
 import '../shared/theme.css'
 import './console.css'
 import { render } from 'preact'

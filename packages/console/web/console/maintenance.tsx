@@ -1,4 +1,4 @@
-/** Verifies and backs up the records. */
+/** The Maintenance page, where an operator compares the regions' records, downloads a backup, or changes regions. */
 import type { AdminAnswer } from '@sojourn/wire'
 import { useState } from 'preact/hooks'
 import { ask, request } from './api.js'
@@ -96,7 +96,7 @@ const Backup = ({ name, status }: Region) => {
     verb: 'Download',
     command: 'backup <file>',
     async run() {
-      // The browser streams a download to the disk, but cannot tell the page that the sign-in has ended.
+      // Check the sign-in with a cheap call first, because the page cannot see the errors of a browser download.
       await request('receipt')
       const download = `sojourn-${name}-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}.backup`
       Object.assign(document.createElement('a'), { href: 'api/backup', download }).click()

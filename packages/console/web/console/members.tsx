@@ -1,4 +1,4 @@
-/** Lists the regions of the cluster, and adds and removes them. */
+/** The card on the Maintenance page that lists the cluster's regions, with dialogs to add and remove them. */
 import type { AdminRequest } from '@sojourn/wire'
 import { useState } from 'preact/hooks'
 import { ask } from './api.js'
@@ -77,7 +77,7 @@ export const Members = ({ regions }: { regions: readonly Region[] }) => {
     setOutcome({ text: `${request.region} was ${request.call === 'add' ? 'added' : 'removed'}.`, missed })
   }
   const home = regions[0]!
-  // The peers of an app are in its options.
+  // An embedded region (only those have a role) takes its peers from the app's options, so they cannot be changed here.
   if (home.status?.role) return null
   const rows = regions.map((region) => ({
     name: region.name,

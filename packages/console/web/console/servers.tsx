@@ -1,4 +1,4 @@
-/** The servers of each region, with their shards, memory, disk and cache. */
+/** The Servers page. For each region it shows the store's figures, and each server's shards, memory and disk. */
 import type { AdminStatus } from '@sojourn/wire'
 import { rangesOf } from '@sojourn/wire/edge'
 import type { Cluster } from './cluster.js'

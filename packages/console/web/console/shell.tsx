@@ -1,4 +1,4 @@
-/** The frame of the console: navigation, the state of the connection, and the current page. */
+/** The frame around the console's pages: the navigation, the connection status, and routing by the URL's hash. */
 import type { ConsoleUser } from '@sojourn/wire'
 import { useEffect } from 'preact/hooks'
 import { type Cluster, useCluster } from './cluster.js'
@@ -37,7 +37,7 @@ const ConnectionLost = ({ lost, regions }: Cluster) =>
     </p>
   )
 
-const Pulse = ({ lost, regions }: Cluster) => {
+const HealthBadge = ({ lost, regions }: Cluster) => {
   if (lost || regions.length === 0) return <span class="badge dot muted">Connecting</span>
   const problems = findingsOf(regions, Date.now()).filter(({ tone }) => tone === 'bad' || tone === 'warn')
   return (
@@ -69,7 +69,7 @@ export const Shell = ({ user, signOut }: { user: ConsoleUser; signOut: () => Pro
             </a>
           ))}
         </nav>
-        <Pulse {...cluster} />
+        <HealthBadge {...cluster} />
         <span class="user muted small">
           {user.name} · {user.scope}
         </span>

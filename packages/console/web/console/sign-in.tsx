@@ -1,4 +1,7 @@
-/** Asks for a token, and shows the console while the browser is signed in. */
+/**
+ * The sign-in of the console. It asks for a token, or redeems the one-time link of `sojourn console`, and renders the
+ * console only while the browser is signed in.
+ */
 import type { ConsoleUser } from '@sojourn/wire'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -6,15 +9,15 @@ import { request, SIGNED_OUT } from './api.js'
 import { onFields, useTask } from './hooks.js'
 import { Failure } from './parts/blocks.js'
 
-/** @returns `isByLink` for the console of `sojourn console`, which takes no tokens */
+/** Returns the signed-in user. `isByLink` is set for the console of `sojourn console`, which accepts no tokens. */
 const currentUser = async (): Promise<{ user?: ConsoleUser; isByLink?: true }> => (await request('user')).json()
 
-/** Signs in with the code in the address, and removes it from there. */
+/** Signs in with the code in the URL, if there is one, and removes it from the address bar. */
 const followLink = async (): Promise<void> => {
   const [, code] = /^#sign-in=([\w-]+)$/.exec(location.hash) ?? []
   if (code === undefined) return
   history.replaceState(null, '', location.pathname)
-  // A browser that has used the link before is still signed in.
+  // A failure can be ignored, because a browser that has used the link before is still signed in.
   await request('sign-in', { method: 'POST', headers: { authorization: `Bearer ${code}` } }).catch(() => {})
 }
 
@@ -77,7 +80,7 @@ export const SignInGate = ({
     }
     const check = () => enter().then(setState, () => setState('out'))
     if (isSecureContext) void check()
-    // A new link in the same tab does not load the page again.
+    // Opening a new link in the same tab changes only the hash, and does not reload the page.
     addEventListener('hashchange', () => location.hash.startsWith('#sign-in=') && check())
     addEventListener(SIGNED_OUT, () => setState((now) => (typeof now === 'object' ? 'ended' : now)))
   }, [])

@@ -1,4 +1,4 @@
-/** How far the event sinks and the archive of each region have come. */
+/** The card on the Servers page that shows the progress of each region's event sinks and its archive. */
 import { count, duration, number } from './format.js'
 import { type Region, sinkState } from './health.js'
 import { Badge, Card, Empty, Facts, Table } from './parts/blocks.js'

@@ -1,4 +1,4 @@
-/** Line icons. Text beside them carries their meaning. */
+/** The line icons of the demo page. They are hidden from screen readers, because the text beside them says the same. */
 
 const PATHS = {
   tea: 'M4 10h13v4a6 6 0 0 1-6 6h-1a6 6 0 0 1-6-6zM17 11h2a2.5 2.5 0 0 1 0 5h-2M8 3.5v3M13 3.5v3',

@@ -1,4 +1,6 @@
-/** Starts the demo. `?seed=7` chooses the world. */
+/**
+ * The entry point of the demo page, which runs three simulated regions in the browser. `?seed=7` sets the random seed.
+ */
 import './platform/globals.js'
 import '../shared/theme.css'
 import './page.css'

@@ -1,13 +1,16 @@
-/** Runs a world frame by frame: the tour, random clicks, or the visitor's clicks. */
+/**
+ * Drives the demo's simulated world from the browser's animation frames. It plays the guided tour, random clicks, or
+ * the visitor's own clicks, and redraws the page after each step.
+ */
 import { type Click, REPAIRS, ShopWorld } from '@sojourn/sim/shop'
 import { TOUR } from './tour.js'
 
-/** Time runs this much slower while a change travels, so that the eye can follow it. */
+/** Time runs this many times slower while a change is in flight, so that the eye can follow it. */
 export const SLOW_MOTION = 18
 export const RANDOM_CLICKS = 100
-/** The time to read the result of a step. */
+/** How long the tour pauses after a step, so that its result can be read. */
 const READING_MS = 4_000
-/** Longer frames slow the world down instead of skipping a flight. */
+/** The most simulated time per frame. A slow frame slows the world down, rather than skipping a message's flight. */
 const MAX_FRAME_MS = 50
 
 export type Mode =
@@ -15,20 +18,20 @@ export type Mode =
   | { readonly name: 'random' | 'free' }
   | { readonly name: 'failed'; readonly reason: string }
 
-/** A program yields clicks and pauses. The player drops it when the visitor takes over. */
+/** A program yields clicks, and pauses in milliseconds. The player drops it when the visitor takes over. */
 type Program = Iterator<Click | number | 'random'>
 
 export class Player {
   world: ShopWorld
   mode: Mode = { name: 'free' }
   readonly #draw: () => void
-  /** Frames and clicks take turns, because a world runs one call at a time. */
+  /** Serializes frames and clicks, because the world runs only one call at a time. */
   #queue = Promise.resolve()
   #program: Program | undefined
   #pauseMs = 0
-  /** The part of a millisecond that the world has not run yet. */
+  /** The fraction of a millisecond that has elapsed but was not simulated yet. */
   #fractionMs = 0
-  /** Undefined while no frame is requested: a quiet world uses no processor. */
+  /** Undefined while no frame is requested. An idle world requests none, so it uses no CPU. */
   #lastFrameAt: number | undefined
 
   constructor(world: ShopWorld, draw: () => void) {
@@ -40,7 +43,7 @@ export class Player {
     return this.world.now + this.#fractionMs
   }
 
-  /** Takes over from the tour, with or without a click. */
+  /** Stops the tour or the random clicks, and plays the given clicks, if there are any. */
   click(...clicks: readonly Click[]): void {
     this.#enqueue(() => {
       this.#run({ name: 'free' })

@@ -1,4 +1,7 @@
-/** The two stores: Sojourn with its shops and links, and the smaller picture of the blob. */
+/**
+ * The demo's two main cards. One shows Sojourn, with a shop per region and controls for the links. The smaller one
+ * shows the "blob", a plain last-writer-wins store that receives the same clicks for comparison.
+ */
 import {
   type Click,
   LATENCY_MS,
@@ -23,7 +26,7 @@ interface Props {
   readonly player: Player
 }
 
-/** A button stays marked this long after a write, in virtual time, so that the tour's clicks can be seen. */
+/** How long a button stays highlighted after a write, in virtual time, so that the tour's clicks can be seen. */
 const PRESSED_MS = 600
 const REDUCED_MOTION = matchMedia('(prefers-reduced-motion: reduce)')
 
@@ -76,7 +79,7 @@ const CartView = ({ cart, isRunning }: { readonly cart: ReadResult; readonly isR
   )
 }
 
-/** Stays focusable while it is disabled, because another region can disable it at any time. */
+/** Uses `aria-disabled` to keep the focus, because a write in another region can disable it at any time. */
 const ClickButton = ({
   player,
   click,
@@ -103,7 +106,7 @@ const ClickButton = ({
 const Shop = ({ player, region }: Props & { readonly region: RegionName }) => {
   const { cart } = player.world.sojourn.shownIn(region)
   const isRunning = player.world.isRunning(region)
-  const [place, power, door] = [PLACES[region], isRunning ? 'Stop' : 'Start', cart ? 'logout' : 'login'] as const
+  const [place, power, authAction] = [PLACES[region], isRunning ? 'Stop' : 'Start', cart ? 'logout' : 'login'] as const
   return (
     <section class={`shop ${region} ${isRunning ? '' : 'stopped'}`} aria-label={`Shop in ${place}`}>
       <header>
@@ -125,8 +128,8 @@ const Shop = ({ player, region }: Props & { readonly region: RegionName }) => {
             + {product}
           </ClickButton>
         ))}
-        <ClickButton player={player} click={`${region}.${door}`} label={`${ACTIONS[door]} in ${place}`}>
-          {ACTIONS[door]}
+        <ClickButton player={player} click={`${region}.${authAction}`} label={`${ACTIONS[authAction]} in ${place}`}>
+          {ACTIONS[authAction]}
         </ClickButton>
       </div>
     </section>
@@ -171,7 +174,7 @@ const lineOf = (world: ShopWorld, link: LinkName): MapLink => {
   return { from, to, state: isCut ? 'down' : isIdle ? 'unknown' : latencyMs > LATENCY_MS.usual ? 'slow' : 'up' }
 }
 
-/** Both scores side by side, for screens that show only one store at a time. The cards have them for screen readers. */
+/** Both scores side by side, for screens that show one store at a time. Screen readers get them from the cards. */
 export const Comparison = ({ player: { world } }: Props) => (
   <div class="comparison" aria-hidden="true">
     {Object.entries({ Sojourn: world.sojourn, 'Plain store': world.blob }).map(([name, { lost, fates }]) => (
@@ -201,7 +204,7 @@ export const SojournStore = ({ player }: Props) => {
           key: `${number}`,
           from,
           to,
-          // The ends of a link are hidden under the shops.
+          // Use only the middle of the link, because its ends are hidden under the shops.
           progress: REDUCED_MOTION.matches ? 0.37 : 0.15 + 0.7 * Math.min(1, (now - sentAt) / (arrivesAt - sentAt)),
           content: (
             <span class={`dot ${from}`}>

@@ -1,4 +1,4 @@
-/** The list of writes. Each opens to explain its fate in both stores. */
+/** The demo's list of writes. Each row shows whether the write survived in each store, and expands to explain why. */
 import { REGIONS, type ShopWorld, type ShopWrite } from '@sojourn/sim/shop'
 import { useState } from 'preact/hooks'
 import type { Player } from './player.js'
@@ -36,11 +36,11 @@ const Explanation = ({ world, write }: { readonly world: ShopWorld; readonly wri
 
 export const Writes = ({ player }: { readonly player: Player }) => {
   const { world } = player
-  const [opened, open] = useState<ShopWrite>()
-  const [shown, show] = useState(PAGE_WRITES)
+  const [opened, setOpened] = useState<ShopWrite>()
+  const [shown, setShown] = useState(PAGE_WRITES)
   const toggle = (write: ShopWrite) => {
     player.click()
-    open(write === opened ? undefined : write)
+    setOpened(write === opened ? undefined : write)
   }
   return (
     <section class="card writes" aria-label="Writes">
@@ -71,7 +71,7 @@ export const Writes = ({ player }: { readonly player: Player }) => {
           ))}
         {world.writes.length > shown && (
           <li class="note">
-            <button type="button" onClick={() => show(2 * shown)}>
+            <button type="button" onClick={() => setShown(2 * shown)}>
               Show older writes
             </button>
           </li>

@@ -1,4 +1,7 @@
-/** Regions on a ring, with the links between them. Each page supplies the contents of the nodes and link labels. */
+/**
+ * A map of regions on a ring, with the links between them. The console and the demo share it, and each supplies the
+ * content of the nodes and link labels.
+ */
 import type { ComponentChildren } from 'preact'
 import './region-map.css'
 
@@ -13,11 +16,11 @@ export interface MapLink {
   readonly state: 'up' | 'slow' | 'down' | 'unknown'
   /** Shown in the middle of the link. It must also give the state in words, because screen readers skip the lines. */
   readonly label?: ComponentChildren
-  /** For pointers only: offer the same action in the label. */
+  /** Works only with a pointer, so the label must offer the same action. */
   readonly onClick?: () => void
 }
 
-/** A message on its way. */
+/** A message in flight on a link. */
 export interface MapDot {
   readonly key: string
   readonly from: string
@@ -33,7 +36,7 @@ interface Props {
   readonly dots?: readonly MapDot[]
 }
 
-/** Spreads values over 0 to 100. */
+/** Scales values to the range 0 to 100. */
 const stretched = (values: readonly number[]): number[] => {
   const [min, max] = [Math.min(...values), Math.max(...values)]
   return values.map((value) => (max - min < 1e-6 ? 50 : (100 * (value - min)) / (max - min)))
@@ -45,7 +48,7 @@ export const RegionMap = ({ regions, links, dots = [] }: Props) => {
   const angles = names.map((_, index) => 2 * Math.PI * (index / names.length + (names.length === 2 ? 0.25 : 0)))
   const xs = stretched(angles.map((angle) => -Math.sin(angle)))
   const ys = stretched(angles.map((angle) => -Math.cos(angle)))
-  const place = (from: string, to = from, progress = 0) => {
+  const positionOf = (from: string, to = from, progress = 0) => {
     const along = (axis: number[]) =>
       `${axis[names.indexOf(from)]! * (1 - progress) + axis[names.indexOf(to)]! * progress}%`
     return { left: along(xs), top: along(ys) }
@@ -59,7 +62,12 @@ export const RegionMap = ({ regions, links, dots = [] }: Props) => {
       <div class="map-plane">
         <svg aria-hidden="true">
           {drawn.map(({ from, to, state, onClick }) => {
-            const ends = { x1: place(from).left, y1: place(from).top, x2: place(to).left, y2: place(to).top }
+            const ends = {
+              x1: positionOf(from).left,
+              y1: positionOf(from).top,
+              x2: positionOf(to).left,
+              y2: positionOf(to).top,
+            }
             return (
               <g key={`${from} ${to}`} class={`map-link ${state}`}>
                 {/* biome-ignore lint/a11y/noStaticElementInteractions: the label has a button for the same action */}
@@ -70,17 +78,17 @@ export const RegionMap = ({ regions, links, dots = [] }: Props) => {
           })}
         </svg>
         {dots.map(({ key, from, to, progress, content }) => (
-          <div key={key} class="map-dot" style={place(from, to, progress)} aria-hidden="true">
+          <div key={key} class="map-dot" style={positionOf(from, to, progress)} aria-hidden="true">
             {content}
           </div>
         ))}
         {regions.map(({ name, content }) => (
-          <div key={name} class="map-node" style={place(name)}>
+          <div key={name} class="map-node" style={positionOf(name)}>
             {content}
           </div>
         ))}
         {drawn.map((link) => (
-          <div key={`${link.from} ${link.to}`} class="map-label" style={place(link.from, link.to, labelAt(link))}>
+          <div key={`${link.from} ${link.to}`} class="map-label" style={positionOf(link.from, link.to, labelAt(link))}>
             {link.label}
           </div>
         ))}

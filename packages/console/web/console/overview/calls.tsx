@@ -1,4 +1,4 @@
-/** Rates, latencies and replication lag of one region in the last minutes. */
+/** The overview card that shows one region's call rates, latencies and replication lag over the last minutes. */
 import { callRate, callRates } from '@sojourn/wire/edge'
 import { useState } from 'preact/hooks'
 import { duration, number, sentence } from '../format.js'
@@ -6,11 +6,12 @@ import type { Region } from '../health.js'
 import { Card, Choice, Empty, Table } from '../parts/blocks.js'
 import { Chart } from '../parts/chart.js'
 
-/** A point covers this many seconds, so that a line shows the trend. */
+/** Each point averages this many seconds, so that a line shows the trend. */
 const SMOOTHING = 5
 /** The last bucket of the server's histogram. */
 const SLOWEST_MS = 5_000
 
+/** Formats a latency quantile, which is the upper bound of a histogram bucket. */
 const bound = (ms: number | undefined) => (ms === Infinity ? `> ${duration(SLOWEST_MS)}` : `≤ ${duration(ms)}`)
 
 const Charts = ({ samples }: Pick<Region, 'samples'>) => {
@@ -18,7 +19,7 @@ const Charts = ({ samples }: Pick<Region, 'samples'>) => {
   const windows = samples.map((_, index) => samples.slice(Math.max(0, index + 1 - SMOOTHING), index + 1))
   const rates = windows.map((window) => callRate(window))
   const hasErrors = rates.some(({ errorsPerSecond }) => errorsPerSecond > 0)
-  // No line is drawn across a time in which the region was down.
+  // Leave a gap in the line for any period in which the region was down.
   const withGaps = (values: (number | undefined)[]) =>
     values.map((value, index) => (times[index]! - times[index - 1]! > SMOOTHING * 1_000 ? undefined : value))
   const line = (name: string, colour: string, field: keyof (typeof rates)[number]) => ({

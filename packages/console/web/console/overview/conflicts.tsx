@@ -1,11 +1,11 @@
-/** The fields in which concurrent writes have lost the most edits. */
+/** The overview card that lists the session fields in which concurrent writes have lost the most edits. */
 import { number } from '../format.js'
 import type { Region } from '../health.js'
 import { Card, Table } from '../parts/blocks.js'
 
 const MAX_ROWS = 10
 
-/** Shows nothing without lost edits. Several regions count the same conflict, so their figures do not add up. */
+/** Renders nothing if no edit was lost. Several regions count the same conflict, so their counts are not summed. */
 export const Conflicts = ({ regions }: { regions: readonly Region[] }) => {
   const most = regions
     .flatMap(({ status }) => Object.entries(status?.replica.conflicts ?? {}))

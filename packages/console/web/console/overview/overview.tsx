@@ -1,4 +1,4 @@
-/** The first page: the verdict, and the figures behind it. */
+/** The Overview page: the health verdict at the top, and below it the figures that it is based on. */
 import type { Cluster } from '../cluster.js'
 import { findingsOf } from '../health.js'
 import { Calls } from './calls.js'

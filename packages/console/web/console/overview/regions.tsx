@@ -1,10 +1,10 @@
-/** The regions and their links, as a map and as a table. */
+/** The overview cards that show the regions and the links between them, as a map and as a table. */
 import { RegionMap } from '../../shared/region-map.js'
 import { count, duration, number, relative } from '../format.js'
 import { type Direction, directionsOf, linkState, linksOf, type Region, regionState } from '../health.js'
 import { Badge, Card, Table } from '../parts/blocks.js'
 
-/** With more regions, labels would cover each other. The table has all figures. */
+/** With more regions, labels on the map would overlap. The table still has all figures. */
 const MAX_LABELLED = 3
 
 const STATES = {

@@ -1,4 +1,6 @@
-/** Live, created, ended and expired sessions: now, over the last day, and a week earlier. */
+/**
+ * The overview card that counts live, created, ended and expired sessions, and compares the last day with last week.
+ */
 import type { AdminAnswer } from '@sojourn/wire'
 import { useState } from 'preact/hooks'
 import { ask, pause } from '../api.js'
@@ -13,18 +15,18 @@ type Figure = (typeof FIGURES)[number]
 
 const MINUTE_MS = 60_000
 
-/** Fewer steps than an hour's are hardly visible in a chart of a day. */
+/** With less than an hour of steps, the chart of a day would be almost empty. */
 const MIN_STEPS = 12
 
-const isYoung = ({ steps }: AdminAnswer<'history'>): boolean =>
+const isTooShort = ({ steps }: AdminAnswer<'history'>): boolean =>
   !steps.some(({ lastWeek }) => lastWeek) && steps.filter(({ figures }) => figures).length < MIN_STEPS
 
 const nameOf = (figure: Figure): string => (figure === 'live' ? figure : `${figure} a minute`)
 
-/** Stands in for the history of a new region. Samples have no count of live sessions, so it is counted back from now. */
+/** Replaces the history chart for a new region. Samples lack the live count, so it is computed backwards from now. */
 const RecentChart = ({ region: { status, samples }, figure }: { region: Region; figure: Figure }) => {
-  const sum = (from: number, to: number, of: (sample: (typeof samples)[number]) => number) =>
-    samples.slice(Math.max(0, from), to).reduce((total, sample) => total + of(sample), 0)
+  const sum = (from: number, to: number, pick: (sample: (typeof samples)[number]) => number) =>
+    samples.slice(Math.max(0, from), to).reduce((total, sample) => total + pick(sample), 0)
   const values = samples.map((_, index) => {
     if (figure !== 'live') return sum(index - 59, index + 1, (sample) => sample[figure])
     const since = sum(index + 1, samples.length, ({ created, ended, expired }) => created - ended - expired)
@@ -35,7 +37,7 @@ const RecentChart = ({ region: { status, samples }, figure }: { region: Region; 
 }
 
 const HistoryChart = ({ steps: day, stepMs, figure }: AdminAnswer<'history'> & { figure: Figure }) => {
-  // The legend shows the last step, which has no figures for some minutes after a restart.
+  // Drop empty steps at the end. The legend shows the last step, which is empty for some minutes after a restart.
   const steps = day.slice(0, day.findLastIndex(({ figures }) => figures) + 1 || undefined)
   const hasBand = steps.some(({ lastWeek }) => lastWeek)
   const values = (pick: (step: (typeof steps)[number]) => Record<Figure, number> | undefined) =>
@@ -81,7 +83,7 @@ export const SessionFigures = ({ region }: { region: Region }) => {
       <Choice label="Figure in the chart" options={FIGURES} value={figure} choose={choose} tile={tile} />
       {history === 'failed' ? (
         <Empty title="The history could not be loaded">The console tries again in a minute.</Empty>
-      ) : history && isYoung(history) ? (
+      ) : history && isTooShort(history) ? (
         <RecentChart region={region} figure={figure} />
       ) : (
         history && <HistoryChart {...history} figure={figure} />

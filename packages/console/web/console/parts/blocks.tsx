@@ -1,4 +1,4 @@
-/** The building blocks of the console's pages. */
+/** The small UI components from which the console's pages are built: cards, tables, badges, notices and choices. */
 import { deviceName } from '@sojourn/core/edge'
 import type { ComponentChild, ComponentChildren } from 'preact'
 import { useId } from 'preact/hooks'
@@ -49,7 +49,7 @@ export const Device = ({ label }: { label: string }) => (
   </bdi>
 )
 
-/** Leaves out facts without a value. */
+/** A list of labelled values. Entries without a value are omitted. */
 export const Facts = ({ facts }: { facts: Record<string, ComponentChild> }) => (
   <dl class="facts">
     {Object.entries(facts)
@@ -67,7 +67,7 @@ interface TableProps<R> {
   readonly label: string
   readonly rows: readonly R[]
   readonly keyOf: (row: R) => string
-  /** By heading. A heading that starts with `#` marks a column of figures. */
+  /** The cell renderers, by column heading. A heading that starts with `#` is styled as a column of numbers. */
   readonly columns: Record<string, (row: R) => ComponentChild>
 }
 
@@ -111,7 +111,7 @@ interface ChoiceProps<T> {
   readonly options: readonly T[]
   readonly value: T
   readonly choose: (value: T) => void
-  /** Shows the options as tiles with this content. */
+  /** If set, the options are shown as tiles with this content. */
   readonly tile?: (value: T) => ComponentChildren
 }
 

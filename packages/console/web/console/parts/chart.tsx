@@ -1,4 +1,4 @@
-/** A line chart over time, in the colours of the theme. */
+/** A time-series line chart with an optional min-max band. It wraps uPlot, and takes its colours from the theme. */
 import 'uplot/dist/uPlot.min.css'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
@@ -11,7 +11,7 @@ interface Props {
   readonly title: string
   /** Milliseconds since the epoch, ascending. */
   readonly times: readonly number[]
-  /** `colour` names a variable of the theme. */
+  /** Each `colour` is the name of a CSS variable of the theme. */
   readonly lines: readonly { readonly name: string; readonly colour: string; readonly values: Values }[]
   readonly band?: { readonly name: string; readonly low: Values; readonly high: Values } | undefined
   readonly format: (value: number | undefined) => string
@@ -20,7 +20,7 @@ interface Props {
 
 const DARK = matchMedia('(prefers-color-scheme: dark)')
 
-const optionsOf = ({ lines, band, format }: Props, point: (index: number | undefined) => void): uPlot.Options => {
+const optionsOf = ({ lines, band, format }: Props, onPoint: (index: number | undefined) => void): uPlot.Options => {
   const style = getComputedStyle(document.body)
   const themed = (name: string) => style.getPropertyValue(`--${name}`)
   const axis = { stroke: themed('muted'), font: `11px ${style.fontFamily}`, ticks: { show: false } }
@@ -36,7 +36,7 @@ const optionsOf = ({ lines, band, format }: Props, point: (index: number | undef
     ms: 1,
     legend: { show: false },
     cursor: { y: false, drag: { x: false }, points: { show: false } },
-    hooks: { setCursor: [({ cursor }) => point(cursor.idx ?? undefined)] },
+    hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? undefined)] },
     scales: { y: { range: (_, __, max) => [0, (max || 1) * 1.1] } },
     axes: [
       {
@@ -66,7 +66,7 @@ const optionsOf = ({ lines, band, format }: Props, point: (index: number | undef
   }
 }
 
-/** The legend gives the latest values as text, or those under the pointer. */
+/** The legend shows the latest values, or those under the pointer. */
 export const Chart = (props: Props) => {
   const { title, times, lines, band, format, height = 130 } = props
   const frame = useRef<HTMLDivElement>(null)
@@ -74,13 +74,13 @@ export const Chart = (props: Props) => {
   const [pointed, point] = useState<number>()
   useRenderOn(DARK, 'change')
   useLayoutEffect(() => {
-    const made = new uPlot(optionsOf(props, point), undefined, frame.current!)
-    const observer = new ResizeObserver(([entry]) => made.setSize({ width: entry!.contentRect.width, height }))
+    const chart = new uPlot(optionsOf(props, point), undefined, frame.current!)
+    const observer = new ResizeObserver(([entry]) => chart.setSize({ width: entry!.contentRect.width, height }))
     observer.observe(frame.current!)
-    plot.current = made
+    plot.current = chart
     return () => {
       observer.disconnect()
-      made.destroy()
+      chart.destroy()
     }
   }, [DARK.matches, band?.name, lines.map(({ name, colour }) => name + colour).join()])
   useLayoutEffect(() => {

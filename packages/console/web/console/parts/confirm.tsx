@@ -1,4 +1,4 @@
-/** Asks before an action, and stays open until it has succeeded. */
+/** The confirmation dialog for an operator's actions. It stays open until the action succeeds, and shows its errors. */
 import type { ComponentChildren } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { onFields, useTask } from '../hooks.js'
@@ -6,11 +6,12 @@ import { Failure } from './blocks.js'
 
 export interface Action {
   readonly question: string
-  /** The consequences, and any fields. */
+  /** Explains the consequences, and may contain form fields. */
   readonly body: ComponentChildren
+  /** The label of the submit button. */
   readonly verb: string
   readonly isDestructive?: true
-  /** The arguments with which `sojourn` does the same. */
+  /** The arguments of the equivalent `sojourn` command. */
   readonly command: string
   readonly run: (fields: Record<string, string>) => Promise<void>
 }

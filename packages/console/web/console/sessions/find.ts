@@ -1,4 +1,7 @@
-/** Finds what an operator has typed or pasted: a subject, a handle, or a session id. */
+/**
+ * The search behind the Sessions page. An operator types or pastes a subject, a handle (the public name of a session)
+ * or a secret session id. Ids are converted to handles in the browser, so they are not sent to the server.
+ */
 import type { AdminLine, Inspection } from '@sojourn/wire'
 import { readPasted } from '@sojourn/wire/edge'
 import { ask, lines } from '../api.js'
@@ -8,7 +11,7 @@ export const MAX_LISTED = 200
 export type Found =
   | { readonly kind: 'subject'; readonly subject: string; readonly sessions: readonly AdminLine<'sessions'>[] }
   | { readonly kind: 'session'; readonly handle: string; readonly session: Inspection; readonly isById?: true }
-  /** No match for a text that may be an id. */
+  /** There was no match for a text that may be an id. */
   | { readonly kind: 'none'; readonly mayBeHandle: boolean }
 
 export const sessionsOf = async (subject: string) => {
@@ -30,13 +33,13 @@ const firstKnown = async (handles: readonly string[]) => {
   return undefined
 }
 
-/** Pasted text may have spaces around it, which a subject may have, too. */
+/** Looks up a subject exactly, and then without surrounding spaces, which may come from pasting or be part of it. */
 const subjectLike = async (text: string) => {
   const exact = await sessionsOf(text)
   return exact.sessions.length > 0 || [text, ''].includes(text.trim()) ? exact : sessionsOf(text.trim())
 }
 
-/** Ids, handles and subjects can look alike, so each reading is tried. Ids come first, so that they are not sent. */
+/** Tries each interpretation of a text, since the three can look alike. Ids come first, so that they are not sent. */
 export const find = async (text: string): Promise<Found> => {
   const { handles, form } = readPasted(text)
   const byId = await firstKnown(handles)
@@ -44,7 +47,7 @@ export const find = async (text: string): Promise<Found> => {
   if (form === 'token' && byId) return byId
   const byHandle = /^\s*[\da-f]{32}\s*$/i.test(text) ? await sessionOf(text.trim().toLowerCase()) : undefined
   if (byHandle && byHandle.session.state !== 'unknown') return byHandle
-  // A long Cookie header is no valid subject.
+  // A long Cookie header is not a valid subject, so that error only means "no match".
   const bySubject = await subjectLike(text).catch((error: Error) =>
     form === 'token' && error.name === 'INVALID_OPTION' ? undefined : Promise.reject(error),
   )

@@ -1,4 +1,7 @@
-/** The receipt of an end, which fills in as pending regions confirm it. */
+/**
+ * The receipt that appears after an operator has ended sessions. It shows which regions have confirmed the end, and
+ * updates as pending regions do.
+ */
 import type { AdminReceipt } from '@sojourn/wire'
 import { fillReceipt } from '@sojourn/wire/edge'
 import { useState } from 'preact/hooks'
@@ -10,9 +13,10 @@ import { Card } from '../parts/blocks.js'
 const WAIT_MS = 600_000
 
 export interface ReceiptProps {
+  /** Describes the sessions that were ended. */
   readonly what: string
   readonly at: number
-  /** The answer to the end. */
+  /** The response to the `end` call. */
   readonly first: AdminReceipt
 }
 
@@ -27,7 +31,7 @@ export const Receipt = ({ what, at, first }: ReceiptProps) => {
           for await (const line of lines('GET', 'receipt', { waitMs: WAIT_MS }, signal))
             setReceipt((known) => fillReceipt(known, line))
         } catch {
-          // The regions stay pending, and the frame of the console reports a lost connection.
+          // The regions stay pending, and the console's shell reports the lost connection.
         }
     },
     [isComplete],

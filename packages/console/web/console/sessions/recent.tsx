@@ -1,4 +1,4 @@
-/** The live sessions that were written last, in pages. */
+/** The paged list of the most recently written live sessions, which the Sessions page shows before any search. */
 import type { AdminAnswer } from '@sojourn/wire'
 import { useEffect, useState } from 'preact/hooks'
 import { ask } from '../api.js'
@@ -34,10 +34,10 @@ const List = ({ sessions, openSubject, openHandle }: Pick<Page, 'sessions'> & Se
   />
 )
 
-/** Keeps its page while it is hidden, and loads it again on its return. It does not move while somebody reads it. */
+/** Keeps its page number while hidden, and reloads when shown again. It never refreshes while somebody reads it. */
 export const Recent = ({ isHidden, ...actions }: { isHidden: boolean } & SessionActions) => {
-  /** The position of each page after the first, up to the one on display. */
-  const [trail, go] = useState<readonly string[]>([])
+  /** The position of each page after the first, up to the current one. */
+  const [trail, setTrail] = useState<readonly string[]>([])
   const [loaded, setLoaded] = useState<{ trail: readonly string[]; page?: Page; error?: Error }>()
   useEffect(() => {
     if (isHidden) return undefined
@@ -50,9 +50,9 @@ export const Recent = ({ isHidden, ...actions }: { isHidden: boolean } & Session
   }, [isHidden, trail])
   if (isHidden || loaded === undefined) return null
   const { trail: shown, page, error } = loaded
-  // Not `disabled`, which would take the focus from a button on the last page.
-  const step = (label: string, to: readonly string[] | undefined) => (
-    <button type="button" class="small" aria-disabled={!to} onClick={() => to && go(to)}>
+  // Uses `aria-disabled`, because `disabled` would take the focus from the button on the last page.
+  const pageButton = (label: string, to: readonly string[] | undefined) => (
+    <button type="button" class="small" aria-disabled={!to} onClick={() => to && setTrail(to)}>
       {label}
     </button>
   )
@@ -61,9 +61,9 @@ export const Recent = ({ isHidden, ...actions }: { isHidden: boolean } & Session
       <span class="muted small" role="status">
         Page {shown.length + 1}
       </span>
-      {step('Newer', shown.length > 0 ? shown.slice(0, -1) : undefined)}
-      {step('Older', page?.next === undefined ? undefined : [...shown, page.next])}
-      {step('Refresh', [])}
+      {pageButton('Newer', shown.length > 0 ? shown.slice(0, -1) : undefined)}
+      {pageButton('Older', page?.next === undefined ? undefined : [...shown, page.next])}
+      {pageButton('Refresh', [])}
     </div>
   )
   return (

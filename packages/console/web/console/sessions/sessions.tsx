@@ -1,4 +1,7 @@
-/** Browses, finds and ends sessions. Subjects and ids never enter the address of the page. */
+/**
+ * The Sessions page, where an operator browses, searches and ends sessions. Subjects and ids are kept out of the page's
+ * URL, and so out of the browser history.
+ */
 import { deviceName } from '@sojourn/core/edge'
 import type { AdminRequest } from '@sojourn/wire'
 import { explainEnd } from '@sojourn/wire/edge'
@@ -75,7 +78,7 @@ const endAction = (request: AdminRequest<'end'>, what: string, ended: (receipt: 
   verb: request.call === 'subject' ? 'End all sessions' : 'End session',
   isDestructive: true,
   command: request.call === 'subject' ? 'end --subject' : `end --handle ${request.handle}`,
-  // Without a quorum, an error would hide that the end has happened. The receipt shows where it has.
+  // Write locally: a quorum error would hide that the end has happened. The receipt shows how far it has spread.
   run: async () => ended({ what, first: await ask('POST', 'end', { ...request, write: 'local' }), at: Date.now() }),
 })
 
@@ -107,22 +110,22 @@ export const Sessions = () => {
     input.current!.value = query
     void run(work)
   }
-  // Text that may be an id leaves the field at once, and returns only as a handle or a subject.
+  // A text that may be a secret id is cleared from the field at once. The handle or subject found replaces it.
   const search = (text: string) => show(mayBeId(text) ? '' : text, () => find(text))
   useEffect(() => {
     if (found && found.kind !== 'none') input.current!.value ||= found.kind === 'session' ? found.handle : found.subject
   }, [found])
   const openHandle = (handle: string) => show(handle, () => sessionOf(handle))
   const openSubject = (subject: string) => show(subject, () => sessionsOf(subject))
-  const ended = (made: ReceiptProps) => {
-    setReceipt(made)
+  const ended = (newReceipt: ReceiptProps) => {
+    setReceipt(newReceipt)
     if (found?.kind === 'session') openHandle(found.handle)
     else if (found?.kind === 'subject') openSubject(found.subject)
   }
   const end: SessionActions['end'] = (request, what) => confirm(endAction(request, what, ended))
   const actions: SessionActions = { openHandle, openSubject, end }
   const hasResult = Boolean(found || error || isBusy)
-  // The button that had the focus is gone with its session.
+  // Move the focus to the receipt, because the button that had it disappears with its session.
   const announced = useRef<HTMLDivElement>(null)
   useEffect(() => receipt && announced.current!.focus(), [receipt])
   const [, linked] = /\/([\da-f]{32})$/.exec(location.hash) ?? []

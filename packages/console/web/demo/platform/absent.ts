@@ -1,4 +1,7 @@
-/** Takes the place of LevelDB, WebSockets, TLS, encryption at rest, backups and event sinks, which the demo never uses. */
+/**
+ * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups
+ * and event sinks. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
+ */
 import type { StorageEngine } from '@sojourn/core'
 import { completeStorage } from '@sojourn/store'
 
@@ -6,7 +9,7 @@ function absent(): never {
   throw new Error('files, sockets, encryption at rest, backups and event sinks are not available in the browser')
 }
 
-/** Without the option `events`, the real one does nothing either. */
+/** A no-op, like the real outbox without the option `events`. */
 export class Outbox {
   wake(): void {}
   greet(): void {}

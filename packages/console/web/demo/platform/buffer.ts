@@ -1,4 +1,6 @@
-/** `node:buffer` for the browser, as far as the replica uses it. The package `buffer` would add 6 kB to the page. */
+/**
+ * The part of `node:buffer` that the replica uses, for the browser. The package `buffer` would add 6 kB to the page.
+ */
 
 type Encoding = 'utf8' | 'hex' | 'latin1' | 'base64' | 'base64url'
 
@@ -30,12 +32,12 @@ class Bytes extends Uint8Array {
     return decode(this.subarray(start, end), encoding)
   }
 
-  /** A view, unlike the copy that a `Uint8Array` gives. */
+  /** Returns a view, as `Buffer` does. A `Uint8Array` would return a copy. */
   override slice(start?: number, end?: number) {
     return this.subarray(start, end)
   }
 
-  /** The text must fit. */
+  /** Unlike `Buffer`, it throws if the text does not fit. */
   write(text: string, at: number, lengthOrEncoding?: number | Encoding, encoding?: Encoding): number {
     const bytes =
       typeof lengthOrEncoding === 'string'
@@ -99,5 +101,5 @@ export const Buffer = Object.assign(Bytes, {
       : new Bytes(source, encodingOrOffset, length),
 }) as unknown as BufferConstructor
 
-/** Decoding replaces invalid bytes, so only valid ones come back unchanged. */
+/** Decoding replaces invalid bytes, so only valid UTF-8 survives a round trip unchanged. */
 export const isUtf8 = (bytes: Uint8Array): boolean => compare(encode(decode(bytes, 'utf8')), bytes) === 0

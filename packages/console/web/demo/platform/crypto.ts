@@ -1,4 +1,4 @@
-/** `node:crypto` for the browser, as far as the replica uses it. Web Crypto cannot serve, because it is asynchronous. */
+/** The part of `node:crypto` that the replica uses, for the browser. Web Crypto is no option, as it is asynchronous. */
 import { gcm } from '@noble/ciphers/aes.js'
 import { hkdf } from '@noble/hashes/hkdf.js'
 import { hmac } from '@noble/hashes/hmac.js'
@@ -30,24 +30,26 @@ export const hkdfSync = (_algorithm: 'sha256', key: Input, salt: Input, info: In
   hkdf(sha256, bytesOf(key), bytesOf(salt), bytesOf(info), length)
 export const createSecretKey = bytesOf
 
-/** Takes the whole message in one `update`. */
+/** Supports only one `update`, with the whole message. */
 export const createCipheriv = (_algorithm: 'aes-256-gcm', key: Uint8Array, nonce: Uint8Array) => {
   let associated: Uint8Array
-  let sealed: Uint8Array
+  let ciphertext: Uint8Array
   return {
     setAAD(bytes: Uint8Array) {
       associated = bytes
     },
     update(body: Uint8Array) {
-      sealed = gcm(key, nonce, associated).encrypt(body)
-      return sealed.subarray(0, -TAG_BYTES)
+      ciphertext = gcm(key, nonce, associated).encrypt(body)
+      return ciphertext.subarray(0, -TAG_BYTES)
     },
     final() {},
-    getAuthTag: () => sealed.subarray(-TAG_BYTES),
+    getAuthTag: () => ciphertext.subarray(-TAG_BYTES),
   }
 }
 
-/** Takes the whole message in one `update`, whose result is filled when `final` has checked the tag. */
+/**
+ * Supports only one `update`. The buffer that it returns is filled with plain text once `final` has checked the tag.
+ */
 export const createDecipheriv = (_algorithm: 'aes-256-gcm', key: Uint8Array, nonce: Uint8Array) => {
   let associated: Uint8Array
   let tag: Uint8Array

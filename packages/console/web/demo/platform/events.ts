@@ -1,4 +1,4 @@
-/** `node:events` for the browser. */
+/** The part of `node:events` that the replica uses, for the demo in the browser. */
 type Listener = (event: unknown) => void
 
 export class EventEmitter {

@@ -1,7 +1,7 @@
-/** The globals of Node.js that the replica and the simulator use. Import this file before them. */
+/** Installs the Node.js globals that the replica and the simulator use. Import this file before them. */
 import { Buffer } from './buffer.js'
 
-// Each message is a task, so promises settle between two of them. Unlike timers, messages have no minimum delay.
+// `setImmediate` is built on messages. Each is a task, so promises settle in between, and they have no minimum delay.
 const { port1, port2 } = new MessageChannel()
 const immediates: (() => void)[] = []
 port1.onmessage = () => immediates.shift()!()

@@ -1,4 +1,4 @@
-/** `node:zlib` for the browser. */
+/** The part of `node:zlib` that the replica uses, for the demo in the browser: only the CRC-32 checksum. */
 
 const POLYNOMIAL = 0xedb88320
 
