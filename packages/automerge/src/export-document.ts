@@ -1,11 +1,11 @@
-/** Exports a session as an Automerge document. */
+/** Exports a session as an Automerge document, for tools that read Automerge's format. */
 import { change, type Doc, Float64, init } from '@automerge/automerge'
 import { type SessionApi, sessionKey } from '@sojourn/core'
 import { isPlainObject, thaw } from '@sojourn/core/internal'
 
 /**
- * Automerge stores a whole number as an integer of 64 bits, which it clamps, and reads as a BigInt. It recognizes a
- * `Float64` only in an assignment, not inside an assigned object.
+ * Automerge stores a whole number as a 64-bit integer, which it clamps and reads back as a BigInt. Large numbers are
+ * therefore wrapped in `Float64`, which it recognizes only in a direct assignment, not inside an assigned object.
  */
 const assignLargeNumbers = (target: object, source: object): void => {
   for (const [key, value] of Object.entries(source))

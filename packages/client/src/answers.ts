@@ -1,4 +1,7 @@
-/** Reads the answers of the server, and refuses one that does not match the request. */
+/**
+ * Converts a server's answers into the results of session calls. An answer of the wrong type for its request fails with
+ * FRAME_UNEXPECTED.
+ */
 import type { CallDeclaration, EndReceipt } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { PageAnswer, ReceiptAnswer, SubjectPageAnswer } from '@sojourn/wire'
@@ -8,7 +11,11 @@ import { SessionSnapshot } from './session-snapshot.js'
 export const unexpected = ({ type }: SuccessAnswer): SojournError =>
   new SojournError('FRAME_UNEXPECTED', `the server gave an answer (${type}) that does not match the request`)
 
-/** @param base the state whose position the request has named @throws FRAME_UNEXPECTED, FRAME_INVALID */
+/**
+ * Returns the session in an answer, or undefined if it does not exist.
+ * @param base the cached state that the request named, to which a `revised` answer applies
+ * @throws FRAME_UNEXPECTED, FRAME_INVALID
+ */
 export const foundIn = (answer: SuccessAnswer, base?: SessionSnapshot): SessionSnapshot | undefined => {
   if (answer.type === 'revised' && base) return base.revised(answer.revision, answer.opensUntil)
   if (answer.type === 'found' || answer.type === 'foundWho') return new SessionSnapshot(answer)
@@ -17,7 +24,7 @@ export const foundIn = (answer: SuccessAnswer, base?: SessionSnapshot): SessionS
 }
 
 /**
- * Returns the result of a call that does not give the session of its id.
+ * Returns the result of a call that yields a new session, a number, a boolean, a receipt or a list of ends.
  * @param now returns the time of the server's clock
  * @throws FRAME_UNEXPECTED
  */

@@ -1,13 +1,13 @@
-/** Finds open calls by their numbers. */
+/** A hash table in which a client looks up its pending calls by request number. */
 export interface Numbered {
   readonly number: number
-  /** The next item of the same slot. Set by the table. */
+  /** The next item in the same slot. The table sets it. */
   next: this | undefined
 }
 
 /**
- * A table of items with consecutive numbers. A Map that is filled and emptied all the time leaves its old tables behind, and V8 collects them
- * and what they refer to late.
+ * A chained hash table for items with consecutive numbers. A `Map` that is constantly filled and emptied leaves old
+ * backing tables behind, and V8 is slow to collect them and what they refer to.
  */
 export class ByNumber<T extends Numbered> {
   readonly #slots: (T | undefined)[]
@@ -17,7 +17,7 @@ export class ByNumber<T extends Numbered> {
   #oldest = 1
   #newest = 0
 
-  /** @param slots a power of two. The table is fast while it has fewer items */
+  /** @param slots a power of two. The table is fast while it has fewer items than slots */
   constructor(slots: number) {
     this.#slots = new Array<T | undefined>(slots).fill(undefined)
     this.#mask = slots - 1
@@ -27,7 +27,7 @@ export class ByNumber<T extends Numbered> {
     return this.#size
   }
 
-  /** The lowest number in the table. If it is empty, the next number. */
+  /** The lowest number in the table, or the next number if it is empty. */
   get oldest(): number {
     if (this.#size === 0) this.#oldest = this.#newest + 1
     else while (this.get(this.#oldest) === undefined) this.#oldest++
@@ -40,7 +40,7 @@ export class ByNumber<T extends Numbered> {
     return item
   }
 
-  /** @param item has the next number. The first is 1 */
+  /** @param item must have the next number, starting at 1 */
   add(item: T): void {
     const slot = item.number & this.#mask
     item.next = this.#slots[slot]

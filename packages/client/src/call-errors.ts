@@ -1,30 +1,33 @@
-/** Makes the errors of failed calls. */
+/**
+ * Builds the errors of failed client calls. Each error says whether a write may have been applied, which tells the
+ * caller whether a retry is safe.
+ */
 import { quoted, SojournError } from '@sojourn/core/internal'
 import { type ClientRequest, callOf, type FailedAnswer, type Welcome } from '@sojourn/wire'
 import { SessionSnapshot } from './session-snapshot.js'
 
-interface Asked {
+interface FailedCall {
   readonly request: ClientRequest
-  /** Another server may have done it. */
+  /** True if the call was sent to another server before, which may have applied it. */
   readonly wasElsewhere: boolean
 }
 
-/** The name of a request in messages. Callers know an edit as a `replace`. */
+/** The name of a request in error messages. Callers know an `edit` as `replace`. */
 export const nameOf = ({ type }: ClientRequest): string => (type === 'edit' ? 'replace' : type)
 
 /** True if a request changes nothing. */
 export const isRead = (request: ClientRequest): boolean => !callOf(request).changes
 
-export const indeterminate = (call: Asked) => (isRead(call.request) ? {} : { mayHaveApplied: true })
+export const indeterminate = (call: FailedCall) => (isRead(call.request) ? {} : { mayHaveApplied: true })
 
-export const lostOf = (call: Asked, why: string): SojournError =>
+export const lostOf = (call: FailedCall, why: string): SojournError =>
   new SojournError(
     'CONNECTION_LOST',
     `${nameOf(call.request)}: the connection ended before the answer came, ${why}`,
     indeterminate(call),
   )
 
-export const tooLarge = ({ request }: Asked, bytes: number, limit: number): SojournError =>
+export const tooLarge = ({ request }: FailedCall, bytes: number, limit: number): SojournError =>
   new SojournError(
     'SESSION_TOO_LARGE',
     `${nameOf(request)}: the data has ${bytes} bytes, and the server takes at most ${limit}`,
@@ -39,12 +42,12 @@ const FEATURES = {
   other: { capability: 'identity', words: 'subjects, handles or graces' },
 } as const
 
-/** The capability for which a request has no substitute. */
+/** Returns the capability without which a request cannot be sent, and its description for the error. */
 export const featureOf = ({ type }: ClientRequest) =>
   FEATURES[type === 'turn' || type === 'recentEnds' ? type : 'other']
 
-/** An older server would do something else than the caller wants, so it is not asked. */
-export const unknownTo = (call: Asked, welcome: Welcome): SojournError => {
+/** The error for a call that needs a newer server. It is not sent, because an older server would misinterpret it. */
+export const unknownTo = (call: FailedCall, welcome: Welcome): SojournError => {
   const { type } = call.request
   const why = `the server in ${quoted(welcome.region)} speaks version ${welcome.version} of the client protocol`
   return new SojournError(
@@ -55,8 +58,8 @@ export const unknownTo = (call: Asked, welcome: Welcome): SojournError => {
 }
 
 /**
- * Rebuilds an error that the server answered.
- * @param mayHaveApplied true if another server may have done the call
+ * Rebuilds the error from a server's answer.
+ * @param mayHaveApplied true if another server may have applied the call
  */
 export const errorOf = ({ code, message, details }: FailedAnswer, mayHaveApplied: boolean): SojournError => {
   const { session, who, ...rest } = details

@@ -1,4 +1,7 @@
-/** Speaks the client protocol over one connection to a server. */
+/**
+ * A channel is one connection from a client to a server. It performs the handshake, batches requests into frames,
+ * dispatches the server's messages, and pings the server to detect silence and to estimate its clock.
+ */
 import type { Clock, Connection, MarkFile, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import { FrameBatch } from '@sojourn/net'
@@ -30,11 +33,11 @@ export interface ChannelHandler {
   answered(channel: Channel, answer: Answer): void
   changed(channel: Channel, keys: readonly SessionKey[]): void
   pushed(channel: Channel, pushed: Pushed): void
-  /** The server says which server runs each shard. */
-  told(channel: Channel, owners: ShardOwners): void
-  /** The server is stopping, and takes no more requests. */
+  /** The server has announced which server runs each shard. */
+  ownersAnnounced(channel: Channel, owners: ShardOwners): void
+  /** The server is shutting down, and accepts no more requests. */
   drain(channel: Channel): void
-  /** Returns the number of the oldest open call, for the server's reply cache. */
+  /** Returns the number of the oldest pending call, so that the server can forget older answers. */
   settled(): number
   closed(channel: Channel, why: string): void
 }
@@ -46,30 +49,30 @@ export class Channel {
   readonly url: string
   /** The id under which the server remembers answers to this client. */
   readonly client: string
-  /** Open calls on this channel. */
+  /** The number of pending calls on this channel. */
   waiting = 0
   readonly #settings: ClientSettings
   readonly #clock: Clock
   readonly #handler: ChannelHandler
   readonly #connection: Connection
-  /** Collects the requests of one turn in one frame. */
+  /** Collects the requests of one tick into one frame. */
   readonly #batch: FrameBatch
   #welcome: Welcome | undefined
   readonly #task: Task
   #isProven = false
   #isGranted = false
-  /** The marks of the server, if it has agreed on them. */
-  #marks: MarkFile | undefined
+  /** The server's file of version stamps, if both sides have that capability. */
+  #versionStamps: MarkFile | undefined
   /** The number of received `changed` messages. */
   #changes = 0
   #settled = 0
-  #heardAt: number
+  #lastReceivedAt: number
   #pings = 0
   /** When the unanswered pings were sent, oldest first. */
   #pingTimes: number[] = []
   #freshAt = Number.NEGATIVE_INFINITY
-  /** An upper bound of the server's clock minus this one (monotonic). */
-  #ahead = Number.POSITIVE_INFINITY
+  /** An upper bound of the server's wall clock minus this process's monotonic clock. */
+  #clockOffset = Number.POSITIVE_INFINITY
 
   constructor(url: string, client: string, settings: ClientSettings, handler: ChannelHandler) {
     const { clock, dial, limits, silenceMs, protocolOffer, token, tls } = settings
@@ -79,9 +82,9 @@ export class Channel {
     this.#clock = clock
     this.#task = new Task(clock)
     this.#handler = handler
-    this.#heardAt = clock.monotonic()
+    this.#lastReceivedAt = clock.monotonic()
     this.#batch = new FrameBatch({
-      // Each HTTP request of an app has its own callback. Their calls share a frame, and so one system call.
+      // Each HTTP request of an app runs in its own callback. Waiting for all of them lets their calls share a frame.
       later: (flush) => clock.soon(flush),
       initialBytes: 16 * 1024,
       targetBytes: limits.targetFrameBytes,
@@ -97,7 +100,7 @@ export class Channel {
       },
       { maxFrameBytes: limits.maxFrameBytes, connectTimeoutMs: silenceMs, tls },
     )
-    this.#watch()
+    this.#startHeartbeat()
   }
 
   /** Set from `welcomed` on. */
@@ -108,32 +111,32 @@ export class Channel {
   /** True if the server has the capability. */
   readonly can = (capability: ClientCapability): boolean => this.welcome.capabilities.includes(capability)
 
-  /** True if the server knows the calls of an earlier channel, and can repeat its answers. */
+  /** True if the server remembers the calls of an earlier channel, and can replay its answers. */
   remembers({ client, welcome }: Channel): boolean {
     return client === this.client && welcome.server === this.welcome.server && this.welcome.resumes !== undefined
   }
 
-  /** True if copies end before anybody sees a change: the server waits until they are dropped, or marks them. */
+  /** True if the server invalidates cached copies before anybody can see a change, so that they are never stale. */
   get isGranted(): boolean {
     return this.#isGranted
   }
 
-  /** The current mark of a session. Undefined if it cannot be read. */
+  /** Returns the current version stamp of a session, or undefined if it cannot be read. */
   versionStampOf(key: SessionKey): number | undefined {
-    return this.#marks?.read(stampIndexOf(key))
+    return this.#versionStamps?.read(stampIndexOf(key))
   }
 
-  /** When the latest answered ping was sent, monotonic. All changes before it are known here. */
+  /** When the latest answered ping was sent (monotonic). All changes before that time have been reported. */
   get freshAt(): number {
     return this.#freshAt
   }
 
   /** An upper bound of the server's wall clock. */
   get latestServerTime(): number {
-    return this.#clock.monotonic() + this.#ahead
+    return this.#clock.monotonic() + this.#clockOffset
   }
 
-  /** The size of data that fits into any frame, also one that is partly filled. */
+  /** The largest data that fits into any frame, even one that is partly filled. */
   get maxDataBytes(): number {
     return Math.max(0, this.welcome.maxFrameBytes - this.#settings.limits.targetFrameBytes - HEADROOM_BYTES)
   }
@@ -161,18 +164,18 @@ export class Channel {
 
   #received(frame: Uint8Array): void {
     if (this.#task.isClosed) return
-    this.#heardAt = this.#clock.monotonic()
+    this.#lastReceivedAt = this.#clock.monotonic()
     try {
       for (const message of readFromServer(frame, this.#settings.limits.maxFrameBytes)) {
         if (this.#task.isClosed) return
-        this.#heard(message)
+        this.#dispatch(message)
       }
     } catch (error) {
       this.close(isSojournError(error) ? error.message : `FRAME_INVALID: ${String(error)}`)
     }
   }
 
-  #heard(message: FromServer): void {
+  #dispatch(message: FromServer): void {
     if (message.type === 'welcome') this.#welcomed(message)
     else if (this.#welcome === undefined)
       throw new SojournError('FRAME_UNEXPECTED', 'the first frame of a server must be a welcome')
@@ -180,7 +183,7 @@ export class Channel {
     else if (message.type === 'changed') this.#changed(message.keys)
     else if (message.type === 'pushed') this.#handler.pushed(this, message)
     else if (message.type === 'drain') this.#handler.drain(this)
-    else if (message.type === 'shards') this.#handler.told(this, message)
+    else if (message.type === 'shards') this.#handler.ownersAnnounced(this, message)
     else this.#handler.answered(this, message)
   }
 
@@ -195,7 +198,7 @@ export class Channel {
     checkAgreement(this.#settings.protocolOffer, welcome)
     this.#welcome = welcome
     this.#isGranted = this.can(GRANTS)
-    if (this.can(VERSION_STAMPS)) this.#marks = this.#settings.openMarks?.()
+    if (this.can(VERSION_STAMPS)) this.#versionStamps = this.#settings.openMarks?.()
     this.#ping()
     this.#handler.welcomed(this)
   }
@@ -212,21 +215,21 @@ export class Channel {
     this.#pingTimes.splice(0, number - first + 1)
     this.#freshAt = sentAt
     // The server read its clock after the ping was sent.
-    this.#ahead = clock - sentAt
+    this.#clockOffset = clock - sentAt
     if (this.#isProven) return
     this.#isProven = true
     this.#handler.proven(this)
   }
 
   /** Sends pings, and closes the connection to a server that is silent for too long. */
-  #watch(): void {
+  #startHeartbeat(): void {
     const { heartbeatMs, silenceMs } = this.#settings
     this.#task.every(heartbeatMs, () => {
       if (this.#welcome) this.#ping()
-      // Frames that arrived while this process was busy are read first.
-      if (this.#clock.monotonic() - this.#heardAt > silenceMs)
+      // Check again after pending I/O, in case frames arrived while this process was busy.
+      if (this.#clock.monotonic() - this.#lastReceivedAt > silenceMs)
         this.#clock.soon(() => {
-          if (this.#clock.monotonic() - this.#heardAt > silenceMs)
+          if (this.#clock.monotonic() - this.#lastReceivedAt > silenceMs)
             this.close(`LINK_TIMEOUT: the server was silent for ${silenceMs} ms`)
         })
     })
@@ -241,8 +244,8 @@ export class Channel {
   #ended(why: string): void {
     if (this.#task.isClosed) return
     this.#task.close()
-    this.#marks?.close()
-    this.#marks = undefined
+    this.#versionStamps?.close()
+    this.#versionStamps = undefined
     this.#handler.closed(this, why)
   }
 }

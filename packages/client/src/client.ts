@@ -1,4 +1,7 @@
-/** Offers the session API of a server over the network. */
+/**
+ * `Client` implements the session API against a remote server. It validates arguments, runs draft functions and
+ * computes differences locally, and leaves the delivery to a transport: a WebSocket or `fetch`.
+ */
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import {
@@ -43,7 +46,7 @@ import { checkData, difference } from './difference.js'
 import type { CallTransport, ReadSession, Timed } from './transport.js'
 import type { ClientStatus } from './uplink.js'
 
-/** Checks an argument, and returns the value to send. @throws INVALID_OPTION, INVALID_DATA */
+/** For each parameter, validates an argument and returns the value to send. @throws INVALID_OPTION, INVALID_DATA */
 const ARGUMENTS: { readonly [name in Parameter]: (given: never, options: CallOptions | undefined) => unknown } = {
   id: checkId,
   handle: checkHandle,
@@ -86,7 +89,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
     this.#transport = transport
   }
 
-  /** As the server said when the client connected. */
+  /** Returns the defaults that the server reported when the client connected. */
   override lifetimes(): Lifetimes {
     return this.#transport.lifetimes
   }
@@ -101,19 +104,19 @@ export class Client extends SessionCalls implements AsyncDisposable {
     return this.#transport.ready()
   }
 
-  /** Makes any call, by the table of calls. The methods below override it where the client does a part of the work. */
+  /** Executes any call by its declaration. The methods below override this where the client does part of the work. */
   #ask({ declaration, args, options }: Call): Promise<unknown> {
     const checked = declaration.takes.map((name, at) => ARGUMENTS[name](args[at] as never, options))
     checkCall(declaration.name, options)
     return this.#transport.ask(declaration, checked, options)
   }
 
-  /** @internal True if the latest server was a process of the same region that knows the ids of writes. */
+  /** @internal True if the latest server was a process of the same region that deduplicates writes by their ids. */
   get isRouting(): boolean {
     return this.#transport.isRouting === true
   }
 
-  /** @internal Returns a session that the near cache has; otherwise undefined. @throws INVALID_OPTION */
+  /** @internal Returns a session from the near cache, or undefined. @throws INVALID_OPTION */
   kept(id: string, options?: ReadOptions): Session<object> | undefined {
     checkId(id)
     checkCall('get', options)
@@ -121,10 +124,12 @@ export class Client extends SessionCalls implements AsyncDisposable {
   }
 
   /**
-   * A draft function runs in the client, on the data that the server returned, and the client sends the difference. Edits that others make
-   * to other fields meanwhile are kept. An edit of the same field is overwritten, so use `increment` to count.
+   * A draft function runs in the client, on the data that the server returned, and the client sends the difference.
+   * Concurrent edits of other fields are kept. A concurrent edit of the same field is overwritten, so use `increment`
+   * for counting.
    *
-   * Between the processes of a region, the function runs again if the session has changed meanwhile, so it can count.
+   * Between the processes of a region, the function runs again if the session has changed in the meantime, so counting
+   * in it is safe.
    */
   override update<T extends object = AnyData>(
     id: string,
@@ -148,16 +153,17 @@ export class Client extends SessionCalls implements AsyncDisposable {
       draft.run = { read, result: runDraft(read.data, edit) }
       return send(draft.run, step)
     }
-    // A previous owner may have made the write. The function must not run on its own change then.
-    let made: Promise<Session<T>> | Promise<Promise<Session<T>>> = draft.run
+    // On a retry, resend the earlier result: the previous owner may have applied it, and the function must not run
+    // again on its own change.
+    let attempt: Promise<Session<T>> | Promise<Promise<Session<T>>> = draft.run
       ? send(draft.run)
       : this.#transport.read(id, { deadline, step: 'first' }, (read) => write(read, 'last'))
     for (;;)
       try {
-        return await made
+        return await attempt
       } catch (error) {
         if (!isSojournError(error, 'SESSION_CHANGED')) throw error
-        made = write(error.session as Session)
+        attempt = write(error.session as Session)
       }
   }
 
@@ -178,8 +184,8 @@ export class Client extends SessionCalls implements AsyncDisposable {
   ): Promise<Session<T>> {
     checkId(id)
     checkCall('replace', options)
-    const rule = isAssigned ?? assignedFor(options)
-    return this.#replace<T>(id, options?.base, checkTop(next), rule, options)
+    const isAssignedRule = isAssigned ?? assignedFor(options)
+    return this.#replace<T>(id, options?.base, checkTop(next), isAssignedRule, options)
   }
 
   /** Sends only the difference from `base`, and the identities of the objects and arrays that contain it. */
@@ -230,7 +236,10 @@ export class Client extends SessionCalls implements AsyncDisposable {
     return this.#transport.status
   }
 
-  /** Closes the connection. Open calls fail with CLIENT_CLOSED, or with CONNECTION_LOST if the server may have done them. */
+  /**
+   * Closes the connection. Pending calls fail with CLIENT_CLOSED, or with CONNECTION_LOST if the server may have
+   * applied them.
+   */
   async close(): Promise<void> {
     this.#transport.close()
   }

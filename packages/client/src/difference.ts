@@ -1,4 +1,7 @@
-/** Reduces an edit to the part that the server needs, in one comparison of the data. */
+/**
+ * Prunes the old and new data of a `replace` to the parts that differ, so that a client sends only those. The server
+ * computes the same edits from the pruned pair as it would from the whole.
+ */
 import { isSojournError } from '@sojourn/core'
 import {
   checkTop,
@@ -12,7 +15,7 @@ import {
 } from '@sojourn/core/edge'
 import type { IsAssigned, Lineage } from '@sojourn/core/internal'
 
-/** Stops at cycles. The server checks its own, lower limit. */
+/** Only guards against cycles. The server enforces its own, lower limit. */
 const MAX_DEPTH = 256
 
 type Plain = Record<string, unknown>
@@ -31,7 +34,7 @@ interface Parts {
 
 export type Difference = Parts & Lineage
 
-/** The most assigned objects that a request can name. Further ones inside of others count as changed. */
+/** The most assigned objects that a request can name. Further nested ones are treated as edited in place. */
 const MAX_ASSIGNED = 1_024
 
 interface Rules {
@@ -40,7 +43,7 @@ interface Rules {
   readonly isAssigned?: IsAssigned | undefined
 }
 
-/** @throws INVALID_DATA if no session can hold a new value */
+/** Returns the differing parts, and which objects were assigned. @throws INVALID_DATA for an invalid new value */
 export const difference = (before: unknown, after: unknown, rules: Rules = {}): Difference => {
   const { isAssigned } = rules
   const atomic = pointerSet(rules.atomic)
@@ -66,7 +69,7 @@ export const difference = (before: unknown, after: unknown, rules: Rules = {}): 
       } else if (was === undefined || !sameValue(was, is)) {
         if (isNew) assigned.push(at)
         put('next', key, is)
-        // A value that no session can hold was not read from one, so it is no base.
+        // An invalid value cannot have been read from a session, so it is left out of the base.
         if (was === undefined || !isData(was)) continue
         put('base', key, was)
         if (typeof was === 'object') changed.push([was, is, at])

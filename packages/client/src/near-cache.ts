@@ -1,4 +1,7 @@
-/** Caches sessions until the server reports or marks a change. */
+/**
+ * The near cache keeps sessions in the client, so that repeated reads need no request. An entry is invalid once the
+ * server reports a change, or once the session's version stamp in a shared file has changed (ADR 26).
+ */
 import { type SessionKey, sessionKey } from '@sojourn/core/internal'
 import type { Pushed } from '@sojourn/wire'
 import type { Channel } from './channel.js'
@@ -20,8 +23,8 @@ interface CachedSession {
 const WRITE_SLOTS = 16 ** 3
 const slotOf = (key: SessionKey): number => Number.parseInt(key.slice(0, 3), 16)
 
-/** True if the owner has marked a change since it gave the copy, or a next owner has ended its marks. */
-const isMarkedAnew = ({ key, snapshot, from }: CachedSession): boolean =>
+/** True if the owner has changed the session since it sent the copy, or a new owner has invalidated its stamps. */
+const hasNewVersionStamp = ({ key, snapshot, from }: CachedSession): boolean =>
   snapshot.versionStamp !== undefined && from.versionStampOf(key) !== snapshot.versionStamp
 
 export interface CacheStatus {
@@ -32,19 +35,19 @@ export interface CacheStatus {
 }
 
 /**
- * Holds the sessions that servers returned. Evicts the longest unused first.
+ * An LRU cache of the sessions that servers returned.
  *
- * Entries are found by the whole id, because another id of the same session may have a wrong or superseded secret. The server reports changes
- * by the key of the session, which removes the entries of all its ids.
+ * Entries are looked up by the whole id, because another id of the same session may have a wrong or superseded secret.
+ * The server reports changes by the session's key, which removes the entries of all its ids.
  */
 export class NearCache {
   readonly #maxEntries: number
   readonly #maxBytes: number
-  /** By id, the longest unused first. */
+  /** By id, least recently used first. */
   readonly #entries = new Map<string, CachedSession>()
   /** The first entry of each session. */
   readonly #byKey = new Map<SessionKey, CachedSession>()
-  /** Counts changes by a part of the session's key. A collision costs a copy, and no correctness. */
+  /** Counts changes by a prefix of the session's key. A collision only causes a cache miss. */
   readonly #writes = new Uint32Array(WRITE_SLOTS)
   #writesOfMany = 0
   #bytes = 0
@@ -61,13 +64,15 @@ export class NearCache {
   }
 
   /**
+   * Returns the cached session, if it is still valid.
    * @param byDefault true if the read names no level
-   * @param latestTime returns the upper limit of a server's current time
+   * @param latestTime returns an upper bound of a server's current time
    */
   get(id: string, byDefault: boolean, latestTime: (from: Channel) => number): SessionSnapshot | undefined {
     const entry = this.#entries.get(id)
-    const isOver = entry === undefined || latestTime(entry.from) >= entry.snapshot.showsUntil || isMarkedAnew(entry)
-    if (isOver || (byDefault && !entry.byDefault)) {
+    const isInvalid =
+      entry === undefined || latestTime(entry.from) >= entry.snapshot.showsUntil || hasNewVersionStamp(entry)
+    if (isInvalid || (byDefault && !entry.byDefault)) {
       this.#misses++
       return undefined
     }
@@ -77,7 +82,7 @@ export class NearCache {
     return entry.snapshot
   }
 
-  /** @param key of the session that the id opens */
+  /** Caches a session. @param key the key of the session that the id opens */
   set(id: string, snapshot: SessionSnapshot, from: Channel, byDefault: boolean, key = sessionKey(id)): void {
     const known = this.#entries.get(id)
     if (known) this.#remove(known)
@@ -88,7 +93,7 @@ export class NearCache {
     this.#evict()
   }
 
-  /** Brings the copies of a session up to date that have the state before a change. */
+  /** Applies a pushed change to those copies of the session that have the state just before it. */
   revise(pushed: Pushed, from: Channel): void {
     for (let entry = this.#byKey.get(pushed.key); entry; entry = entry.next) {
       const { snapshot } = entry
@@ -104,17 +109,17 @@ export class NearCache {
       this.#remove(this.#entries.values().next().value!)
   }
 
-  /** The key of the session that an id opens, without a hash if there is a copy. */
+  /** Returns the key for an id, without hashing it if the id is cached. */
   keyOf(id: string): SessionKey {
     return this.#entries.get(id)?.key ?? sessionKey(id)
   }
 
-  /** Changes with each change of the session. A read that began before it may return the older state. */
+  /** A counter that increases with each change of the session. If it moves during a read, the answer may be stale. */
   writesTo(key: SessionKey): number {
     return this.#writes[slotOf(key)]! + this.#writesOfMany
   }
 
-  /** This client writes to the session, or the server has reported a change. */
+  /** Invalidates a session, because this client writes to it or the server has reported a change. */
   changed(key: SessionKey): void {
     this.#writes[slotOf(key)]!++
     this.delete(key)

@@ -1,4 +1,4 @@
-/** Declares the options of a client, and makes its settings of them. */
+/** Declares the options of a WebSocket client, and resolves them into its settings. */
 import {
   DURATION_RULE,
   FLAG_RULE,
@@ -48,7 +48,7 @@ const ADDRESS = textRule(
   (url) => isAddress(url, /^wss?:$/) && new URL(url).hash === '',
 )
 
-/** Errors do not show certificates and keys, so that none gets into a log. */
+/** Errors do not show certificates and keys, so that they cannot end up in a log. */
 const PEM = secretOption(
   typedOption<string | Buffer>('string | Buffer', {
     allowed: 'a text or bytes in PEM',
@@ -102,7 +102,7 @@ const NEAR_CACHE_RULE: OptionRule<boolean | GivenOf<typeof NEAR_CACHE>, Settings
   read: (given) => (given === false ? undefined : readOptions(NEAR_CACHE, given === true ? {} : given)),
 }
 
-/** By the name of their type. */
+/** The option tables, by the name of the type that is generated from each. */
 export const CLIENT_OPTIONS = {
   FetchOptions: FETCH_OPTIONS,
   NearCacheOptions: NEAR_CACHE,
@@ -157,9 +157,9 @@ export const CLIENT_OPTIONS = {
   },
 }
 
-/** Validated and complete, with durations in milliseconds. */
+/** The validated options with their defaults, and with durations in milliseconds. */
 export type ClientSettings = Readonly<ReturnType<typeof resolveOptions>> & {
-  /** Between the processes of one machine: opens the marks of the server. */
+  /** Between the processes of one machine: opens the server's file of version stamps. */
   readonly openMarks?: (() => MarkFile | undefined) | undefined
 }
 

@@ -1,4 +1,7 @@
-/** Keeps connections to the servers that run the shards of a region, beside that of the client's own route. */
+/**
+ * In a region with several servers, each shard has one owner. A client opens direct connections to the owners, which
+ * saves a hop, and falls back to its main server for any owner that it cannot reach.
+ */
 import { callOf, type ShardOwners, shardOf } from '@sojourn/wire'
 import type { Channel } from './channel.js'
 import { mayDial, tlsFor } from './direct-address.js'
@@ -9,11 +12,11 @@ import { ALL, type RoutedCall, sessionIn } from './session-lines.js'
 /** The longest pause between attempts. Some addresses can never be reached, for example from outside a cluster. */
 const MAX_PAUSE_MS = 60_000
 
-/** All calls go to the client's own server. */
+/** With these owners, all calls go to the client's main server. */
 export const NO_OWNERS: ShardOwners = { urls: [], owners: [] }
 
 export interface OwnersHandler extends Pick<RouteHandler, 'answered' | 'changed' | 'pushed' | 'settled' | 'lost'> {
-  /** Calls about some sessions go to other servers from now on. */
+  /** Called when calls for some sessions go to a different server from now on. */
   readonly moved: () => void
 }
 
@@ -25,20 +28,20 @@ export interface DirectConnection {
 export class OwnerConnections {
   readonly #settings: ClientSettings
   readonly #handler: OwnersHandler
-  /** The address of the server that runs each shard. Undefined if calls go to the client's own server. */
+  /** The address of each shard's owner. Undefined if its calls go to the main server. */
   #urls: readonly (string | undefined)[] = []
-  /** The connection to the client's own server, which named them. */
-  #toldBy: Channel | undefined
+  /** The connection to the main server, which announced the owners. */
+  #mainChannel: Channel | undefined
   readonly #routes = new Map<string, Route>()
   /** Routes that are no longer used. Some still wait for answers. */
-  #left: Route[] = []
+  #retired: Route[] = []
 
   constructor(settings: ClientSettings, handler: OwnersHandler) {
     this.#settings = settings
     this.#handler = handler
   }
 
-  /** The connection to the server that runs the session of a call. While there is none, tries to connect. */
+  /** Returns the connection to the owner of a call's session. If there is none yet, it starts to dial. */
   channelFor(call: RoutedCall): Channel | undefined {
     if (this.#urls.length === 0) return undefined
     const url = this.#urls[shardFor(call, this.#urls.length)]
@@ -56,7 +59,7 @@ export class OwnerConnections {
     if (known || this.#routes.size >= this.#settings.limits.maxDirect) return known
     const { protocolOffer, tls } = this.#settings
     const { moved, ...handler } = this.#handler
-    const toldBy = this.#toldBy!
+    const mainChannel = this.#mainChannel!
     const route = new Route(
       {
         ...this.#settings,
@@ -65,7 +68,7 @@ export class OwnerConnections {
           ...protocolOffer,
           capabilities: [...protocolOffer.capabilities.filter((name) => name !== 'shards'), 'direct'],
         },
-        tls: tlsFor(url, toldBy.url, tls),
+        tls: tlsFor(url, mainChannel.url, tls),
         maxReconnectDelayMs: MAX_PAUSE_MS,
         linkChanged: moved,
       },
@@ -73,25 +76,25 @@ export class OwnerConnections {
         ...handler,
         opened: (channel) => {
           const { capabilities } = channel.welcome
-          // An older server, or one with older settings, would refuse calls that the client's own server takes.
-          if (toldBy.welcome.capabilities.some((name) => name !== 'shards' && !capabilities.includes(name)))
+          // An older server, or one with older settings, would refuse calls that the main server accepts.
+          if (mainChannel.welcome.capabilities.some((name) => name !== 'shards' && !capabilities.includes(name)))
             this.#leave(url)
           moved()
         },
         away: moved,
-        told() {},
+        ownersAnnounced() {},
       },
     )
     this.#routes.set(url, route)
     return route
   }
 
-  /** @param toldBy the connection to the client's own server, which says who runs the shards */
-  tell({ urls, owners }: ShardOwners, toldBy: Channel): void {
-    this.#toldBy = toldBy
-    const usable = urls.map((url) => (mayDial(url, toldBy.url) ? url : undefined))
+  /** Replaces the owners. @param mainChannel the connection to the main server, which announced them */
+  setOwners({ urls, owners }: ShardOwners, mainChannel: Channel): void {
+    this.#mainChannel = mainChannel
+    const usable = urls.map((url) => (mayDial(url, mainChannel.url) ? url : undefined))
     this.#urls = usable.some(Boolean) ? owners.map((owner) => usable[owner - 1]) : []
-    this.#left = this.#left.filter((route) => route.isWaiting)
+    this.#retired = this.#retired.filter((route) => route.isWaiting)
     for (const url of this.#routes.keys()) if (!this.#urls.includes(url)) this.#leave(url)
     this.#handler.moved()
   }
@@ -100,7 +103,7 @@ export class OwnerConnections {
     const route = this.#routes.get(url)!
     this.#urls = this.#urls.map((each) => (each === url ? undefined : each))
     this.#routes.delete(url)
-    this.#left.push(route)
+    this.#retired.push(route)
     route.leave()
   }
 
@@ -109,13 +112,13 @@ export class OwnerConnections {
   }
 
   close(): void {
-    for (const route of [...this.#routes.values(), ...this.#left]) route.close()
+    for (const route of [...this.#routes.values(), ...this.#retired]) route.close()
   }
 }
 
-/** The shard that a call is about. -1 for a call that any server can make. */
+/** Returns the shard of a call, or -1 if any server can handle it. */
 const shardFor = (call: RoutedCall, shards: number): number => {
-  // A list belongs to one connection. All other calls keep their order if they go to the only owner.
+  // A list is tied to one connection. All other calls keep their order if they go to the only owner.
   if (shards === 1) return callOf(call.request).gives === 'list' ? -1 : 0
   const session = sessionIn(call)
   return session === undefined || session === ALL ? -1 : shardOf(session, shards)

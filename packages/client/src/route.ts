@@ -1,4 +1,7 @@
-/** Keeps a connection to the nearest server that can be reached: dials, waits, fails over, and returns. */
+/**
+ * A route keeps a client connected to the nearest reachable server. It dials the addresses in order, backs off if all
+ * fail, fails over when the connection is lost, and periodically tries to fail back to a nearer server.
+ */
 import type { ErrorCode, SessionKey } from '@sojourn/core/internal'
 import { parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jittered } from '@sojourn/net'
@@ -7,14 +10,14 @@ import { Channel, type ChannelHandler } from './channel.js'
 import type { ClientSettings, LinkChange } from './options.js'
 
 export interface RouteHandler {
-  /** Calls go over this channel from now on. */
+  /** Calls use this channel from now on. */
   opened(channel: Channel): void
   answered(channel: Channel, answer: Answer): void
   changed(channel: Channel, keys: readonly SessionKey[]): void
   pushed(channel: Channel, pushed: Pushed): void
-  told(owners: ShardOwners): void
+  ownersAnnounced(owners: ShardOwners): void
   settled(): number
-  /** The channel ended. Its open calls will get no answer on it. */
+  /** The channel has closed, so its pending calls will get no answer on it. */
   lost(channel: Channel, why: string): void
   /** No server accepts the client. See {@link Route.away}. */
   away(): void
@@ -25,12 +28,12 @@ const CLIENT_CLOSES = 'CLIENT_CLOSED: the client closes'
 
 /** The pause before the second attempt. It doubles with each further one. */
 const MIN_DELAY_MS = 50
-/** Each pause is random, and at least this share of it, so that the clients of a lost server do not return all at once. */
+/** The minimum share of each random delay. The jitter keeps the clients of a lost server from returning all at once. */
 const LEAST_SHARE = 0.5
 
-const ENDED = 'the connection ended'
+const DEFAULT_CLOSE_REASON = 'the connection ended'
 
-/** Refusals that a further attempt would not change. */
+/** Refusals that a retry would not change. */
 const FINAL: readonly ErrorCode[] = ['TOKEN_REFUSED', 'LINK_VERSION']
 
 export interface Away {
@@ -45,16 +48,16 @@ export class Route {
   readonly #settings: ClientSettings
   readonly #handler: RouteHandler
   #current: Channel | undefined
-  /** Former channels that still wait for answers. */
+  /** Previous channels that still wait for answers. */
   readonly #retired = new Set<Channel>()
   /** The channel that is being dialed. */
   #attempt: Channel | undefined
-  /** The next search. */
+  /** Schedules the next search for a server. */
   readonly #task: Task
   readonly #backoff: Backoff
   /** The latest refusal of each address since the last channel. */
   readonly #refusals = new Map<string, string>()
-  /** True if all addresses were tried since the last channel. */
+  /** True if all addresses have failed since the last channel. */
   #isAway = false
 
   constructor(settings: ClientSettings, handler: RouteHandler) {
@@ -71,18 +74,18 @@ export class Route {
     return this.#current
   }
 
-  /** True if a lost server is tried again at once, and may still answer its calls. */
+  /** True while a lost server is being redialed without delay, so that it may still answer its calls. */
   get isSeeking(): boolean {
     const isWaiting = this.#attempt === undefined && !this.#backoff.isFresh
     return !this.#current && !this.#isAway && !this.#task.isClosed && !isWaiting
   }
 
-  /** True if former connections still wait for answers. */
+  /** True if previous connections still wait for answers. */
   get isWaiting(): boolean {
     return this.#retired.size > 0
   }
 
-  /** Says why there is no server. Undefined while there is one, and until all addresses were tried. */
+  /** The reason why there is no server. Undefined while there is one, and until all addresses have been tried. */
   get away(): Away | undefined {
     if (!this.#isAway) return undefined
     const refusals = [...this.#refusals].map(([url, why]) => refusalOf(url, why))
@@ -92,40 +95,40 @@ export class Route {
   }
 
   /**
-   * Makes an error with the latest refusal of each address.
-   * @param how says how long the client waited
+   * Builds an UNAVAILABLE error with the latest refusal of each address.
+   * @param how a phrase that says how long the client has waited
    */
   unavailable(how = ''): SojournError {
     const { urls } = this.#settings
-    const said = urls.map((url) => `${shown(url)} (${this.#refusals.get(url) ?? 'no answer yet'})`)
-    return new SojournError('UNAVAILABLE', `the client reaches no server${how}: ${said.join('; ')}`)
+    const reasons = urls.map((url) => `${redacted(url)} (${this.#refusals.get(url) ?? 'no answer yet'})`)
+    return new SojournError('UNAVAILABLE', `the client reaches no server${how}: ${reasons.join('; ')}`)
   }
 
   /** Tries these addresses in order. If none can be reached, tries all again after a pause. */
   #search(urls: readonly string[]): void {
     const [url, ...rest] = urls
     if (this.#task.isClosed) return
-    if (url === undefined) this.#rest()
+    if (url === undefined) this.#backOff()
     else this.#dial(url, () => this.#search(rest))
   }
 
-  #rest(): void {
+  #backOff(): void {
     this.#isAway = true
     this.#handler.away()
     this.#task.after(this.#backoff.next(), () => this.#search(this.#settings.urls))
   }
 
-  /** Uses the server if it accepts the client. Otherwise calls `failed`. */
+  /** Dials a server, and makes it the current one if it accepts the client. Otherwise, calls `failed`. */
   #dial(url: string, failed: () => void): void {
-    let isIn = false
+    let isWelcomed = false
     const handler: ChannelHandler = {
       welcomed: (channel) => {
-        isIn = true
+        isWelcomed = true
         this.#attempt = undefined
         this.#adopt(channel)
       },
       proven: (channel) => {
-        // Resetting the pause earlier would let clients storm a server that accepts them and then fails.
+        // Resetting the backoff earlier would let clients flood a server that accepts them and then fails.
         if (channel === this.#current) this.#backoff.reset()
       },
       answered: (channel, answer) => {
@@ -136,8 +139,8 @@ export class Route {
         if (channel === this.#current) this.#handler.changed(channel, keys)
       },
       pushed: (channel, pushed) => this.#handler.pushed(channel, pushed),
-      told: (channel, owners) => {
-        if (channel === this.#current) this.#handler.told(owners)
+      ownersAnnounced: (channel, owners) => {
+        if (channel === this.#current) this.#handler.ownersAnnounced(owners)
       },
       drain: (channel) => {
         if (channel !== this.#current) return
@@ -148,14 +151,14 @@ export class Route {
           region: channel.welcome.region,
           why: 'LINK_CLOSED: the server is stopping',
         })
-        this.#seek([...this.#settings.urls.filter((other) => other !== url), url])
+        this.#reconnect([...this.#settings.urls.filter((other) => other !== url), url])
       },
       settled: () => this.#handler.settled(),
       closed: (channel, why) => {
-        if (isIn) return this.#lost(channel, why)
+        if (isWelcomed) return this.#lost(channel, why)
         this.#attempt = undefined
         if (this.#task.isClosed) return
-        if (!this.#current) this.#refusals.set(url, why || ENDED)
+        if (!this.#current) this.#refusals.set(url, why || DEFAULT_CLOSE_REASON)
         this.#report({ state: 'refused', url, why })
         failed()
       },
@@ -171,7 +174,7 @@ export class Route {
     if (before) this.#retire(before)
     // Waiting calls are sent before `linkChanged`, whose handler may make calls that must come after them.
     this.#handler.opened(channel)
-    this.#lookNearerLater()
+    this.#scheduleFailback()
     this.#report({ state: 'up', url: channel.url, region: channel.welcome.region })
     if (before)
       this.#report({
@@ -182,7 +185,7 @@ export class Route {
       })
   }
 
-  /** An error of the app's handler must not end a channel or a search. */
+  /** Calls the app's `linkChanged`. Its errors are rethrown later, so that they cannot break a channel or a search. */
   #report(change: LinkChange): void {
     try {
       this.#settings.linkChanged(change)
@@ -196,24 +199,24 @@ export class Route {
   #retire(channel: Channel): void {
     if (this.#current === channel) this.#current = undefined
     if (channel.waiting > 0) this.#retired.add(channel)
-    // In a later turn, because this channel may be reading a frame now.
+    // Close it in a later tick, because this channel may be in the middle of a frame.
     else this.#settings.clock.soon(() => channel.close('the client uses another connection'))
   }
 
-  #lookNearerLater(): void {
+  #scheduleFailback(): void {
     this.#task.cancel()
     const { urls, random, failbackMs } = this.#settings
     const at = this.#current ? urls.indexOf(this.#current.url) : 0
     if (at <= 0) return
     const delayMs = jittered(failbackMs, random, LEAST_SHARE)
-    this.#task.after(delayMs, () => this.#lookNearer(urls.slice(0, at)))
+    this.#task.after(delayMs, () => this.#tryFailback(urls.slice(0, at)))
   }
 
-  #lookNearer(urls: readonly string[]): void {
+  #tryFailback(urls: readonly string[]): void {
     const [url, ...rest] = urls
     if (this.#task.isClosed || this.#current === undefined || this.#attempt) return
-    if (url === undefined) this.#lookNearerLater()
-    else this.#dial(url, () => this.#lookNearer(rest))
+    if (url === undefined) this.#scheduleFailback()
+    else this.#dial(url, () => this.#tryFailback(rest))
   }
 
   #lost(channel: Channel, why: string): void {
@@ -222,17 +225,17 @@ export class Route {
     if (isCurrent) {
       this.#current = undefined
       this.#task.cancel()
-      this.#refusals.set(channel.url, why || ENDED)
+      this.#refusals.set(channel.url, why || DEFAULT_CLOSE_REASON)
     }
     this.#handler.lost(channel, why)
     if (isCurrent) this.#report({ state: 'down', url: channel.url, region: channel.welcome.region, why })
     if (!isCurrent || this.#task.isClosed) return
-    // The same server first, because it remembers the open calls.
-    this.#seek([channel.url, ...this.#settings.urls.filter((other) => other !== channel.url)])
+    // Try the same server first, because it remembers the pending calls.
+    this.#reconnect([channel.url, ...this.#settings.urls.filter((other) => other !== channel.url)])
   }
 
-  /** Searches at once, or after a pause if the last channels were short-lived. */
-  #seek(urls: readonly string[]): void {
+  /** Searches for a server at once, or after a delay if the last channels were short-lived. */
+  #reconnect(urls: readonly string[]): void {
     this.#task.cancel()
     this.#attempt?.close('the client needs another server at once')
     if (this.#backoff.isFresh) {
@@ -241,7 +244,7 @@ export class Route {
     } else this.#task.after(this.#backoff.next(), () => this.#search(urls))
   }
 
-  /** Ends the connections when their calls are answered. */
+  /** Stops reconnecting, and closes the connections once their calls are answered. */
   leave(): void {
     void this.#task.close()
     this.#attempt?.close(CLIENT_CLOSES)
@@ -256,14 +259,14 @@ export class Route {
   }
 }
 
-/** @param why the reason of a close. If it begins with an error code, the error gets that code */
+/** Builds the error for a refusal. @param why the close reason. If it begins with an error code, that code is used */
 const refusalOf = (url: string, why: string): SojournError => {
-  const text = `${why} (${shown(url)})`
+  const text = `${why} (${redacted(url)})`
   return parseError(text) ?? new SojournError('UNAVAILABLE', text)
 }
 
 /** The address without user, password and query, which may be secret. */
-const shown = (url: string): string => {
+const redacted = (url: string): string => {
   const { protocol, host, pathname } = new URL(url)
   return `${protocol}//${host}${pathname === '/' ? '' : pathname}`
 }

@@ -1,4 +1,4 @@
-/** Reads a list from the server, one page at a time, as fast as the caller consumes it. */
+/** Pages through the result of `sessions` or `sessionsOf` over a WebSocket, only as fast as the caller consumes it. */
 import { SojournError } from '@sojourn/core/internal'
 import { type ClientRequest, UNNUMBERED } from '@sojourn/wire'
 import type { SuccessAnswer } from './calls.js'
@@ -22,27 +22,27 @@ export interface ScanOptions<S> {
   readonly pageIn: (answer: SuccessAnswer) => Page<S>
 }
 
-/** @throws CONNECTION_LOST if the connection ends, because only that server has the scan */
+/** Yields all entries. @throws CONNECTION_LOST if the connection closes, because only that server has the cursor */
 export async function* scan<S>(uplink: Uplink, { name, begin, step, pageIn }: ScanOptions<S>): AsyncGenerator<S> {
-  let on: Channel | undefined
+  let scanChannel: Channel | undefined
   let page = await uplink.call(begin, uplink.deadline(), (answer, from) => {
-    on = from
+    scanChannel = from
     return pageIn(answer)
   })
-  const { number: begun } = page
+  const { number: scanNumber } = page
   try {
     for (;;) {
       yield* page.sessions
       if (page.isLast) return
-      if (uplink.channel !== on)
+      if (uplink.channel !== scanChannel)
         throw new SojournError(
           'CONNECTION_LOST',
           `${name}: the connection of this scan has ended. Start the scan again`,
         )
-      const next = { type: step, number: UNNUMBERED, scan: begun } as const
+      const next = { type: step, number: UNNUMBERED, scan: scanNumber } as const
       page = await uplink.call(next, uplink.deadline(), pageIn)
     }
   } finally {
-    if (!page.isLast) on?.send({ type: 'leave', scan: begun })
+    if (!page.isLast) scanChannel?.send({ type: 'leave', scan: scanNumber })
   }
 }

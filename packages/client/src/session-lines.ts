@@ -1,4 +1,8 @@
-/** Keeps the calls about a session in order when an earlier one went to another server, or has a second step to come. */
+/**
+ * Keeps a client's calls for one session in order. A server handles the requests of one connection in order, so calls
+ * rarely need to wait. They queue in a line here only if an earlier call went to another server, or is an update whose
+ * write has yet to be sent.
+ */
 import type { SessionKey } from '@sojourn/core/internal'
 import { sessionKey } from '@sojourn/core/internal'
 import { type ClientRequest, callOf } from '@sojourn/wire'
@@ -6,7 +10,7 @@ import { type ClientRequest, callOf } from '@sojourn/wire'
 /** Stands for all sessions, in calls that end many. */
 export const ALL = '*'
 
-/** Returns the session that a request is about. Undefined for a new session, and for lists and counts. */
+/** Returns the key of a request's session, or `ALL`. Undefined for a new session, and for lists and counts. */
 export const sessionOf = (request: ClientRequest): SessionKey | typeof ALL | undefined => {
   const { about, changes } = callOf(request)
   if (about === 'many') return changes ? ALL : undefined
@@ -16,7 +20,7 @@ export const sessionOf = (request: ClientRequest): SessionKey | typeof ALL | und
 }
 
 interface CallQueue<C> {
-  /** These must finish before the waiting ones start. Nearly always one call, so an array is faster than a Set. */
+  /** These must finish before the waiting calls start. There is nearly always one, so an array is faster than a Set. */
   readonly first: C[]
   /** In the order in which they were made. */
   readonly waiting: C[]
@@ -24,7 +28,7 @@ interface CallQueue<C> {
 
 export interface RoutedCall {
   readonly request: ClientRequest
-  /** Set when it is needed, because {@link sessionOf} hashes the id. */
+  /** Computed on first use, because {@link sessionOf} hashes the id. */
   session: SessionKey | typeof ALL | undefined
 }
 
@@ -33,7 +37,7 @@ export interface LinedCall<C> extends RoutedCall {
   line: CallQueue<C> | undefined
 }
 
-/** The session that a call is about. See {@link sessionOf}. */
+/** Like {@link sessionOf}, but caches the result in the call. */
 export const sessionIn = (call: RoutedCall): SessionKey | typeof ALL | undefined => {
   call.session ??= sessionOf(call.request)
   return call.session
@@ -46,15 +50,15 @@ const remove = <C>(calls: C[], call: C): boolean => {
   return at >= 0
 }
 
-/** One line for each session with a call that others must wait for. Usually there is none. */
+/** Holds one line for each session that has a call which others must wait for. Usually there is none. */
 export class SessionLines<C extends LinedCall<C>> {
   readonly #lines = new Map<SessionKey, CallQueue<C>>()
   /** The line of a call that ends many sessions: it waits for all lines, and all later calls wait for it. */
   #barrier: CallQueue<C> | undefined
   /** All calls that are in a line. */
-  readonly #lined = new Set<C>()
+  readonly #queued = new Set<C>()
 
-  /** True if a call about this session would have to wait. */
+  /** True if a call for this session would have to wait. */
   isBlocked(id: string): boolean {
     return this.#barrier !== undefined || (this.#lines.size > 0 && this.#lines.has(sessionKey(id)))
   }
@@ -65,7 +69,7 @@ export class SessionLines<C extends LinedCall<C>> {
 
   /** Puts a call at the end of its line. Returns false if it need not wait. */
   wait(call: C): boolean {
-    if (this.#lined.size === 0 || call.line) return this.isWaiting(call)
+    if (this.#queued.size === 0 || call.line) return this.isWaiting(call)
     const line = this.#lineBefore(call)
     if (line === undefined) return false
     line.waiting.push(call)
@@ -75,23 +79,23 @@ export class SessionLines<C extends LinedCall<C>> {
 
   #enter(call: C, line: CallQueue<C>): void {
     call.line = line
-    this.#lined.add(call)
+    this.#queued.add(call)
   }
 
   #exit(call: C): void {
     call.line = undefined
-    this.#lined.delete(call)
+    this.#queued.delete(call)
   }
 
   #lineBefore(call: C): CallQueue<C> | undefined {
     // A call that the barrier waits for may itself wait for another one of its session.
     if (this.#barrier && !this.#barrier.first.includes(call)) return this.#barrier
     const session = sessionIn(call)
-    if (session === ALL) this.#barrier = { first: [...this.#lined], waiting: [] }
+    if (session === ALL) this.#barrier = { first: [...this.#queued], waiting: [] }
     return session === ALL || session === undefined ? this.#barrier : this.#lines.get(session)
   }
 
-  /** From now on, later calls about the same sessions wait until this one leaves. */
+  /** Makes later calls for the same sessions wait until this call leaves. */
   block(call: C): void {
     const session = sessionIn(call)
     if (session === undefined || call.line) return
@@ -114,17 +118,17 @@ export class SessionLines<C extends LinedCall<C>> {
     return this.#barrier ? [...freed, ...this.#advance(this.#barrier, call)] : freed
   }
 
-  #advance(line: CallQueue<C>, over: C): readonly C[] {
-    if (!remove(line.first, over) || line.first.length > 0) return NONE
+  #advance(line: CallQueue<C>, finished: C): readonly C[] {
+    if (!remove(line.first, finished) || line.first.length > 0) return NONE
     if (line === this.#barrier) this.#barrier = undefined
-    else this.#lines.delete(sessionIn(over)!)
+    else this.#lines.delete(sessionIn(finished)!)
     for (const call of line.waiting) this.#exit(call)
     return line.waiting
   }
 
-  /** Ends all waiting. */
+  /** Empties all lines, without starting their calls. */
   clear(): void {
-    for (const call of this.#lined) this.#exit(call)
+    for (const call of this.#queued) this.#exit(call)
     this.#lines.clear()
     this.#barrier = undefined
   }

@@ -1,4 +1,7 @@
-/** Holds a session as the server sent it, and decodes its data when an app reads it. */
+/**
+ * A snapshot is a session as the server sent it. It decodes its data on first access, and the near cache shares it
+ * between all readers.
+ */
 import type { Authenticated, Data, Session, SessionSource, ShownIdentity } from '@sojourn/core/internal'
 import { identifyAll, isPlainObject, LazySession } from '@sojourn/core/internal'
 import { decodeData, fieldBytes, type Revision, type Who, withValues } from '@sojourn/wire'
@@ -13,7 +16,7 @@ interface AnsweredSession {
   readonly who?: Who
 }
 
-/** Leaves out the fields of an authentication that are not known. */
+/** Converts the wire form of an authentication, omitting unknown fields. */
 export const authOf = ({ time, acr, amr }: NonNullable<Who['auth']>): Authenticated => ({
   time,
   ...(acr !== undefined && { acr }),
@@ -22,7 +25,7 @@ export const authOf = ({ time, acr, amr }: NonNullable<Who['auth']>): Authentica
 
 const NO_BYTES = new Uint8Array()
 
-/** The snapshot of data that was given to callers. */
+/** Maps the data that callers have received back to its snapshot. */
 const snapshots = new WeakMap<object, SessionSnapshot>()
 
 export class SessionSnapshot {
@@ -33,7 +36,7 @@ export class SessionSnapshot {
   /** A copy, so that it does not keep the whole frame in memory. Empty after a revision. */
   readonly #bytes: Uint8Array
   readonly #objects: readonly string[]
-  readonly #who: Who | undefined
+  readonly #login: Who | undefined
   #data: Data | undefined
 
   constructor({ data, objects, createdAt, expiresAt, who }: AnsweredSession, size = data.length) {
@@ -42,41 +45,41 @@ export class SessionSnapshot {
     this.#objects = objects
     this.createdAt = createdAt
     this.expiresAt = expiresAt
-    this.#who = who
+    this.#login = who
   }
 
-  /** The snapshot whose `data` this is. Undefined for a copy, and for data with dates or bytes. */
+  /** Returns the snapshot whose `data` this is. Undefined for a copy, and for data with dates or bytes. */
   static of(data: object): SessionSnapshot | undefined {
     return snapshots.get(data)
   }
 
-  /** A later state of the session. @throws FRAME_INVALID if the revision does not fit this one */
+  /** Returns the snapshot after a revision. @throws FRAME_INVALID if the revision does not fit this state */
   revised(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
     const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark, values } = revision
-    const { subject, device, auth } = this.#who ?? {}
+    const { subject, device, auth } = this.#login ?? {}
     const who = { lastUsedAt, written, subject, device, auth, opensUntil, idleTimeoutMs, now, mark }
     const { data, createdAt } = this
     const next = withValues(data, values)
     let { size } = this
     for (const { path, is } of values) size += bytesAt(path, is) - bytesAt(path, valueAt(data, path))
-    const made = new SessionSnapshot({ data: NO_BYTES, objects: this.#objects, createdAt, expiresAt, who }, size)
-    made.#keep(next)
-    return made
+    const revised = new SessionSnapshot({ data: NO_BYTES, objects: this.#objects, createdAt, expiresAt, who }, size)
+    revised.#setData(next)
+    return revised
   }
 
-  #keep(data: Data): void {
+  #setData(data: Data): void {
     this.#data = data
     snapshots.set(data, this)
   }
 
-  /** Set if the copy is valid while the session has this mark. */
+  /** If set, the copy is valid as long as the session has this version stamp. */
   get versionStamp(): number | undefined {
-    return this.#who?.mark
+    return this.#login?.mark
   }
 
   /** Set if the id is superseded. */
   get opensUntil(): number | undefined {
-    return this.#who?.opensUntil
+    return this.#login?.opensUntil
   }
 
   /** When the session expires, or the id stops opening it. Milliseconds since the epoch. */
@@ -86,21 +89,21 @@ export class SessionSnapshot {
 
   /** The position of the last write. */
   get written(): string | undefined {
-    return this.#who?.written
+    return this.#login?.written
   }
 
   /** Deep-frozen. Data with dates or bytes, which cannot be frozen, is decoded for each caller. */
   get data(): Data {
     if (this.#data) return this.#data
     const data = decodeData(this.#bytes)
-    if (freeze(data)) this.#keep(data)
+    if (freeze(data)) this.#setData(data)
     identifyAll(data, this.#objects)
     return data
   }
 
-  /** @param now returns the time of the server's clock, if known */
+  /** Creates the session object for a caller. @param now returns the time of the server's clock, if it is known */
   session<T extends object>(id: string, now?: () => number | undefined): Session<T> {
-    return new LazySession<T>(new SnapshotSession(id, this, this.#who, now))
+    return new LazySession<T>(new SnapshotSession(id, this, this.#login, now))
   }
 }
 
@@ -109,7 +112,7 @@ class SnapshotSession implements SessionSource {
   /** Computed when it is read. */
   readonly handle = undefined
   readonly #snapshot: SessionSnapshot
-  readonly #who: Who | undefined
+  readonly #login: Who | undefined
   readonly #now: (() => number | undefined) | undefined
 
   constructor(
@@ -121,7 +124,7 @@ class SnapshotSession implements SessionSource {
     this.#now = now
     this.id = id
     this.#snapshot = snapshot
-    this.#who = who
+    this.#login = who
   }
 
   get createdAt(): number {
@@ -134,11 +137,11 @@ class SnapshotSession implements SessionSource {
 
   /** An older server does not send it, so the time of creation is used. */
   get lastUsedAt(): number {
-    return this.#who?.lastUsedAt ?? this.#snapshot.createdAt
+    return this.#login?.lastUsedAt ?? this.#snapshot.createdAt
   }
 
   get isNamed(): boolean {
-    const { subject, device, auth } = this.#who ?? {}
+    const { subject, device, auth } = this.#login ?? {}
     return subject !== undefined || device !== undefined || auth !== undefined
   }
 
@@ -147,7 +150,7 @@ class SnapshotSession implements SessionSource {
   }
 
   identity(): ShownIdentity {
-    const { subject, device, auth } = this.#who!
+    const { subject, device, auth } = this.#login!
     return { subject, device, auth: auth && authOf(auth) }
   }
 
@@ -155,18 +158,18 @@ class SnapshotSession implements SessionSource {
     return this.#snapshot.written
   }
 
-  /** Not before the answer, because the server's clock may have been set since its last ping. */
+  /** No earlier than the time in the answer, because the server's clock may have been set since its last ping. */
   now(): number | undefined {
     const now = this.#now?.()
-    return now === undefined ? undefined : Math.max(now, this.#who?.now ?? now)
+    return now === undefined ? undefined : Math.max(now, this.#login?.now ?? now)
   }
 
   opensUntil(): number | undefined {
-    return this.#who?.opensUntil
+    return this.#login?.opensUntil
   }
 
   idleTimeoutMs(): number | undefined {
-    return this.#who?.idleTimeoutMs
+    return this.#login?.idleTimeoutMs
   }
 }
 
@@ -183,11 +186,11 @@ const bytesAt = (path: readonly string[], value: unknown): number =>
 const freeze = (value: unknown): boolean => {
   if (typeof value !== 'object' || value === null) return true
   if (!Array.isArray(value) && !isPlainObject(value)) return false
-  let isWhole = true
+  let isFullyFrozen = true
   for (const key in value) {
     const part: unknown = (value as Record<string, unknown>)[key]
-    if (typeof part === 'object' && !freeze(part)) isWhole = false
+    if (typeof part === 'object' && !freeze(part)) isFullyFrozen = false
   }
   Object.freeze(value)
-  return isWhole
+  return isFullyFrozen
 }

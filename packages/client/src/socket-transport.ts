@@ -1,4 +1,7 @@
-/** Sends the calls of a client over a WebSocket, as requests of the client protocol. */
+/**
+ * The WebSocket transport of a client. It turns calls into requests of the binary client protocol, and answers into
+ * results. The uplink handles connections, retries and caching.
+ */
 import type { CallDeclaration, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
 import { sameValue } from '@sojourn/core/internal'
 import {
@@ -20,11 +23,11 @@ import type { CallTransport, DataChange, ReadSession, Timed } from './transport.
 import { type ClientStatus, Uplink } from './uplink.js'
 
 const LOCAL = { read: 'local' } as const
-const NO_CHOICES = {}
+const NO_OPTIONS = {}
 const UNTIMED: Timed = {}
 
-/** A write that gives the session of its id. */
-type Written = ClientRequest & { readonly id: string }
+/** A write that returns the session of its id. */
+type SessionWrite = ClientRequest & { readonly id: string }
 
 export class SocketTransport implements CallTransport {
   readonly #uplink: Uplink
@@ -67,7 +70,7 @@ export class SocketTransport implements CallTransport {
   ): Promise<unknown> {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
-    if (call.gives === 'session' || call.gives === 'session?') return this.#write(request as Written, timed)
+    if (call.gives === 'session' || call.gives === 'session?') return this.#write(request as SessionWrite, timed)
     const until = timed.deadline ?? this.deadline(wireOptionsIn(request).timeoutMs)
     return this.#uplink.call(request, until, (answer) => resultIn(call, answer, this.now), timed.step)
   }
@@ -84,7 +87,7 @@ export class SocketTransport implements CallTransport {
     return this.#write(editRequestOf(id, base, read?.written, edits, options), timed, read)
   }
 
-  #write(request: Written, { deadline, step }: Timed, base?: SessionSnapshot): Promise<unknown> {
+  #write(request: SessionWrite, { deadline, step }: Timed, base?: SessionSnapshot): Promise<unknown> {
     const finish = (snapshot: SessionSnapshot | undefined, answer: SuccessAnswer) => {
       if (snapshot === undefined && callOf(request).gives === 'session') throw unexpected(answer)
       return snapshot?.session(request.id, this.now)
@@ -103,7 +106,7 @@ export class SocketTransport implements CallTransport {
   }
 
   kept(id: string, options: ReadOptions | undefined): Session<object> | undefined {
-    return this.#uplink.kept(id, options ?? NO_CHOICES)?.session(id, this.now)
+    return this.#uplink.kept(id, options ?? NO_OPTIONS)?.session(id, this.now)
   }
 
   list({ name }: CallDeclaration, [subject]: readonly unknown[]): AsyncIterable<unknown> {

@@ -1,4 +1,4 @@
-/** The way of a client to its servers: a WebSocket that stays open, or requests over `fetch`. */
+/** The interface between `Client` and its two transports: a persistent WebSocket, and requests over `fetch`. */
 import type { CallDeclaration, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
 import type { UpdateStep } from './calls.js'
 import type { ClientStatus } from './uplink.js'
@@ -6,9 +6,9 @@ import type { ClientStatus } from './uplink.js'
 /** The part of a session from which an update starts. */
 export type ReadSession = Pick<Session, 'data' | 'written'>
 
-/** A call with checked arguments, and the time until which its answer is useful. */
+/** The timing of a call: its deadline, and its step if it is part of an update with a function. */
 export interface Timed {
-  /** Monotonic. See {@link CallTransport.deadline}. */
+  /** On the monotonic clock. See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
   readonly step?: UpdateStep | undefined
 }
@@ -22,7 +22,7 @@ export interface DataChange {
 }
 
 export interface CallTransport {
-  /** As the latest server said. */
+  /** The defaults that the latest server reported. */
   readonly lifetimes: Lifetimes
   /** The time of the server's clock. Undefined while it is not known. */
   readonly now: () => number | undefined
@@ -36,9 +36,11 @@ export interface CallTransport {
   ready(): Promise<void>
   /** The deadline of a call that begins now. @param timeoutMs is added to the timeout of the client */
   deadline(timeoutMs?: number): number
-  /** Makes a call, and resolves to its result. @param options have passed `checkCall` */
+  /** Sends a call, and resolves to its result. @param options must have passed `checkCall` */
   ask(call: CallDeclaration, args: readonly unknown[], options: object | undefined, timed?: Timed): Promise<unknown>
-  /** Makes a `replace` that changes only a few scalars. Undefined for any other one, which is not made. */
+  /**
+   * Sends a `replace` in its compact form. Returns undefined, and sends nothing, if more than a few scalars changed.
+   */
   edit?(
     id: string,
     change: DataChange,
@@ -47,9 +49,9 @@ export interface CallTransport {
   ): Promise<unknown> | undefined
   /** Reads a session for an update. @param finish is called before any later answer is handled */
   read<R>(id: string, timed: Timed, finish: (read: ReadSession | undefined) => R): Promise<R>
-  /** Returns a session that is cached here. */
+  /** Returns a session from the near cache, if there is one. */
   kept(id: string, options: ReadOptions | undefined): Session<object> | undefined
-  /** Makes a call that gives a list. */
+  /** Sends a call that returns a list. */
   list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown>
   readonly status: ClientStatus
   close(): void

@@ -1,4 +1,8 @@
-/** Connects a client's calls, its near cache and its route to the servers. */
+/**
+ * The uplink is the core of a WebSocket client. It ties together the pending calls (calls.ts), the connection to the
+ * main server (route.ts), the direct connections to shard owners (owners.ts) and the near cache. It decides which
+ * answers may be cached, and when a cached session may be used.
+ */
 import type { Lifetimes, SessionKey } from '@sojourn/core/internal'
 import { hasWrite, SojournError } from '@sojourn/core/internal'
 import {
@@ -21,8 +25,8 @@ import { Route } from './route.js'
 import { ALL, sessionOf } from './session-lines.js'
 import type { SessionSnapshot } from './session-snapshot.js'
 
-/** How long a granted copy is used, because the server's clock may run slightly faster than this one. */
-const USE_MS = 0.9 * GRANT_MS
+/** How long a granted copy is used: less than the grant, because the server's clock may run slightly faster. */
+const GRANT_USE_MS = 0.9 * GRANT_MS
 
 export interface ClientStatus {
   /** The connected server. Undefined while there is none. */
@@ -42,7 +46,7 @@ export interface ClientStatus {
   readonly totals: {
     /** Connections that a server accepted. */
     readonly connections: number
-    /** Calls that were repeated after a lost connection. */
+    /** Calls that were retried after a lost connection. */
     readonly repeated: number
   }
 }
@@ -58,7 +62,7 @@ export class Uplink {
   #connections = 0
   /** The region of the latest server. */
   #region: string | undefined
-  /** As the latest server said. */
+  /** The defaults that the latest server reported. */
   #lifetimes: Lifetimes = { idleTimeoutMs: 0, maxLifetimeMs: 0 }
   /** Set while `ready` waits for the first connection. */
   #onOpened: (() => void) | undefined
@@ -99,12 +103,12 @@ export class Uplink {
         const isElsewhere = channel.welcome.region !== this.#region
         this.#region = channel.welcome.region
         this.#lifetimes = lifetimesIn(channel.welcome)
-        // Otherwise, the server soon names the owners.
-        if (isElsewhere || !channel.can('shards')) this.#owners.tell(NO_OWNERS, channel)
+        // Forget the owners, unless this server is in the same region and will announce them soon.
+        if (isElsewhere || !channel.can('shards')) this.#owners.setOwners(NO_OWNERS, channel)
         else this.#calls.resume()
         this.#onOpened?.()
       },
-      told: (owners) => this.#owners.tell(owners, this.#route.current!),
+      ownersAnnounced: (owners) => this.#owners.setOwners(owners, this.#route.current!),
       away: () => {
         const { error, isFinal } = this.#route.away!
         const fails = this.#settings.whenUnavailable === 'fail'
@@ -144,7 +148,7 @@ export class Uplink {
     }
   }
 
-  /** Returns the copy in the near cache, if the caller accepts it. */
+  /** Returns the cached session, if the read's options allow it and no earlier call for the session is pending. */
   kept(id: string, choices: Pick<WireReadOptions, 'read' | 'after'>): SessionSnapshot | undefined {
     const { read, after } = choices
     const cache = isLocal(choices) ? this.#cache : undefined
@@ -155,7 +159,7 @@ export class Uplink {
 
   /**
    * Reads a session from the near cache if the level allows it, otherwise from the server, and caches the answer.
-   * @param finish makes the result for the caller
+   * @param finish builds the result for the caller
    * @param step `first` if the caller will then write the session
    */
   read<R>(
@@ -171,16 +175,17 @@ export class Uplink {
     const cache = isLocal(choices) ? this.#cache : undefined
     const key = cache?.keyOf(id) ?? ''
     const writes = cache?.writesTo(key)
-    // The server reports no changes of a session that it waited for.
-    const keeps = after === undefined ? cache : undefined
-    const request = { type: 'get', number: UNNUMBERED, id, watch: keeps !== undefined, choices } as const
-    const heard: Finish<R> = (answer, from) => {
+    // The server does not report changes for a read with `after`, so its answer must not be cached.
+    const targetCache = after === undefined ? cache : undefined
+    const request = { type: 'get', number: UNNUMBERED, id, watch: targetCache !== undefined, choices } as const
+    const onAnswer: Finish<R> = (answer, from) => {
       const snapshot = foundIn(answer)
-      const isLatest = this.#isUsed(from) && writes === cache?.writesTo(key)
-      if (snapshot && keeps && isWatched(answer) && isLatest) keeps.set(id, snapshot, from, read === undefined, key)
+      const isLatest = this.#isCurrent(from) && writes === cache?.writesTo(key)
+      if (snapshot && targetCache && isWatched(answer) && isLatest)
+        targetCache.set(id, snapshot, from, read === undefined, key)
       return finish(snapshot)
     }
-    return this.call(request, deadline, heard, step)
+    return this.call(request, deadline, onAnswer, step)
   }
 
   /** The time of the server's clock. Undefined while it is not known. */
@@ -193,16 +198,18 @@ export class Uplink {
     return channel.client === this.#route.client ? this.#route : this.#owners.routeOf(channel)
   }
 
-  /** False for a former connection, on which no more changes are reported. */
-  #isUsed(channel: Channel): boolean {
+  /** False for a previous connection, on which changes are no longer reported. */
+  #isCurrent(channel: Channel): boolean {
     return this.#routeOf(channel)?.current === channel
   }
 
-  /** An upper bound of a server's clock, for the copies that it has sent. Infinite if they may be stale. */
+  /**
+   * An upper bound of a server's time, or infinity if its cached copies may be stale, which makes them look expired.
+   */
   readonly #latestTime = (channel: Channel): number => {
     const { clock, nearCache } = this.#settings
-    const maxStaleMs = channel.isGranted ? Math.min(nearCache!.maxStaleMs, USE_MS) : nearCache!.maxStaleMs
-    const isFresh = this.#isUsed(channel) && clock.monotonic() - channel.freshAt <= maxStaleMs
+    const maxStaleMs = channel.isGranted ? Math.min(nearCache!.maxStaleMs, GRANT_USE_MS) : nearCache!.maxStaleMs
+    const isFresh = this.#isCurrent(channel) && clock.monotonic() - channel.freshAt <= maxStaleMs
     return isFresh ? channel.latestServerTime : Number.POSITIVE_INFINITY
   }
 
@@ -211,23 +218,27 @@ export class Uplink {
     return this.#settings.clock.monotonic() + this.#settings.timeoutMs + timeoutMs
   }
 
-  /** Rejects with the errors of the server, and CLIENT_CLOSED, OVERLOADED, UNAVAILABLE, CONNECTION_LOST or TIMEOUT. */
+  /**
+   * Sends a request. Besides the server's errors, it can reject with CLIENT_CLOSED, OVERLOADED, UNAVAILABLE,
+   * CONNECTION_LOST or TIMEOUT.
+   */
   call<R>(request: ClientRequest, deadline: number, finish: Finish<R>, step?: UpdateStep): Promise<R> {
     const cache = this.#cache
-    if (cache && request.type === 'turn') return this.#calls.begin(request, deadline, afterTurn(cache, request, finish))
+    if (cache && request.type === 'turn')
+      return this.#calls.begin(request, deadline, invalidateAfterLock(cache, request, finish))
     const session = cache && !isRead(request) ? sessionOf(request) : undefined
     if (!cache || session === undefined) return this.#calls.begin(request, deadline, finish, step)
-    this.#writing(cache, session)
-    const heard: Finish<R> = (answer, from) => {
-      // The servers of these sessions report the changes on other connections, which may be slower.
+    this.#invalidate(cache, session)
+    const onAnswer: Finish<R> = (answer, from) => {
+      // Clear the cache again: the sessions' owners report the changes on other connections, which may be slower.
       if (session === ALL) cache.writingMany()
       return finish(answer, from)
     }
-    return this.#calls.begin(request, deadline, heard, step)
+    return this.#calls.begin(request, deadline, onAnswer, step)
   }
 
   /**
-   * Makes a write that gives the session of its id. Another process of the region lets this one keep it as a copy.
+   * Sends a write that returns its session. Between the processes of a region, the result may be cached.
    * @param base the state whose position the request names
    */
   write<R>(
@@ -241,23 +252,25 @@ export class Uplink {
     const key = cache?.keyOf(request.id) ?? ''
     cache?.changed(key)
     const writes = cache?.writesTo(key)
-    const heard: Finish<R> = (answer, from) => {
+    const onAnswer: Finish<R> = (answer, from) => {
       const snapshot = foundIn(answer, base)
-      // A repeated answer does not grant a copy to the new connection.
+      // A replayed answer does not grant a copy to the new connection.
       const isLatest = from === current && from === this.#route.current && writes === cache?.writesTo(key)
       if (snapshot && isLatest && isWatched(answer)) cache?.set(request.id, snapshot, from, true, key)
       return finish(snapshot, answer)
     }
-    return this.#calls.begin(request, deadline, heard, step)
+    return this.#calls.begin(request, deadline, onAnswer, step)
   }
 
-  /** Drops the cached copy, and keeps answers of earlier reads out of the cache, so that later reads see the write. */
-  #writing(cache: NearCache, session: SessionKey | typeof ALL): void {
+  /**
+   * Evicts the cached copy, and keeps the answers of earlier reads out of the cache, so that later reads see the write.
+   */
+  #invalidate(cache: NearCache, session: SessionKey | typeof ALL): void {
     if (session === ALL) cache.writingMany()
     else cache.changed(session)
   }
 
-  /** Returns an error if no call can be made now. */
+  /** Returns an error if a new call cannot be accepted now. */
   #refusal(channel: Channel | undefined): SojournError | undefined {
     if (this.#isClosed) return new SojournError('CLIENT_CLOSED', 'the client was closed')
     if (channel === undefined) {
@@ -292,7 +305,7 @@ export class Uplink {
     }
   }
 
-  /** Open calls fail with CLIENT_CLOSED, or with CONNECTION_LOST if the server may have done them. */
+  /** Pending calls fail with CLIENT_CLOSED, or with CONNECTION_LOST if the server may have applied them. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -303,8 +316,11 @@ export class Uplink {
   }
 }
 
-/** A request that gets its turn must see the previous one's write, which may be reported later on another connection. */
-const afterTurn =
+/**
+ * Evicts a session when a lock call is answered. The new holder must see the previous holder's write, which may be
+ * reported later on another connection.
+ */
+const invalidateAfterLock =
   <R>(cache: NearCache, { handle }: { readonly handle: SessionKey }, finish: Finish<R>): Finish<R> =>
   (answer, from) => {
     if (!from.isGranted) cache.changed(handle)

@@ -1,4 +1,4 @@
-/** Dials the connections of a client. Tests and simulators replace it. */
+/** The default way in which a client dials a server. Tests and the simulator replace it through `ports.dial`. */
 import { type Connection, type ConnectionHandler, systemClock } from '@sojourn/core/internal'
 import { dialWebSocket as dial, type TlsOptions } from '@sojourn/net'
 import { CLIENT_PROTOCOL } from '@sojourn/wire'
@@ -15,7 +15,7 @@ export interface DialOptions {
 /** See `Transport` in @sojourn/core. */
 export type Dial = (url: string, handler: ConnectionHandler, options: DialOptions) => Connection
 
-/** After a close, the client does not wait for the other side. */
+/** After a close, the client destroys the socket without waiting for the server's reply. */
 const CLOSE_TIMEOUT_MS = 0
 
 export const dialWebSocket: Dial = (url, handler, options) =>

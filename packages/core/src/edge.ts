@@ -1,4 +1,4 @@
-/** The functions that clients in edge runtimes need. No file that they import needs a module of Node.js. */
+/** The part of core that clients in edge runtimes use. Nothing that it imports depends on a Node.js module. */
 
 export { SessionCalls, subjectText } from './api/call.js'
 export { SUBJECT_RULE } from './api/call-options.js'

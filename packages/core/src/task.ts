@@ -1,4 +1,7 @@
-/** The lifecycle of background work: timers, pauses and running steps, which all end with one `close`. */
+/**
+ * Helpers for background work. A `Task` owns the timers, sleeps and running steps of one component, so that a single
+ * `close` stops them all. All timing goes through the clock port.
+ */
 import { SojournError } from './errors/errors.js'
 import type { Clock, Timer } from './ports/ports.js'
 
@@ -43,11 +46,11 @@ export const pause = (clock: Pick<Clock, 'after'>, ms: number): Pause => {
   return { over: promise, end, timer }
 }
 
-/** The pause after some failures in a row: `minMs` after the first, and twice as long after each further one. */
+/** The delay after consecutive failures: `minMs` after the first, doubling with each further one up to `maxMs`. */
 export const backoffMs = (failures: number, minMs: number, maxMs: number): number =>
   Math.min(maxMs, minMs * 2 ** (failures - 1))
 
-/** Lets other tasks run, even if nothing else in a loop waits. */
+/** Yields to the event loop, so that a long loop does not block other work. */
 export const nextTick = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
 
 /** Counts running steps, so that their owner can wait for the last one. */
@@ -75,7 +78,7 @@ export class OpenWork {
     return step.finally(() => this.leave())
   }
 
-  /** Resolves when no step is running; undefined if that is now. */
+  /** Returns a promise that resolves when no step is running, or undefined if none is running now. */
   idle(): Promise<void> | undefined {
     if (this.#size === 0) return undefined
     this.#idle ??= deferred()
@@ -84,7 +87,8 @@ export class OpenWork {
 }
 
 /**
- * Background work with one next step. After {@link close}, no timer fires, every sleep ends, and the signal is aborted.
+ * Background work with at most one scheduled step. After {@link close}, no timer fires, every sleep ends, and the
+ * signal is aborted.
  * @example
  * const task = new Task(clock)
  * task.every(1_000, () => sweep())
@@ -114,7 +118,10 @@ export class Task extends OpenWork {
     return this.#abort.signal
   }
 
-  /** Resolves after the time, or at {@link wake} or {@link close}. @param isHeld true to keep the process alive meanwhile */
+  /**
+   * Resolves after `ms`, or earlier at {@link wake} or {@link close}.
+   * @param isHeld true to keep the process alive meanwhile
+   */
   async sleep(ms: number, isHeld = false): Promise<void> {
     if (this.#isClosed) return
     const asleep = pause(this.#clock, ms)
@@ -129,12 +136,12 @@ export class Task extends OpenWork {
     for (const { end } of this.#sleeps) end()
   }
 
-  /** The timer of the next step; undefined if none is planned. */
+  /** The timer of the next step; undefined if none is scheduled. */
   get timer(): Timer | undefined {
     return this.#timer
   }
 
-  /** Plans the next step, in place of one that was planned before. */
+  /** Schedules the next step, replacing any that was scheduled before. */
   after(delayMs: number, step: () => unknown): void {
     this.cancel()
     if (this.#isClosed) return
@@ -152,13 +159,13 @@ export class Task extends OpenWork {
     })
   }
 
-  /** Drops the planned step. */
+  /** Cancels the scheduled step. */
   cancel(): void {
     this.#timer?.cancel()
     this.#timer = undefined
   }
 
-  /** Drops the planned step and all later ones. Resolves when the running ones are over; undefined without any. */
+  /** Cancels the scheduled step and refuses later ones. Returns a promise for the running steps, if there are any. */
   close(): Promise<void> | undefined {
     this.#isClosed = true
     this.cancel()

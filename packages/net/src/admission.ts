@@ -1,12 +1,15 @@
-/** Limits an unauthenticated WebSocket, and can close it to make room for others. */
+/**
+ * Guards a WebSocket until the other side has authenticated: limits how many bytes it may send, and lets the listener
+ * evict it in favor of newer connections.
+ */
 import type { Duplex } from 'node:stream'
 import { type Clock, SojournError } from '@sojourn/core/internal'
 import type { WebSocket } from 'ws'
 import { closeWebSocket } from './websocket-closing.js'
 
 /**
- * The limit of all bytes before authentication: two frames of at most 2,048 bytes. Without it, ws would buffer a
- * frame of up to maxFrameBytes for anybody.
+ * The most bytes that are accepted before authentication: two frames of at most 2,048 bytes. Without this limit, ws
+ * would buffer a frame of up to maxFrameBytes for anybody.
  */
 const MAX_UNAUTHENTICATED_BYTES = 4_096
 
@@ -14,41 +17,41 @@ export class Admission {
   readonly #socket: WebSocket
   readonly #raw: Duplex
   readonly #clock: Clock
-  #refused: ((error: SojournError) => void) | undefined
-  #admitted: (() => void) | undefined
+  #onRefused: ((error: SojournError) => void) | undefined
+  #onAuthenticated: (() => void) | undefined
   #receivedBytes = 0
   #isOver = false
 
-  /** @param raw the socket below the WebSocket */
+  /** @param raw the TCP or TLS socket under the WebSocket */
   constructor(socket: WebSocket, raw: Duplex, clock: Clock) {
     this.#socket = socket
     this.#raw = raw
     this.#clock = clock
     // Registered after ws's own listener, so that an authenticating frame is handled before the following bytes are
     // counted.
-    raw.on('data', this.#count)
+    raw.on('data', this.#countBytes)
   }
 
   /** Called once if the connection is refused; the WebSocket closes afterwards. */
   onRefused(listener: (error: SojournError) => void): void {
-    this.#refused = listener
+    this.#onRefused = listener
   }
 
   onAuthenticated(listener: () => void): void {
-    this.#admitted = listener
+    this.#onAuthenticated = listener
   }
 
   authenticated(): void {
     if (this.#isOver) return
     this.#end()
-    this.#admitted?.()
+    this.#onAuthenticated?.()
   }
 
   /** Closes the connection, with a reason if it can be sent at once. */
   refuse(error: SojournError): void {
     if (this.#isOver) return
     this.#end()
-    this.#refused?.(error)
+    this.#onRefused?.(error)
     closeWebSocket(this.#socket, this.#clock, error.message)
     this.#socket.pause()
     this.#clock.soon(() => this.#socket.terminate())
@@ -56,10 +59,10 @@ export class Admission {
 
   #end(): void {
     this.#isOver = true
-    this.#raw.off('data', this.#count)
+    this.#raw.off('data', this.#countBytes)
   }
 
-  readonly #count = (chunk: Buffer): void => {
+  readonly #countBytes = (chunk: Buffer): void => {
     this.#receivedBytes += chunk.length
     if (this.#isOver || this.#receivedBytes <= MAX_UNAUTHENTICATED_BYTES) return
     this.refuse(

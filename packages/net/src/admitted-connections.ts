@@ -1,10 +1,13 @@
-/** Limits the connections of an HTTP listener that have presented a valid token. */
+/**
+ * Limits the authenticated keep-alive connections of an HTTP listener. `ConnectionBudget` limits them until they
+ * present a valid token, and this file from then on.
+ */
 import type { Socket } from 'node:net'
 import { SojournError } from '@sojourn/core/internal'
 import type { ConnectionBudget } from './connection-budget.js'
 
 /**
- * A new connection can replace only an idle one.
+ * A bounded set of connections. When it is full, a new connection replaces the least recently used idle one.
  * @example
  * const admitted = new AdmittedConnections(budget, 256, 'admin.limits.maxConnections', isIdle)
  * if (isKnown(request)) admitted.add(request.socket)
@@ -24,20 +27,20 @@ export class AdmittedConnections {
     this.#isIdle = isIdle
   }
 
-  /** @throws OVERLOADED */
+  /** Admits a connection, or marks it as recently used. @throws OVERLOADED */
   add(socket: Socket): void {
     if (this.#sockets.delete(socket)) {
       this.#sockets.add(socket)
       return
     }
-    if (this.#sockets.size >= this.#max) this.#makeRoom()
+    if (this.#sockets.size >= this.#max) this.#evictIdle()
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
     this.#budget.authenticated(socket)
   }
 
-  /** @throws OVERLOADED if none is idle */
-  #makeRoom(): void {
+  /** Closes the least recently used idle connection. @throws OVERLOADED if none is idle */
+  #evictIdle(): void {
     const idle = [...this.#sockets].find(this.#isIdle)
     if (idle === undefined)
       throw new SojournError(

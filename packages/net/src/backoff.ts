@@ -1,8 +1,8 @@
-/** Growing, random delays between attempts. */
+/** Exponential backoff with jitter, for reconnecting to peers and servers. */
 import type { Random } from '@sojourn/core/internal'
 
 /**
- * A random delay, so that processes which lost a connection together do not reconnect together.
+ * Returns a random delay, so that processes which lost a connection together do not reconnect together.
  * @example clock.after(jittered(5_000, systemRandom, 0.5), look) // in 2.5 s to 5 s
  * @param ms the longest delay, milliseconds
  * @param leastShare the shortest delay as a share of the longest, 0 to 1. Default 0
@@ -23,10 +23,8 @@ export interface BackoffOptions {
 }
 
 /**
+ * Produces the delays between the attempts of one retry loop.
  * @example
- * const backoff = new Backoff({ random: systemRandom, minMs: 50, maxMs: 5_000 })
- * clock.after(backoff.next(), dial) // 0 to 50 ms; then 0 to 100 ms, 0 to 200 ms, … 0 to 5 s
- * backoff.reset()                   // it worked
  */
 export class Backoff {
   readonly #options: BackoffOptions
@@ -43,7 +41,7 @@ export class Backoff {
     return this.#isFresh
   }
 
-  /** The delay before the next attempt, milliseconds. */
+  /** Returns the delay before the next attempt in milliseconds, and doubles the limit for the one after. */
   next(): number {
     const { random, leastShare } = this.#options
     const ms = jittered(this.#ms, random, leastShare)

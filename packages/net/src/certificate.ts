@@ -1,11 +1,13 @@
-/** Verified peer certificates, and the regions for which they are valid. */
+/**
+ * Checks on TLS certificates. With mutual TLS, a region proves its name by a certificate for that region's host name.
+ */
 import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { checkServerIdentity, type TLSSocket } from 'node:tls'
 import { quoted } from '@sojourn/core/internal'
 
 /**
- * The certificate that the other side presented, if the TLS handshake verified it.
+ * Returns the certificate that the other side presented, if the TLS handshake verified it.
  * @example const certificate = verifiedCertificate(request.socket)
  */
 export const verifiedCertificate = (socket: Socket | undefined): X509Certificate | undefined => {
@@ -14,8 +16,8 @@ export const verifiedCertificate = (socket: Socket | undefined): X509Certificate
 }
 
 /**
- * True if a subject alternative name is exactly this host (RFC 6125). Wildcards do not count, because
- * `*.example.net` would match every region, nor does the common name.
+ * True if a subject alternative name is exactly this host (RFC 6125). The common name does not count. Neither do
+ * wildcards, because `*.example.net` would match every region.
  * @example isCertificateFor(certificate, 'eu.sessions.example.net')
  */
 export const isCertificateFor = (certificate: X509Certificate, host: string): boolean =>
@@ -32,7 +34,7 @@ export const firstHostOf = ({ subjectAltName = '' }: X509Certificate): string | 
 export type HostOf = (region: string) => string | undefined
 
 /**
- * The reason why a certificate does not allow its holder to speak for a region, or undefined if it does.
+ * Returns the reason why a certificate does not allow its holder to act as a region, or undefined if it does.
  * @example const refusal = certificateRefusal(verifiedCertificate(socket), 'eu', (region) => `${region}.sessions.example.net`)
  */
 export const certificateRefusal = (
@@ -59,7 +61,7 @@ export const isForClients = ({ keyUsage }: X509Certificate): boolean =>
   (keyUsage as string[] | undefined)?.some((usage) => CLIENT_USAGES.includes(usage)) !== false
 
 /**
- * A `checkServerIdentity` that also accepts a certificate for one of other names.
+ * Returns a `checkServerIdentity` function that also accepts a certificate for any of these names.
  * @example tls.connect({ host: '10.0.2.7', checkServerIdentity: checkIdentityOr(['cache.example.net']) })
  */
 export const checkIdentityOr =

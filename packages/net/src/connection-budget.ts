@@ -1,22 +1,25 @@
-/** Limits the unauthenticated connections of a listener, and closes those that were silent longest. */
+/**
+ * Limits the unauthenticated connections of a listener. It evicts the least recently active ones instead of refusing
+ * new ones, so that idle connections from strangers cannot lock out real peers and clients.
+ */
 import type { IncomingMessage } from 'node:http'
 import { isIPv6, type Server, type Socket } from 'node:net'
 
 export interface ConnectionBudgetOptions {
-  /** All unauthenticated connections at a time. */
+  /** The maximum number of unauthenticated connections. */
   readonly max: number
-  /** Unauthenticated connections at a time from one address. */
+  /** The maximum number of unauthenticated connections from one address. */
   readonly maxPerAddress: number
 }
 
 export interface UnauthenticatedStatus {
-  /** Open now. */
+  /** The number that are open now. */
   readonly connections: number
-  /** Closed to make room for newer ones, since the listener started. */
+  /** The number that were evicted in favor of newer ones, since the listener started. */
   readonly evicted: number
 }
 
-interface Seat {
+interface TrackedConnection {
   readonly address: string
   /** The socket to destroy: the TLS socket, if there is one. */
   socket: Socket
@@ -25,8 +28,8 @@ interface Seat {
 }
 
 /**
- * Turns `::ffff:10.0.0.1` into 10.0.0.1. IPv6 addresses count by their first half, because one host can use a whole
- * network.
+ * Returns the address that a connection counts against. `::ffff:10.0.0.1` becomes 10.0.0.1. IPv6 addresses count by
+ * their /64 prefix, because one host can use a whole network.
  */
 const addressOf = ({ remoteAddress = '' }: Socket): string => {
   const mapped = /^::ffff:([\d.]+)$/i.exec(remoteAddress)?.[1]
@@ -42,10 +45,10 @@ const addressOf = ({ remoteAddress = '' }: Socket): string => {
 const endpointOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`
 
 /**
- * Limits the unauthenticated connections of one listener. New connections are always accepted, and older ones
- * closed: from the same address if that exceeds its limit, otherwise from the address with the most connections.
- * The one that was silent longest goes first. Only complete requests and upgrades count as activity, so dripping
- * bytes do not hold a place.
+ * Limits the unauthenticated connections of one listener. A new connection is always accepted, and the least recently
+ * active one is closed: from the same address if that exceeds its limit, and otherwise from the address with the most
+ * connections. Only complete requests and upgrades count as activity, so trickling bytes does not keep a connection
+ * open.
  *
  * @example
  * const budget = new ConnectionBudget({ max: 256, maxPerAddress: 64 })
@@ -54,10 +57,10 @@ const endpointOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteA
  */
 export class ConnectionBudget {
   readonly #options: ConnectionBudgetOptions
-  /** By the listener's socket, the longest silent first. */
-  readonly #seats = new Map<Socket, Seat>()
+  /** Keyed by the plain socket, least recently active first. */
+  readonly #connections = new Map<Socket, TrackedConnection>()
   /** The plain socket below each TLS socket. */
-  readonly #below = new WeakMap<Socket, Socket>()
+  readonly #plainSockets = new WeakMap<Socket, Socket>()
   #evicted = 0
 
   constructor(options: ConnectionBudgetOptions) {
@@ -65,7 +68,7 @@ export class ConnectionBudget {
   }
 
   get status(): UnauthenticatedStatus {
-    return { connections: this.#seats.size, evicted: this.#evicted }
+    return { connections: this.#connections.size, evicted: this.#evicted }
   }
 
   /**
@@ -73,43 +76,43 @@ export class ConnectionBudget {
    * @param upgrades true if the server handles upgrades; otherwise Node.js answers them as requests
    */
   watch(server: Server, { upgrades = false } = {}): void {
-    server.on('connection', (socket: Socket) => this.#enter(socket))
-    server.on('secureConnection', (socket: Socket) => this.#secured(socket))
-    const heard = ({ socket }: IncomingMessage) => this.#heard(socket)
-    server.on('request', heard)
-    if (upgrades) server.on('upgrade', heard)
+    server.on('connection', (socket: Socket) => this.#track(socket))
+    server.on('secureConnection', (socket: Socket) => this.#attachTlsSocket(socket))
+    const markActive = ({ socket }: IncomingMessage) => this.#markActive(socket)
+    server.on('request', markActive)
+    if (upgrades) server.on('upgrade', markActive)
   }
 
   /** Stops counting a connection. */
   authenticated(socket: Socket): void {
-    this.#seats.delete(this.#below.get(socket) ?? socket)
+    this.#connections.delete(this.#plainSockets.get(socket) ?? socket)
   }
 
   /** Sets how a connection is closed; by default, its socket is destroyed. */
   refuseWith(socket: Socket, refuse: () => void): void {
-    const seat = this.#seats.get(this.#below.get(socket) ?? socket)
-    if (seat) seat.refuse = refuse
+    const connection = this.#connections.get(this.#plainSockets.get(socket) ?? socket)
+    if (connection) connection.refuse = refuse
   }
 
-  #enter(socket: Socket): void {
+  #track(socket: Socket): void {
     const address = addressOf(socket)
-    this.#seats.set(socket, { address, socket, refuse: undefined })
-    socket.once('close', () => this.#seats.delete(socket))
+    this.#connections.set(socket, { address, socket, refuse: undefined })
+    socket.once('close', () => this.#connections.delete(socket))
     const { max, maxPerAddress } = this.#options
     if (this.#countOf(address) > maxPerAddress) this.#evictOldestOf(address)
-    else if (this.#seats.size > max) this.#evictOldestOf(this.#fullestAddress())
+    else if (this.#connections.size > max) this.#evictOldestOf(this.#fullestAddress())
   }
 
   #countOf(address: string): number {
     let count = 0
-    for (const seat of this.#seats.values()) if (seat.address === address) count++
+    for (const connection of this.#connections.values()) if (connection.address === address) count++
     return count
   }
 
   #fullestAddress(): string {
     const counts = new Map<string, number>()
     let fullest = ''
-    for (const { address } of this.#seats.values()) {
+    for (const { address } of this.#connections.values()) {
       const count = (counts.get(address) ?? 0) + 1
       counts.set(address, count)
       if (count > (counts.get(fullest) ?? 0)) fullest = address
@@ -118,32 +121,32 @@ export class ConnectionBudget {
   }
 
   #evictOldestOf(address: string): void {
-    for (const [key, seat] of this.#seats) {
-      if (seat.address !== address) continue
-      this.#seats.delete(key)
+    for (const [key, connection] of this.#connections) {
+      if (connection.address !== address) continue
+      this.#connections.delete(key)
       this.#evicted++
-      if (seat.refuse) seat.refuse()
-      else seat.socket.destroy()
+      if (connection.refuse) connection.refuse()
+      else connection.socket.destroy()
       return
     }
   }
 
-  /** Finds the plain socket by its remote end, because Node.js does not expose it. */
-  #secured(secure: Socket): void {
+  /** Links a TLS socket to its plain socket. Node.js does not expose that, so it is found by the remote endpoint. */
+  #attachTlsSocket(secure: Socket): void {
     const endpoint = endpointOf(secure)
-    for (const [socket, seat] of this.#seats)
-      if (seat.socket === socket && endpointOf(socket) === endpoint) {
-        seat.socket = secure
-        this.#below.set(secure, socket)
+    for (const [socket, connection] of this.#connections)
+      if (connection.socket === socket && endpointOf(socket) === endpoint) {
+        connection.socket = secure
+        this.#plainSockets.set(secure, socket)
         return
       }
   }
 
-  #heard(socket: Socket): void {
-    const key = this.#below.get(socket) ?? socket
-    const seat = this.#seats.get(key)
-    if (seat === undefined) return
-    this.#seats.delete(key)
-    this.#seats.set(key, seat)
+  #markActive(socket: Socket): void {
+    const key = this.#plainSockets.get(socket) ?? socket
+    const connection = this.#connections.get(key)
+    if (connection === undefined) return
+    this.#connections.delete(key)
+    this.#connections.set(key, connection)
   }
 }

@@ -1,46 +1,44 @@
-/** Combines the messages of one turn of the event loop into few frames. */
+/** Batches the messages of one event-loop tick into few frames, which saves system calls for clients and servers. */
 import { ByteWriter } from '@sojourn/core/internal'
 
 export interface FrameBatchOptions {
-  /** Calls back when the turn is over: `endOfTurn` or `soon` of a clock. */
+  /** Schedules a callback for the end of the tick: `endOfTurn` or `soon` of a clock. */
   readonly later: (callback: () => void) => void
   /** Initial size of the buffer, which grows. */
   readonly initialBytes: number
-  /** A batch of this size is sent before the turn ends, so that the other side can start on it. */
+  /** A batch of this size is sent before the tick ends, so that the other side can start working on it. */
   readonly targetBytes: number
   /** Sends `out.borrow()`. */
   readonly flush: () => void
-  /** Called at the end of a turn with messages, before `flush`. */
+  /** Called before `flush` at the end of a tick in which messages were written. */
   readonly turned?: () => void
 }
 
 /**
+ * A buffer to which callers append messages, and which is flushed when it is full or the tick ends.
  * @example
- * const batch = new FrameBatch({ later, initialBytes: 4_096, targetBytes: 1_024, flush: () => socket.send(batch.out.borrow()) })
- * writeFromClient(batch.out, message)
- * batch.written()
  */
 export class FrameBatch {
   readonly out: ByteWriter
   readonly #options: FrameBatchOptions
-  #isAwaited = false
+  #isFlushScheduled = false
 
   constructor(options: FrameBatchOptions) {
     this.#options = options
     this.out = new ByteWriter(options.initialBytes)
   }
 
-  /** Call it after each message: flushes a full batch now, and any other at the end of the turn. */
+  /** Call it after each message. It flushes a full batch now, and schedules any other for the end of the tick. */
   written(): void {
     const { later, targetBytes, flush, turned } = this.#options
     if (this.out.length >= targetBytes) {
       flush()
       return
     }
-    if (this.#isAwaited) return
-    this.#isAwaited = true
+    if (this.#isFlushScheduled) return
+    this.#isFlushScheduled = true
     later(() => {
-      this.#isAwaited = false
+      this.#isFlushScheduled = false
       turned?.()
       flush()
     })

@@ -1,4 +1,7 @@
-/** Posts to one URL over connections that are kept open. */
+/**
+ * An HTTP client that posts to one URL over keep-alive connections, for webhooks. Unless allowed, it refuses hosts with
+ * private addresses, which protects against server-side request forgery.
+ */
 import { lookup } from 'node:dns/promises'
 import http, { type IncomingMessage } from 'node:http'
 import https from 'node:https'
@@ -9,7 +12,7 @@ import { publicAddresses, type Resolver } from './public-address.js'
 
 export interface EndpointOptions {
   readonly clock: Clock
-  /** The limit for a whole request, including its answer. */
+  /** The time limit for a whole request, including its response. */
   readonly timeoutMs: number
   readonly allowPrivate: boolean
   readonly tls?: Pick<https.AgentOptions, 'ca' | 'cert' | 'key'> | undefined
@@ -17,7 +20,7 @@ export interface EndpointOptions {
 }
 
 export interface HttpEndpoint {
-  /** Follows no redirects, and discards the body of the answer. */
+  /** Sends a request. It follows no redirects, and discards the body of the response. */
   post(headers: http.OutgoingHttpHeaders, body: string): Promise<Pick<IncomingMessage, 'statusCode' | 'headers'>>
   close(): void
 }
@@ -26,7 +29,7 @@ export interface HttpEndpoint {
 const IDLE_MS = 4_000
 
 /**
- * Checks the addresses of the host now, and again for each connection, because DNS may change its answer.
+ * Opens an endpoint. It checks the host's addresses now and again for each connection, because DNS answers can change.
  * @example const endpoint = await openEndpoint(url, { clock, timeoutMs: 10_000, allowPrivate: false })
  * @throws INVALID_OPTION for a private address; the system's error if the name is unknown
  */
@@ -34,22 +37,22 @@ export const openEndpoint = async (url: URL, options: EndpointOptions): Promise<
   const { clock, timeoutMs, allowPrivate, tls, resolve = (host) => lookup(host, { all: true }) } = options
   const addressesOf: Resolver = allowPrivate ? resolve : (host) => publicAddresses(host, resolve)
   await addressesOf(url.hostname.replace(/^\[(.*)\]$/, '$1'))
-  const checked: LookupFunction = (host, { all }, done) =>
+  const checkedLookup: LookupFunction = (host, { all }, done) =>
     addressesOf(host).then(
       (found) => (all ? done(null, found) : done(null, found[0]!.address, found[0]!.family)),
       (error) => done(error, []),
     )
   const { Agent, request } = url.protocol === 'https:' ? https : http
-  const agent = new Agent({ ...tls, keepAlive: true, timeout: IDLE_MS, lookup: checked })
+  const agent = new Agent({ ...tls, keepAlive: true, timeout: IDLE_MS, lookup: checkedLookup })
   return {
     async post(headers, body) {
-      const asked = request(url, { method: 'POST', agent, headers })
-      const timer = clock.after(timeoutMs, () => asked.destroy(new Error(`no answer within ${timeoutMs} ms`)))
+      const outgoing = request(url, { method: 'POST', agent, headers })
+      const timer = clock.after(timeoutMs, () => outgoing.destroy(new Error(`no answer within ${timeoutMs} ms`)))
       try {
         const answer = await new Promise<IncomingMessage>((answered, failed) =>
-          asked.on('response', answered).on('error', failed).end(body),
+          outgoing.on('response', answered).on('error', failed).end(body),
         )
-        // The status counts even if the body is too long or incomplete, which only costs the connection.
+        // The status counts even if the body is too long or incomplete. That only costs the connection.
         await readBody(answer).catch(() => {})
         return answer
       } finally {

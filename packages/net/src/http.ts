@@ -1,4 +1,7 @@
-/** Small HTTP requests and answers, with bounded bodies. */
+/**
+ * Minimal HTTP helpers for the admin API and its callers: send a request, read a body or its lines with a size limit,
+ * and write a response.
+ */
 import { type IncomingMessage, type RequestOptions, request as requestPlain, type ServerResponse } from 'node:http'
 import { request as requestSecure } from 'node:https'
 import { Readable } from 'node:stream'
@@ -6,9 +9,9 @@ import { pipeline } from 'node:stream/promises'
 import { SojournError } from '@sojourn/core/internal'
 import type { TlsOptions } from './tls.js'
 
-/** Longest line of an answer that is sent in lines. */
+/** The longest line of a streamed response. */
 const MAX_LINE_BYTES = 64 * 1024
-/** Longest body that is sent or read as a whole. Backups are streamed. */
+/** The longest body that is sent or read in one piece. Backups are streamed. */
 export const MAX_BODY_BYTES = 16 * 1024 * 1024
 const MAX_REQUEST_BYTES = 64 * 1024
 
@@ -31,7 +34,7 @@ export interface HttpRequest {
  * const answer = await askHttp(new URL('http://127.0.0.1:7402'), { method: 'GET', path: '/status', headers: {}, timeoutMs: 3_000 })
  * const status = parseJson(await readBody(answer, MAX_BODY_BYTES), 'the answer')
  * @param url `http:` or `https:`, or the address of a WebSocket listener, which answers requests as well
- * @returns the head of the answer, with any status; its body is still to be read
+ * @returns the response with any status, whose body has not been read yet
  * @throws the system's error if there is no answer
  */
 export const askHttp = (url: URL, request: HttpRequest): Promise<IncomingMessage> => {
@@ -47,17 +50,17 @@ export const askHttp = (url: URL, request: HttpRequest): Promise<IncomingMessage
     agent: false,
   }
   return new Promise((resolve, reject) => {
-    const asked = secure
+    const outgoing = secure
       ? requestSecure({ ...options, ...(tls as RequestOptions) }, resolve)
       : requestPlain(options, resolve)
-    asked.on('timeout', () => asked.destroy(new Error(`silent for ${timeoutMs / 1_000} s`)))
-    asked.on('error', reject)
-    asked.end(body)
+    outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${timeoutMs / 1_000} s`)))
+    outgoing.on('error', reject)
+    outgoing.end(body)
   })
 }
 
 /**
- * Reads the whole body of a request or an answer as text.
+ * Reads the whole body of a request or a response as text.
  * @example const call = parseJson(await readBody(request), 'the body')
  * @param maxBytes default 64 KB
  * @throws FRAME_TOO_LARGE; FRAME_INVALID if it is incomplete
@@ -80,7 +83,7 @@ export const readBody = async (message: AsyncIterable<Buffer>, maxBytes = MAX_RE
 }
 
 /**
- * Reads the lines of an answer as they arrive, without empty ones.
+ * Yields the non-empty lines of a response as they arrive.
  * @example for await (const line of readLines(answer)) console.log(parseJson(line, 'a line of the answer'))
  * @throws FRAME_TOO_LARGE for a line of more than `maxBytes`, by default 64 KB; FRAME_INVALID if the answer is incomplete
  */
@@ -111,7 +114,7 @@ export const readLines = async function* (
 }
 
 /**
- * The value of a JSON text; undefined if it is not JSON. The parser's error is dropped, because it quotes the text.
+ * Parses JSON, and returns undefined if it is invalid. The parser's error is dropped, because it quotes the text.
  * @example jsonIn('{"a":1') // undefined
  */
 export const jsonIn = (text: string): unknown => {
@@ -123,6 +126,7 @@ export const jsonIn = (text: string): unknown => {
 }
 
 /**
+ * Parses JSON, with an error that does not quote the text.
  * @example parseJson('{"a":1}', 'the body') // { a: 1 }
  * @param what names the text in the error
  * @throws FRAME_INVALID
@@ -133,14 +137,14 @@ export const parseJson = (text: string, what: string): unknown => {
   return value
 }
 
-/** The answer to a request. The default status is 200. Headers are added to the usual ones or replace them. */
+/** A response to send. The default status is 200. Its headers are added to the usual ones, or replace them. */
 export type HttpAnswer = { readonly headers?: { readonly [name: string]: string } } & (
   | { readonly json: unknown; readonly status?: number }
   | { readonly text: string; readonly type?: string; readonly status?: number }
   | { readonly stream: AsyncIterable<Uint8Array>; readonly type?: string }
 )
 
-/** Values that JSON lacks are encoded as in a session's arrays (docs/formats.md), dates as text. */
+/** Encodes bytes as `{ $bytes }`, as in a session's arrays (docs/formats.md). Dates stay ISO strings. */
 const withBytes = (_: string, value: unknown): unknown =>
   value instanceof Uint8Array ? { $bytes: Buffer.from(value).toString('base64') } : value
 
@@ -148,7 +152,7 @@ const textOf = (answer: Exclude<HttpAnswer, { readonly stream: unknown }>): stri
   'text' in answer ? answer.text : `${JSON.stringify(answer.json, withBytes)}\n`
 
 /**
- * The body of an answer, as a caller would receive it.
+ * Yields the body of a response as a caller would receive it, without a socket.
  * @example await readBody(bodyOf({ json: { ready: true } }))
  */
 export const bodyOf = async function* (answer: HttpAnswer): AsyncGenerator<Buffer> {
@@ -157,7 +161,7 @@ export const bodyOf = async function* (answer: HttpAnswer): AsyncGenerator<Buffe
 }
 
 /**
- * Answers a request. The answer is not cached unless its headers say so.
+ * Sends a response. It forbids caching unless its headers say otherwise.
  * @example await answerHttp(response, { status: 404, json: { error: 'nothing here' } })
  * @param headOnly the request was `HEAD`. Default: no
  * @throws if the caller is gone or a stream fails; destroy the response then, because it is incomplete

@@ -1,8 +1,8 @@
-/** Listens on an address, and explains failures. */
+/** Starts a server on a host and port, and turns a failure into an error that says what the operator should change. */
 import type { AddressInfo, Server } from 'node:net'
 import { SojournError } from '@sojourn/core/internal'
 
-/** Advice by the system's error code. */
+/** Advice for the operator, by the system's error code. */
 const ADVICE: { readonly [code: string]: string } = {
   EADDRINUSE: 'another process or listener uses the port. Choose another port, or 0 for any free one',
   EADDRNOTAVAIL: 'this machine has no such address. Give one of its own, such as 127.0.0.1, or 0.0.0.0 or :: for all',
@@ -11,7 +11,7 @@ const ADVICE: { readonly [code: string]: string } = {
   EAI_AGAIN: 'the lookup of the name failed. Give an IP address of this machine',
   EAFNOSUPPORT: 'this machine does not support that address family (IPv4 or IPv6). Give an address of the other one',
 }
-const OTHERWISE = 'choose another address, or port 0 for any free one'
+const DEFAULT_ADVICE = 'choose another address, or port 0 for any free one'
 
 export interface ListeningAddress {
   /** The listener's name in the settings, with which the message begins. */
@@ -23,7 +23,7 @@ export interface ListeningAddress {
 }
 
 /**
- * The error for an address on which the process cannot listen, with advice.
+ * Builds the error for an address on which the process cannot listen, with advice.
  * @example server.once('error', (cause) => reject(cannotListen({ name: 'admin', option: 'admin.port', host, port }, cause)))
  */
 export const cannotListen = (
@@ -31,7 +31,7 @@ export const cannotListen = (
   cause: NodeJS.ErrnoException,
 ): SojournError => {
   const address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
-  const advice = ADVICE[cause.code ?? ''] ?? OTHERWISE
+  const advice = ADVICE[cause.code ?? ''] ?? DEFAULT_ADVICE
   return new SojournError(
     'INVALID_OPTION',
     `${name}: cannot listen on ${address} (${cause.code ?? cause.message}): ${advice}`,

@@ -1,8 +1,9 @@
 /**
- * The path at which a process listens for others of its machine. On every system, it is a file in a private directory.
+ * Resolves the path at which a process listens for other processes on its machine. On every system, that path is a file
+ * in a private directory. On Unix, the file is the socket itself.
  *
- * Windows has named pipes in place of such sockets. Every user can see them, and can take the name of one that has
- * closed. So the file names a random pipe, and holds a password for each side of a connection.
+ * Windows has named pipes instead. Every user can see them, and can take over the name of one that has closed. So the
+ * file holds the name of a random pipe, and a password for each side of a connection.
  */
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -13,24 +14,24 @@ import { SojournError, systemRandom } from '@sojourn/core/internal'
 const MAX_PATH_BYTES = 103
 const PIPE = /^(\w{32}) (\w{32}) (\w{32})$/
 
-/** Each side sends its password before anything else. The listener does so only after the dialer's. */
+/** Each side sends its password first. The listener sends its own only after it has verified the dialer's. */
 export interface Passwords {
   readonly own: string
   readonly other: string
 }
 
 interface LocalAddress {
-  /** The one that the system gets. */
+  /** The path to pass to the operating system. */
   readonly path: string
   readonly passwords?: Passwords
-  /** Call it when the system has used the path, which Deno does only after the call. */
+  /** Removes the temporary link. Call it only once the system has used the path, which Deno does asynchronously. */
   readonly used?: () => void
 }
 
 const pipeNamed = (name: string): string => `\\\\.\\pipe\\sojourn-${name}`
 const randomWord = (): string => Buffer.from(systemRandom.bytes(16)).toString('hex')
 
-/** @throws the error of the file, STORE_FAILED */
+/** Returns the address to listen on. On Windows, it writes the file. @throws the file's error, STORE_FAILED */
 export const addressToListen = (path: string): LocalAddress => {
   if (process.platform !== 'win32') return shortened(path)
   const [name, own, other] = [randomWord(), randomWord(), randomWord()]
@@ -38,7 +39,7 @@ export const addressToListen = (path: string): LocalAddress => {
   return { path: pipeNamed(name), passwords: { own, other } }
 }
 
-/** @throws the error of the file, STORE_FAILED */
+/** Returns the address to dial. On Windows, it reads the file. @throws the file's error, STORE_FAILED */
 export const addressToDial = (path: string): LocalAddress => {
   if (process.platform !== 'win32') return shortened(path)
   const [, name, other, own] = PIPE.exec(readFileSync(path, 'utf8')) ?? []
@@ -46,18 +47,18 @@ export const addressToDial = (path: string): LocalAddress => {
   throw Object.assign(new Error(`${path} names no pipe`), { code: 'ENOTSOCK' })
 }
 
-/** A long path is replaced by one through a short link to its directory. */
+/** Replaces a path that is too long for a socket with one through a temporary symlink to its directory. */
 const shortened = (path: string): LocalAddress => {
   const bytes = Buffer.byteLength(path)
   if (bytes <= MAX_PATH_BYTES) return { path }
-  let place: string | undefined
+  let linkDirectory: string | undefined
   const used = () => {
-    if (place) rmSync(place, { recursive: true, force: true })
-    place = undefined
+    if (linkDirectory) rmSync(linkDirectory, { recursive: true, force: true })
+    linkDirectory = undefined
   }
   try {
-    place = mkdtempSync(join(tmpdir(), 'sj-'))
-    const short = join(place, 'd', basename(path))
+    linkDirectory = mkdtempSync(join(tmpdir(), 'sj-'))
+    const short = join(linkDirectory, 'd', basename(path))
     if (Buffer.byteLength(short) > MAX_PATH_BYTES) throw new SojournError('STORE_FAILED', 'its path is too long, too')
     symlinkSync(dirname(path), dirname(short))
     return { path: short, used }

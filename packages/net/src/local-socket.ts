@@ -1,4 +1,7 @@
-/** Frames between processes of one machine, over a Unix socket or a named pipe. */
+/**
+ * Carries frames between the processes of one machine, over a Unix socket or a Windows named pipe. It offers the same
+ * `Connection` interface as the WebSocket transport, with a simple length-prefixed framing.
+ */
 import { timingSafeEqual } from 'node:crypto'
 import { existsSync, rmSync } from 'node:fs'
 import { connect, createServer, type Server, Socket } from 'node:net'
@@ -7,12 +10,12 @@ import { addressToDial, addressToListen, type Passwords } from './local-address.
 import type { SocketConnection, SocketHandler } from './websocket.js'
 import { faultOf, textOf } from './websocket-faults.js'
 
-/** A frame begins with its length. The highest bit marks the last one, which is the reason of a close. */
+/** Each frame begins with its length. The highest bit flags the final frame, which holds the reason for closing. */
 const HEADER_BYTES = 4
 const CLOSING = 0x8000_0000
 const MAX_REASON_BYTES = 1_024
 const MAX_COPIED_BYTES = 16 * 1_024
-/** Connections to a named pipe that have not sent the password. Beyond it, the oldest one is closed. */
+/** The most connections to a named pipe that have not sent the password yet. Beyond it, the oldest is closed. */
 const MAX_UNVERIFIED = 256
 
 class LocalConnection implements SocketConnection {
@@ -26,12 +29,12 @@ class LocalConnection implements SocketConnection {
   #awaitsPassword = false
 
   constructor(socket: Socket, maxFrameBytes: number) {
-    // Only an open call keeps the process alive.
+    // The socket must not keep the process alive; only a pending call does.
     this.#socket = socket.unref()
     this.#maxFrameBytes = maxFrameBytes
   }
 
-  /** @param password that of the listener of a named pipe. Until it has come, the connection is not open */
+  /** @param password the listener's password, for a named pipe. The connection opens once that has arrived */
   attach(handler: SocketHandler, password?: string): void {
     this.#handler = handler
     this.#awaitsPassword = password !== undefined
@@ -100,7 +103,7 @@ class LocalConnection implements SocketConnection {
 
   #write(header: number, body: Uint8Array): void {
     if (this.#awaitsPassword || !this.#socket.writable) return
-    // One buffer and one system call, because copying a short frame costs less than writing two buffers.
+    // Copying a short frame into one buffer with its header costs less than writing two buffers.
     const isShort = body.length <= MAX_COPIED_BYTES
     const start = Buffer.allocUnsafe(isShort ? HEADER_BYTES + body.length : HEADER_BYTES)
     start.writeUInt32LE(header, 0)
@@ -141,7 +144,7 @@ class LocalConnection implements SocketConnection {
   }
 }
 
-/** Calls back when the socket has delivered the password, and destroys it if it begins with anything else. */
+/** Calls `verified` once the password has arrived, and destroys the socket if it begins with anything else. */
 const expectPassword = (socket: Socket, password: string, verified: () => void): void => {
   const expected = Buffer.from(password)
   socket.once('data', (sent: Buffer) => {
@@ -228,7 +231,7 @@ class Listener implements LocalListener {
     try {
       rmSync(this.#path, { force: true })
     } catch {
-      // The other processes remove it.
+      // The other processes will remove the stale file.
     }
   }
 
@@ -256,7 +259,7 @@ export const listenLocally = async (
   return { restore: () => listener.restore(), stop: () => listener.stop(), close: () => listener.close() }
 }
 
-/** Every failure becomes an error of the socket. */
+/** Connects to a path. It never throws: every failure is emitted as an error of the socket. */
 const connectTo = (path: string): { readonly socket: Socket; readonly passwords?: Passwords | undefined } => {
   try {
     const { path: address, passwords, used } = addressToDial(path)
@@ -283,8 +286,8 @@ export const dialLocally = (path: string, handler: ConnectionHandler, maxFrameBy
 const NOBODY_LISTENS = ['ECONNREFUSED', 'ENOENT', 'ENOTSOCK']
 
 /**
- * False if it is certain that no process of this machine listens at this path. A paused process with a full backlog
- * still does, and a shortage of file descriptors proves nothing.
+ * Resolves to false only if it is certain that no process listens at this path. A paused process with a full backlog is
+ * still listening, and running out of file descriptors proves nothing.
  * @example if (!(await isListening('./data/processes/1.sock'))) removeProcess()
  */
 export const isListening = (path: string): Promise<boolean> =>

@@ -1,4 +1,7 @@
-/** Finds the address from which this machine reaches another one. */
+/**
+ * Finds the local IP address from which this machine reaches another host. A process advertises it to the other
+ * processes of its region.
+ */
 import { createSocket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
 
@@ -12,7 +15,8 @@ const sourceOf = (address: string, family: number, port: number): Promise<string
 }
 
 /**
- * The local address that a connection to the host has. Undefined without a route, or for an unknown name.
+ * Returns the local address that a connection to the host would have. Undefined without a route, or for an unknown
+ * name.
  * @example await sourceAddress('db.example.net', 5432) // '10.0.2.7'
  */
 export const sourceAddress = async (host: string, port: number): Promise<string | undefined> => {

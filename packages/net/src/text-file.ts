@@ -1,16 +1,19 @@
-/** Reads text files that options name, in UTF-8 or in UTF-16 as Windows saves them. */
+/**
+ * Reads the text files that options name, such as certificates and secrets. It accepts UTF-8, and the UTF-16 that
+ * Windows tools write.
+ */
 import { closeSync, openSync, readSync } from 'node:fs'
 import { SojournError } from '@sojourn/core/internal'
 
-/** Larger than any list of authorities. */
+/** Larger than any bundle of CA certificates. */
 const MAX_BYTES = 16 * 1024 * 1024
 const CHUNK_BYTES = 64 * 1024
 const MAX_SHOWN_CHARS = 200
 
 /**
  * Reads a text file that an option names.
- * @param maxBytes a longer file is refused unread
- * @param limit the setting of maxBytes, for the error
+ * @param maxBytes a longer file is refused
+ * @param limit the name of the setting behind `maxBytes`, for the error
  * @example const pem = readText('/etc/sojourn/ca.crt', 'links.tls.caFile')
  * @throws INVALID_OPTION with the option, the path and the system's code
  */
@@ -29,7 +32,7 @@ export const readText = (path: string, option: string, maxBytes = MAX_BYTES, lim
   return decodeText(bytes)
 }
 
-/** Also reads pipes, which arrive in pieces. Undefined if there are more bytes. */
+/** Reads a file or pipe in chunks. Returns undefined if it has more than `maxBytes`. */
 const readUpTo = (path: string, maxBytes: number): Buffer | undefined => {
   const file = openSync(path, 'r')
   try {
@@ -47,12 +50,12 @@ const readUpTo = (path: string, maxBytes: number): Buffer | undefined => {
   }
 }
 
-/** Drops a byte-order mark. */
+/** Decodes text in its detected encoding, and drops a byte-order mark. */
 const decodeText = (bytes: Uint8Array): string => new TextDecoder(encodingOf(bytes)).decode(bytes)
 
 /**
- * In UTF-16, every other byte of most text is 0. UTF-8 text has no such bytes, and a secret of random bytes has
- * few.
+ * Guesses the encoding. In UTF-16, every other byte of most text is 0. UTF-8 text has no zero bytes, and a secret of
+ * random bytes has few.
  * @example new TextDecoder(encodingOf(firstBytes))
  */
 export const encodingOf = (bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' => {
@@ -60,8 +63,9 @@ export const encodingOf = (bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be'
   const zeros = [0, 0]
   for (const [index, byte] of beginning.entries()) if (byte === 0) zeros[index % 2]!++
   const [even, odd] = zeros as [number, number]
-  const isMarked = (first: number, second: number) => bytes[0] === first && bytes[1] === second && even + odd > 0
-  if (isMarked(0xff, 0xfe) || (even === 0 && odd > beginning.length / 4)) return 'utf-16le'
-  if (isMarked(0xfe, 0xff) || (odd === 0 && even > beginning.length / 4)) return 'utf-16be'
+  const hasByteOrderMark = (first: number, second: number) =>
+    bytes[0] === first && bytes[1] === second && even + odd > 0
+  if (hasByteOrderMark(0xff, 0xfe) || (even === 0 && odd > beginning.length / 4)) return 'utf-16le'
+  if (hasByteOrderMark(0xfe, 0xff) || (odd === 0 && even > beginning.length / 4)) return 'utf-16be'
   return 'utf-8'
 }

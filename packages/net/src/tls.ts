@@ -1,4 +1,7 @@
-/** TLS for listeners and dialed connections, from PEM files that may change at run time. */
+/**
+ * Loads TLS certificates from PEM files, and creates servers that use them. The files can be reloaded at run time, so
+ * that a renewed certificate needs no restart.
+ */
 import { hash, X509Certificate } from 'node:crypto'
 import { createServer as createPlain, type RequestListener, type Server, type ServerOptions } from 'node:http'
 import { createServer as createSecure } from 'node:https'
@@ -29,7 +32,7 @@ export interface TlsOptions {
   readonly servername?: string
 }
 
-/** The contents of the files. */
+/** The contents of the PEM files. */
 export interface PemContents extends TlsOptions {
   readonly cert?: string
   readonly key?: string
@@ -52,7 +55,7 @@ export class TlsFiles {
   #handshakeFailed: (why: string) => void = () => {}
   readonly #servers = new Set<TlsServer>()
   #credentials: PemContents
-  #print: string
+  #fingerprint: string
 
   /**
    * @param option the option with the files, such as `clients.tls`, for errors
@@ -66,7 +69,7 @@ export class TlsFiles {
     this.#settings = settings
     this.#ownHost = ownHost
     this.#credentials = this.#read()
-    this.#print = printOf(this.#credentials)
+    this.#fingerprint = fingerprintOf(this.#credentials)
   }
 
   get credentials(): PemContents {
@@ -79,10 +82,7 @@ export class TlsFiles {
     return cert === undefined ? undefined : Date.parse(new X509Certificate(cert).validTo)
   }
 
-  /**
-   * The options for dialing another process that has the same certificate, whatever its address is. Undefined without a
-   * certificate.
-   */
+  /** The options for dialing another process that has the same certificate, at any address. Undefined without one. */
   get forTwins(): TlsOptions | undefined {
     const { cert } = this.#credentials
     if (cert === undefined) return undefined
@@ -90,31 +90,31 @@ export class TlsFiles {
     return { ...this.#credentials, ...(servername !== undefined && { servername }) }
   }
 
-  /** A problem with a certificate that is usable nevertheless. */
+  /** Describes a problem with a certificate that can still be used. */
   get warning(): string | undefined {
     return this.#usageFault(this.#credentials)
   }
 
-  /** Public authorities issue certificates for servers only, so the next renewal would end all links. */
+  /** Checks for the clientAuth usage. Public authorities no longer include it, so a renewal could break all links. */
   #usageFault({ cert }: PemContents): string | undefined {
     if (!this.#isDialing || !this.#settings.requireClientCertificate || cert === undefined) return undefined
     if (isForClients(new X509Certificate(cert))) return undefined
     return `${this.#option}.certFile: this certificate has only the extended key usage serverAuth. Links with requireClientCertificate need clientAuth, too. Use a private authority, because public ones no longer issue such certificates`
   }
 
-  /** Called with the reason of each failed handshake. Anybody can cause these, often. */
+  /** Sets the listener for failed handshakes. Anybody can cause these, so it may be called often. */
   onHandshakeFailed(listener: (why: string) => void): void {
     this.#handshakeFailed = listener
   }
 
-  /** Creates a plain server if no certificate is set. */
+  /** Creates an HTTPS server, or a plain HTTP server if no certificate is set. */
   readonly createServer: CreateServer = (options, handler) => {
     if (this.#credentials.cert === undefined) return createPlain(options, handler)
     const server = createSecure(
       {
         ...options,
         ...this.#serverOptions,
-        // Node.js would allow a handshake two minutes.
+        // By default, Node.js allows two minutes for a handshake.
         ...(options.headersTimeout !== undefined && { handshakeTimeout: options.headersTimeout }),
       },
       handler,
@@ -122,7 +122,7 @@ export class TlsFiles {
     return this.#watch(server)
   }
 
-  /** Like `createServer`, for other protocols than HTTP. A client that has closed its side still gets its replies. */
+  /** Like `createServer`, for protocols other than HTTP. A client that has half-closed still receives its replies. */
   createStreamServer(handshakeTimeout: number): TcpServer {
     const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000, allowHalfOpen: true }
     if (this.#credentials.cert === undefined) return createTcp(options)
@@ -138,7 +138,7 @@ export class TlsFiles {
   #watch<S extends TlsServer>(server: S): S {
     this.#servers.add(server)
     server.on('tlsClientError', (error: Error & { readonly code?: string }, socket: TLSSocket) => {
-      // Node.js has the reason for a refused certificate here, and reports a connection reset otherwise.
+      // The reason for a refused certificate is only on the socket; the error itself says "connection reset".
       const refused = socket.authorizationError as unknown as string | null | undefined
       this.#handshakeFailed(
         refused ? `the certificate of the other side was refused: ${refused}` : handshakeFault(error),
@@ -150,17 +150,17 @@ export class TlsFiles {
 
   /**
    * Reads the files again, for new connections. Returns true if they have changed.
-   * @throws INVALID_OPTION, and keeps the previous ones
+   * @throws INVALID_OPTION, in which case the previous certificates stay in use
    */
   reload(): boolean {
     const credentials = this.#read()
-    const print = printOf(credentials)
-    if (print === this.#print) return false
+    const fingerprint = fingerprintOf(credentials)
+    if (fingerprint === this.#fingerprint) return false
     const fault = this.#usageFault(credentials)
     if (fault !== undefined && this.warning === undefined)
       throw new SojournError('INVALID_OPTION', fault, { option: `${this.#option}.certFile` })
     this.#credentials = credentials
-    this.#print = print
+    this.#fingerprint = fingerprint
     for (const server of this.#servers) server.setSecureContext(credentials)
     return true
   }
@@ -178,7 +178,7 @@ export class TlsFiles {
       ...(ca !== undefined && { ca }),
     }
     try {
-      // Node.js ignores an empty text, so the listener would continue without a key.
+      // Node.js ignores an empty string, so the listener would run without a key.
       for (const [name, pem] of Object.entries(credentials))
         if (!pem.includes('-----BEGIN')) throw new SojournError('INVALID_OPTION', `${name} is not PEM`)
       createSecureContext(credentials)
@@ -205,8 +205,8 @@ export class TlsFiles {
   }
 }
 
-/** Uses the code of Node.js, because OpenSSL's text contains numbers that differ each time. */
+/** Prefers Node.js's error code, because OpenSSL's message contains numbers that differ each time. */
 const handshakeFault = ({ code, message }: Error & { readonly code?: string }): string =>
   code === 'ECONNRESET' ? 'the other side ended the handshake' : (code ?? message)
 
-const printOf = (credentials: PemContents): string => hash('sha256', JSON.stringify(credentials), 'hex')
+const fingerprintOf = (credentials: PemContents): string => hash('sha256', JSON.stringify(credentials), 'hex')

@@ -1,4 +1,4 @@
-/** Closes WebSockets with a reason, and finds the error code of invalid frames. */
+/** Closes WebSockets with a reason and a timeout, and maps the ws library's frame errors to Sojourn's error codes. */
 import type { Clock, ErrorCode } from '@sojourn/core/internal'
 import type { WebSocket } from 'ws'
 
@@ -29,7 +29,7 @@ export const closeWebSocket = (socket: WebSocket, clock: Clock, why: string, tim
   socket.once('close', () => timer.cancel())
 }
 
-/** The error code for an invalid frame, or undefined for other errors. */
+/** Returns the error code for an invalid frame, or undefined for other errors. */
 export const frameFault = ({ code }: Error & { code?: string }): ErrorCode | undefined => {
   if (code === 'WS_ERR_UNSUPPORTED_MESSAGE_LENGTH') return 'FRAME_TOO_LARGE'
   return code?.startsWith('WS_ERR_') ? 'FRAME_INVALID' : undefined

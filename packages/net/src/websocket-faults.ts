@@ -1,4 +1,7 @@
-/** Classifies socket errors, and gives them readable texts. */
+/**
+ * Classifies the errors of Node.js and ws into a few kinds of connection faults, for status and metrics, and turns them
+ * into readable messages.
+ */
 import type { ConnectionFault } from '@sojourn/core/internal'
 
 /** Prefixes of Node's codes for TLS and certificate errors. */
@@ -23,7 +26,7 @@ const FAULTS: { readonly [code: string]: ConnectionFault } = {
   EADDRNOTAVAIL: 'unreachable',
 }
 
-/** Texts of ws for invalid answers, which have no code (lib/websocket.js). */
+/** The messages of ws for invalid handshake responses, which have no code (lib/websocket.js). */
 const TEXTS: readonly (readonly [RegExp, ConnectionFault])[] = [
   [/^Unexpected server response: (101|200|426)/, 'not-websocket'],
   [/^Unexpected server response/, 'http-status'],
@@ -41,14 +44,14 @@ export const faultOf = (error: Error & { readonly code?: string }): ConnectionFa
 }
 
 /**
- * A readable reason if a connection failed because of TLS, otherwise undefined.
+ * Returns a readable reason if a connection failed because of TLS, and otherwise undefined.
  * @example await askHttp(url, request).catch((error) => console.log(tlsFault(error) ?? 'nobody answers'))
  */
 export const tlsFault = (error: Error): string | undefined => (faultOf(error) === 'tls' ? textOf(error) : undefined)
 
 /**
- * If a name has several addresses, Node.js puts their errors into one without a text. OpenSSL's text has several
- * lines of numbers.
+ * Returns a one-line message. If a name has several addresses, Node.js wraps their errors in one without a message.
+ * OpenSSL's messages have several lines of numbers.
  */
 export const textOf = (error: Error): string => {
   const { errors, code = '' } = error as AggregateError & { readonly code?: string }

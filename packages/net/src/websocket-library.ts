@@ -1,6 +1,6 @@
 /**
- * The package ws. Bun answers its name with a class that hides the socket, without which no limit holds before
- * authentication. So there, the package is loaded by its path.
+ * Loads the ws package. Bun substitutes its own class for `ws`, which hides the underlying socket, and the limits
+ * before authentication need that socket. On Bun, the real package is therefore loaded by its path.
  */
 import { WebSocket, WebSocketServer } from 'ws'
 
@@ -14,7 +14,7 @@ const byPath = (): Library | undefined => {
   try {
     return load(load.resolve('ws/package.json').replace(/package\.json$/, 'index.js'))
   } catch {
-    // A bundle has no such file. It can only hold a client, for which Bun's class is enough.
+    // A bundle has no such file. It can contain only a client, for which Bun's class is enough.
     return undefined
   }
 }

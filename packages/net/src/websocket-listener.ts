@@ -1,4 +1,7 @@
-/** Listens for WebSockets, with limits for connections that are not authenticated. */
+/**
+ * The WebSocket server that accepts both links from other regions and clients. It limits the number, time and bytes of
+ * connections that have not authenticated, and can also serve plain HTTP requests on the same port.
+ */
 import { createServer as createPlainServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Clock, SojournError } from '@sojourn/core/internal'
@@ -11,14 +14,14 @@ import type { CreateServer } from './tls.js'
 import { AttachedSocket, type SocketConnection, type SocketHandler } from './websocket.js'
 import { ws } from './websocket-library.js'
 
-/** Answers the plain requests of a listener for WebSockets. */
+/** Handles the plain HTTP requests to a WebSocket listener. */
 export interface RequestHandler {
-  /** Connections with a valid token. Beyond it, the longest idle one makes room. */
+  /** The most connections with a valid token. Beyond it, the least recently used idle one is closed. */
   readonly maxConnections: number
   /**
-   * Returns false if it does not answer the request.
-   * @param authenticated call it when the caller has presented a valid token: the connection then stays open for further
-   * requests. Throws OVERLOADED if all others are in use
+   * Returns false if it does not handle the request.
+   * @param authenticated call it once the caller has presented a valid token, so that the connection stays open for
+   * further requests. It throws OVERLOADED if the limit is reached and no connection is idle
    */
   answer(request: IncomingMessage, response: ServerResponse, authenticated: () => void): boolean
 }
@@ -26,9 +29,9 @@ export interface RequestHandler {
 export interface WebSocketListenerOptions extends ListeningAddress {
   /** The subprotocol. Clients that offer only others get none. */
   readonly protocol: string
-  /** The answer to requests that are no WebSocket upgrades. */
+  /** The response body for requests that are not WebSocket upgrades. */
   readonly notice: string
-  /** Answers other requests than upgrades, before the notice. Default: none. */
+  /** Handles requests that are not upgrades. Those that it declines get the notice. Default: none. */
   readonly requests?: RequestHandler | undefined
   readonly maxFrameBytes: number
   /** Time for a connection to become a WebSocket, milliseconds. */
@@ -63,8 +66,8 @@ const TOO_MANY = 'too many unauthenticated connections (maxHandshakes, maxHandsh
  * const listener = await listenForWebSockets(options, (connection) => new EchoHandler(connection))
  * console.log(listener.address.port)
  * await listener.close()
- * @param accept returns the handler of a new, open connection, and calls `authenticated` once it knows the other
- * side
+ * @param accept returns the handler of a new, open connection. The handler calls `authenticated` once it has verified
+ * the other side
  * @throws INVALID_OPTION if the process cannot listen on the address
  */
 export const listenForWebSockets = async (

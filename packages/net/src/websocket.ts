@@ -1,4 +1,7 @@
-/** Dialed and accepted WebSockets with one interface for frames. */
+/**
+ * Adapts the ws library to the `Connection` port, for both dialed and accepted WebSockets. It carries binary frames
+ * only, and reports why a connection closed.
+ */
 import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Clock, Connection, ConnectionFault, ConnectionHandler, ErrorCode } from '@sojourn/core/internal'
@@ -44,7 +47,7 @@ export class AttachedSocket implements SocketConnection {
   readonly #closeTimeoutMs: number
   #admission: Admission | undefined
   readonly url: string | undefined
-  /** The socket below the WebSocket, once known. */
+  /** The TCP or TLS socket under the WebSocket, once it is known. */
   #raw: Socket | undefined
   /** Undefined after `closed`, the last call to the handler. */
   #handler: SocketHandler | undefined
@@ -91,8 +94,8 @@ export class AttachedSocket implements SocketConnection {
     return verifiedCertificate(this.#raw)
   }
 
-  /** @param raw the socket below the WebSocket */
-  standsOn(raw: Socket): void {
+  /** Records the TCP or TLS socket under the WebSocket. */
+  setRawSocket(raw: Socket): void {
     this.#raw = raw
   }
 
@@ -125,10 +128,10 @@ export class AttachedSocket implements SocketConnection {
     })
   }
 
-  /** @param raw the socket below the WebSocket, if already known */
+  /** Starts to pass events to the handler. @param raw the socket under the WebSocket, if it is already known */
   attach(handler: SocketHandler, raw?: Socket): void {
     const socket = this.#socket
-    if (raw) this.standsOn(raw)
+    if (raw) this.setRawSocket(raw)
     const partial = raw && handler.receiving && new PartialFrame(socket, raw, (bytes) => handler.receiving?.(bytes))
     this.#handler = handler
     socket.on('open', () => handler.opened?.())
@@ -203,9 +206,9 @@ export const dialWebSocket = (
   })
   const connection = new AttachedSocket(socket, clock, closeTimeoutMs)
   socket.once('upgrade', ({ socket: raw }) => {
-    connection.standsOn(raw)
+    connection.setRawSocket(raw)
     if (isBackground) raw.unref()
-    // Waits for `open`, because ws must receive a frame before it is counted here.
+    // Wait for `open`, so that ws registers its data listener first and handles a frame before it is counted.
     if (isGuarded) socket.once('open', () => connection.guard(new Admission(socket, raw, clock)))
   })
   connection.attach(handler)
@@ -215,11 +218,12 @@ export const dialWebSocket = (
 /** Size of the header and mask of a client's frame (RFC 6455, 5.2). */
 const headerBytes = (length: number): number => (length < 126 ? 6 : length < 65_536 ? 8 : 14)
 
+/** Counts the received bytes that do not form a complete frame yet, which ws buffers internally. */
 class PartialFrame {
   readonly #changed: (bytes: number) => void
   #bytes = 0
 
-  /** @param raw the socket below the WebSocket */
+  /** @param raw the TCP or TLS socket under the WebSocket */
   constructor(socket: WebSocket, raw: Socket, changed: (bytes: number) => void) {
     this.#changed = changed
     // Counted before ws handles the bytes, so that the limit applies in time.
@@ -228,7 +232,7 @@ class PartialFrame {
     socket.on('pong', (data: Buffer) => this.whole(data.length))
   }
 
-  /** Call it for each complete frame. @param length bytes of its content */
+  /** Subtracts a complete frame. @param length the size of its payload in bytes */
   whole(length: number): void {
     this.#count(-Math.min(this.#bytes, length + headerBytes(length)))
   }

@@ -1,11 +1,14 @@
-/** The entry point `sojourn/better-auth`: the secondary storage of Better Auth, with its sessions. */
+/**
+ * The entry point `sojourn/better-auth`: a secondary storage in which Better Auth keeps its sessions. Better Auth
+ * rewrites each user's list of sessions whole, so the list is stored entry by entry here, and concurrent logins merge.
+ */
 import { type KeyValueOptions, KeyValues } from '@sojourn/middleware'
 
 /** Better Auth keeps the list of a user's sessions under this key, followed by the user's id. */
 const LIST = 'active-sessions-'
-/** The key of a session. Other keys have a punctuation mark. */
+/** Matches the key of a session. All other keys contain punctuation. */
 const TOKEN = /^[a-z\d]{32}$/i
-/** A request that has read a session may write it so much later. The token is never used again. */
+/** How long a deleted token refuses writes from requests that had already read it. Tokens are never reused. */
 const DELETED_FOR_MS = 60_000
 
 interface Listed {
@@ -20,8 +23,9 @@ const readList = async (values: KeyValues, key: string): Promise<string | null> 
 }
 
 /**
- * Better Auth writes the list as it read it, and lists a login before it stores its session. So a token that is left out
- * may be a concurrent login: it stays until its session is deleted, or its time to live ends.
+ * Merges a list into the stored one. Better Auth writes the list as it read it, and lists a login before it stores the
+ * session. A missing token may therefore be a concurrent login, so it stays until its session is deleted or its time to
+ * live ends.
  */
 const writeList = async (values: KeyValues, key: string, list: readonly Listed[], ttl?: number): Promise<void> => {
   const known = await values.entries(key)
@@ -30,14 +34,14 @@ const writeList = async (values: KeyValues, key: string, list: readonly Listed[]
     if (expiresAt > (known.get(token) ?? Number.NEGATIVE_INFINITY) && !(await values.isDeleted(token)))
       added.set(token, expiresAt)
   await values.addEntries(key, added, ttl)
-  const named = new Set(list.map(({ token }) => token))
+  const listedTokens = new Set(list.map(({ token }) => token))
   const deleted = new Set<string>()
-  for (const token of known.keys()) if (!named.has(token) && (await values.isDeleted(token))) deleted.add(token)
+  for (const token of known.keys()) if (!listedTokens.has(token) && (await values.isDeleted(token))) deleted.add(token)
   if (deleted.size > 0 || [...added.keys()].some((token) => known.has(token)))
     await values.removeEntries(key, (token, expiresAt) => deleted.has(token) || expiresAt < (added.get(token) ?? 0))
 }
 
-/** Plugins may store any text under a key that looks like a token. */
+/** Returns the user id in a stored session. Plugins may store any text under a key that looks like a token. */
 const userIn = (stored: string | null): unknown => {
   try {
     return JSON.parse(stored ?? '{}').session?.userId

@@ -4,8 +4,11 @@ import { BaseSession, type DevicesOptions, devices } from '@sojourn/middleware'
 
 export type { DevicesOptions, DeviceTexts } from '@sojourn/middleware'
 
-/** The id of a stored session, and the app's origin. `session.id` would make an id, or be a field of the app. */
-const asking = (session: SessionRequest['session']): [id: string | undefined, origin?: string | undefined] => {
+/**
+ * Returns the id of the stored session, and the app's origin. It avoids `session.id` where it can, because reading that
+ * would create an id, or return a field of the app.
+ */
+const callerOf = (session: SessionRequest['session']): [id: string | undefined, origin?: string | undefined] => {
   const owner = BaseSession.ownerOf(session)
   return owner ? [owner.id, owner.settings.cookie.origin] : [session?.id]
 }
@@ -15,7 +18,7 @@ interface SessionRequest extends IncomingMessage {
 }
 
 /**
- * For Express and other servers of Node.js, behind their session middleware.
+ * Returns the page's handler for Express and other Node.js servers. Mount it after their session middleware.
  * @example app.use('/devices', devicesRouter({ sessions }))
  * @throws INVALID_OPTION
  */
@@ -23,7 +26,7 @@ export const devicesRouter = (options: DevicesOptions) => {
   const answer = devices(options)
   return (request: SessionRequest, response: ServerResponse, next: (error?: unknown) => void): void => {
     const { method, headers, url = '/' } = request
-    answer({ method, headers, url }, ...asking(request.session)).then(
+    answer({ method, headers, url }, ...callerOf(request.session)).then(
       ({ status, headers, body }) => response.writeHead(status, headers).end(body),
       next,
     )
@@ -31,14 +34,14 @@ export const devicesRouter = (options: DevicesOptions) => {
 }
 
 /**
- * For frameworks on the Fetch standard.
+ * Returns the page's handler for frameworks that use the Fetch standard.
  * @example app.all('/devices', (c) => answerDevices(c.req.raw, c.get('session')))
  * @throws INVALID_OPTION
  */
 export const devicesHandler = (options: DevicesOptions) => {
   const answer = devices(options)
   return async (request: Request, session: { readonly id?: string | undefined } | undefined): Promise<Response> => {
-    const { status, headers, body } = await answer(request, ...asking(session))
+    const { status, headers, body } = await answer(request, ...callerOf(session))
     return new Response(status === 303 ? null : body, { status, headers })
   }
 }

@@ -15,13 +15,13 @@ import type { FastifyPluginCallback, FastifyReply, FastifyRequest, Session } fro
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
 export type { AppSession, MiddlewareOptions }
 
-/** Calls that plugins such as @fastify/passport expect of a session. */
+/** Methods that plugins such as @fastify/passport expect on a session. */
 interface SessionFields {
   get<K extends keyof Session>(key: K): Session[K] | undefined
   set<K extends keyof Session>(key: K, value: Session[K]): void
 }
 
-/** Where an app also loads @fastify/session, `request.session` has the type that it declares. */
+/** If an app also loads @fastify/session, `request.session` keeps the type that that plugin declares. */
 interface SessionRequest {
   session: FastifyRequest extends { readonly sessionStore: unknown } ? unknown : AppSession<Session> & SessionFields
 }
@@ -47,9 +47,9 @@ class FastifySession extends BaseSession {
 }
 
 /**
- * Shows a reply as sent while it waits for its save. Otherwise, Fastify would run the handler behind a hook that has
- * answered, and answer again for a handler that does not return its reply.
- * @returns a function that ends this
+ * Makes a reply appear sent while it waits for its save. Otherwise, Fastify would run the handler after a hook that has
+ * already replied, and would reply again for a handler that does not return its reply.
+ * @returns a function that restores the reply
  */
 const showAsSent = (reply: FastifyReply): (() => void) => {
   const waiting: Parameters<FastifyReply['then']>[] = []
@@ -67,32 +67,36 @@ const showAsSent = (reply: FastifyReply): (() => void) => {
 }
 
 /** Returns the hook that saves the session before Fastify sends a reply. */
-const hold = (visit: RequestSession, request: FastifyRequest, reply: FastifyReply): ((done: Done) => void) => {
+const createSaveHook = (
+  requestSession: RequestSession,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): ((done: Done) => void) => {
   let isInHook = false
   const close = (isLate: boolean) => {
-    const cookies = visit.close(request.session ?? null, isLate)
+    const cookies = requestSession.close(request.session ?? null, isLate)
     if ((isInHook && !isLate) || !types.isPromise(cookies)) return cookies
-    // `reply.raw` waits.
-    const over = showAsSent(reply)
-    return cookies.finally(() => systemClock.soon(over))
+    // The save was started through `reply.raw`, which waits for it.
+    const restore = showAsSent(reply)
+    return cookies.finally(() => systemClock.soon(restore))
   }
   const report = (error: unknown) => request.log.error(error)
-  // Fastify handles no errors of a request that the app has hijacked.
+  // Fastify does not handle the errors of a request that the app has hijacked.
   const failed = (error: unknown) => {
     report(error)
     answerFailure(reply.raw, error)
   }
-  const save = holdResponse(reply.raw, close, failed, () => visit.failureCookies(), report)
+  const save = holdResponse(reply.raw, close, failed, () => requestSession.failureCookies(), report)
   return (done) => {
     isInHook = true
     const saved = save()
     if (!types.isPromise(saved)) return done()
-    const over = showAsSent(reply)
-    const go = (error?: unknown) => {
-      over()
+    const restore = showAsSent(reply)
+    const proceed = (error?: unknown) => {
+      restore()
       done(error as Error | undefined)
     }
-    saved.then(go, go)
+    saved.then(proceed, proceed)
   }
 }
 
@@ -100,13 +104,13 @@ type Done = (error?: Error) => void
 
 const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) => {
   const middleware = new SessionMiddleware(options, FastifySession)
-  const saves = new WeakMap<FastifyRequest, ReturnType<typeof hold>>()
-  // Beside @fastify/session, this fails with Fastify's own error.
+  const saves = new WeakMap<FastifyRequest, ReturnType<typeof createSaveHook>>()
+  // If @fastify/session is registered too, this fails with Fastify's own error.
   if (!app.hasRequestDecorator('session') || app.hasRequestDecorator('sessionStore')) app.decorateRequest('session')
   app.addHook('onRequest', async (request, reply) => {
     if (!middleware.tagOnce(request.raw)) return
-    const visit = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
-    saves.set(request, hold(visit, request, reply))
+    const requestSession = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
+    saves.set(request, createSaveHook(requestSession, request, reply))
   })
   // Not async, so that a reply without a save is sent before `send` returns.
   app.addHook('onSend', (request, _reply, _payload, done) => {
@@ -123,7 +127,7 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
  * @example await app.register(session, { sessions })
  */
 export const session: FastifyPluginCallback<MiddlewareOptions> = Object.assign(plugin, {
-  // As fastify-plugin does: the session is there for the whole app, not only for what this plugin registers.
+  // As fastify-plugin does, skip encapsulation, so that the whole app gets the session.
   [Symbol.for('skip-override')]: true,
   [Symbol.for('fastify.display-name')]: 'sojourn',
   [Symbol.for('plugin-meta')]: { name: 'sojourn', fastify: '4.x || 5.x' },

@@ -5,8 +5,8 @@ import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware } f
 export type { AppSession, MiddlewareOptions }
 
 /**
- * Gives a request handler the session of each request, and saves the changes before the response. Other arguments of
- * the server follow the session.
+ * Wraps a request handler so that it receives each request's session, and saves the changes before the response. Any
+ * further arguments from the server are passed after the session.
  *
  * @example Bun.serve({ fetch: sessionHandler({ sessions }, (request, session) => Response.json(session)) })
  * @throws INVALID_OPTION

@@ -8,7 +8,10 @@ export type { AppSession, MiddlewareOptions }
 
 checkPeer('hono')
 
-/** @example new Hono<{ Variables: SessionVariables<{ user?: string }> }>() */
+/**
+ * The Hono variables that this middleware sets.
+ * @example new Hono<{ Variables: SessionVariables<{ user?: string }> }>()
+ */
 export interface SessionVariables<T extends object = { [key: string]: AnyData }> {
   session: AppSession<T>
 }
@@ -39,7 +42,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
       { context: c, held: () => c.get('session'), refused },
     )
     if (response === c.res) return
-    // Otherwise, Hono copies the headers of the old response.
+    // Clear it first. Otherwise, Hono copies the headers of the old response into the new one.
     c.res = undefined
     c.res = response
   }

@@ -26,14 +26,14 @@ export const session = <T extends object = { [key: string]: AnyData }>(
   const middleware = new SessionMiddleware(options)
   return async (ctx, next) => {
     if (!middleware.tagOnce(ctx.req)) return next()
-    const visit = await middleware.open(ctx.req, (session) => {
+    const requestSession = await middleware.open(ctx.req, (session) => {
       ctx.session = session as AppSession<T>
     })
     const save = holdResponse(
       ctx.res,
-      (isLate) => visit.close(ctx.session ?? null, isLate),
+      (isLate) => requestSession.close(ctx.session ?? null, isLate),
       (error) => ctx.onerror(error as Error),
-      () => visit.failureCookies(),
+      () => requestSession.failureCookies(),
       (error) => ctx.app.emit('error', error, ctx),
     )
     await next()

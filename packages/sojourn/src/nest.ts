@@ -11,7 +11,7 @@ export type { AppSession, MiddlewareOptions } from '@sojourn/middleware'
 checkPeer('@nestjs/core')
 
 /**
- * Injects the open region or client.
+ * The injection token for the open region or client.
  * @example constructor(@Inject(SESSIONS) private readonly sessions: SessionApi) {}
  */
 export const SESSIONS = 'sojourn sessions'
@@ -52,13 +52,13 @@ export class SessionModule extends ConfigurableModuleClass implements NestModule
     this.#options = options
     this.#sessions = sessions
     this.#host = host
-    // At once, and so before the middleware that the app adds, such as Passport's.
+    // Mount at once, and so before any middleware that the app adds, such as Passport's.
     this.#mount()
-    // `Test.createTestingModule` has a server later.
+    // With `Test.createTestingModule`, the HTTP server is created later.
     host.init$?.subscribe(() => this.#mount())
   }
 
-  /** Nest 10 does not tell when a test has a server. */
+  /** Nest 10 has no `init$`, so tests mount the middleware here. */
   configure() {
     this.#mount()
   }
@@ -77,6 +77,6 @@ export class SessionModule extends ConfigurableModuleClass implements NestModule
   }
 }
 
-// The decorators of the constructor, without a compiler for them.
+// Applies the constructor's parameter decorators by hand, because this package is compiled without them.
 for (const [index, token] of [OPTIONS, SESSIONS, HttpAdapterHost].entries())
   Inject(token)(SessionModule, undefined, index)

@@ -8,7 +8,7 @@ export type { AppSession, MiddlewareOptions }
 
 checkPeer('next')
 
-/** What `cookies()` of `next/headers` returns. */
+/** The part of the result of `cookies()` from `next/headers` that is used here. */
 interface Cookies {
   getAll(): readonly { readonly name: string; readonly value: string }[]
   set(cookie: object): unknown
@@ -16,13 +16,13 @@ interface Cookies {
 
 export interface NextSessions<T extends object> {
   /**
-   * Returns the session of this request, the same one at each call. Server components read it. Route handlers and server
-   * actions may also change it, and then call `session.save()`, which sets the cookie, too.
+   * Returns the session of this request, the same object at each call. Server components can read it. Route handlers
+   * and server actions may also change it, and must then call `session.save()`, which also sets the cookie.
    * @example const session = await getSession()
    */
   getSession(): Promise<AppSession<T>>
   /**
-   * Renews the session and its cookie, and refuses writes from pages of other sites (CSRF).
+   * Renews the session and its cookie, and refuses cross-site writes (CSRF).
    * @example export { proxy } from '@/sessions' // in proxy.js
    */
   proxy(request: Request): Promise<Response>
@@ -34,8 +34,9 @@ type Open = () => SessionApi | Promise<SessionApi>
 const replicas = new Map<string, SessionApi>()
 
 /**
- * Bundlers load the file of an app several times, and nothing tells such a copy from another tenant. So each one calls
- * its function. A region or a client can be opened again; a replica names the directory that another copy has open.
+ * Opens the sessions for one copy of the app's module. Bundlers load that module several times, and a copy cannot be
+ * told from another tenant, so each calls its own function. A region or a client can be opened twice. A replica cannot,
+ * so the one that already has the directory open is reused.
  */
 const openCopy = async (open: Open): Promise<SessionApi> => {
   try {
@@ -51,18 +52,18 @@ const openCopy = async (open: Open): Promise<SessionApi> => {
   }
 }
 
-/** A hot reload knows the function by its source text. */
+/** Wraps `open`, but keeps its source text, by which a hot reload recognizes the function. */
 const forEachCopy = (open: Open): Open => Object.assign(() => openCopy(open), { toString: () => String(open) })
 
-/** Next.js's own files, and those of `public` by their usual extensions. */
-const FILE =
+/** Matches Next.js's own static files, and those in `public` by their usual extensions. */
+const STATIC_FILE =
   /\/_next\/(?:static\/|image$)|\.(?:avif|css|gif|ico|jpe?g|m?js|map|mp4|png|svg|txt|webm(?:anifest)?|webp|woff2?|xml)$/
 
-/** The proxy runs before the response has its headers, so only the request tells if caches may share it. */
+/** True for a static file. The proxy runs before the response exists, so only the request shows if it is cacheable. */
 const isForFile = ({ method, url }: Request): boolean =>
-  (method === 'GET' || method === 'HEAD') && FILE.test(new URL(url).pathname)
+  (method === 'GET' || method === 'HEAD') && STATIC_FILE.test(new URL(url).pathname)
 
-/** Reads a Set-Cookie header for Next.js, which writes its own. */
+/** Parses a Set-Cookie header into the object that Next.js expects, because it writes the header itself. */
 const cookieIn = (header: string): object => {
   const [pair = '', ...attributes] = header.split('; ')
   const [name, value] = pair.split('=')
@@ -73,7 +74,7 @@ const cookieIn = (header: string): object => {
 }
 
 /**
- * Sessions for an app. Give `sessions` as a function, so that `next build` opens nothing.
+ * Creates the session helpers for an app. Pass `sessions` as a function, so that `next build` opens nothing.
  *
  * @example
  * export const { getSession, proxy } = session({
@@ -87,10 +88,13 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
     ...options,
     sessions: typeof sessions === 'function' ? forEachCopy(sessions) : sessions,
   })
-  const held = new WeakMap<Cookies, Promise<AppSession>>()
+  const sessionsByCookies = new WeakMap<Cookies, Promise<AppSession>>()
 
-  /** The headers of requests that have asked for their turn. The page after a server action has other `cookies`. */
-  const queued = new WeakSet<Headers>()
+  /**
+   * The headers of requests that have asked for the lock. The page after a server action gets new `cookies`, but the
+   * same headers, and must not wait for its own lock.
+   */
+  const lockRequested = new WeakSet<Headers>()
 
   const open = async (cookies: Cookies, headers: Headers) => {
     const cookie = cookies.getAll().map(({ name, value }) => `${name}=${value}`)
@@ -99,15 +103,15 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
     const send = (changed: readonly string[]) => {
       for (const header of changed) cookies.set(cookieIn(header))
     }
-    const isExempt = queued.has(headers)
-    queued.add(headers)
-    const visit = await middleware.open(request, undefined, send, isExempt)
+    const isExempt = lockRequested.has(headers)
+    lockRequested.add(headers)
+    const requestSession = await middleware.open(request, undefined, send, isExempt)
     if (options.lock && !isExempt) {
       // @ts-expect-error: the app has it.
       const { after } = await import('next/server.js')
-      after(() => visit.leave())
+      after(() => requestSession.leave())
     }
-    return visit.session
+    return requestSession.session
   }
 
   return {
@@ -115,8 +119,8 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
       // @ts-expect-error: the app has it.
       const next = await import('next/headers.js')
       const [cookies, headers] = [await next.cookies(), await next.headers()]
-      const found = held.get(cookies) ?? open(cookies, headers)
-      held.set(cookies, found)
+      const found = sessionsByCookies.get(cookies) ?? open(cookies, headers)
+      sessionsByCookies.set(cookies, found)
       return (await found) as AppSession<T>
     },
     async proxy(request) {
@@ -124,7 +128,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
       const { NextResponse } = await import('next/server.js')
       if (isForFile(request)) return NextResponse.next()
       const response = await respond(middleware, request, () => NextResponse.next(), { isExempt: true })
-      // This header replaces the one that Next.js would give the page.
+      // Keep the cookie out of shared caches. This header replaces the one that Next.js would give the page.
       if (response.headers.has('set-cookie')) response.headers.set('cache-control', 'private, no-store')
       return response
     },

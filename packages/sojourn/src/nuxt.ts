@@ -14,24 +14,26 @@ import {
 
 export type { AppSession, MiddlewareOptions }
 
-/** The part of `H3Event` that matters here. */
+/** The part of `H3Event` that is used here. */
 interface RequestEvent {
   readonly node: { readonly req: IncomingMessage; readonly res: ServerResponse }
   readonly context: { session?: object | null; [name: string]: unknown }
-  /** Nitro's report to its `error` hooks. */
+  /** Reports an error to Nitro's `error` hooks. */
   readonly captureError?: (error: Error, context: object) => void
   /** Keeps a serverless function running. */
   readonly waitUntil?: (work: Promise<unknown>) => void
 }
 
-/** The response of a call without a socket. Its caller reads the fields as soon as the handler has returned. */
-interface CalledResponse extends ServerResponse {
+/**
+ * The response of a call without a socket, as in serverless functions. Its fields are read when the handler returns.
+ */
+interface SocketlessResponse extends ServerResponse {
   _data?: unknown
 }
 
 const isStream = (body: unknown) => typeof body === 'object' && body !== null && ('pipe' in body || 'pipeTo' in body)
 
-/** A body that begins when the session is saved, and fails with the save. */
+/** Returns a body that starts once the session is saved, and fails if the save fails. */
 const afterSave = (body: unknown, saved: Promise<void>): ReadableStream => {
   const { readable, writable } = new TransformStream()
   saved
@@ -44,13 +46,13 @@ const afterSave = (body: unknown, saved: Promise<void>): ReadableStream => {
 }
 
 /**
- * Saves when h3 ends such a response or gives it a stream. Nothing can delay its headers, so they get the cookie of the
- * session as it will be.
+ * Saves the session when h3 ends a socketless response or gives it a stream. Its headers cannot be delayed, so they get
+ * the cookie that the session will have after the save.
  * @param close starts the save
  * @param closeLate saves at the end of a stream
  */
-const saveBeside = (
-  response: CalledResponse,
+const saveInBackground = (
+  response: SocketlessResponse,
   close: () => ReturnType<RequestSession['closeAhead']>,
   closeLate: () => unknown,
 ): void => {
@@ -86,40 +88,40 @@ const saveBeside = (
  */
 export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options)
-  /** Saves whose responses have left, at most one for each request. Later requests must see them. */
+  /** Saves whose responses have already been sent, at most one for each request. Later requests must wait for them. */
   const saving = new Set<Promise<unknown>>()
-  /** In a server with sockets, a call without one comes from the app itself, whose request may have the turn. */
+  /** In a server with sockets, a socketless call comes from the app itself, whose outer request may hold the lock. */
   let hasSockets = false
   return async (event: RequestEvent): Promise<void> => {
     const { node, context } = event
     if (!middleware.tagOnce(node.req)) return
     if (saving.size > 0 && node.req.headers.cookie) await Promise.all(saving)
-    const isCalled = '__unenv__' in node.res
-    hasSockets ||= !isCalled
-    const give = (session: object) => Object.assign(context, { session })
-    const visit = await middleware.open(node.req, give, undefined, isCalled && hasSockets)
-    // h3 handles no errors once a handler has answered.
+    const isSocketless = '__unenv__' in node.res
+    hasSockets ||= !isSocketless
+    const attach = (session: object) => Object.assign(context, { session })
+    const requestSession = await middleware.open(node.req, attach, undefined, isSocketless && hasSockets)
+    // h3 does not handle errors once a handler has responded.
     const report = (error: unknown) => {
       console.error(error)
       event.captureError?.(error as Error, { tags: ['session'] })
     }
-    const close = (isLate: boolean) => visit.close(context.session ?? null, isLate)
-    if (isCalled) {
-      await visit.openAhead()
+    const close = (isLate: boolean) => requestSession.close(context.session ?? null, isLate)
+    if (isSocketless) {
+      await requestSession.openAhead()
       const closeAhead = () => {
-        const closed = visit.closeAhead(context.session ?? null)
+        const closed = requestSession.closeAhead(context.session ?? null)
         if (!types.isPromise(closed.saved)) return closed
-        const over: Promise<unknown> = closed.saved.catch(report).finally(() => saving.delete(over))
-        saving.add(over)
-        event.waitUntil?.(over)
+        const pendingSave: Promise<unknown> = closed.saved.catch(report).finally(() => saving.delete(pendingSave))
+        saving.add(pendingSave)
+        event.waitUntil?.(pendingSave)
         return closed
       }
-      return saveBeside(node.res, closeAhead, () => close(true))
+      return saveInBackground(node.res, closeAhead, () => close(true))
     }
     const failed = (error: unknown) => {
       report(error)
       answerFailure(node.res, error)
     }
-    holdResponse(node.res, close, failed, () => visit.failureCookies(), report)
+    holdResponse(node.res, close, failed, () => requestSession.failureCookies(), report)
   }
 }

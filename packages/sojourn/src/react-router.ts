@@ -16,7 +16,7 @@ export type { AppSession, MiddlewareOptions }
 
 checkPeer('react-router')
 
-/** The result of `createContext`. */
+/** The result of React Router's `createContext`. */
 interface SessionContext<T extends object> {
   defaultValue?: AppSession<T>
 }
@@ -55,7 +55,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
     )
 }
 
-/** How long a session lives after its last use. Other options of cookies belong into `cookie` of the storage. */
+/** How long a session lives after its last use. Other cookie options belong in the storage's `cookie` option. */
 interface CommitOptions {
   /** Seconds. */
   readonly maxAge?: number | undefined
@@ -77,36 +77,36 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       'lock: a storage does not see the end of a request. Use the middleware `session`',
       { option: 'lock' },
     )
-  const visits = new WeakMap<object, RequestSession>()
-  const visitOf = (session: object): RequestSession => {
-    // Without a cookie, nothing is read.
-    if (!visits.has(session)) visits.set(session, middleware.open({ headers: {} }) as RequestSession)
-    return visits.get(session)!
+  const requestSessions = new WeakMap<object, RequestSession>()
+  const requestSessionOf = (session: object): RequestSession => {
+    // Without a cookie, `open` reads nothing, and so returns synchronously.
+    if (!requestSessions.has(session)) requestSessions.set(session, middleware.open({ headers: {} }) as RequestSession)
+    return requestSessions.get(session)!
   }
   return {
     async getSession(cookie?: string | null): Promise<Session<Data, FlashData>> {
-      const visit = await middleware.open({ headers: cookie ? { cookie } : {} })
-      // Apps commit only when they have changed something.
-      await visit.renew()
-      const session = router.createSession<Data, FlashData>(visit.session as Data, visit.id)
-      visits.set(session, visit)
+      const requestSession = await middleware.open({ headers: cookie ? { cookie } : {} })
+      // Renew here, because apps commit only when they have changed something.
+      await requestSession.renew()
+      const session = router.createSession<Data, FlashData>(requestSession.session as Data, requestSession.id)
+      requestSessions.set(session, requestSession)
       return session
     },
     /** Returns the value of the `Set-Cookie` header, which is empty for a session without data. */
     async commitSession(session: Session<Data, FlashData>, { maxAge, expires }: CommitOptions = {}): Promise<string> {
-      const visit = visitOf(session)
-      if (maxAge !== undefined) visit.remember(maxAge * 1_000)
-      else if (expires !== undefined) visit.remember(expires.getTime() - (options.clock ?? systemClock).now())
-      visit.resendCookie()
-      const cookies = await visit.close(session.data)
-      // No response renews the cookie of a session that is only read.
-      const isLasting = maxAge === undefined && expires === undefined && visit.id !== undefined
-      return (isLasting ? visit.lastingCookies() : cookies).at(-1) ?? ''
+      const requestSession = requestSessionOf(session)
+      if (maxAge !== undefined) requestSession.remember(maxAge * 1_000)
+      else if (expires !== undefined) requestSession.remember(expires.getTime() - (options.clock ?? systemClock).now())
+      requestSession.resendCookie()
+      const cookies = await requestSession.close(session.data)
+      // A response that only reads the session cannot renew its cookie, so the cookie must last for the whole lifetime.
+      const isLasting = maxAge === undefined && expires === undefined && requestSession.id !== undefined
+      return (isLasting ? requestSession.lastingCookies() : cookies).at(-1) ?? ''
     },
     async destroySession(session: Session<Data, FlashData>): Promise<string> {
-      // A later commit, such as of a message, must not log the user in again.
+      // A later commit, such as for a flash message, must not log the user in again.
       for (const key of Object.keys(session.data)) session.unset(key as keyof Data & string)
-      return (await visitOf(session).close(null)).at(-1) ?? ''
+      return (await requestSessionOf(session).close(null)).at(-1) ?? ''
     },
   } satisfies SessionStorage<Data, FlashData>
 }

@@ -3,11 +3,11 @@ import { type AppSession, type MiddlewareOptions, respond, SessionMiddleware } f
 
 export type { AppSession, MiddlewareOptions }
 
-/** The part of SvelteKit's `RequestEvent` that matters here. */
+/** The part of SvelteKit's `RequestEvent` that is used here. */
 interface RequestEvent {
   readonly request: Request
   readonly locals: object
-  /** True for a call of `event.fetch` within the app, whose request may have the turn. */
+  /** True for an `event.fetch` within the app, whose outer request may hold the session's lock. */
   readonly isSubRequest?: boolean
 }
 

@@ -14,7 +14,7 @@ export const sojournDriver = (options: KeyValueOptions) => {
     options,
     hasItem: async (key: string) => (await values.get(key)) !== null,
     getItem: (key: string) => values.get(key),
-    /** @param given `ttl`, in seconds, replaces that of the driver */
+    /** @param given its `ttl`, in seconds, overrides the driver's */
     setItem: (key: string, value: string, given?: { readonly ttl?: number }) => values.set(key, value, given?.ttl),
     removeItem: (key: string) => values.delete(key),
     getKeys: (base: string) => values.keys(base),

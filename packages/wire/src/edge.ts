@@ -1,4 +1,4 @@
-/** The part of `@sojourn/wire` that needs no module of Node.js, for edge runtimes. */
+/** The part of `@sojourn/wire` that needs no Node.js module, for edge runtimes and browsers. */
 
 export * from './admin/call-rates.js'
 export * from './admin/ends.js'

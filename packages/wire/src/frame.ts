@@ -1,4 +1,7 @@
-/** Packs messages into frames with msgpackr, and reads checked messages from frames. */
+/**
+ * Packs messages into frames with msgpackr, and reads them back. Incoming bytes are validated (plain.ts) before
+ * msgpackr sees them, and the result is then checked against the message's shape (shape.ts).
+ */
 import { type ByteWriter, SojournError } from '@sojourn/core/internal'
 // Disables msgpackr's native part, which would parse untrusted input.
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr/pack'
@@ -16,11 +19,11 @@ const packr = new Packr({ ...PLAIN, variableMapSize: true, useToJSON: false })
 /** Copies byte strings instead of returning views. */
 const copying = new Packr({ ...PLAIN, copyBuffers: true })
 
-/** The result is valid until the next call. */
+/** Packs a value into a shared buffer. The result is valid only until the next call. */
 export const pack = (value: unknown): Uint8Array => packr.pack(value, RESET_BUFFER_MODE)
 
 /**
- * Unpacks the only value of the bytes into its own memory.
+ * Unpacks bytes that hold exactly one value. The result shares no memory with them.
  * @throws FRAME_INVALID
  */
 export const unpack = (source: Uint8Array, grammar: Grammar): unknown => {
@@ -37,15 +40,15 @@ const unpackPlain = (unpacker: Packr, source: Uint8Array, start: number, end: nu
   }
 }
 
-/** Shorter arrays, such as messages, have their length in the first byte. */
+/** The MessagePack fixarray marker. Arrays of up to 15 items, such as messages, have their length in this byte. */
 const SHORT_ARRAY = 0x90
 const [BIN_8, BIN_16, BIN_32] = [0xc4, 0xc5, 0xc6]
 
 /** Appends a message to a frame. */
-export const writeMessage = <T>(out: ByteWriter, messages: Messages<T>, said: T): void => {
+export const writeMessage = <T>(out: ByteWriter, messages: Messages<T>, message: T): void => {
   const values: unknown[] = []
   const tail: OutgoingTail = []
-  messages.pack(said, values, tail)
+  messages.pack(message, values, tail)
   const head = pack(values)
   let tailBytes = 0
   for (const part of tail) tailBytes += typeof part === 'string' ? part.length / 2 : part.length
@@ -54,7 +57,7 @@ export const writeMessage = <T>(out: ByteWriter, messages: Messages<T>, said: T)
   if (tailBytes > 0) writeTail(out, tail, tailBytes)
 }
 
-/** Writes one byte string as msgpackr would. */
+/** Writes the parts of the tail as one MessagePack byte string, as msgpackr would. */
 const writeTail = (out: ByteWriter, tail: OutgoingTail, size: number): void => {
   if (size < 0x100) out.u8(BIN_8)
   else if (size < 0x1_0000) out.u8(BIN_16)
@@ -72,7 +75,7 @@ const writeTail = (out: ByteWriter, tail: OutgoingTail, size: number): void => {
 }
 
 /**
- * Reads the messages of a frame, and checks each when it is its turn. Byte strings are views of the frame.
+ * Yields the messages of a frame, validating each just before it is yielded. Byte strings are views of the frame.
  * @throws FRAME_TOO_LARGE or FRAME_INVALID only
  */
 export function* messagesIn<T>(

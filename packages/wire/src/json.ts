@@ -1,4 +1,7 @@
-/** Shapes of JSON values. Each defines the check, its error text, and the type. */
+/**
+ * A small schema library for the JSON of the admin API and of HTTP clients. A shape validates a value, describes the
+ * allowed values for errors, and gives the TypeScript type.
+ */
 import { type ErrorCode, type OptionRule, SojournError } from '@sojourn/core/internal'
 
 /** The path of an invalid value, and the allowed values. */
@@ -43,14 +46,14 @@ export const whole = (max = Number.MAX_SAFE_INTEGER): JsonShape<number> =>
     (value) => Number.isSafeInteger(value) && Number(value) >= 0 && Number(value) <= max,
   )
 
-/** Text of `min` to `max` characters. `T` lists the known words; later versions may send others. */
+/** A string of `min` to `max` characters. `T` lists the known values; later versions may send others. */
 export const text = <T extends string = string>(min = 0, max = Number.MAX_SAFE_INTEGER): JsonShape<T> =>
   single(
     max === Number.MAX_SAFE_INTEGER ? 'a text' : `a text of ${min} to ${max} characters`,
     (value) => typeof value === 'string' && value.length >= min && value.length <= max,
   )
 
-/** Uses the rule of an option whose value is not an object. */
+/** Validates with an option's rule. The value must not be an object. */
 export const ruled = <T>({ allowed, takes }: OptionRule<T, unknown>): JsonShape<T> =>
   single(allowed, (value) => takes(value, '', ''))
 
@@ -62,7 +65,9 @@ export const either = <A, B>(a: JsonShape<A>, b: JsonShape<B>, give: string): Js
 
 export const nothing = single<null>('null', (value) => value === null)
 
-/** An optional value. Fields that a later version adds must be optional, because a command may ask an older server. */
+/**
+ * An optional value. Fields that a later version adds must be optional, because a command may query an older server.
+ */
 export const maybe = <T>(inner: JsonShape<T>): JsonShape<T | undefined> => ({
   fault: (value) => (value === undefined ? undefined : inner.fault(value)),
 })
@@ -101,7 +106,7 @@ export const struct = <const F extends Fields>(fields: F): JsonShape<Struct<F>> 
       : { path: [], give: 'an object' },
 })
 
-/** An object without unknown fields. The error does not repeat their names. */
+/** An object without unknown fields. The error does not echo their names, which may be secrets. */
 export const exactly = <const F extends Fields>(fields: F): JsonShape<Struct<F>> => {
   const inner = struct(fields)
   return {

@@ -1,4 +1,7 @@
-/** Names the shard of a link in the address that is dialed. */
+/**
+ * Each shard has its own link to the same shard in every other region, and all of them use one address. The dialer
+ * names the shard in the URL's query. This file builds and parses those URLs.
+ */
 
 /** One of the shards of a region. */
 export interface LinkShard {
@@ -13,9 +16,9 @@ export const ONLY_SHARD: LinkShard = { shard: 0, shards: 1 }
 const NUMBER = /^\d{1,4}$/
 
 /**
- * The address of the same shard of another region. A region with one shard is dialed like a replica.
+ * Returns the address of the same shard in another region. A region with one shard is dialed without a query.
  * @example shardUrl('wss://us.example.net', { shard: 3, shards: 16 }) // 'wss://us.example.net/?shard=3&shards=16'
- * @param proof shows that the dialing region has been split, so that the other one follows
+ * @param proof proves that the dialing region has been split into more shards, so that the other one does the same
  */
 export const shardUrl = (url: string, { shard, shards }: LinkShard, proof?: string): string => {
   if (shards === 1) return url
@@ -26,11 +29,11 @@ export const shardUrl = (url: string, { shard, shards }: LinkShard, proof?: stri
   return address.href
 }
 
-/** The proof in the path and query of a request. */
+/** Extracts the proof of a split from the path and query of a request. */
 export const splitProofIn = (url = ''): string | undefined => /[?&]split=([0-9a-f]{64})(?:&|$)/.exec(url)?.[1]
 
 /**
- * The shard that a connection is for.
+ * Returns the shard that an incoming connection is for.
  * @example linkShard('/?shard=3&shards=16') // { shard: 3, shards: 16 }
  * @param url the path and query of the request
  */
@@ -40,12 +43,12 @@ export const linkShard = (url = ''): LinkShard => {
   return NUMBER.test(shard) && NUMBER.test(shards) ? { shard: Number(shard), shards: Number(shards) } : ONLY_SHARD
 }
 
-/** The reason why a link between regions with different numbers of shards is refused, with its error code. */
+/** Returns the reason for refusing a link, with its error code, if the regions have different numbers of shards. */
 export const shardRefusal = (dialing: LinkShard, dialed: LinkShard): string | undefined =>
   dialing.shards === dialed.shards
     ? undefined
     : `OPTIONS_DIFFER: the dialed region has ${dialed.shards} shards, the dialing one ${dialing.shards}. Set the same \`shards\``
 
-/** The number of shards of a dialed region, by the reason with which it has closed the link; undefined for other reasons. */
+/** Extracts the dialed region's number of shards from such a refusal. Returns undefined for other reasons. */
 export const refusingShards = (why: string): number | undefined =>
   Number(/^OPTIONS_DIFFER: the dialed region has (\d{1,4}) shards/.exec(why)?.[1]) || undefined

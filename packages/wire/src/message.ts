@@ -1,4 +1,8 @@
-/** The messages between replicas. Their types follow from their shapes. */
+/**
+ * The protocol of links, over which the replicas of two regions authenticate each other, stream their feeds,
+ * acknowledge them, and repair differences. A feed is a store's numbered sequence of commits, and a segment is a range
+ * of it. Each message is declared once as a shape (shape.ts), which gives its encoding, validation and type.
+ */
 import { ByteWriter, KEY_BYTES } from '@sojourn/core/internal'
 import { messageIn, writeMessage } from './frame.js'
 import { agreement, type Dialect, protocolOffer } from './negotiation.js'
@@ -12,13 +16,13 @@ export const LINK_DIALECT = {
   capabilities: {
     /** Compares checksums by the messages `digest` and `versions`. */
     digest: 2,
-    /** Sends and takes `options`. */
+    /** Sends and accepts `options`. */
     options: 2,
-    /** Sends and takes `delivered`. */
+    /** Sends and accepts `delivered`. */
     events: 2,
-    /** Reads format 5, and sends and takes `format`. */
+    /** Reads format 5, and sends and accepts `format`. */
     format: 3,
-    /** Sends and takes `split`. */
+    /** Sends and accepts `split`. */
     split: 3,
   },
 } as const satisfies Dialect<string>
@@ -27,7 +31,7 @@ export type LinkCapability = keyof typeof LINK_DIALECT.capabilities
 /** The WebSocket subprotocol of links. */
 export const LINK_PROTOCOL = 'sojourn-link'
 
-/** "sojn": the first bytes of a connection, which tell peers of another version from other callers. */
+/** "sojn": the first bytes of a connection, which distinguish a peer of any version from unrelated traffic. */
 export const LINK_MAGIC = 0x736f6a6e
 
 export const NONCE_BYTES = 32
@@ -45,16 +49,16 @@ const held = struct({ feed, through: uint })
 const vector = list(held, 1_024)
 const linked = list(feed, 1_024)
 
-/** Entries from `at` on were left out because holders of `feed` through this sequence have them. */
+/** Says that entries from `at` on were omitted, because a receiver that has `feed` up to `through` already has them. */
 const need = struct({ at: uint, feed, through: uint })
 export type Need = Of<typeof need>
 
-/** `region`, in its current incarnation `holder`, holds `feed` through this sequence. */
+/** Says that `region`, in its current incarnation `holder`, has stored `feed` up to `through`. */
 const holding = struct({ region, holder: feed, feed, through: uint })
 export type FeedProgress = Of<typeof holding>
 
-/** A point in a feed, and the time through which expiries were recorded there. */
-const eventMark = struct({ sequence: uint, expiredThrough: uint })
+/** A position in a feed, and the time up to which expiries had been recorded there. */
+const eventPosition = struct({ sequence: uint, expiredThrough: uint })
 
 const messages = union({
   /** The dialer's first message. Its form is the same in all versions. */
@@ -94,16 +98,14 @@ const messages = union({
       from: uint,
       through: uint,
       /**
-       * `live`: deltas as they were committed. `prompt`: the same, with a caller that waits for the ack. `catchup`:
-       * records from a scan of the feed. Records may move to a later place during the scan, so the receiver claims the
-       * feed only after the last part, `caughtup`.
+       * `live`: deltas as they were committed. `prompt`: the same, but a caller is waiting for the acknowledgement.
+       * `catchup`: records from a scan of the feed. Records may move to a later position during the scan, so the
+       * receiver acknowledges the feed only after the last part, `caughtup`.
        */
       mode: word(['live', 'prompt', 'catchup', 'caughtup']),
       /** Entries that were left out because the receiver gets them over its own links. */
       needs: list(need),
-      /**
-       * The sender's vector for feeds to which the receiver has no link. It holds for everybody who has this segment.
-       */
+      /** The sender's vector for feeds to which the receiver has no link. Whoever has this segment has those too. */
       holds: vector,
       /** Encoded items in feed order. */
       items: list(bytes),
@@ -138,8 +140,8 @@ const messages = union({
   ],
 
   /**
-   * Asks the peer to send again after `from`, because segments were lost, or because a link failed that would have
-   * brought the entries left out.
+   * Asks the peer to resend everything after `from`, because segments were lost, or because the link failed that would
+   * have delivered the omitted entries.
    */
   resume: [
     8,
@@ -157,7 +159,7 @@ const messages = union({
   /** Answers `ask`, with the record if the versions differ. */
   tell: [10, { request: uint, what: word(['same', 'none', 'record', 'corrupt']), record: optional(bytes) }],
 
-  /** Requests records on which a received delta builds. */
+  /** Requests the whole records for deltas that could not be applied. */
   want: [11, { keys: list(key) }],
 
   /** Records outside of the feed's order: requested ones and repairs. `absent`: requested keys that do not exist. */
@@ -169,37 +171,37 @@ const messages = union({
     {
       /** The keys of a range share their first `bits` bits. */
       bits: uint,
-      /**
-       * The size of the ranges in `ranges`, in bits. Each stands for all smaller ranges in it, in order. 0: all ranges.
-       */
+      /** The prefix length of the ranges in `ranges`. Each stands for all its subranges, in order. 0: all ranges. */
       above: uint,
       ranges: list(uint),
       /** The low 4 bytes of each sum, little endian. */
       sums: bytes,
       /**
-       * True to compare differences at once. Otherwise only ranges that differed the last time, too, are compared,
-       * because commits may be on their way.
+       * True to compare differing ranges at once. Otherwise, a range must differ twice in a row, because commits may be
+       * in flight.
        */
       isSure: flag,
     },
   ],
 
-  /** Answers different sums with all records in some ranges, each as the hash of key and version. */
+  /** Answers a `digest` that differs, with the key and version hash of every record in those ranges. */
   versions: [14, { bits: uint, ranges: list(uint), versions: list(struct({ key, version: hash })) }],
 
-  /** The receiver has these segments on its disk, so more may be sent, although they are not claimed yet. */
+  /**
+   * Flow control: the receiver has stored these segments, so more may be sent, although it cannot acknowledge them yet.
+   */
   received: [15, { epoch: uint, through: uint }],
 
   /** Once, at the start of a link: hashes of the options that must be the same in all regions. */
   options: [16, { hashes: list(struct({ option: text(64), hash }), 64) }],
 
-  /** Sent every second by a region with sinks: each has the sender's own events between two marks. */
+  /** Sent every second by a region with sinks: each sink has the sender's own events between two positions. */
   delivered: [
     17,
     {
       feed,
       lineage: list(held, 64),
-      sinks: list(struct({ name: text(64), after: eventMark, through: eventMark }), 64),
+      sinks: list(struct({ name: text(64), after: eventPosition, through: eventPosition }), 64),
     },
   ],
 
@@ -246,13 +248,13 @@ export type Versions = Typed<'versions'>
 const writer = new ByteWriter(64 * 1024)
 
 /** Encodes a message as a frame. */
-export const encodeMessage = (said: Message): Uint8Array => {
-  writeMessage(writer, messages, said)
+export const encodeMessage = (message: Message): Uint8Array => {
+  writeMessage(writer, messages, message)
   return writer.toPooledBytes()
 }
 
 /**
- * Byte strings in the message are views of the frame.
+ * Decodes a frame. Byte strings in the message are views of the frame.
  * @throws FRAME_TOO_LARGE or FRAME_INVALID only
  */
 export const decodeMessage = (frame: Uint8Array, maxFrameBytes: number): Message =>

@@ -1,4 +1,7 @@
-/** Negotiates the protocol version and capabilities between two builds. */
+/**
+ * Negotiates the protocol version and capabilities when a link or client connects, so that different versions of
+ * Sojourn can work together during a rolling upgrade.
+ */
 import { SojournError } from '@sojourn/core/internal'
 import { list, text, uint } from './shape.js'
 
@@ -34,7 +37,7 @@ export interface Dialect<C extends string> {
   readonly capabilities: { readonly [name in C]: number }
 }
 
-/** @param maxVersion imitates an older build, without later capabilities */
+/** Returns this build's offer. @param maxVersion imitates an older build, without the later capabilities */
 export const protocolOfferOf = <C extends string>(dialect: Dialect<C>, maxVersion = dialect.newest): ProtocolOffer => ({
   min: dialect.oldest,
   max: Math.min(dialect.newest, maxVersion),
@@ -58,7 +61,7 @@ export const checkAgreement = (ours: ProtocolOffer, { version, capabilities }: A
   if (version < ours.min || version > ours.max)
     throw new SojournError('LINK_VERSION', `the other side chose version ${version}, this side speaks ${rangeOf(ours)}`)
   const stray = capabilities.some(
-    (name, place) => !ours.capabilities.includes(name) || capabilities.indexOf(name) < place,
+    (name, index) => !ours.capabilities.includes(name) || capabilities.indexOf(name) < index,
   )
   if (stray) throw new SojournError('LINK_VERSION', 'the other side chose capabilities that this side did not name')
 }

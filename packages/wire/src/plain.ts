@@ -1,11 +1,12 @@
-/** Checks untrusted MessagePack before msgpackr reads it: only the forms that our own `Packr` writes are valid. */
+/**
+ * Validates untrusted MessagePack before msgpackr reads it. Only the forms that our own `Packr` writes are accepted.
+ * This excludes record definitions, from which msgpackr generates code; extensions, which become regular expressions
+ * and errors; 64-bit integers, which become bigints; and lengths beyond the end of the input.
+ */
 import { isUtf8 } from 'node:buffer'
 import { SojournError } from '@sojourn/core/internal'
 
-/**
- * Refuses record definitions, from which msgpackr generates code; extensions, which become regular expressions and
- * errors; 64-bit integers, which become bigints; and lengths beyond the end.
- */
+/** The structures that a value may contain. */
 export interface Grammar {
   /** The limit for nested arrays and maps. */
   readonly maxDepth: number
@@ -34,12 +35,12 @@ const refuse = (what: string, at: number): never => {
   throw new SojournError('FRAME_INVALID', `${what} (at byte ${at})`)
 }
 
-const need = (bytes: Uint8Array, at: number, count: number): void => {
+const requireBytes = (bytes: Uint8Array, at: number, count: number): void => {
   if (count > bytes.length - at) refuse(`${count} bytes are announced, ${bytes.length - at} are left`, at)
 }
 
 /**
- * Returns the end of the value that starts at `at`.
+ * Validates the value that starts at `at`, and returns its end.
  * @throws FRAME_INVALID for anything that `Packr` would not write
  */
 export const endOfPlain = (bytes: Uint8Array, at: number, grammar: Grammar, depth = 0): number => {
@@ -96,25 +97,25 @@ export const endOfPlain = (bytes: Uint8Array, at: number, grammar: Grammar, dept
 
 /** Reads an integer, which must be at least `least`; smaller ones have a shorter form. */
 const unsigned = (bytes: Uint8Array, at: number, count: number, least: number): number => {
-  need(bytes, at, count)
+  requireBytes(bytes, at, count)
   let value = 0
   for (let index = at; index < at + count; index++) value = value * 0x100 + bytes[index]!
   if (value < least) refuse('an integer is not in its shortest form', at)
   return value
 }
 
-/** @param above from this value on, in two's complement, there is a shorter form */
+/** @param above the two's complement value from which a shorter form exists */
 const endOfNegative = (bytes: Uint8Array, at: number, count: number, above: number): number => {
   if (unsigned(bytes, at, count, 2 ** (8 * count - 1)) >= above) refuse('an integer is not in its shortest form', at)
   return at + count
 }
 
 /**
- * Numbers that are not 32-bit integers. Minus zero has another form (`client/data.ts`), because msgpackr loses its
- * sign.
+ * Doubles are for numbers that are not 32-bit integers. Minus zero is escaped instead (`client/data.ts`), because
+ * msgpackr loses its sign.
  */
 const endOfDouble = (bytes: Uint8Array, at: number): number => {
-  need(bytes, at, 8)
+  requireBytes(bytes, at, 8)
   // Converts big endian to little endian.
   for (let index = 0; index < 8; index++) doubleBytes[7 - index] = bytes[at + index]!
   const value = double[0]!
@@ -124,12 +125,12 @@ const endOfDouble = (bytes: Uint8Array, at: number): number => {
 }
 
 const endOfBytes = (bytes: Uint8Array, at: number, count: number): number => {
-  need(bytes, at, count)
+  requireBytes(bytes, at, count)
   return at + count
 }
 
 const endOfText = (bytes: Uint8Array, at: number, count: number): number => {
-  need(bytes, at, count)
+  requireBytes(bytes, at, count)
   const end = at + count
   if (count <= SHORT_TEXT) {
     let index = at
@@ -142,9 +143,9 @@ const endOfText = (bytes: Uint8Array, at: number, count: number): number => {
   return end
 }
 
-/** An item has at least one byte, so the length can be checked first. */
+/** Each item takes at least one byte, so an impossible length is refused before the loop. */
 const endOfArray = (bytes: Uint8Array, at: number, count: number, grammar: Grammar, depth: number): number => {
-  need(bytes, at, count)
+  requireBytes(bytes, at, count)
   if (depth >= grammar.maxDepth) refuse('it is nested too deep', at)
   let end = at
   for (let index = 0; index < count; index++) end = endOfPlain(bytes, end, grammar, depth + 1)
@@ -153,7 +154,7 @@ const endOfArray = (bytes: Uint8Array, at: number, count: number, grammar: Gramm
 
 const endOfMap = (bytes: Uint8Array, at: number, count: number, grammar: Grammar, depth: number): number => {
   if (!grammar.isData) refuse('a map, which no message has', at)
-  need(bytes, at, 2 * count)
+  requireBytes(bytes, at, 2 * count)
   if (depth >= grammar.maxDepth) refuse('it is nested too deep', at)
   let end = at
   for (let index = 0; index < count; index++) {
@@ -161,7 +162,7 @@ const endOfMap = (bytes: Uint8Array, at: number, count: number, grammar: Grammar
     if (!((token >= 0xa0 && token < 0xc0) || (token >= 0xd9 && token <= 0xdb))) refuse('a key is not a text', end)
     const start = end + 1
     end = endOfPlain(bytes, end, grammar)
-    // msgpackr would rename it.
+    // msgpackr would silently rename this key.
     if (token === PROTO_TOKEN && PROTO.equals(bytes.subarray(start, end))) refuse('the key __proto__', start)
     end = endOfPlain(bytes, end, grammar, depth + 1)
   }
@@ -176,7 +177,7 @@ const endOfDate = (bytes: Uint8Array, at: number, token: number, grammar: Gramma
   const count = token === 0xd6 ? 4 : token === 0xd7 ? 8 : token === 0xc7 && bytes[at] === 12 ? 12 : 0
   if (count === 0 || !grammar.isData) refuse(`a token that no message has (0x${token.toString(16)})`, at)
   const type = count === 12 ? at + 1 : at
-  need(bytes, type, 1 + count)
+  requireBytes(bytes, type, 1 + count)
   if (bytes[type] !== TIMESTAMP) refuse('an extension that no message has', type)
   if (count === 12) {
     const view = new DataView(bytes.buffer, bytes.byteOffset + type + 1, count)

@@ -1,4 +1,7 @@
-/** The proofs by which both sides of a handshake show that they know the secret. */
+/**
+ * The challenge-response proofs by which two regions show each other that they know the link secret, without sending
+ * it.
+ */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { ByteWriter } from '@sojourn/core/internal'
 import type { Agreement, ProtocolOffer } from './negotiation.js'
@@ -14,16 +17,16 @@ export interface Transcript {
  * reflection, the nonces prevent replay, and covering the versions prevents a downgrade.
  */
 export const prove = (secret: string, role: keyof Transcript, { dialer, listener }: Transcript): string => {
-  const said = new ByteWriter()
+  const transcript = new ByteWriter()
     .text(`sojourn link ${role}`)
     .text(dialer.region)
     .hex(dialer.nonce)
     .uint(dialer.min)
     .uint(dialer.max)
-  writeAll(said, dialer.capabilities)
-  said.text(listener.region).hex(listener.nonce).uint(listener.version)
-  writeAll(said, listener.capabilities)
-  return createHmac('sha256', secret).update(said.finish()).digest('hex')
+  writeAll(transcript, dialer.capabilities)
+  transcript.text(listener.region).hex(listener.nonce).uint(listener.version)
+  writeAll(transcript, listener.capabilities)
+  return createHmac('sha256', secret).update(transcript.finish()).digest('hex')
 }
 
 const writeAll = (out: ByteWriter, names: readonly string[]): void => {
@@ -31,6 +34,6 @@ const writeAll = (out: ByteWriter, names: readonly string[]): void => {
   for (const name of names) out.text(name)
 }
 
-/** In constant time. */
+/** Compares two proofs in constant time. */
 export const sameProof = (a: string, b: string): boolean =>
   a.length === b.length && timingSafeEqual(Buffer.from(a, 'hex'), Buffer.from(b, 'hex'))

@@ -1,25 +1,25 @@
-/** Derives the host names of regions, as used in certificates, from a pattern. */
+/** Derives the host name that a region's TLS certificate must have, from a pattern such as `{region}.example.net`. */
 
-const PLACE = '{region}'
+const PLACEHOLDER = '{region}'
 
 /** Lower case only: DNS names are case-insensitive, and region names are not. */
 const HOST = /^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/
 
-/** Completes a sentence that begins with "give". */
-export const REGION_HOSTS = `a host name in lower case with ${PLACE} in it once, such as ${PLACE}.sessions.example.net`
+/** The allowed values, as error messages put them after "give". */
+export const REGION_HOSTS = `a host name in lower case with ${PLACEHOLDER} in it once, such as ${PLACEHOLDER}.sessions.example.net`
 
 /**
  * True if the pattern gives valid host names.
  * @example isRegionHost('{region}.sessions.example.net') // true
  */
 export const isRegionHost = (pattern: string): boolean =>
-  pattern.split(PLACE).length === 2 && HOST.test(pattern.replace(PLACE, 'eu'))
+  pattern.split(PLACEHOLDER).length === 2 && HOST.test(pattern.replace(PLACEHOLDER, 'eu'))
 
 /**
- * The host name of a region, or undefined if its name gives none. It is unique to the region.
+ * Returns the host name of a region, which is unique to it, or undefined if its name gives no valid host name.
  * @example hostOfRegion('{region}.sessions.example.net', 'eu') // 'eu.sessions.example.net'
  */
 export const hostOfRegion = (pattern: string, region: string): string | undefined => {
-  const host = pattern.replace(PLACE, () => region)
+  const host = pattern.replace(PLACEHOLDER, () => region)
   return HOST.test(host) ? host : undefined
 }

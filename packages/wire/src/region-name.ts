@@ -1,9 +1,12 @@
-/** Valid names of regions. They appear as object keys, metric labels, and in logs and tables. */
+/**
+ * Validates the names of regions. The rules are strict because names become object keys and metric labels, and are
+ * printed in logs and tables.
+ */
 
-/** Bytes of UTF-8. */
+/** The maximum length of a name, in bytes of UTF-8. */
 export const MAX_REGION_BYTES = 64
 
-/** Completes a sentence that begins with "give". */
+/** The allowed values, as error messages put them after "give". */
 export const REGION_NAMES = `a name of 1 to ${MAX_REGION_BYTES} bytes, such as eu, without control characters, and none that every JavaScript object has, such as constructor`
 
 /**

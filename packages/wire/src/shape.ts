@@ -1,9 +1,12 @@
-/** Shapes of binary messages. Each defines how a value is packed and checked, and its type. */
+/**
+ * A small schema library for binary messages. A shape defines how a value is packed, how it is validated when it is
+ * unpacked, and its TypeScript type. A message is packed as a flat array of slots, followed by a tail of bytes.
+ */
 import { SojournError } from '@sojourn/core/internal'
 
 /**
- * Converts between a value and msgpackr's input and output. Each value has exactly one valid form. Methods, not
- * properties, so that every shape is a `Shape<unknown>`.
+ * Converts between a value and msgpackr's input and output. Each value has exactly one valid form. `pack` and `check`
+ * are declared as methods, so that every shape is assignable to `Shape<unknown>`.
  *
  * Byte strings, texts and hex ids are joined in the *tail*, one byte string at the end of the message, because msgpackr
  * is slow at packing byte strings and at unpacking texts.
@@ -120,7 +123,7 @@ export const numbered = <T>(toNumber: (value: T) => number, fromNumber: (number:
 export const word = <const W extends readonly string[]>(words: W): Shape<W[number]> =>
   numbered<W[number]>(
     (value) => words.indexOf(value),
-    (place) => words[place],
+    (index) => words[index],
   )
 
 /** Valid UTF-8 of at most `maxBytes`. The slot holds the length. */
@@ -211,23 +214,23 @@ const structOf = (fields: Fields) => {
       for (let index = 0; index < names.length; index++) shapes[index]!.pack(value[names[index]!], out, tail)
     },
     fill: (value: Filled, values: readonly unknown[], at: number, tail: IncomingTail): Filled => {
-      let place = at
+      let slot = at
       for (let index = 0; index < names.length; index++) {
         const shape = shapes[index]!
-        value[names[index]!] = shape.check(values, place, tail)
-        place += shape.slots
+        value[names[index]!] = shape.check(values, slot, tail)
+        slot += shape.slots
       }
       return value
     },
   }
 }
 
-/** The {@link sparse} fields of which none is there, as nearly always. */
+/** The shared value of a {@link sparse} shape with no field present, which is by far the most common case. */
 export const NOTHING: object = Object.freeze({})
 
 /**
- * Fields that are mostly absent, as one array with nil for absent ones, cut after the last present one. Fields with
- * several slots are arrays of their own.
+ * Optional fields that are mostly absent. They are packed as one array with nil for the absent ones, truncated after
+ * the last present one. A field with several slots becomes a nested array.
  */
 export const sparse = <const F extends Fields>(fields: F): Shape<Sparse<F>> => {
   type T = Sparse<F>

@@ -1,4 +1,4 @@
-/** Divides the keys of sessions into shards, in the same way for processes and clients. */
+/** Maps session keys to shards. Servers and clients share this, so that they agree on which shard has a session. */
 import { KEY_BYTES, type SessionKey } from '@sojourn/core/internal'
 
 export const MAX_SHARDS = 256

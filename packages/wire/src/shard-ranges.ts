@@ -1,4 +1,4 @@
-/** Writes a list of shards for people. */
+/** Formats a list of shard numbers for status output and the console. */
 
 /** Joins consecutive numbers: `0-3, 7`. */
 export const rangesOf = (numbers: readonly number[]): string => {

@@ -71,7 +71,7 @@ class Defined {
 
   #nodeOf(op: Numbered): MapNode {
     const lost = new Map(
-      this.#makingOf(op)
+      this.#initialContentOf(op)
         .filter(({ id }) => this.#overwritten.has(idText(id)))
         .map((made) => [made.key, this.#standsFor(made)]),
     )
@@ -79,7 +79,7 @@ class Defined {
   }
 
   /** The operations of a map's making. */
-  #makingOf({ id, end }: Numbered): Numbered[] {
+  #initialContentOf({ id, end }: Numbered): Numbered[] {
     return this.#ops.filter(
       (op) =>
         (op.action === 'set' || op.action === 'make') &&
@@ -92,7 +92,7 @@ class Defined {
   /** The making of a value, regardless of later changes: the hash of a scalar, or the same for each key of a map. */
   #standsFor(op: Numbered): unknown {
     if (op.action === 'set') return hashOf(op.value)
-    return new Map(this.#makingOf(op).map((made) => [made.key, this.#standsFor(made)]))
+    return new Map(this.#initialContentOf(op).map((made) => [made.key, this.#standsFor(made)]))
   }
 
   #incrementsOf(op: Numbered): ReadonlyMap<ActorId, number> | undefined {

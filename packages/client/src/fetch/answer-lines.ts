@@ -1,7 +1,8 @@
-/** Reads the lines of an answer as they arrive. */
+/** Parses an HTTP response as newline-delimited JSON while it streams in, using only web APIs. */
 import { SojournError } from '@sojourn/core'
 
 /**
+ * Yields the value of each line.
  * @param maxBytes the longest line
  * @throws FRAME_TOO_LARGE, FRAME_INVALID, and the errors of the runtime if the connection ends
  */
@@ -22,7 +23,7 @@ export async function* jsonLines(response: Response, maxBytes: number): AsyncGen
       for (const line of lines) yield parsed(line)
     }
   } finally {
-    // Otherwise, the server would go on sending a list that nobody reads.
+    // Otherwise, the server would keep sending a list that nobody reads.
     reader?.cancel().catch(() => {})
   }
 }

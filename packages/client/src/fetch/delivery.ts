@@ -1,4 +1,8 @@
-/** Delivers the calls of one turn in one request, and repeats it until each call has its answer or its time is over. */
+/**
+ * Delivers a batch of calls in one HTTP request. It tries each address in turn, and retries until every call has its
+ * answer or has timed out. The request has a random name, by which a server recognizes a retry and replays its answers
+ * instead of applying the writes again.
+ */
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import { messageOf } from '@sojourn/core/edge'
@@ -15,26 +19,26 @@ export interface OpenCall {
   readonly json: string
   /** The size of its JSON. */
   readonly bytes: number
-  /** Monotonic. */
+  /** On the monotonic clock. */
   readonly deadline: number
   readonly answered: (result: unknown) => void
   readonly failed: (error: SojournError) => void
 }
 
 const NAME_BYTES = 16
-/** At one address, before the next one is asked. */
+/** The attempts at one address before the next one is tried. */
 const MAX_ATTEMPTS = 3
 const BACKOFF = { minMs: 50, maxMs: 1_000, leastShare: 0.5 }
 
-/** Refusals that a further attempt would not change. */
+/** Refusals that a retry would not change. */
 const FINAL = ['TOKEN_REFUSED', 'LINK_VERSION', 'SCOPE_REFUSED']
 
 export interface BatchSenderOptions {
   readonly settings: FetchSettings
   /** The nearest first. */
   readonly addresses: readonly ServerAddress[]
-  /** Called with the beginning of each answer. @param sentAt monotonic */
-  readonly heard: (server: JsonServer, sentAt: number) => void
+  /** Called with the first line of each response. @param sentAt when the request was sent, on the monotonic clock */
+  readonly onServer: (server: JsonServer, sentAt: number) => void
   /** Called with the number of calls that are sent again. */
   readonly repeated: (calls: number) => void
 }
@@ -42,46 +46,46 @@ export interface BatchSenderOptions {
 /** A request that a server may have received. */
 interface Attempt {
   readonly address: ServerAddress
-  /** The only server that may have done it. Undefined if it is not known. */
+  /** The id of the only server that may have applied it, if that is known. */
   readonly server: string | undefined
-  /** Monotonic. */
+  /** On the monotonic clock. */
   readonly sentAt: number
 }
 
 export class BatchSender {
   readonly #options: BatchSenderOptions
   readonly #calls: readonly string[]
-  /** By their place in the request. */
-  readonly #open: Map<number, OpenCall>
-  /** Identifies the request when it is repeated. */
+  /** The unanswered calls, by their index in the request. */
+  readonly #pending: Map<number, OpenCall>
+  /** Identifies the request when it is retried. */
   readonly #name: string
   readonly #aborter = new AbortController()
-  #first: Attempt | undefined
-  /** Why no address has answered all calls, once all were asked. */
+  #firstUncertain: Attempt | undefined
+  /** The error of each address in the last complete round of attempts. */
   #refusals: readonly SojournError[] = []
-  #isAsking = false
+  #isRequestInFlight = false
 
   constructor(options: BatchSenderOptions, calls: readonly OpenCall[]) {
     this.#options = options
     this.#calls = calls.map(({ json }) => json)
-    this.#open = new Map(calls.entries())
+    this.#pending = new Map(calls.entries())
     this.#name = Array.from(options.settings.random.bytes(NAME_BYTES), hexOf).join('')
   }
 
   /** Calls that wait for their answer. */
   get size(): number {
-    return this.#open.size
+    return this.#pending.size
   }
 
-  /** True if the time of all calls is over. */
+  /** True if all calls are past their deadlines. */
   isLate(now: number): boolean {
-    return [...this.#open.values()].every(({ deadline }) => deadline < now)
+    return [...this.#pending.values()].every(({ deadline }) => deadline < now)
   }
 
-  /** Resolves when no call waits any more. */
+  /** Sends the batch, and resolves when every call has been answered or has failed. */
   async run(): Promise<void> {
     const { settings, addresses } = this.#options
-    const timers = this.#limitTime()
+    const timers = this.#startTimers()
     const backoff = new Backoff({ random: settings.random, ...BACKOFF })
     for (;;) {
       const refusals: SojournError[] = []
@@ -91,26 +95,26 @@ export class BatchSender {
       }
       this.#refusals = refusals
       this.#refuse()
-      if (this.#open.size === 0) break
+      if (this.#pending.size === 0) break
       await new Promise<void>((resolve) => settings.clock.after(backoff.next(), resolve))
     }
     for (const timer of timers) timer.cancel()
   }
 
-  #limitTime(): Timer[] {
+  #startTimers(): Timer[] {
     const { clock } = this.#options.settings
-    return [...this.#open].flatMap(([place, { call, deadline }]) => {
+    return [...this.#pending].flatMap(([index, { call, deadline }]) => {
       if (call.lasts) return []
-      const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#expire(place))
+      const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#expire(index))
       timer.hold()
       return timer
     })
   }
 
-  /** Asks one address, and again if the runtime used a connection that had ended. Returns why calls are still open. */
+  /** Tries one address, and retries if the runtime reused a dead connection. Returns the error if calls remain. */
   async #ask(address: ServerAddress): Promise<SojournError | undefined> {
     let refusal: SojournError | undefined
-    for (let attempt = 0; attempt < MAX_ATTEMPTS && this.#open.size > 0; attempt++) {
+    for (let attempt = 0; attempt < MAX_ATTEMPTS && this.#pending.size > 0; attempt++) {
       refusal = await this.#attempt(address)
       if (refusal?.code !== 'CONNECTION_LOST') break
     }
@@ -118,91 +122,92 @@ export class BatchSender {
   }
 
   async #attempt(address: ServerAddress): Promise<SojournError | undefined> {
-    const { settings, heard, repeated } = this.#options
-    const first = this.#first
-    if (first) repeated(this.#open.size)
+    const { settings, onServer, repeated } = this.#options
+    const first = this.#firstUncertain
+    if (first) repeated(this.#pending.size)
     const sentAt = settings.clock.monotonic()
     const server = first ? (first.address === address ? first.server : undefined) : address.server
     const ageMs = first && Math.ceil(sentAt - first.sentAt)
     const request = { calls: this.#calls, name: this.#name, server, ageMs }
-    this.#isAsking = true
+    this.#isRequestInFlight = true
     try {
-      for await (const answer of address.post(request, this.#aborter.signal, (head) => heard(head, sentAt)))
+      for await (const answer of address.post(request, this.#aborter.signal, (head) => onServer(head, sentAt)))
         this.#answered(answer, first !== undefined && first.address !== address)
-      return this.#open.size === 0 ? undefined : this.#lost({ address, server, sentAt }, 'the answer is incomplete')
+      return this.#pending.size === 0 ? undefined : this.#lost({ address, server, sentAt }, 'the answer is incomplete')
     } catch (error) {
       if (!isSojournError(error)) throw error
       if (error.mayHaveApplied) return this.#lost({ address, server, sentAt }, messageOf(error))
-      // Another server answers there now.
-      if (first && error.code === 'CONNECTION_LOST') this.#first = { ...first, server: undefined }
+      // A different server answers at that address now.
+      if (first && error.code === 'CONNECTION_LOST') this.#firstUncertain = { ...first, server: undefined }
       return error
     } finally {
-      this.#isAsking = false
+      this.#isRequestInFlight = false
     }
   }
 
   #lost(attempt: Attempt, why: string): SojournError {
-    this.#first ??= attempt
+    this.#firstUncertain ??= attempt
     return new SojournError('CONNECTION_LOST', why)
   }
 
-  /** @param wasElsewhere another server may have done the calls */
-  #answered({ call: place, result, error }: JsonAnswer, wasElsewhere: boolean): void {
-    const open = this.#open.get(place)
+  /** @param wasElsewhere true if another server may have applied the calls */
+  #answered({ call: index, result, error }: JsonAnswer, wasElsewhere: boolean): void {
+    const open = this.#pending.get(index)
     if (open === undefined) return
-    this.#open.delete(place)
+    this.#pending.delete(index)
     const mayHaveApplied = wasElsewhere && open.call.changes
     if (error) open.failed(errorOf(mayHaveApplied ? { ...error, mayHaveApplied } : error))
     else open.answered(result)
   }
 
-  /** No address has answered all calls. Those that a server may have done are sent again until their time is over. */
+  /** Fails the calls that should not wait after a failed round. Writes that may have been applied keep retrying. */
   #refuse(): void {
     const { whenUnavailable } = this.#options.settings
     const isFinal = this.#refusals.every(({ code }) => FINAL.includes(code))
     if (isFinal || whenUnavailable === 'fail')
-      for (const [place, { call }] of this.#open)
-        if (!this.#first || !call.changes) this.#fail(place, isFinal ? this.#refusals[0]! : this.#unavailable())
+      for (const [index, { call }] of this.#pending)
+        if (!this.#firstUncertain || !call.changes)
+          this.#fail(index, isFinal ? this.#refusals[0]! : this.#unavailable())
   }
 
   #unavailable(how = ''): SojournError {
-    const said = this.#options.addresses.map(
+    const reasons = this.#options.addresses.map(
       ({ url }, at) => `${url} (${this.#refusals[at]?.message ?? 'no answer yet'})`,
     )
-    return new SojournError('UNAVAILABLE', `the client reaches no server${how}: ${said.join('; ')}`)
+    return new SojournError('UNAVAILABLE', `the client reaches no server${how}: ${reasons.join('; ')}`)
   }
 
-  #expire(place: number): void {
-    const open = this.#open.get(place)
+  #expire(index: number): void {
+    const open = this.#pending.get(index)
     if (open === undefined) return
     const { name, changes } = open.call
-    const mayHaveApplied = changes && (this.#isAsking || this.#first !== undefined)
+    const mayHaveApplied = changes && (this.#isRequestInFlight || this.#firstUncertain !== undefined)
     const details = mayHaveApplied ? { mayHaveApplied } : {}
-    if (this.#isAsking && this.#refusals.length === 0)
-      this.#fail(place, new SojournError('TIMEOUT', `${name}: the server did not answer in time`, details))
-    else if (!mayHaveApplied) this.#fail(place, this.#unavailable(` in time for ${name}`))
+    if (this.#isRequestInFlight && this.#refusals.length === 0)
+      this.#fail(index, new SojournError('TIMEOUT', `${name}: the server did not answer in time`, details))
+    else if (!mayHaveApplied) this.#fail(index, this.#unavailable(` in time for ${name}`))
     else {
       const why = `${name}: the connection ended before the answer came, and the client reached no server in time`
-      this.#fail(place, new SojournError('CONNECTION_LOST', why, details))
+      this.#fail(index, new SojournError('CONNECTION_LOST', why, details))
     }
   }
 
   /** Fails a call without an answer. */
-  #fail(place: number, error: SojournError): void {
-    const open = this.#open.get(place)
-    this.#open.delete(place)
+  #fail(index: number, error: SojournError): void {
+    const open = this.#pending.get(index)
+    this.#pending.delete(index)
     open?.failed(error)
-    // Nobody waits for the request any more.
-    if (this.#open.size === 0) this.#aborter.abort()
+    // Abort the request, because nobody is waiting for it any more.
+    if (this.#pending.size === 0) this.#aborter.abort()
   }
 
-  /** The client closes. */
+  /** Fails all pending calls, because the client is closing. */
   close(error: SojournError): void {
-    for (const [place, { call }] of this.#open)
-      if (!call.changes) this.#fail(place, error)
+    for (const [index, { call }] of this.#pending)
+      if (!call.changes) this.#fail(index, error)
       else {
         const why = `${call.name}: the connection ended before the answer came, the client was closed`
-        this.#fail(place, new SojournError('CONNECTION_LOST', why, { mayHaveApplied: true }))
+        this.#fail(index, new SojournError('CONNECTION_LOST', why, { mayHaveApplied: true }))
       }
   }
 }

@@ -1,4 +1,7 @@
-/** Sends the calls of a client over `fetch`, those of one turn in one request, and keeps no connection. */
+/**
+ * The client transport for edge functions, which cannot keep a connection open. It sends the calls of one tick in one
+ * `fetch` request, and has no near cache.
+ */
 
 import { SojournError } from '@sojourn/core'
 import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
@@ -13,39 +16,39 @@ import { resultOf } from './results.js'
 import { ServerAddress } from './server-address.js'
 
 const LOCAL = { read: 'local' } as const
-/** The size of a request beside its calls, with a comma for each. */
+/** The space reserved in a request for everything besides the calls' JSON, including the commas between them. */
 const HEAD_BYTES = 8 * 1_024
-/** Until a server has said how much it takes. */
+/** The request size limit until a server has reported its own. */
 const ASSUMED_MAX_BYTES = 1_024 * 1_024
 /** A handle that no session has. */
-const NOBODY = '0'.repeat(32)
+const UNUSED_HANDLE = '0'.repeat(32)
 
 export class FetchTransport implements CallTransport {
-  /** Updates by a function are no transactions. */
+  /** Over `fetch`, an update with a function cannot require that the session is unchanged. */
   readonly isGranted = false
   readonly #settings: FetchSettings
   readonly #options: BatchSenderOptions
-  /** The calls of this turn. */
-  #turn: OpenCall[] = []
-  readonly #deliveries = new Set<BatchSender>()
-  /** As the latest server said of itself. */
+  /** The calls of the current tick. */
+  #queued: OpenCall[] = []
+  readonly #senders = new Set<BatchSender>()
+  /** The description that the latest server sent of itself. */
   #server: JsonServer | undefined
-  /** The server's clock minus this one (monotonic). */
-  #ahead = 0
+  /** The server's wall clock minus this process's monotonic clock. */
+  #clockOffset = 0
   #repeated = 0
   #isClosed = false
 
   constructor(settings: FetchSettings) {
     this.#settings = settings
-    const heard = (server: JsonServer, sentAt: number) => {
+    const onServer = (server: JsonServer, sentAt: number) => {
       this.#server = server
-      this.#ahead = server.now - sentAt
+      this.#clockOffset = server.now - sentAt
     }
     const repeated = (calls: number) => {
       this.#repeated += calls
     }
     const addresses = settings.urls.map((url) => new ServerAddress(url, settings))
-    this.#options = { settings, addresses, heard, repeated }
+    this.#options = { settings, addresses, onServer, repeated }
   }
 
   get lifetimes(): Lifetimes {
@@ -57,7 +60,8 @@ export class FetchTransport implements CallTransport {
     return this.#server?.hasLists === true
   }
 
-  readonly now = (): number | undefined => this.#server && Math.round(this.#settings.clock.monotonic() + this.#ahead)
+  readonly now = (): number | undefined =>
+    this.#server && Math.round(this.#settings.clock.monotonic() + this.#clockOffset)
 
   get status(): ClientStatus {
     return {
@@ -74,14 +78,14 @@ export class FetchTransport implements CallTransport {
   }
 
   get #inFlight(): number {
-    let count = this.#turn.length
-    for (const { size } of this.#deliveries) count += size
+    let count = this.#queued.length
+    for (const { size } of this.#senders) count += size
     return count
   }
 
-  /** Asks a server for its lifetimes and its clock. */
+  /** Makes a harmless call, whose response brings the server's lifetimes and clock. */
   async ready(): Promise<void> {
-    await this.ask(CALLS.isLive, [NOBODY], undefined)
+    await this.ask(CALLS.isLive, [UNUSED_HANDLE], undefined)
   }
 
   deadline(timeoutMs = 0): number {
@@ -101,13 +105,13 @@ export class FetchTransport implements CallTransport {
       if (bytes > this.#maxBytes) throw tooLarge(call, bytes, this.#maxBytes)
       const { timeout } = (options ?? {}) as { readonly timeout?: unknown }
       const { deadline = this.deadline(optionalDuration(timeout, 'timeout')) } = timed
-      if (this.#turn.length === 0) this.#settings.clock.endOfTurn(() => void this.#send())
-      const gave = (result: unknown) => answered(resultOf(call, result, args[0], this.now))
-      this.#turn.push({ call, json, bytes, deadline, answered: gave, failed })
+      if (this.#queued.length === 0) this.#settings.clock.endOfTurn(() => void this.#send())
+      const resolveResult = (result: unknown) => answered(resultOf(call, result, args[0], this.now))
+      this.#queued.push({ call, json, bytes, deadline, answered: resolveResult, failed })
     })
   }
 
-  /** The longest body of a request, without its head. */
+  /** The most bytes of calls in one request. */
   get #maxBytes(): number {
     return (this.#server?.maxBytes ?? ASSUMED_MAX_BYTES) - HEAD_BYTES
   }
@@ -118,24 +122,24 @@ export class FetchTransport implements CallTransport {
     const { limits, clock } = this.#settings
     const limit = limits.maxInFlight
     if (this.#inFlight < limit) return
-    // Some runtimes end an app's request without a word, and with it the timers and answers that it waited for.
-    for (const delivery of this.#deliveries) if (delivery.isLate(clock.monotonic())) this.#deliveries.delete(delivery)
+    // Some runtimes silently end an app's request, with its timers and pending responses. Drop such stale batches.
+    for (const sender of this.#senders) if (sender.isLate(clock.monotonic())) this.#senders.delete(sender)
     if (this.#inFlight >= limit)
       throw new SojournError('OVERLOADED', `${limit} calls wait for an answer (limits.maxInFlight)`, { limit })
   }
 
-  /** Sends the calls of this turn in order: in one request, if it takes them all. */
+  /** Sends the calls of this tick in order, in as few requests as the size limit allows. */
   async #send(): Promise<void> {
-    const calls = this.#turn
-    this.#turn = []
+    const calls = this.#queued
+    this.#queued = []
     for (let from = 0, to = 0; from < calls.length; from = to) {
       let bytes = 0
       do bytes += calls[to++]!.bytes
       while (to < calls.length && bytes + calls[to]!.bytes <= this.#maxBytes)
-      const delivery = new BatchSender(this.#options, calls.slice(from, to))
-      this.#deliveries.add(delivery)
-      await delivery.run()
-      this.#deliveries.delete(delivery)
+      const sender = new BatchSender(this.#options, calls.slice(from, to))
+      this.#senders.add(sender)
+      await sender.run()
+      this.#senders.delete(sender)
     }
   }
 
@@ -143,7 +147,7 @@ export class FetchTransport implements CallTransport {
     return this.ask(CALLS.get, [id], LOCAL, timed).then((read) => finish(read as ReadSession | undefined))
   }
 
-  /** Nothing is kept between requests. */
+  /** This transport has no cache. */
   kept(): Session<object> | undefined {
     return undefined
   }
@@ -156,8 +160,8 @@ export class FetchTransport implements CallTransport {
   close(): void {
     this.#isClosed = true
     const closed = new SojournError('CLIENT_CLOSED', 'the client was closed')
-    for (const { failed } of this.#turn.splice(0)) failed(closed)
-    for (const delivery of this.#deliveries) delivery.close(closed)
+    for (const { failed } of this.#queued.splice(0)) failed(closed)
+    for (const sender of this.#senders) sender.close(closed)
   }
 }
 

@@ -1,4 +1,4 @@
-/** Reads a list from a server as fast as the caller consumes it. */
+/** Streams the result of `sessions` or `sessionsOf` over `fetch`, only as fast as the caller consumes it. */
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import type { CallDeclaration } from '@sojourn/core/internal'
@@ -6,11 +6,12 @@ import type { BatchSenderOptions } from './delivery.js'
 import { errorOf, itemOf } from './results.js'
 
 /**
- * @param json the call
- * @throws UNAVAILABLE; CONNECTION_LOST if the answer ends early, because only that server has the list
+ * Yields the entries of a list from the first address that answers.
+ * @param json the call, as JSON
+ * @throws UNAVAILABLE; CONNECTION_LOST if the response ends early, because no other server can continue the list
  */
 export async function* listFrom(
-  { settings, addresses, heard }: BatchSenderOptions,
+  { settings, addresses, onServer }: BatchSenderOptions,
   { name }: CallDeclaration,
   json: string,
 ): AsyncGenerator<unknown, undefined> {
@@ -19,7 +20,7 @@ export async function* listFrom(
   for (const address of addresses) {
     const aborter = new AbortController()
     const sentAt = clock.monotonic()
-    const answers = address.post({ calls: [json] }, aborter.signal, (server) => heard(server, sentAt))
+    const answers = address.post({ calls: [json] }, aborter.signal, (server) => onServer(server, sentAt))
     let hasBegun = false
     let isOver = false
     try {
@@ -43,7 +44,7 @@ export async function* listFrom(
         )
       refusals.push(`${address.url} (${error.message})`)
     } finally {
-      // Otherwise, the runtime can use the connection again.
+      // Abort only an unfinished response. After a complete one, the runtime can reuse the connection.
       if (!isOver) aborter.abort()
     }
   }

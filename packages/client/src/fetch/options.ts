@@ -47,7 +47,7 @@ export const FETCH_OPTIONS = {
   }),
 }
 
-/** Validated and complete, with durations in milliseconds. */
+/** The validated options with their defaults, and with durations in milliseconds. */
 export type FetchSettings = Readonly<ReturnType<typeof resolveFetchOptions>>
 
 const read = settingsReader(FETCH_OPTIONS, 'connect')

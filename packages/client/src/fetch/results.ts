@@ -1,4 +1,4 @@
-/** Makes sessions and errors of the JSON that a server answered. */
+/** Converts the JSON of a server's response into the sessions and errors that callers of a `fetch` client receive. */
 
 import { SojournError } from '@sojourn/core'
 import { dataFromJson, identifyAll, LazySession } from '@sojourn/core/edge'
@@ -27,8 +27,8 @@ const sessionOf = (id: string, json: JsonSession, now: Now): Session<object> => 
 }
 
 /**
- * The result of a call.
- * @param id of the session that the call was about
+ * Converts the result of a call.
+ * @param id the id that the call was made with
  */
 export const resultOf = ({ gives }: CallDeclaration, result: unknown, id: unknown, now: Now): unknown => {
   if (gives !== 'session' && gives !== 'session?' && gives !== 'new session') return result
@@ -37,11 +37,11 @@ export const resultOf = ({ gives }: CallDeclaration, result: unknown, id: unknow
   return sessionOf(json.id ?? (id as string), json, now)
 }
 
-/** An entry of a list. */
+/** Converts an entry of a list. */
 export const itemOf = (item: object): unknown =>
   'data' in item ? ({ ...item, data: dataFromJson(item.data) } as StoredSession) : item
 
-/** @param now returns the time of the server's clock */
+/** Rebuilds an error. @param now returns the time of the server's clock */
 export const errorOf = ({ code, message, session, ...details }: JsonError, now: Now = () => undefined) =>
   new SojournError(code, message, {
     ...details,

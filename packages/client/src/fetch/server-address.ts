@@ -1,4 +1,7 @@
-/** Sends requests to one address, behind which there are one or several servers. */
+/**
+ * Sends HTTP requests to one configured URL, which may lead to one server or to a load balancer with several. It tracks
+ * which server answers there, and classifies each failure by whether a server may have received the request.
+ */
 import { isSojournError, SojournError } from '@sojourn/core'
 import { messageOf } from '@sojourn/core/edge'
 import { CALLS_PATH, type JsonAnswer, type JsonError, type JsonServer } from '@sojourn/wire/edge'
@@ -9,24 +12,24 @@ import { errorOf } from './results.js'
 export interface OutgoingRequest {
   /** The JSON of each call. */
   readonly calls: readonly string[]
-  /** These are explained at `CALLS_BODY` in @sojourn/wire. */
+  /** See `CALLS_BODY` in @sojourn/wire for these three fields. */
   readonly name?: string
   readonly server?: string | undefined
   readonly ageMs?: number | undefined
 }
 
-/** More former servers than an address sees by restarts while a client lives. */
+/** If more servers than this have answered, the address is taken for a load balancer and not for one that restarts. */
 const MAX_RESTARTS = 8
 
 const MAX_REFUSAL_BYTES = 64 * 1024
-/** The answer of older servers. */
+/** The status from older servers, which accept only WebSockets. */
 const UPGRADE_REQUIRED = 426
-/** The status of a server that is not the expected one. It has done nothing. */
+/** The status from a server other than the one that the request names. It has applied nothing. */
 const MISDIRECTED = 421
-/** The statuses by which Cloudflare says that it did not reach the server. */
+/** The statuses with which Cloudflare reports that it did not reach the server. */
 const UNREACHED = [521, 522, 523, 525, 526, 530]
 
-/** The words by which Node.js, Bun and Deno say that there was no connection. */
+/** The messages with which Node.js, Bun and Deno report that no connection was made. */
 const UNCONNECTED =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|CONNECT_TIMEOUT|ConnectionRefused|FailedToOpenSocket|Connection refused|dns error|bad port/
 
@@ -43,13 +46,13 @@ export class ServerAddress {
     this.#settings = settings
   }
 
-  /** The server that will answer. Undefined if that is not known, because there are several, or none has answered yet. */
+  /** The id of the server that will answer. Undefined if there are several, or none has answered yet. */
   get server(): string | undefined {
     return this.#isShared ? undefined : this.#server
   }
 
-  /** A server that comes back is one of several, because a restarted one has a new name. */
-  #heard({ server }: JsonServer): void {
+  /** If an earlier id reappears, several servers share the address, because a restarted server has a new id. */
+  #recordServer({ server }: JsonServer): void {
     if (server === this.#server) return
     this.#isShared ||= this.#servers.has(server) || this.#servers.size > MAX_RESTARTS
     this.#server = server
@@ -58,22 +61,22 @@ export class ServerAddress {
 
   /**
    * Sends a request, and yields the answers to its calls as they arrive.
-   * @param heard is called first, with what the server says of itself
-   * @throws CONNECTION_LOST, with `mayHaveApplied` if a server may have received the request; otherwise UNAVAILABLE, or the
-   * reason of the server
+   * @param onServer is called first, with the server's description of itself
+   * @throws CONNECTION_LOST, with `mayHaveApplied` if a server may have received the request; otherwise UNAVAILABLE, or
+   * the server's own error
    */
   async *post(
     request: OutgoingRequest,
     signal: AbortSignal,
-    heard: (server: JsonServer) => void,
+    onServer: (server: JsonServer) => void,
   ): AsyncGenerator<JsonAnswer, undefined> {
     const response = await this.#send(request, signal)
     try {
       const lines = jsonLines(response, this.#settings.limits.maxAnswerBytes)
       const { value: server } = (await lines.next()) as { value: JsonServer | undefined }
       if (server === undefined) return
-      this.#heard(server)
-      heard(server)
+      this.#recordServer(server)
+      onServer(server)
       yield* lines as AsyncGenerator<JsonAnswer, undefined>
     } catch (cause) {
       throw lost(textOf(cause), cause)
@@ -116,7 +119,7 @@ const refusalIn = async (response: Response): Promise<SojournError> => {
 const lost = (text: string, cause?: unknown): SojournError =>
   new SojournError('CONNECTION_LOST', text, { cause, mayHaveApplied: true })
 
-/** Runtimes hide the reason in the cause. */
+/** Joins the messages of an error and its causes, because runtimes hide the real reason in `cause`. */
 const textOf = (error: unknown): string => {
   const { message, code, cause } = error as Error & { readonly code?: string }
   const own = isSojournError(error) ? messageOf(error) : [code, message].filter(Boolean).join(' ')

@@ -1,4 +1,7 @@
-/** Session calls that answer synchronously if they need not wait. */
+/**
+ * Variants of session calls that return synchronously when the answer is in memory. Adapters use them to avoid the cost
+ * of promises on every request.
+ */
 import { types } from 'node:util'
 import type { IsAssigned } from '../document/lineage.js'
 import type { ReadOptions, ReplaceOptions, TouchOptions } from '../options/options.generated.js'
@@ -25,11 +28,11 @@ export interface AtOnce {
   ): MaybePromise<Session<T>>
 }
 
-/** Continues in the same turn if the value is already there. */
+/** Like `then`, but calls `next` synchronously if the value is not a promise. */
 export const andThen = <T, U>(value: MaybePromise<T>, next: (value: T) => MaybePromise<U>): MaybePromise<U> =>
   types.isPromise(value) ? value.then(next) : next(value)
 
-/** Like an async function, which takes three more promises to pass on the one that it returns. */
+/** Calls a function and returns a promise. An async function would do the same, but allocates three more promises. */
 export const promised = <T>(call: () => MaybePromise<T>): Promise<T> => Promise.resolve(attempt(call))
 
 /** Calls a function, and turns an exception into a rejected promise. */

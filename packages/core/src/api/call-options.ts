@@ -1,4 +1,7 @@
-/** Declares the options of the session API's calls. */
+/**
+ * Declares the options of each call of the session API. The TypeScript types, the validation and the tables in the
+ * manual are generated from these declarations (ADR 17).
+ */
 
 import {
   MAX_ACR_BYTES,
@@ -64,22 +67,22 @@ const END = {
 
 const SUBJECT = textRule(
   `a string of 1 to ${MAX_SUBJECT_CHARS} characters`,
-  // All lone surrogates would have the same hash.
+  // Lone surrogates are refused, because they would all hash to the same value.
   (subject) => subject !== '' && subject.length <= MAX_SUBJECT_CHARS && subject.isWellFormed(),
 )
 /** A subject may be an e-mail address, so errors never show it. */
 export const SUBJECT_RULE = secretOption(SUBJECT)
 
-/** Cuts longer labels, and ignores empty ones, so that no User-Agent can make a login fail. */
+/** Accepts any string, so that no User-Agent can make a login fail. Long labels are truncated later. */
 const labelRule = (maxBytes: number) => textRule(`a string, of which ${maxBytes} bytes are kept`, () => true)
-/** `headers.get('user-agent')` returns null if there is no such header. */
+/** Also accepts null, which `headers.get('user-agent')` returns if the header is missing. */
 const nullableLabelRule = (maxBytes: number) =>
   typedOption<string | null>('string | null', {
     allowed: labelRule(maxBytes).allowed,
     takes: (value) => value === null || typeof value === 'string',
   })
 
-/** Stored as a hash only, and never shown. */
+/** An identity provider's session id. It is stored only as a hash, and errors never show it. */
 const SID_RULE = secretOption(
   textRule(`a string of at most ${MAX_SID_CHARS} characters`, (sid) => sid.length <= MAX_SID_CHARS),
 )
@@ -120,13 +123,13 @@ const LIFETIMES = {
 }
 
 export const LOCK_STEPS = ['take', 'keep', 'leave'] as const
-/** Shorter than the lease of a ticket. */
+/** Must be shorter than the time after which a silent ticket loses its position in the lock queue. */
 const MAX_TURN_WAIT_MS = 1_000
 
 /** The default reason for ending a session. */
 export const DEFAULT_END_REASON = defaultsOf(END).reason
 
-/** By the name of their type. */
+/** The option tables, by the name of the type that is generated from each. */
 export const CALL_OPTIONS = {
   ReadOptions: {
     read: optional(LEVEL_RULE, 'How many regions are asked', '`consistency.read`'),

@@ -1,4 +1,7 @@
-/** One call of the session API as a value. It is built once, and is the only place that finds its key and options. */
+/**
+ * Represents one call of the session API as a value, with its name, arguments and options. Routers, clients and
+ * wrappers handle all calls with one function instead of implementing every method.
+ */
 
 import type { IsAssigned } from '../document/lineage.js'
 import type { CreateOptions, EndSubjectOptions, ReadOptions, ReplaceOptions } from '../options/options.generated.js'
@@ -9,10 +12,10 @@ import type { SessionApi } from './session.js'
 import { hasHandleForm, type SessionKey, sessionKey } from './session-id.js'
 import type { LockCalls } from './session-lock.js'
 
-/** The options of all calls. Unchecked until a replica or a client makes the call. */
+/** The options of all calls. They are not validated until a replica or a client executes the call. */
 export type CallOptions = CreateOptions & EndSubjectOptions & ReadOptions & ReplaceOptions
 
-/** A user's id may be an integer, as in the option `subject` of middleware. Other values are left to be checked. */
+/** Converts an integer user id to a string, as middleware's `subject` does. Other values are validated later. */
 export const subjectText = <T>(subject: T | number): T | string =>
   Number.isSafeInteger(subject) ? String(subject) : (subject as T)
 
@@ -39,8 +42,8 @@ export class Call {
   }
 
   /**
-   * The session that the call names; hashed at the first use. Undefined for a new session, for a call about many, and
-   * for an invalid argument, which the replica refuses.
+   * The key of the call's session, hashed on first access. Undefined for a new session without an id, for a call about
+   * many sessions, and for an invalid argument, which the replica refuses.
    */
   get key(): SessionKey | undefined {
     if (this.#key !== undefined) return this.#key
@@ -59,7 +62,9 @@ export class Call {
     return gives === 'new session' ? this.options?.subject : undefined
   }
 
-  /** The same call with further options. Options that are not an object stay as they are, to be refused. */
+  /**
+   * Returns the same call with additional options. Options that are not an object are kept, so that validation fails.
+   */
   with(more: object): Call {
     const { options, declaration } = this
     if (options !== undefined && (typeof options !== 'object' || options === null)) return this
@@ -70,12 +75,12 @@ export class Call {
     return call
   }
 
-  /** Makes the call. */
+  /** Executes the call on `sessions`. */
   on(sessions: SessionApi): unknown {
     return Calls.make(sessions, this)
   }
 
-  /** Makes the call without a promise if the sessions can answer at once. Then it throws instead of rejecting. */
+  /** Executes the call synchronously if `sessions` can answer at once. In that case it throws instead of rejecting. */
   atOnce(sessions: SessionApi & Partial<AtOnce>): unknown {
     const { name, args, options } = this
     const id = args[0] as string
@@ -86,14 +91,14 @@ export class Call {
     return this.on(sessions)
   }
 
-  /** The result of a call that fails before it is made: a rejected promise, or a list that throws when it is read. */
+  /** Returns the result of a call that fails before it starts: a rejected promise, or a list that throws when read. */
   refused(error: unknown): unknown {
     const refuse = () => Promise.reject(error)
     return this.declaration.gives === 'list' ? { [Symbol.asyncIterator]: () => ({ next: refuse }) } : refuse()
   }
 }
 
-/** Makes a call. It may answer with a value, or throw. */
+/** Executes a call. It may return a value or a promise, and may throw. */
 export type Perform = (call: Call) => unknown
 
 type Methods = { readonly [name in CallName]: (...args: readonly unknown[]) => unknown }
@@ -115,7 +120,7 @@ class Calls {
     }
   }
 
-  /** Passes the call on as it is, unless the sessions have their own method for it. */
+  /** Executes a call, reusing the `Call` object unless `sessions` has overridden the method. */
   static make(sessions: object, call: Call): unknown {
     const method = (sessions as Methods)[call.name]
     const isPassed = method === Calls.#methods[call.name] && #perform in sessions
@@ -135,5 +140,5 @@ class Calls {
   }
 }
 
-/** Passes every call of the session API to one function. Subclasses add `lifetimes`. */
+/** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes`. */
 export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi & LockCalls & RecentEndsCall

@@ -1,4 +1,7 @@
-/** Declares each call of the session API once. Clients, servers, budgets and metrics look up its properties here. */
+/**
+ * The table of session calls. Clients, servers, budgets and metrics look up each call's parameters, required scope and
+ * retry rule here, so a new call is declared in one place (ADR 24).
+ */
 
 import { shortTimeout, warnOfShort } from '../options/duration.js'
 import type { Options } from '../options/option-table.js'
@@ -14,11 +17,11 @@ export type CallName = Exclude<keyof (SessionApi & LockCalls & RecentEndsCall), 
 export type Parameter = 'id' | 'handle' | 'subject' | 'data' | 'patch' | 'next' | 'path' | 'by'
 
 interface Declared {
-  /** In order, followed by the options. */
+  /** The parameters in order. The options follow them. */
   readonly takes: readonly Parameter[]
   /** The type of its options, if it has any. */
   readonly options?: keyof typeof CALL_OPTIONS
-  /** `session?` may be undefined. A `new session` comes with a new id. */
+  /** The result. `session?` may be undefined, and a `new session` has a new id. */
   readonly gives: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'receipt' | 'ends' | 'list'
   /** `one`: one session. `many`: all sessions, or those of a subject. */
   readonly about: 'one' | 'many'
@@ -26,13 +29,14 @@ interface Declared {
   /** The scope that a token needs. */
   readonly scope: 'read' | 'write' | 'admin'
   /**
-   * The repetition after a lost connection. `freely`: on any server, which does it again. `anywhere`: on any server, and the
-   * first one repeats its answer. `same server`: only there, where the answer is kept. `never`: it belongs to the lost connection.
+   * Where a client may retry the call after a lost connection. `freely`: on any server, which executes it again.
+   * `anywhere`: on any server, but the first one replays its stored answer. `same server`: only on the server that
+   * stored the answer. `never`: the call depends on the lost connection.
    */
   readonly repeat: 'freely' | 'anywhere' | 'same server' | 'never'
   /** The regions that it may wait for: as many as its option `read` or `write` asks for, `any`, or `none`. */
   readonly waits: 'read' | 'write' | 'any' | 'none'
-  /** Runs for as long as it makes progress, whatever the timeout. */
+  /** True if the call ignores the timeout for as long as it makes progress. */
   readonly lasts?: boolean
 }
 
@@ -42,15 +46,15 @@ export interface CallDeclaration extends Omit<Declared, 'options'> {
 }
 
 const READ = { gives: 'boolean', about: 'one', changes: false, scope: 'read', repeat: 'freely', waits: 'none' } as const
-/** Repeated, an increment would count twice, and a login would make two new ids. */
+/** Writes must not run twice: an increment would count double, and a login would create two ids. */
 const WRITE = { about: 'one', changes: true, scope: 'write', repeat: 'same server', waits: 'write' } as const
-/** Ending a session twice does no harm. An end asks other regions about unknown sessions, and reports which regions hold it. */
+/** Ends are idempotent. They ask other regions about unknown sessions, and report which regions have stored the end. */
 const END = { ...WRITE, gives: 'receipt', repeat: 'anywhere', waits: 'any' } as const
 const LIST = { ...READ, gives: 'list', about: 'many', repeat: 'never' } as const
 
 /**
- * Listing or ending all sessions takes no id, so it needs the scope `admin`. Those of one subject need `write`: with it, a caller could as well
- * create a session of the subject and end the others.
+ * Listing or ending all sessions requires no id, so it needs the scope `admin`. The calls for one subject need only
+ * `write`, because a caller with that scope could create a session of the subject and end the others anyway.
  */
 const DECLARED: { readonly [name in CallName]: Declared } = {
   create: { ...WRITE, takes: ['data'], options: 'CreateOptions', gives: 'new session' },
@@ -76,7 +80,7 @@ const DECLARED: { readonly [name in CallName]: Declared } = {
 
 export const CALL_NAMES = Object.keys(DECLARED) as readonly CallName[]
 
-/** Gives all records one shape, because every call reads one. */
+/** Gives all declarations the same hidden class, because every call reads one. */
 const callOf = (name: CallName): CallDeclaration => {
   const { takes, options, gives, about, changes, scope, repeat, waits, lasts = false } = DECLARED[name]
   const table = optionTable<Options>(options === undefined ? {} : CALL_OPTIONS[options])
@@ -95,20 +99,20 @@ export const checkCall = (name: CallName, options: object | undefined): void => 
   const table = CALLS[name].options
   if (options !== undefined) {
     checkOptions(options, table, name)
-    // A client has warned its caller already.
+    // A remote client has already warned its caller.
     if (callerOf(options) === undefined) warnOfShort(shortTimeout(options))
   } else if (table.required.length > 0) checkOptions({}, table, name)
 }
 
-/** The option that identifies the client of a call. Only for servers; clients do not send it. */
+/** The option by which a server tags a call with its client. Clients do not send it. */
 export const CALLER: unique symbol = Symbol('sojourn.caller')
 
-/** The value may be any object. It is compared, never read. */
+/** The value may be any object, and is only compared by identity. */
 export interface CalledFor {
   readonly [CALLER]?: object
 }
 
-/** The client of a call, if it is marked. */
+/** Returns the client that a call is tagged with, if any. */
 export const callerOf = (options: object | undefined): object | undefined =>
   (options as CalledFor | undefined)?.[CALLER]
 

@@ -1,4 +1,6 @@
-/** The session object that callers receive. Its data and identity are created on first access. */
+/**
+ * The session object that callers receive from a replica or a client. It decodes its data and login on first access.
+ */
 
 import type { Authenticated, Session } from './session.js'
 import { type SessionKey, sessionKey } from './session-id.js'
@@ -6,14 +8,14 @@ import { type SessionKey, sessionKey } from './session-id.js'
 /** The method that `util.inspect` of Node.js calls, by its global symbol. */
 const INSPECT = Symbol.for('nodejs.util.inspect.custom')
 
-/** The visible login of a session. */
+/** The login of a session, as callers see it. */
 export interface ShownIdentity {
   readonly subject: string | undefined
   readonly device: string | undefined
   readonly auth: Authenticated | undefined
 }
 
-/** The values of a session, and functions for those that are created on demand. */
+/** Supplies a session's values: the cheap ones directly, and the expensive ones through functions. */
 export interface SessionSource {
   readonly id: string
   /** If undefined, it is computed on first access. */
@@ -40,8 +42,8 @@ export interface SessionSource {
  * A session whose data is created on first access, because many callers of a write never read it. To users it looks
  * like a plain object.
  *
- * All sessions share their getters. With its own getters, each would get its own hidden class, which costs more than
- * the session and delays its garbage collection.
+ * All sessions share their getters. Otherwise each would get its own hidden class, which is larger than the session and
+ * delays its garbage collection.
  */
 export class LazySession<T extends object> implements Session<T> {
   declare readonly id: string
@@ -63,16 +65,16 @@ export class LazySession<T extends object> implements Session<T> {
     this.#source = source
     this.id = source.id
     const { handle } = source
-    if (handle === undefined) Object.defineProperty(this, 'handle', LazySession.#named)
+    if (handle === undefined) Object.defineProperty(this, 'handle', LazySession.#handleProperty)
     else this.handle = handle
-    Object.defineProperty(this, 'data', LazySession.#shared)
+    Object.defineProperty(this, 'data', LazySession.#dataProperty)
     this.createdAt = source.createdAt
     this.expiresAt = source.expiresAt
     this.lastUsedAt = source.lastUsedAt
-    if (source.isNamed) Object.defineProperties(this, LazySession.#identified)
+    if (source.isNamed) Object.defineProperties(this, LazySession.#loginProperties)
   }
 
-  /** Not enumerable, because it says nothing about the session. */
+  /** Not enumerable, because it is replication metadata. */
   get written(): string | undefined {
     return this.#source.written()
   }
@@ -97,18 +99,18 @@ export class LazySession<T extends object> implements Session<T> {
   }
 
   /**
-   * @internal True if a touch would write nothing, because the last renewal lasts long enough: see `renewLease`.
+   * @internal True if a touch would write nothing, because the last renewal still lasts long enough (see `renewLease`).
    * @param idleTimeoutMs the idle timeout that the touch asks for. Default: the current one
    */
   isRenewed(idleTimeoutMs = this.idleTimeoutMs): boolean {
     const now = this.#source.now?.()
     if (idleTimeoutMs === undefined || now === undefined || idleTimeoutMs !== this.idleTimeoutMs) return false
     const leftMs = this.expiresAt - Math.max(now, this.lastUsedAt)
-    // No renewal lasts longer than twice the timeout. Such a deadline is from a wrong clock, and a touch corrects it.
+    // No renewal lasts longer than twice the timeout. A later deadline comes from a wrong clock, and a touch fixes it.
     return leftMs >= idleTimeoutMs && leftMs <= 2 * idleTimeoutMs
   }
 
-  get #who(): ShownIdentity {
+  get #login(): ShownIdentity {
     this.#identity ??= this.#source.identity()
     return this.#identity
   }
@@ -118,7 +120,7 @@ export class LazySession<T extends object> implements Session<T> {
     return inspect({ ...this }, { ...options, depth })
   }
 
-  static readonly #shared: PropertyDescriptor & ThisType<LazySession<object>> = {
+  static readonly #dataProperty: PropertyDescriptor & ThisType<LazySession<object>> = {
     enumerable: true,
     get() {
       this.#data ??= this.#source.data()
@@ -126,7 +128,7 @@ export class LazySession<T extends object> implements Session<T> {
     },
   }
 
-  static readonly #named: PropertyDescriptor & ThisType<LazySession<object>> = {
+  static readonly #handleProperty: PropertyDescriptor & ThisType<LazySession<object>> = {
     enumerable: true,
     get() {
       this.#handle ??= sessionKey(this.id)
@@ -134,23 +136,23 @@ export class LazySession<T extends object> implements Session<T> {
     },
   }
 
-  static readonly #identified: PropertyDescriptorMap & ThisType<LazySession<object>> = {
+  static readonly #loginProperties: PropertyDescriptorMap & ThisType<LazySession<object>> = {
     subject: {
       enumerable: true,
       get() {
-        return this.#who.subject
+        return this.#login.subject
       },
     },
     device: {
       enumerable: true,
       get() {
-        return this.#who.device
+        return this.#login.device
       },
     },
     auth: {
       enumerable: true,
       get() {
-        return this.#who.auth
+        return this.#login.auth
       },
     },
   }

@@ -1,8 +1,11 @@
-/** Computes the number of regions that a call needs, and counts the answers. */
+/**
+ * The arithmetic of consistency levels: how many regions a read or write needs, and whether enough have answered. The
+ * functions are pure; the replica sends the requests and waits.
+ */
 import { SojournError } from '../errors/errors.js'
 import { quotedList, shownValue } from '../errors/wording.js'
 
-/** The number of regions that must hold a write, or that a read asks, including this one. */
+/** How many regions must store a write or answer a read, including this one. */
 export type Level = 'local' | 'majority' | 'all' | number
 
 /** The number of regions for a level. @throws INVALID_OPTION */
@@ -28,7 +31,7 @@ export interface Tally {
   readonly members: number
 }
 
-/** `open`: wait. `met`: enough regions answered. `unmet`: enough answers are impossible. */
+/** `open`: keep waiting. `met`: enough regions have answered. `unmet`: too few regions are left to answer. */
 export type Verdict = 'open' | 'met' | 'unmet'
 
 /** @param isCorrupt true if this region's record cannot be read, so that only others count */
@@ -39,7 +42,7 @@ export const startTally = (need: number, members: number, self: string, isCorrup
   failed: isCorrupt ? [self] : [],
 })
 
-/** Counts the answer of a region. Further answers change nothing. */
+/** Counts the answer of a region. Repeated answers are ignored. */
 export const answer = (tally: Tally, region: string): Tally =>
   tally.answered.includes(region)
     ? tally
@@ -55,10 +58,11 @@ export const verdict = (tally: Tally): Verdict =>
   tally.answered.length >= tally.need ? 'met' : tally.members - tally.failed.length < tally.need ? 'unmet' : 'open'
 
 /**
- * @param write true for a write, which is durable here in spite of the error
- * @param made the result of the write; a session is attached to the error
+ * Builds the QUORUM_UNMET error.
+ * @param write true for a write, which is durable in this region despite the error
+ * @param result the result of the write; if it is a session, it is attached to the error
  */
-export const quorumUnmet = (tally: Tally, write: boolean, made?: unknown): SojournError =>
+export const quorumUnmet = (tally: Tally, write: boolean, result?: unknown): SojournError =>
   new SojournError(
     'QUORUM_UNMET',
     `${tally.answered.length} of the ${tally.need} regions needed answered in time (${quotedList(tally.answered)})${
@@ -69,6 +73,6 @@ export const quorumUnmet = (tally: Tally, write: boolean, made?: unknown): Sojou
       got: tally.answered.length,
       regions: tally.answered,
       mayHaveApplied: write,
-      session: typeof made === 'object' ? made : undefined,
+      session: typeof result === 'object' ? result : undefined,
     },
   )

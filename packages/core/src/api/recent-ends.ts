@@ -1,13 +1,16 @@
-/** The call by which a process learns of the ends of sessions, whoever runs them (ADR 66). */
+/**
+ * The `recentEnds` call, with which a process polls for sessions that have ended in any shard. Adapters use it to close
+ * the sockets of those sessions (ADR 66).
+ */
 
 import type { RecentEndsOptions } from '../options/options.generated.js'
 import type { SessionKey } from './session-id.js'
 
-/** The most handles that a shard remembers, and that one answer has. */
+/** The maximum number of handles that a shard remembers, and that one answer contains. */
 export const MAX_RECENT_ENDS = 8_192
 
 export interface RecentEnds {
-  /** For the option `since` of the next call, one for each shard. */
+  /** One position for each shard, to pass as the option `since` of the next call. */
   readonly positions: readonly string[]
   /** The sessions that have ended or expired since the given positions. Undefined if these are unknown or too old. */
   readonly handles?: readonly SessionKey[] | undefined

@@ -1,4 +1,9 @@
-/** Session ids, and the public keys derived from them. */
+/**
+ * Creates and parses session ids. An id is the secret in a user's cookie, and is never stored.
+ *
+ * An id that the store creates has the form `locator.secret`. The hash of the locator is the session's public key, so a
+ * rotation can replace the secret and keep the key. An id that middleware chose is hashed as a whole.
+ */
 import { secretOption, textRule } from '../options/option-rules.js'
 import { checkOption } from '../options/options.js'
 import { sha256Of } from '../ports/platform.js'
@@ -17,22 +22,22 @@ export const KEY_BYTES = 16
 /** The longest id, in UTF-16 code units. Other limits for ids follow from it. */
 export const MAX_ID_CHARS = 512
 
-/** Random bytes of a locator, and of a secret. */
+/** The number of random bytes in a locator, and in a secret. */
 const PART_BYTES = 16
-/** The length of each in URL-safe Base64 (RFC 4648). */
+/** The length of each part in URL-safe Base64 (RFC 4648). */
 const PART_CHARS = 22
-const MADE_ID = /^[\w-]{22}\.[\w-]{22}$/
+const GENERATED_ID = /^[\w-]{22}\.[\w-]{22}$/
 
 /** An id that no session has. It replaces invalid ids, such as those of forged cookies. */
 const NO_ID = '\0'
 
-/** All lone surrogates would have the same hash. */
+/** Lone surrogates are refused, because they would all hash to the same value. */
 const canBeId = (id: string): boolean => id !== '' && id.length <= MAX_ID_CHARS && id !== NO_ID && id.isWellFormed()
 
 /** The rule for ids that a caller chooses. */
 export const ID_RULE = secretOption(textRule(`a string of 1 to ${MAX_ID_CHARS} characters`, canBeId))
 
-/** Limits the length of an id from a cookie before it is hashed or sent. */
+/** Replaces an invalid or overlong id, such as one from a forged cookie, before it is hashed or sent. */
 export const boundedId = (id: string): string => (canBeId(id) ? id : NO_ID)
 
 const HANDLE = /^[0-9a-f]{32}$/
@@ -42,11 +47,11 @@ export const hasHandleForm = (text: string): boolean => HANDLE.test(text)
 /** The rule for handles. Errors do not show the value, because it may be an id. */
 export const HANDLE_RULE = secretOption(textRule('a handle of 32 lower-case hex digits', hasHandleForm))
 
-const LOOKED_UP = secretOption(textRule('the id of a session, a string', () => true))
+const LOOKUP_RULE = secretOption(textRule('the id of a session, a string', () => true))
 
-/** Accepts every text, because an invalid id simply has no session. @throws INVALID_OPTION for anything else */
+/** Accepts every string, because an invalid id simply has no session. @throws INVALID_OPTION for other types */
 export const checkId = (id: string): string => {
-  if (typeof id !== 'string') checkOption(id, 'id', LOOKED_UP)
+  if (typeof id !== 'string') checkOption(id, 'id', LOOKUP_RULE)
   return id
 }
 
@@ -61,7 +66,7 @@ export const checkHandle = (handle: string): SessionKey => {
  * @throws INVALID_OPTION for an id or a value that is not a text, because both are mistakes of the caller
  */
 export const isHandle = (handle: string): boolean => {
-  if (typeof handle !== 'string' || isMade(handle)) checkHandle(handle)
+  if (typeof handle !== 'string' || isGenerated(handle)) checkHandle(handle)
   return hasHandleForm(handle)
 }
 
@@ -74,19 +79,20 @@ export interface ResolvedId {
 
 const digits = Array.from({ length: 2 * KEY_BYTES }, () => 0)
 
-/** Copies the digits: a slice would keep the whole hash in memory, and makes each lookup in a map several times slower. */
+/** Copies the digits, because a slice would keep the whole hash in memory and make map lookups several times slower. */
 const digest = (text: string): string => {
   const hash = sha256Of(text)
   for (let at = 0; at < digits.length; at++) digits[at] = hash.charCodeAt(at)
   return String.fromCharCode.apply(undefined, digits)
 }
 
-const isMade = (id: string): boolean => id.length === 2 * PART_CHARS + 1 && id[PART_CHARS] === '.' && MADE_ID.test(id)
+const isGenerated = (id: string): boolean =>
+  id.length === 2 * PART_CHARS + 1 && id[PART_CHARS] === '.' && GENERATED_ID.test(id)
 
 /** @throws INVALID_OPTION if it is not a text */
 export const resolveId = (given: string): ResolvedId => {
   const id = boundedId(checkId(given))
-  return isMade(id)
+  return isGenerated(id)
     ? { key: digest(id.slice(0, PART_CHARS)), secret: digest(id.slice(PART_CHARS + 1)) }
     : { key: digest(id), secret: undefined }
 }
@@ -99,7 +105,7 @@ export const resolveId = (given: string): ResolvedId => {
  */
 export const sessionKey = (given: string): SessionKey => {
   const id = boundedId(checkId(given))
-  return digest(isMade(id) ? id.slice(0, PART_CHARS) : id)
+  return digest(isGenerated(id) ? id.slice(0, PART_CHARS) : id)
 }
 
 const partOf = (bytes: Buffer, from: number): string => bytes.toString('base64url', from, from + PART_BYTES)
@@ -116,7 +122,7 @@ export const newSessionId = (random: Random): string => {
 }
 
 /**
- * An id of the same session with a new secret.
+ * Returns an id for the same session with a new secret.
  * @param id must have been created by the store
  * @param other another such id, whose secret is used. Default: a random secret
  */

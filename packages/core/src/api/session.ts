@@ -1,4 +1,7 @@
-/** The session API. */
+/**
+ * The session API that applications call, and the types of its results. Embedded regions and network clients both
+ * implement it, so adapters work with either.
+ */
 import type { Data } from '../document/value.js'
 import type {
   CreateOptions,
@@ -83,7 +86,7 @@ export interface SubjectSession {
 export interface EndReceipt {
   /** Live sessions in this region that were ended. */
   readonly ended: number
-  /** The regions that hold the end, and those that receive it later, for example after a partition. */
+  /** The regions that have stored the end, and those that will receive it later, for example after a partition. */
   readonly regions: { readonly [region: string]: 'held' | 'pending' }
 }
 
@@ -123,19 +126,21 @@ export interface SessionApi {
    */
   readonly answersWithinMs?: number | undefined
   /**
-   * The time by the clock that ends sessions, milliseconds since the epoch. A client returns its server's time, or
-   * undefined before it is known.
+   * The time of the clock by which sessions expire, in milliseconds since the epoch. A client returns its server's
+   * time, or undefined until that is known.
    * @example
    * sessions.now() // 1798070400000
    */
   now?(): number | undefined
   /**
+   * Creates a session, and returns it with its id.
    * @throws SESSION_EXISTS, INVALID_DATA, SESSION_TOO_LARGE
    * @example
    * const { id } = await sessions.create({ user: 'ada', cart: {} }, { idleTimeout: '30m' })
    */
   create<T extends object = Data>(data: T, options?: CreateOptions): Promise<Session<T>>
   /**
+   * Reads a session without renewing it. Returns undefined if there is no live session with this id.
    * @throws STORE_CORRUPT if the record is corrupt and no peer has it
    * @example
    * const session = await sessions.get(id, { read: 'majority' })
@@ -143,6 +148,7 @@ export interface SessionApi {
    */
   get<T extends object = AnyData>(id: string, options?: ReadOptions): Promise<Session<T> | undefined>
   /**
+   * Changes a session's data with a draft function or a merge patch. Only the changed fields are written.
    * @throws SESSION_NOT_FOUND, INVALID_DATA, SESSION_TOO_LARGE
    * @example
    * await sessions.update(id, (draft) => { draft.cart.tea = 1 })
@@ -164,8 +170,8 @@ export interface SessionApi {
    *
    * @example await sessions.increment(id, '/views')
    * @param path a JSON pointer, such as `/views`
-   * @throws as `update`; INVALID_DATA if the value is not an integer, if a value around it is not an object, or beyond
-   * 2^53 (with `limit`)
+   * @throws as `update`; INVALID_DATA if the value is not an integer, if an enclosing value is not an object, or if the
+   * result exceeds 2^53 (with `limit`)
    */
   increment<T extends object = AnyData>(
     id: string,
@@ -244,7 +250,7 @@ export interface SessionApi {
    */
   sessions(): AsyncIterable<StoredSession>
   /**
-   * The store's defaults. A client returns those that its server reported at the connection.
+   * Returns the store's defaults. A client returns those that its server reported when it connected.
    * @example
    * sessions.lifetimes().idleTimeoutMs // 1800000
    */

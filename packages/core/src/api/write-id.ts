@@ -1,17 +1,20 @@
-/** The id of a write that one process of a region sends to another, so that it is made once although it is repeated. */
+/**
+ * Identifies a write that one process of a region forwards to the owner of a shard. The owner stores the id, so that a
+ * write which is retried after a failure or a handover is applied only once.
+ */
 
 export interface WriteId {
   /** The calling process: 16 hex digits. */
   readonly caller: string
-  /** Counts the writes of that process to one shard, from 1. */
+  /** Numbers that process's writes to one shard, from 1. */
   readonly number: number
-  /** The caller repeats no write with a lower number. */
+  /** The caller will not retry any write with a lower number. */
   readonly settled: number
-  /** True if an earlier attempt may have been made. */
+  /** True if an earlier attempt may have been applied. */
   readonly isRepeated?: boolean | undefined
-  /** For a login or rotation: the session's new id, or its new secret. The caller chooses it, because no store keeps it. */
+  /** For a login or rotation: the new id or secret. The caller chooses it, because stores do not keep secrets. */
   readonly newId?: string | undefined
-  /** For an update with a function. It stays in the caller, whose attempts share it: the function's latest run. */
+  /** For an update with a function: its latest run, which all attempts share. It never leaves the calling process. */
   readonly draft?: { run?: unknown } | undefined
 }
 

@@ -1,4 +1,7 @@
-/** The position of a write: the feed and sequence of its commit, as a token that a cookie can carry between regions. */
+/**
+ * A write position names a commit by its feed (the sequence of one store's writes) and its number there. A cookie can
+ * carry it as a token, so that a read in another region can wait for that write.
+ */
 import { SojournError } from '../errors/errors.js'
 import { secretOption, textRule } from '../options/option-rules.js'
 import type { FeedId } from '../record/vector.js'
@@ -7,7 +10,7 @@ const FORM = /^([0-9a-f]{32})\.([0-9a-z]{1,11})$/
 
 export const isWritten = (text: string): boolean => FORM.test(text)
 
-/** The rule for such tokens. Errors do not show the value, because it may be an id. */
+/** The option rule for position tokens. Errors do not show the value, because it may be an id. */
 export const WRITTEN_RULE = secretOption(textRule('the `written` of a session', isWritten))
 
 /** A commit, by its original feed and sequence. */
@@ -38,5 +41,5 @@ export const hasWrite = (written: string, after: string): boolean => {
 /** The option by which a server passes on the position at which its client read the session. Not for applications. */
 export const READ_AT: unique symbol = Symbol('sojourn.read-at')
 
-/** The write fails with SESSION_CHANGED if the session has another position. Undefined if that does not matter. */
+/** Returns the position that the session must still have, if any. Otherwise the write fails with SESSION_CHANGED. */
 export const readAtOf = (options: object): string | undefined => (options as { readonly [READ_AT]?: string })[READ_AT]

@@ -1,11 +1,14 @@
-/** Stops a far too large write early, because encoding it would block the process for seconds. */
+/**
+ * Rejects a write that is far too large while its data is still being traversed, because encoding all of it would block
+ * the process for seconds. The traversal charges each field to an `Allowance`.
+ */
 import { SojournError } from '../errors/errors.js'
 
-/** The smallest overhead of a field in a record. */
+/** The minimum overhead of a field in a record. */
 export const FIELD_BYTES = 5
 /**
- * The estimate may exceed the encoded size. Data that is slightly too large is refused later, with the names of its
- * largest fields.
+ * Leaves a margin, because the estimate may exceed the encoded size. Data that is only slightly too large is refused
+ * later, with an error that names its largest fields.
  */
 const SLACK = 2
 
@@ -16,8 +19,8 @@ export class Allowance {
   #spent = 0
 
   /**
-   * @param sizeBefore returns the size of the data that was read, because data that does not grow is accepted. Rarely
-   * called
+   * @param sizeBefore returns the size of the data that was read, because a write that does not grow the data is always
+   * accepted. It is called only when the limit is exceeded
    */
   constructor(maxBytes: number, sizeBefore: () => number) {
     this.#maxBytes = maxBytes

@@ -1,4 +1,7 @@
-/** Writes the operations of one change, with the operations that they overwrite. */
+/**
+ * Translates edits (edit.ts) into the operations of one change. For each edit, it finds the field in the current
+ * document and names the operations that the new one overwrites. mutate.ts uses one `Author` for each change.
+ */
 import { SojournError } from '../errors/errors.js'
 import { contentOfElement, type Element, elementContent, elementsOf, fitsList, POSITION } from './arrays/list.js'
 import {
@@ -59,19 +62,19 @@ export interface AuthorOptions extends Pick<Change, 'actor' | 'startOp' | 'time'
 
 type Field = Omit<FieldSlot, 'rest'>
 
-/** The pointer of a value, and the rule for the arrays in it. */
+/** The pointer of a value, and the test for which arrays inside it merge with concurrently created ones. */
 type Target = Pick<SetEdit, 'path' | 'joins'>
 
 const NO_PREDS: readonly OpId[] = []
 
-/** Each edit sees the results of earlier ones. */
+/** Collects the operations of one change. Each edit sees the results of the earlier ones. */
 export class Author {
   readonly ops: Op[] = []
   readonly #options: AuthorOptions
   readonly #actor: ActorId
   readonly #draft: FoldDraft
   readonly #read: ReadRegisters
-  /** Edited objects that are one register, by position, because a change may write each key only once. */
+  /** Edited atomic objects, by map and key. They are written at the end, because a change may write a key only once. */
   readonly #atomics = new Map<string, Field & { readonly data: Data }>()
 
   constructor(registers: Registers, options: AuthorOptions) {
@@ -132,7 +135,7 @@ export class Author {
     else this.#set(field, edit.value, edit)
   }
 
-  /** Sets a value in the map that holds the field, or in the first one, and deletes it in the others. */
+  /** Sets a value in the map that holds the field, or in the first map, and deletes it in the other merged maps. */
   #set(field: Field, content: Content, target?: Target): void {
     const { objects, key } = field
     const holder = containingMapOf(field, this.#read)
@@ -157,7 +160,7 @@ export class Author {
       return
     }
     const list = this.#emit({ action: 'make', obj, key, pred })
-    // Lists with different marks are never shown as one.
+    // Only lists with equal tags are merged, so a unique tag keeps this list separate.
     this.#put(list, TAG_KEY, listTag(isJoined ? '' : tokenOf(list)), NO_PREDS)
     const slots = values.map((value) => ({ element: undefined, value: contentOfElement(value) }))
     this.#place(list, slots, target.path)
@@ -178,7 +181,7 @@ export class Author {
     if (isArray && shown.maps && this.#editElements(shown, shown.maps, edit, scope)) return
     const set = { ...asOneValue(edit), joins: () => edit.isDeclared }
     if (!isArray && Array.isArray(edit.was)) {
-      // The array is gone, and does not return. Only new elements have a place.
+      // The array was deleted or overwritten, and must not be revived. Only the new elements are written.
       const added = edit.elements.flatMap((one) => (one.from === undefined ? [contentToValue(one.value)] : []))
       const isEdited = edit.elements.some((one) => one.from !== undefined && one.edits.length > 0)
       if (isEdited) this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
@@ -191,7 +194,7 @@ export class Author {
     this.#assign(field, set)
   }
 
-  /** False if the array must be written whole. */
+  /** Applies an array edit element by element. Returns false if the array must be written as one value. */
   #editElements(shown: Shown, lists: readonly LiveMap[], edit: ListEdit, scope: EditScope): boolean {
     const current = elementsOf(lists)
     const read = elementsRead(edit, shown, current)
@@ -202,7 +205,7 @@ export class Author {
     const touched: number[] = []
     for (let from = 0; from < read.length; from++) if (edits[from]?.length !== 0) touched.push(from)
     const missing = touched.filter((from) => !read[from]).map((from) => (edit.was as Value[])[from])
-    // In an array that has replaced the one that was read, a missing object may be among the others, with a new value.
+    // If another array has replaced the one that was read, a missing object may still be there with a new value.
     if (missing.length > 0 && !wasRead(edit, shown) && mayBeAmong(missing, others)) {
       if (!edit.isDeclared) return false
       this.#options.conflicts?.add(`${patternOf(edit, scope)}/*`, 'dropped')
@@ -214,7 +217,8 @@ export class Author {
       edit,
       scope,
     )
-    // A removal or an increment leaves no operation by which a concurrent replacement would notice that it drops them.
+    // A removal or an increment leaves no live operation. Rewriting the list's tag leaves one, so that a concurrent
+    // replacement of the list can report the edit as dropped.
     const [list] = lists as [LiveMap]
     const marks = this.#at(list, TAG_KEY)
     if (touched.length > missing.length)
@@ -262,7 +266,7 @@ export class Author {
     if (slots.every((slot) => slot.element && !slot.isMoved)) return
     const nextToken = () => tokenOf({ counter: this.#draft.next, actor: this.#actor })
     const ids = slots.map((slot) => (slot.element ? undefined : idFor?.(slot.value)))
-    // Equal additions get equal positions, too, so that they show as one element with the counts of both.
+    // Equal additions also get equal positions, so that they merge into one element whose counters add up.
     const tag = idFor ? scalarHash(ids.filter(Boolean).join()) : nextToken()
     const positions = fillPositions(
       slots.map((slot) => (slot.element && !slot.isMoved ? slot.element.position : undefined)),
@@ -287,8 +291,8 @@ export class Author {
     checkCount(registers, key, shown, path, by)
     if (shown === undefined) {
       const obj = objects[0] && idOf(objects[0])
-      // A map made by this change exists only here, so its counter can start at 0. Elsewhere, a field that could not be
-      // created as a counter becomes a plain value.
+      // No other region has a map that this change creates, so its counter can start at 0. In any other map, the shared
+      // creation (first-increment.ts) was not possible, and the field becomes a plain value.
       const isOurs = obj !== undefined && this.#draft.isNew(obj)
       const made = this.#emit({ action: 'set', obj, key, value: isOurs ? 0 : by, pred: NO_PREDS })
       if (isOurs && by !== 0) this.#emit({ action: 'inc', obj, key, value: by, pred: [made] })
@@ -297,8 +301,8 @@ export class Author {
     if (by === 0) return
     const { top } = shown
     const holder = containingMapOf(field, this.#read)
-    // The additions of one actor to one operation are stored as one number. If that would exceed 2^53, the counter
-    // starts anew.
+    // The increments of one actor to one operation are stored as one sum. If that would exceed 2^53, the counter is
+    // overwritten with its new value instead.
     if (Number.isSafeInteger((top.increments?.get(this.#actor) ?? 0) + by))
       this.#emit({ action: 'inc', obj: holder && idOf(holder), key, value: by, pred: [idOf(top)] })
     else this.#set(field, shownCount(sumAt(registers, key, top) + BigInt(by)))
@@ -306,13 +310,13 @@ export class Author {
 }
 
 /**
- * True if the visible maps were all made where their authors saw nothing. Another such map is then shown as one with
- * them. Limited, because a caller that saves repeatedly without reading would add a map each time.
+ * True if all visible maps were created in an empty field, so that another such map would merge with them. Their number
+ * is limited, because a caller that saves repeatedly without reading would add a map each time.
  */
 const showsFresh = (shown: Shown | undefined): boolean =>
   shown?.maps?.every((map) => map.value.isFresh && !isList(map)) === true && shown.live.length < MAX_AS_ONE
 
-/** The new value of an object that is one register, after an edit inside it. */
+/** Returns the new value of an atomic object after an edit inside it. */
 export const edited = (data: Data, [segment, ...rest]: readonly string[], edit: Edit): Data => {
   const copy: Record<string, Value> = { ...data }
   const old = Object.hasOwn(copy, segment!) ? copy[segment!] : undefined

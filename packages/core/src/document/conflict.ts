@@ -1,4 +1,7 @@
-/** Finds edits that a concurrent write has overwritten or dropped. */
+/**
+ * Detects edits that a concurrent write has overwritten or dropped, so that the replica can report them to the app.
+ * Detection does not affect the result of a merge.
+ */
 import { isConversion, isConvertedList } from './arrays/conversion.js'
 import { keysIn, POSITION, registersOf, VALUE } from './arrays/list.js'
 import { type Change, compareOpIds, NO_TIME, type OpId } from './automerge/op.js'
@@ -12,7 +15,7 @@ import { MAX_AS_ONE, type Shown, shownAt } from './shown.js'
 import { contentToValue, isContentMap, isPlainObject, isWholeData, sameValue } from './value.js'
 import { valueIn } from './view.js'
 
-/** A lost edit. It never has a value. */
+/** A lost edit. It never includes the lost value. */
 export interface Conflict {
   /** The field, with `*` for each element of an array. Its keys may be personal data. */
   readonly pointer: Pointer
@@ -22,7 +25,7 @@ export interface Conflict {
 
 const MAX_CONFLICTS = 16
 
-/** The conflicts of one decision, each pointer once. */
+/** Collects the conflicts of one write or merge, at most one for each pointer. */
 export class ConflictSet {
   #found: Map<Pointer, Conflict> | undefined
 
@@ -38,7 +41,7 @@ export class ConflictSet {
   }
 
   /**
-   * Notes the local edits that overwrite a value which their author has not read.
+   * Records the local edits that overwrite a value which their author has not read.
    * @param current the value of the scope before the edits
    */
   ofEdits(edits: readonly Edit[], current: unknown, scope: EditScope): void {
@@ -51,7 +54,7 @@ export class ConflictSet {
     }
   }
 
-  /** Notes the objects that a local write has replaced or hidden, although its author saw nothing there. */
+  /** Records the objects that a local write has replaced or hidden, although the field was empty when it was read. */
   ofCreations(edits: readonly Edit[], before: Registers, after: Registers): void {
     for (const edit of edits) {
       if (edit.kind !== 'set' || !edit.isNew || !isContentMap(edit.value)) continue
@@ -65,19 +68,20 @@ export class ConflictSet {
     }
   }
 
-  /** Notes the edits that compete with a peer's change, that it has removed without seeing them, or that it loses. */
+  /** Records the edits lost when a peer's change is applied: local ones that it overrides unseen, and its own. */
   ofChange(before: Fold, after: Fold, { actor: author, deps, startOp, ops, time = NO_TIME }: Change): void {
     const missed = before.heads.filter(({ hash }) => !deps.includes(hash))
-    // First increments and conversions build on nothing, and overwrite nothing.
+    // Counter creations and array conversions have no dependencies, and overwrite nothing.
     if (missed.length === 0 || (deps.length === 0 && time === NO_TIME)) return
-    // Without history, only these are known to be concurrent.
+    // The document keeps no history, so only these operations are provably concurrent with the change.
     const isUnseen = (op: LiveOp) =>
       op.counter >= startOp ||
       (time > 0 && op.time > time) ||
       missed.some(({ actor }) => actor === op.actor && before.seen.get(actor)!.maxOp === op.counter)
     const overwrites = (op: LiveOp) => op.actor === author && ops[op.counter - startOp]?.pred[0] !== undefined
     this.#compare([before.registers], [after.registers], '', 'object', { isUnseen, overwrites })
-    // The author's region names the field, unless the edit has left no operation, or looks older than its rival.
+    // Normally the author's region reports a dropped edit, with its field. It cannot if the edit left no operation or
+    // looks older than the write that drops it, so those cases are reported here.
     const draft = new FoldDraft(before.registers, { actor: author, startOp })
     const isOld = (obj: OpId) => obj.actor !== author || obj.counter < startOp
     const lost = ops.filter(({ obj }) => obj && isOld(obj) && !draft.registersOf(obj))
@@ -86,7 +90,7 @@ export class ConflictSet {
       this.add('/*', 'dropped')
   }
 
-  /** Notes the edits of either side that are lost in the join of two documents. */
+  /** Records the edits of either side that are lost when two documents are joined. */
   ofJoin(ours: Fold, theirs: Fold, joined: Fold): void {
     for (const side of [ours, theirs]) {
       const isUnseen = (op: LiveOp) => !hasSeen(side === ours ? theirs : ours, op)
@@ -94,7 +98,7 @@ export class ConflictSet {
     }
   }
 
-  /** @param before the registers of the maps that were shown as one */
+  /** Compares an object before and after a merge, recursively. Each side lists the registers of its merged maps. */
   #compare(before: Objects, after: Objects, path: Pointer, kind: MapKind, other: OtherSide): void {
     if (before.length === after.length && before.every((registers, at) => registers === after[at])) return
     for (const key of keysIn([...before, ...after])) {
@@ -122,7 +126,7 @@ type IsUnseen = (op: LiveOp) => boolean
 
 interface OtherSide {
   readonly isUnseen: IsUnseen
-  /** True if it wrote an operation in place of another one. */
+  /** True if the other side wrote this operation to overwrite an existing one. */
   readonly overwrites?: (op: LiveOp) => boolean
 }
 
@@ -130,7 +134,7 @@ const includes = (ops: Register | undefined, op: OpId): boolean =>
   ops?.some((one) => compareOpIds(one, op) === 0) === true
 
 const overwrites = (edit: Edit & { readonly kind: 'set' | 'delete' | 'whole' }, current: unknown): boolean => {
-  if (edit.kind === 'whole') return !sameValue(ofApp(current), ofApp(edit.was))
+  if (edit.kind === 'whole') return !sameValue(appFieldsOf(current), appFieldsOf(edit.was))
   if (sameValue(current, edit.was)) return false
   if (edit.kind === 'delete') return edit.was !== undefined && current !== undefined
   const value = contentToValue(edit.value)
@@ -138,7 +142,7 @@ const overwrites = (edit: Edit & { readonly kind: 'set' | 'delete' | 'whole' }, 
   return edit.was !== undefined && !sameValue(current, value)
 }
 
-const ofApp = (data: unknown): object =>
+const appFieldsOf = (data: unknown): object =>
   Object.fromEntries(Object.entries(data ?? {}).filter(([key]) => !isBookkeeping(childOf('', key))))
 
 /** True if two values that were created concurrently are both kept. */
@@ -148,7 +152,7 @@ const agree = (a: unknown, b: unknown, path: Pointer, joins: ((path: Pointer) =>
   return Object.keys(b).every((key) => !Object.hasOwn(a, key) || agree(a[key], b[key], childOf(path, key), joins))
 }
 
-/** True if a key has got a value beside one that it had, and only one of the two is visible. */
+/** True if a key has gained a concurrent value next to an existing one, and only one of the two is visible. */
 const hasNewRival = (was: Shown, { live, top, maps }: Shown, after: Objects, key: string, kind: MapKind): boolean => {
   const rivals = live.slice(-MAX_AS_ONE)
   const isKept = (op: LiveOp) => includes(was.live, op)
@@ -157,12 +161,12 @@ const hasNewRival = (was: Shown, { live, top, maps }: Shown, after: Objects, key
   const shownFor = (op: LiveOp) =>
     kind === 'list' && isMap(op) ? valueIn(registersOf([op]), VALUE) : valueIn([new Map([[key, [op, ...lists]]])], key)
   const visible = shownFor(top)
-  // Counters that start at the same number add up, if their maps are shown as one.
+  // Counters that start at the same number add up if their maps are merged.
   const isShown = (op: LiveOp) => op === top || includes(maps, op) || (after.length > 1 && op.value === top.value)
   return rivals.some((op) => !isShown(op) && !sameValue(shownFor(op), visible))
 }
 
-/** The move of an element is no edit that could be lost. */
+/** True if a map contains an edit that the other side has not seen. Moving an element does not count. */
 const holdsUnseen = (op: LiveOp, isElement: boolean, isUnseen: IsUnseen): boolean =>
   isMap(op) &&
   [...op.value.registers].some(

@@ -1,4 +1,7 @@
-/** Edits: what a write does, independent of the current document. */
+/**
+ * An edit describes one thing that a write does, independently of the current document. diff.ts computes edits from the
+ * caller's data, and mutate.ts turns them into a change.
+ */
 
 import type { Scalar } from './automerge/op.js'
 import type { ObjectIdentity } from './identity.js'
@@ -8,16 +11,16 @@ import { asScalar, type Content, type Value } from './value.js'
 export type Edit = SetEdit | DeleteEdit | Increment | ListEdit | WholeEdit
 
 interface Placed {
-  /** Below an array, it has the element's index in the new data. */
+  /** The field. Inside an array, the pointer has the element's index in the new data. */
   readonly path: Pointer
   /**
    * The object that contained the field when it was read. If it has been replaced or deleted since, the edit is
    * dropped.
    */
   readonly within?: ObjectIdentity | undefined
-  /** The value that was read, which shows if the edit overwrites a concurrent one. */
+  /** The value that was read, used to detect that the edit overwrites a concurrent one. */
   readonly was?: unknown
-  /** True if it follows the other edits in a second change, so that it is no part of its new object's making. */
+  /** True if it goes into a second change, so that it is not part of its new object's initial content. */
   readonly isLate?: boolean
 }
 
@@ -26,7 +29,7 @@ export interface SetEdit extends Placed {
   readonly value: Content
   /** True if the field did not exist when it was read. */
   readonly isNew?: boolean | undefined
-  /** Returns true for the arrays in the value that join concurrently created ones. */
+  /** Returns true for the arrays in the value that merge with concurrently created ones. */
   readonly joins?: ((path: Pointer) => boolean) | undefined
 }
 
@@ -39,12 +42,12 @@ export interface Increment extends Placed {
   readonly by: number
 }
 
-/** Changes an array by element. */
+/** Edits an array element by element. */
 export interface ListEdit extends Placed {
   readonly kind: 'list'
-  /** The new array, for when it cannot be a list. */
+  /** The new array, used if it has to be written as one value. */
   readonly next: readonly Value[]
-  /** The array that was read, if the caller knows its identity. In another one, elements are found by value. */
+  /** The identity of the array that was read, if known. If the field has another array now, elements match by value. */
   readonly list: ObjectIdentity | undefined
   /** The new array in order. Elements that were read and are not named here are removed. */
   readonly elements: readonly ElementEdit[]
@@ -52,7 +55,7 @@ export interface ListEdit extends Placed {
   readonly isDeclared: boolean
 }
 
-/** An element that was read at an index, or a new one. */
+/** The edits of the element that was read at index `from`, or a new element. */
 export type ElementEdit =
   | { readonly from: number; readonly edits: readonly Edit[] }
   | { readonly from: undefined; readonly value: Content }
@@ -60,7 +63,7 @@ export type ElementEdit =
 /** Replaces all data with one value. */
 export interface WholeEdit extends Placed {
   readonly kind: 'whole'
-  /** An object that is one register. */
+  /** All data, encoded as an atomic object. */
   readonly value: Scalar
 }
 
@@ -76,5 +79,5 @@ export const asOneValue = ({ path, within, was, next }: ListEdit): SetEdit => ({
 
 const BOOKKEEPING = /^\/(?:cookie|_expire|_maxAge|_flash)(?:\/|$)/
 
-/** True for the fields that session middleware writes by itself. They never depend on the app's data. */
+/** True for the fields that session middleware maintains. They never depend on the app's data. */
 export const isBookkeeping = (path: Pointer): boolean => BOOKKEEPING.test(path)

@@ -1,4 +1,7 @@
-/** Finds the field of an edit in a document. */
+/**
+ * Resolves the pointer of an edit to a field of the current document, through merged maps, list elements and atomic
+ * objects. Resolution fails if the edit's object has been replaced or deleted.
+ */
 
 import { type Element, VALUE } from './arrays/list.js'
 import type { Edit, ListEdit } from './edit.js'
@@ -7,19 +10,19 @@ import { keysOf, type Pointer } from './pointer.js'
 import { type Shown, shownAt } from './shown.js'
 import { isArrayScalar, isAtomicObject, isConverted } from './value.js'
 
-/** The maps that are shown as one object, the visible one first; undefined stands for the root. */
+/** The maps that are merged into one object, the visible one first. Undefined stands for the root. */
 export type Objects = readonly (LiveMap | undefined)[]
 
 export type ReadRegisters = (map: LiveMap | undefined) => Registers
 
-/** The root, or the element of a list, to which edits belong. */
+/** The root, or the list element, from which the paths of edits are resolved. */
 export interface EditScope {
   readonly objects: Objects
-  /** The start of the edits' paths. */
+  /** The prefix of the edits' paths. */
   readonly path: Pointer
-  /** The same with `*` for each element. */
+  /** The same prefix with `*` for each array index, as conflicts report it. */
   readonly pattern: Pointer
-  /** True for an element that was found by its value, so that its objects have other identities. */
+  /** True for an element that was matched by value, whose objects therefore have different identities. */
   readonly isByValue?: boolean
 }
 
@@ -28,7 +31,7 @@ export const ROOT: EditScope = { objects: [undefined], path: '', pattern: '' }
 /** The pointer of an edit, with `*` for each element. */
 export const patternOf = (edit: Edit, scope: EditScope): Pointer => scope.pattern + edit.path.slice(scope.path.length)
 
-/** @param index the element's index in the edit */
+/** Returns the scope for the edits inside an element. @param index the element's index in the new array */
 export const scopeOf = (
   edit: ListEdit,
   outer: EditScope,
@@ -42,17 +45,17 @@ export const scopeOf = (
   isByValue: !wasRead(edit, shown),
 })
 
-/** The position of a field, which may be inside an object that is one register. */
+/** The location of a field, which may be inside an atomic object. */
 export interface FieldSlot {
   readonly objects: Objects
   readonly key: string
   /** The content of the key. */
   readonly shown: Shown | undefined
-  /** The rest of the path, inside the register. */
+  /** The rest of the path, inside the atomic object. */
   readonly rest: readonly string[]
 }
 
-/** Undefined if the object does not exist, or is not the one on which the edit was made. */
+/** Finds the field of an edit. Returns undefined if its object no longer exists or has been replaced. */
 export const fieldSlotOf = ({ path, within }: Edit, read: ReadRegisters, scope: EditScope): FieldSlot | undefined => {
   const segments = scope === ROOT ? keysOf(path) : [VALUE, ...keysOf(path.slice(scope.path.length))]
   let { objects } = scope
@@ -69,7 +72,7 @@ export const fieldSlotOf = ({ path, within }: Edit, read: ReadRegisters, scope: 
 
 export const showsArray = ({ top }: Shown): boolean => isList(top) || isArrayScalar(top.value) || isConverted(top.value)
 
-/** True if a key is known to have the array on which the edit was made. */
+/** True if the key provably still holds the array that the edit was made on. */
 export const wasRead = ({ list }: ListEdit, { top, maps }: Shown): boolean =>
   list !== undefined && (list(top) || maps?.some(list) === true)
 

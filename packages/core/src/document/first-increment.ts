@@ -1,4 +1,7 @@
-/** Creates a missing counter in a way that is the same in every region. */
+/**
+ * Creates a missing counter with a change that is identical in every region, so that concurrent first increments add up
+ * instead of overwriting each other.
+ */
 import { hash } from 'node:crypto'
 import { encodeChange } from './automerge/change.js'
 import type { ActorId, Change, ChangeHash, OpId } from './automerge/op.js'
@@ -9,9 +12,9 @@ import { checkCount } from './increment.js'
 import { idOf, nameOf } from './live.js'
 
 /**
- * The change that creates a counter of 0 in an existing object. It depends only on the object, the key, and the number
- * of earlier creations, so regions that make it concurrently write the same change, and their increments add up. The
- * actor belongs to the field, and each new creation after a deletion is its next change, building on the previous one.
+ * Returns the change that creates a counter of 0 in an existing object, or undefined if none is needed or possible. The
+ * change depends only on the object, the key, and the number of earlier creations. Its actor is derived from the field,
+ * and each creation after a deletion is that actor's next change.
  */
 export const makeCounter = (fold: Fold, edit: Increment): Change | undefined => {
   const place = fieldSlotOf(edit, (map) => map?.value.registers ?? fold.registers, ROOT)
@@ -21,16 +24,16 @@ export const makeCounter = (fold: Fold, edit: Increment): Change | undefined => 
   const obj = objects[0] && idOf(objects[0])
   const actor = hash('sha256', `sojourn counter\0${obj ? nameOf(obj) : ''}\0${key}`, 'hex').slice(0, 32)
   const seq = (fold.seen.get(actor)?.seq ?? 0) + 1
-  return seq <= MAX_MAKINGS
+  return seq <= MAX_CREATIONS
     ? counterChange({ actor, obj, key }, seq, counterHash({ actor, obj, key }, seq - 1))
     : undefined
 }
 
 /**
- * The limit for creations of one field in a session, so that a forged count from a peer costs milliseconds at most.
- * Beyond it, an increment of a missing field writes a plain value.
+ * Limits how often one field is created this way, so that a forged count from a peer costs milliseconds at most. Beyond
+ * the limit, an increment of a missing field writes a plain value.
  */
-const MAX_MAKINGS = 10_000
+const MAX_CREATIONS = 10_000
 
 interface CounterField {
   readonly actor: ActorId
@@ -41,13 +44,13 @@ interface CounterField {
 const counterChange = ({ actor, obj, key }: CounterField, seq: number, previous: ChangeHash): Change => ({
   actor,
   seq,
-  // Follows the operation that made the map, as in Automerge.
+  // Automerge requires a higher number than that of the operation that created the map.
   startOp: (obj?.counter ?? 0) + seq,
   deps: seq === 1 ? [] : [previous],
   ops: [{ action: 'set', obj, key, value: 0, pred: [] }],
 })
 
-/** The last computed change of each field, so that repeated creations do not compute the whole chain again. */
+/** Caches the last change of each field, so that repeated creations do not hash the whole chain again. */
 const chains = new Map<ActorId, { readonly seq: number; readonly hash: ChangeHash }>()
 const MAX_CHAINS = 1_024
 

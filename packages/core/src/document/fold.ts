@@ -1,4 +1,8 @@
-/** The state of a document without its history. */
+/**
+ * A fold is the state of a document (a session's data) without its history: the live operations, and a summary of the
+ * changes that they came from. This file applies a change to a fold, and joins two folds. Both give the same result in
+ * any order, which is why regions converge.
+ */
 import { isConversion, settled } from './arrays/conversion.js'
 import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './automerge/op.js'
 import { FoldDraft } from './fold-draft.js'
@@ -13,8 +17,7 @@ export interface Seen {
 }
 
 /**
- * A change on which no other known change builds. Its author's sequence shows if a document without history includes
- * it.
+ * A change on which no other known change builds. Its actor and sequence number show whether another fold includes it.
  */
 export interface Head {
   readonly hash: ChangeHash
@@ -44,7 +47,7 @@ export type Context = readonly { readonly actor: ActorId; readonly seq: number }
 
 export type ChangeReadiness = 'ready' | 'known' | 'missing'
 
-/** `ready`: the change is next. `known`: it is already included. `missing`: it builds on changes that are not here. */
+/** `ready`: the change can be applied. `known`: it is already included. `missing`: changes that it needs are absent. */
 export const readiness = (
   fold: Fold,
   change: Pick<Change, 'actor' | 'seq' | 'ops'>,
@@ -54,18 +57,18 @@ export const readiness = (
   if (change.seq <= seq) return 'known'
   if (change.seq > seq + 1) return 'missing'
   if (!context.every((dep) => (fold.seen.get(dep.actor)?.seq ?? 0) >= dep.seq)) return 'missing'
-  // The creation of a counter (see first-increment.ts) names its map, but no other change.
+  // The creation of a counter (see first-increment.ts) refers to its map, but has no dependency on another change.
   return change.ops.every(({ obj }) => !obj || obj.actor === change.actor || hasSeen(fold, obj)) ? 'ready' : 'missing'
 }
 
 /**
- * The reason why a `ready` change is invalid, if it is. Automerge would fail on such a change, or use unlimited memory
- * for operation numbers that are far ahead.
+ * Returns the reason why a `ready` change is invalid, or undefined. Automerge would fail on such a change, or use
+ * unlimited memory for operation numbers that are far ahead.
  */
 export const changeFault = (fold: Fold, change: Change): string | undefined => {
   if (change.ops.length === 0) return 'a change is empty'
   if (change.startOp <= (fold.seen.get(change.actor)?.maxOp ?? 0)) return 'a change uses operation numbers again'
-  // The operation that made a map counts as seen, because the creation of a counter builds on nothing else.
+  // This also holds for the creation of a counter, because `readiness` has checked that its map was seen.
   if (change.startOp > maxOpOf(fold) + 1) return 'a change leaves out operation numbers'
   if (isConversion(change) && !makesList(change)) return 'a conversion makes no list'
   const written = new Set<string>()
@@ -107,7 +110,7 @@ export const applyChange = (fold: Fold, change: Change, hash: ChangeHash): Fold 
   return advanced(fold, change, hash, draft.finish())
 }
 
-/** The document after a change, given its new registers. */
+/** Returns the fold after a change, given its new registers. */
 export const advanced = (fold: Fold, change: Change, hash: ChangeHash, registers: Registers): Fold => {
   const seen = new Map(fold.seen)
   seen.set(change.actor, { seq: change.seq, maxOp: change.startOp + change.ops.length - 1 })
@@ -178,7 +181,7 @@ const joinTwins = (ours: LiveOp, a: Fold, twin: LiveOp, b: Fold): LiveOp => {
   return liveOp(ours.counter, ours.actor, node, undefined, ours.time)
 }
 
-/** Both belong to the same map, so entries of both sides are equal. */
+/** Joins the overwritten initial values of one map. An entry that both sides have is equal on both. */
 const joinLost = (ours: LostMap, theirs: LostMap): LostMap => {
   if (theirs.size === 0) return ours
   const joined = new Map<string, Lost>(theirs)
@@ -186,7 +189,7 @@ const joinLost = (ours: LostMap, theirs: LostMap): LostMap => {
   return joined
 }
 
-/** For each actor, the side that has seen more of its changes knows the sum. */
+/** Takes each actor's sum from the side that has seen more of that actor's changes. */
 const joinIncrements = (ours: LiveOp, a: Fold, theirs: LiveOp, b: Fold): LiveOp => {
   if (ours.increments === undefined && theirs.increments === undefined) return ours
   const increments = new Map<ActorId, number>()

@@ -1,6 +1,9 @@
 /**
- * The identity of the objects that a caller has read. An edit applies to the object on which it was made, not to one
- * that has replaced it.
+ * Tracks which stored map each object in a caller's data came from, so that an edit applies to the object that was read
+ * and not to one that has replaced it.
+ *
+ * Within a process, weak maps link objects to operation ids. For other processes, an identity is sent as a token, which
+ * is a short hash of the operation id.
  */
 import { sha256Of } from '../ports/platform.js'
 import type { OpId } from './automerge/op.js'
@@ -8,13 +11,13 @@ import { nameOf } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import { type Data, isPlainObject } from './value.js'
 
-/** Returns true for a map that the object showed. */
+/** Returns true for the stored maps that an object was read from. */
 export type ObjectIdentity = (map: OpId) => boolean
 
-/** Weak, so that the entries live as long as the objects. */
+/** The operations that each object was read from. An entry is collected with its object. */
 const maps = new WeakMap<object, readonly OpId[]>()
 
-/** @param object a part of a view @param shown the maps that it shows, the latest first, or the operation of an array */
+/** Records where an object of a view was read from. @param shown its maps, the latest first, or an array's operation */
 export const identify = (object: object, shown: readonly OpId[]): void =>
   void maps.set(
     object,
@@ -45,7 +48,7 @@ export const tokenFor = (object: object): string | undefined => {
   return top && tokenOf(top)
 }
 
-/** Undefined for a copy, for the whole data, and for an object that is one value. */
+/** Returns undefined for a copy, for the root of the data, and for an atomic object. */
 export const identityOf = (object: object): ObjectIdentity | undefined => {
   const shown = maps.get(object)
   if (shown) return (map) => shown.some(({ counter, actor }) => counter === map.counter && actor === map.actor)
@@ -53,7 +56,7 @@ export const identityOf = (object: object): ObjectIdentity | undefined => {
   return token === undefined || token === NO_TOKEN ? undefined : (map) => tokenOf(map) === token
 }
 
-/** Hex digits of a token. Only the author of two maps can make them collide, and affects nobody else. */
+/** The length of a token. Only a writer that creates both maps can make them collide, and harms only itself. */
 const TOKEN_DIGITS = 12
 export const TOKEN_BYTES = TOKEN_DIGITS / 2
 /** Stands for an object without an identity. */
@@ -62,8 +65,8 @@ const NO_TOKEN = '0'.repeat(TOKEN_DIGITS)
 export const tokenOf = (map: OpId): string => sha256Of(nameOf(map)).slice(0, TOKEN_DIGITS)
 
 /**
- * The tokens of all objects in the data, in the order of {@link objectsIn}, and then those of its arrays, for callers
- * that receive a copy. A token stands for the latest map that the object shows.
+ * Lists the tokens of all objects in the data, in the order of {@link objectsIn}, and then those of its arrays. They
+ * accompany data that is sent to another process. A token identifies the latest of an object's merged maps.
  */
 export const tokensOf = (data: Data): string[] =>
   arrayTokensOf(
@@ -95,7 +98,7 @@ export const identifyAt = (base: object, path: Pointer, token: string): void => 
   if (isPlainObject(value)) tokens.set(value, token)
 }
 
-/** The ids of the elements of arrays that show a list. */
+/** The element ids of each array that was read from a list. */
 const elementIds = new WeakMap<object, readonly string[]>()
 
 export const identifyElements = (array: object, ids: readonly string[]): void => void elementIds.set(array, ids)
@@ -117,8 +120,8 @@ const innerValues = (object: Record<string, unknown>): unknown[] =>
     .map((key) => object[key])
 
 /**
- * The tokens of all arrays in a value, in the order of their keys. That of a list is followed by the id of each element
- * and the tokens of the objects and arrays in it; that of another array with elements, by {@link NO_TOKEN}.
+ * Lists the tokens of all arrays in a value, in the order of their keys. A list's token is followed by each element's
+ * id and the tokens inside that element. The token of any other non-empty array is followed by {@link NO_TOKEN}.
  */
 export const arrayTokensOf = (value: unknown, out: string[] = [], isInList = false): string[] => {
   if (isPlainObject(value)) {
@@ -136,7 +139,7 @@ export const arrayTokensOf = (value: unknown, out: string[] = [], isInList = fal
   return out
 }
 
-/** The reverse of {@link arrayTokensOf}. Arrays for which the tokens do not suffice get no identity. */
+/** The reverse of {@link arrayTokensOf}. If the tokens run out, the remaining arrays get no identity. */
 export const identifyArrays = (data: object, given: readonly string[], from = 0): void => {
   let at = from
   const visit = (value: unknown, isInList: boolean): void => {

@@ -1,4 +1,4 @@
-/** Checks increments, and converts them to edits. */
+/** Validates calls of `increment`, and converts them to edits. */
 import { SojournError } from '../errors/errors.js'
 import { shownValue } from '../errors/wording.js'
 import { isBytes, isDate } from '../ports/platform.js'
@@ -67,7 +67,7 @@ const checkPlace = (path: Pointer, { maxDepth, maxKeyBytes = Number.POSITIVE_INF
   if (fault) throw new SojournError('INVALID_DATA', `${shownValue(path)} names ${fault}`, { path })
 }
 
-/** @throws INVALID_DATA if the current value cannot be incremented */
+/** @throws INVALID_DATA if the current value is not an integer, or the result would not be a safe integer */
 export const checkCount = (
   registers: readonly Registers[],
   key: string,
@@ -82,8 +82,7 @@ export const checkCount = (
       `${shownValue(path)} holds ${kindOfData(value === undefined ? undefined : fromScalar(value))}, so it cannot be incremented`,
       { path },
     )
-  // Applies to the visible value, even if the exact sum is beyond the limits, so that a counter can return into the
-  // valid range.
+  // This checks the visible value, even if the exact sum is out of range, so that a counter can return into range.
   if (!Number.isSafeInteger(value + by))
     throw new SojournError(
       'INVALID_DATA',
@@ -92,7 +91,7 @@ export const checkCount = (
     )
 }
 
-/** The type of a value for errors, which may be logged, so without its content. */
+/** Describes the type of a value for an error message. It omits the content, because errors may be logged. */
 export const kindOfData = (value: Value | undefined): string => {
   if (value === null) return 'null'
   if (Array.isArray(value)) return 'an array'

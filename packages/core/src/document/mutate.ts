@@ -1,4 +1,7 @@
-/** Converts edits to changes. */
+/**
+ * The general write path: turns edits (edit.ts) into encoded changes, and returns them with the new document. The fast
+ * paths in encoded/ must produce the same bytes.
+ */
 import { SojournError } from '../errors/errors.js'
 import { hasConvertedEnough, MAX_CONVERSIONS } from './arrays/conversion.js'
 import { conversionOf, elementsOf, fitsList } from './arrays/list.js'
@@ -25,8 +28,8 @@ import { keysOf } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
 
 /**
- * A change as sent to other regions: its bytes, and the context by which a receiver without history decides if it is
- * next.
+ * A change as it is sent to other regions: its bytes, and the context from which a receiver without history decides
+ * whether it can apply the change yet.
  */
 export interface ChangeDelta {
   readonly bytes: Uint8Array
@@ -45,7 +48,7 @@ export interface Writing {
    */
   readonly timeAfter?: ((latest: number) => number) | undefined
   readonly maxKeyBytes?: number | undefined
-  /** True if the record has no room for further lists. */
+  /** True if the record is too close to its size limit to convert more arrays into lists. */
   readonly isCrowded?: boolean
   /** Receives the edits that are lost. */
   readonly conflicts?: ConflictSet | undefined
@@ -86,8 +89,8 @@ const writeChange = (fold: Fold, actor: ActorId, edits: readonly Edit[], writing
   }
   const all = allData(fold, edits)
   for (const edit of all ? [] : edits) {
-    const making = edit.kind === 'increment' && makeCounter(current, edit)
-    if (making) commit(making)
+    const creation = edit.kind === 'increment' && makeCounter(current, edit)
+    if (creation) commit(creation)
   }
   for (let left = all || isCrowded ? 0 : MAX_CONVERSIONS; left > 0; left--) {
     const conversion = nextConversion(current, edits, ROOT, maxKeyBytes)
@@ -112,7 +115,7 @@ const writeChange = (fold: Fold, actor: ActorId, edits: readonly Edit[], writing
   return changes.length === 0 ? undefined : { fold: current, changes }
 }
 
-/** The data after the edits, if it is written as a whole: because an edit says so, or because it is one value. */
+/** Returns the data after the edits if it must be written whole: an edit asks for that, or it is already one value. */
 const allData = ({ registers }: Fold, edits: readonly Edit[]): Data | undefined => {
   const [first] = edits
   if (first?.kind === 'whole') return fromScalar(first.value) as Data
@@ -126,7 +129,7 @@ interface Conversion {
   readonly needs: Context
 }
 
-/** The conversion of the first array that the edits change by element, and that is still one value. */
+/** Returns the conversion of the first array that the edits change by element and that is not yet a list. */
 const nextConversion = (
   fold: Fold,
   edits: readonly Edit[],

@@ -1,4 +1,4 @@
-/** JSON pointers (RFC 6901) to the fields of a session's data. */
+/** Parses, builds and validates JSON pointers (RFC 6901), by which edits and options name the fields of a session. */
 import { SojournError } from '../errors/errors.js'
 import { shownValue } from '../errors/wording.js'
 import { utf8Length } from '../ports/platform.js'
@@ -12,7 +12,7 @@ export type Pointer = string
  */
 const RESERVED = '__proto__'
 
-/** The reason why a segment is invalid, if it is. */
+/** Returns the reason why a key is invalid, or undefined. */
 export const segmentFault = (segment: string): string | undefined =>
   segment === RESERVED
     ? `the key ${JSON.stringify(segment)} is reserved`
@@ -35,12 +35,12 @@ export const keysOf = (pointer: Pointer): string[] => {
   return pointer.split('/').slice(1).map(unescapeSegment)
 }
 
-/** Pointers, in which `*` stands for any key or element. */
+/** A set of pointers, in which `*` matches any key or element. */
 export interface PointerSet {
   has(pointer: Pointer): boolean
 }
 
-/** Undefined if there are none. */
+/** Compiles pointers into a set. Returns undefined for an empty list. */
 export const pointerSet = (pointers: readonly Pointer[] = []): PointerSet | undefined => {
   if (pointers.length === 0) return undefined
   const exact = new Set(pointers)
@@ -56,14 +56,14 @@ export const pointerSet = (pointers: readonly Pointer[] = []): PointerSet | unde
   }
 }
 
-/** True if the set has the pointer, or that of an object or array around it. */
+/** True if the set has the pointer, or that of an enclosing object or array. */
 export const isAtOrBelow = (set: PointerSet, pointer: Pointer): boolean =>
   set.has(pointer) || (pointer !== '' && isAtOrBelow(set, pointer.slice(0, pointer.lastIndexOf('/'))))
 
 /** A server would refuse longer pointers. */
 export const MAX_POINTER_BYTES = 64 * 1_024
 
-/** The reason why a string is not a pointer to a field, if it is not. */
+/** Returns the reason why a string is not a pointer to a field, or undefined. */
 export const pointerFault = (pointer: string): string | undefined => {
   if (utf8Length(pointer) > MAX_POINTER_BYTES) return `a JSON pointer has at most ${MAX_POINTER_BYTES} bytes`
   if (!pointer.startsWith('/')) return 'a JSON pointer to a field starts with "/"'
@@ -75,19 +75,19 @@ export const pointerFault = (pointer: string): string | undefined => {
   return undefined
 }
 
-/** Valid keys, shared by all records, because sessions have the same fields. */
-const sound = new Map<string, string>()
-const MAX_SOUND = 4_096
-const MAX_SOUND_CHARS = 64
+/** Interns valid keys. Most sessions have the same fields, so records can share the strings. */
+const interned = new Map<string, string>()
+const MAX_INTERNED = 4_096
+const MAX_INTERNED_CHARS = 64
 
 /** Returns the shared string for a key from a disk or socket; undefined if {@link segmentFault} finds it invalid. */
 export const internSegment = (text: string): string | undefined => {
-  const known = sound.get(text)
+  const known = interned.get(text)
   if (known !== undefined) return known
   if (segmentFault(text) !== undefined) return undefined
-  if (text.length <= MAX_SOUND_CHARS) {
-    if (sound.size >= MAX_SOUND) sound.clear()
-    sound.set(text, text)
+  if (text.length <= MAX_INTERNED_CHARS) {
+    if (interned.size >= MAX_INTERNED) interned.clear()
+    interned.set(text, text)
   }
   return text
 }

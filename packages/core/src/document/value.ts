@@ -1,4 +1,7 @@
-/** The values that a session can hold, and their conversion to scalars. */
+/**
+ * The values that session data may contain. This file validates, compares and copies them, and converts them to and
+ * from the maps and scalars that a document stores.
+ */
 import { SojournError } from '../errors/errors.js'
 import { shownValue } from '../errors/wording.js'
 import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
@@ -12,13 +15,13 @@ export interface Data {
 }
 
 /**
- * The first byte of a bytes register. Automerge has no scalars for arrays and for objects that are one register, so
- * both are stored as tagged bytes, and plain bytes have a tag, too.
+ * The first byte of a bytes scalar is a tag. Automerge has no scalars for arrays and atomic objects, so both are stored
+ * as tagged JSON. Plain bytes therefore need a tag too.
  */
 const TAG_BYTES = 0
 const TAG_ARRAY = 1
 const TAG_OBJECT = 2
-/** Format 2: an array that has become a list, the mark of a list, and all data of a session as one object. */
+/** Tags of format 2: an array that has become a list, the tag of a list, and a whole session as one object. */
 const TAG_CONVERTED = 3
 export const TAG_LIST = 4
 export const TAG_WHOLE = 5
@@ -28,9 +31,9 @@ const hasTag =
   (value: unknown): value is Uint8Array =>
     value instanceof Uint8Array && value[0] === tag
 
-/** True for an array that is one register. */
+/** True for an array that is stored as one value. */
 export const isArrayScalar = hasTag(TAG_ARRAY)
-/** True for an object that is one register. */
+/** True for an object that is stored as one value. */
 export const isAtomicObject = hasTag(TAG_OBJECT)
 export const isConverted = hasTag(TAG_CONVERTED)
 export const isListTag = hasTag(TAG_LIST)
@@ -39,10 +42,10 @@ export const isWholeData = hasTag(TAG_WHOLE)
 /** True for the values that only format 2 has. */
 export const isStructural = (value: unknown): boolean => value instanceof Uint8Array && value[0]! >= TAG_CONVERTED
 
-/** The rest of an array that has become a list: the hash of its content. */
+/** The scalar that remains of an array once it has become a list: only the hash of its content. */
 export const convertedScalar = (hash: string): Scalar => utf8(String.fromCharCode(TAG_CONVERTED) + hash)
 export const listTag = (name: string): Scalar => utf8(String.fromCharCode(TAG_LIST) + name)
-/** @param object an object that is one register */
+/** Retags an atomic object as the whole data of a session. */
 export const wholeData = (object: Scalar): Scalar => (object as Uint8Array).with(0, TAG_WHOLE)
 
 const refuse = (path: Pointer, what: string): never => {
@@ -85,7 +88,7 @@ export interface ContentOptions {
   readonly maxKeyBytes?: number | undefined
   /** Default: no limit. */
   readonly allowance?: Allowance | undefined
-  /** Objects that are one register. */
+  /** Objects that are stored as one value. */
   readonly atomic?: PointerSet | undefined
   /** Returns true for a field to leave out, because it is written in another way. */
   readonly skips?: ((path: Pointer, value: unknown, maxDepth: number) => boolean) | undefined
@@ -111,7 +114,7 @@ export const contentOf = (value: unknown, path: Pointer, options: ContentOptions
   return content
 }
 
-/** True for values that are valid as they are. Checking them needs no pointer for errors. */
+/** True for valid primitives. They take a fast path that builds no pointer for an error message. */
 const isSimple = (value: unknown): value is string | number | boolean | null =>
   typeof value === 'string'
     ? value.isWellFormed()
@@ -125,7 +128,7 @@ export const contentToValue = (content: Content): Value =>
     ? Object.fromEntries([...content].map(([key, value]) => [key, contentToValue(value)]))
     : fromScalar(content)
 
-/** The keys of an object, after checking them. @throws INVALID_DATA */
+/** Validates and returns the keys of an object. @throws INVALID_DATA */
 export const dataKeys = (
   object: Record<string, unknown>,
   path: Pointer,
@@ -146,7 +149,7 @@ export const dataKeys = (
 /** A UTF-16 code unit takes at most three bytes of UTF-8. */
 const MAX_UNIT_BYTES = 3
 
-/** The fault of a key that is too long, because peers and the disk would refuse it. */
+/** Returns the reason if a key is too long. Such a key could not be decoded by peers or from disk. */
 export const lengthFault = (key: string, maxKeyBytes: number): string | undefined =>
   key.length * MAX_UNIT_BYTES > maxKeyBytes && utf8Length(key) > maxKeyBytes
     ? `a key of more than ${maxKeyBytes} bytes (limits.maxKeyBytes)`
@@ -169,11 +172,11 @@ export const toScalar = (value: unknown, path: Pointer, maxDepth: number, allowa
 /** Like {@link toScalar}, for a value that has been checked. */
 export const asScalar = (value: Value): Scalar => toScalar(value, '', Number.POSITIVE_INFINITY)
 
-/** The smallest encoded size: a UTF-16 code unit or an array item takes at least one byte. */
+/** A lower bound on the encoded size: a UTF-16 code unit or an array item takes at least one byte. */
 const lengthOf = (value: unknown): number =>
   typeof value === 'string' || Array.isArray(value) || isBytes(value) ? value.length : 0
 
-/** The tag is ASCII, so its encoding is a single byte. */
+/** Encodes tagged JSON. The tag is ASCII, so it takes a single byte. */
 const asText = (tag: number, json: unknown): Uint8Array => utf8(String.fromCharCode(tag) + JSON.stringify(json))
 
 const checkLeaf = (value: unknown, path: Pointer): null | boolean | string | number | Date => {
@@ -281,13 +284,13 @@ const malformed = (what: string): never => {
 }
 
 /**
- * Session data as JSON, with the same special objects as in stored arrays.
+ * Converts session data to JSON, with the same special objects as in stored arrays.
  * @throws INVALID_DATA
  */
 export const dataToJson = (data: object): object => fieldsToJson(checkTop(data), '', MAX_STORED_DEPTH)
 
 /**
- * The data that {@link dataToJson} wrote, frozen.
+ * The reverse of {@link dataToJson}. The result is frozen.
  * @throws INVALID_DATA
  */
 export const dataFromJson = (json: unknown): Data => {
@@ -301,7 +304,7 @@ export const dataFromJson = (json: unknown): Data => {
 
 const CONVERTED = /^[0-9a-f]{16}$/
 
-/** The reason why a scalar from a socket or disk is invalid, if it is. */
+/** Returns the reason why a scalar from a socket or disk is invalid, or undefined. */
 export const scalarFault = (scalar: Scalar): string | undefined => {
   if (!(scalar instanceof Uint8Array)) return undefined
   const [tag] = scalar
@@ -321,7 +324,7 @@ export const scalarFault = (scalar: Scalar): string | undefined => {
 export const fromScalar = (scalar: Scalar): Value => {
   if (scalar instanceof Date) return new Date(scalar)
   if (!(scalar instanceof Uint8Array)) return scalar
-  // Only a forged document shows these.
+  // These are visible only in a forged document.
   if (scalar[0] === TAG_CONVERTED || scalar[0] === TAG_LIST) return null
   return scalar[0] === TAG_BYTES ? scalar.slice(1) : storedText(scalar)
 }
@@ -333,7 +336,7 @@ export const isShareable = (value: Value): boolean => {
   return Object.values(value).every(isShareable)
 }
 
-/** Unlike `Object.hasOwn`, it costs nothing in a loop over the object's keys. */
+/** Unlike `Object.hasOwn`, V8 optimizes this away inside a for-in loop. */
 const { hasOwnProperty: hasKey } = Object.prototype
 
 /** Compares data by content; -0 and 0 differ. Values that are nested too deeply are never equal. */

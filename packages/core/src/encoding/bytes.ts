@@ -1,15 +1,15 @@
-/** Reads and writes byte strings. */
+/** `ByteWriter` and `ByteReader`, on which all of Sojourn's binary formats are built. */
 import type { ErrorCode } from '../errors/errors.js'
 import { SojournError } from '../errors/errors.js'
 import { nibble } from './hex.js'
 
 /**
- * The format has LEB128 integers (as in DWARF and WebAssembly), length-prefixed bytes, and UTF-8. The reader checks
- * each length against the rest of the input and the caller's limit before it copies anything, and accepts only the
+ * The encodings are LEB128 integers (as in DWARF and WebAssembly), length-prefixed bytes, and UTF-8. The reader checks
+ * each length against the remaining input and the caller's limit before it copies anything, and accepts only the
  * shortest encoding of an integer.
  */
 
-/** Up to this length, reading as ASCII is tried first, because it is faster than the UTF-8 decoder. */
+/** Up to this length, strings are first tried as ASCII, which is faster than the native UTF-8 codec. */
 const SHORT_TEXT = 48
 
 /** A growing buffer. It can be reused after {@link finish}, {@link toPooledBytes} or {@link take}. */
@@ -58,18 +58,21 @@ export class ByteWriter {
     return this
   }
 
-  /** Unsigned LEB128 of a non-negative safe integer. */
+  /** Writes a non-negative safe integer as unsigned LEB128. */
   uint(value: number): this {
-    return value < 0x80 ? this.u8(value) : this.#long(value, 0x80)
+    return value < 0x80 ? this.u8(value) : this.#leb128(value, 0x80)
   }
 
-  /** Signed LEB128 of a safe integer. */
+  /** Writes a safe integer as signed LEB128. */
   int(value: number): this {
-    return this.#long(value, 0x40)
+    return this.#leb128(value, 0x40)
   }
 
-  /** Writes seven bits at a time, until the rest is within `bound`. A mask is exact for all safe integers, and far faster than `%`. */
-  #long(value: number, bound: number): this {
+  /**
+   * Writes seven bits at a time until the rest is within `bound`. The mask is exact for all safe integers, and far
+   * faster than `%`.
+   */
+  #leb128(value: number, bound: number): this {
     let at = this.#reserve(MAX_INTEGER_BYTES)
     const memory = this.#memory
     let rest = value
@@ -79,14 +82,14 @@ export class ByteWriter {
     return this
   }
 
-  /** IEEE 754 double, little endian. */
+  /** Writes an IEEE 754 double, little endian. */
   f64(value: number): this {
     const at = this.#reserve(8)
     this.#bytes.writeDoubleLE(value, at)
     return this
   }
 
-  /** Bytes without a length. */
+  /** Writes bytes without a length. */
   raw(bytes: Uint8Array): this {
     const { length } = bytes
     if (length <= FEW_WHOLE_BYTES) return this.copy(bytes, 0, length)
@@ -95,7 +98,7 @@ export class ByteWriter {
     return this
   }
 
-  /** A part of a byte string. */
+  /** Writes a range of bytes. */
   copy(bytes: Uint8Array, from: number, until: number): this {
     let at = this.#reserve(until - from)
     const memory = this.#memory
@@ -104,7 +107,7 @@ export class ByteWriter {
     return this
   }
 
-  /** A part of another writer's content, which stays there. */
+  /** Copies a range of another writer's content. */
   part(inner: ByteWriter, from: number, until: number): this {
     if (until - from <= FEW_BYTES) return this.copy(inner.#memory, inner.#start + from, inner.#start + until)
     return this.raw(new Uint8Array(inner.#buffer, inner.#start + from, until - from))
@@ -122,7 +125,7 @@ export class ByteWriter {
     return this
   }
 
-  /** Length-prefixed bytes. */
+  /** Writes length-prefixed bytes. */
   bytes(bytes: Uint8Array): this {
     return this.uint(bytes.length).raw(bytes)
   }
@@ -132,7 +135,7 @@ export class ByteWriter {
     return this.uint(inner.length).append(inner)
   }
 
-  /** A string as length-prefixed UTF-8. */
+  /** Writes a string as length-prefixed UTF-8. */
   text(value: string): this {
     if (value.length <= SHORT_TEXT) {
       if (this.u8(value.length).#ascii(value)) return this
@@ -142,14 +145,14 @@ export class ByteWriter {
     return this.uint(size).#utf8(value, size)
   }
 
-  /** A string as UTF-8, without a length. */
+  /** Writes a string as UTF-8, without a length. */
   rawText(value: string): this {
     return value.length <= SHORT_TEXT && this.#ascii(value) ? this : this.#utf8(value, Buffer.byteLength(value))
   }
 
   #utf8(value: string, size: number): this {
     const at = this.#reserve(size)
-    // The bytes of ASCII need no encoder. A lone surrogate has three bytes, so it is never taken for ASCII.
+    // ASCII can skip the UTF-8 encoder. A lone surrogate takes three bytes, so it is never mistaken for ASCII.
     this.#bytes.write(value, at, size, size === value.length ? 'latin1' : 'utf8')
     return this
   }
@@ -169,7 +172,7 @@ export class ByteWriter {
     return true
   }
 
-  /** Lower-case hex digits as bytes, without a length. */
+  /** Writes lower-case hex digits as bytes, without a length. */
   hex(value: string): this {
     const { length } = value
     let at = this.#reserve(length >> 1)
@@ -179,7 +182,7 @@ export class ByteWriter {
     return this
   }
 
-  /** A copy in its own memory. Clears the writer. */
+  /** Returns a copy of the content in its own memory, and clears the writer. */
   finish(): Uint8Array {
     const out = this.#memory.slice(this.#start, this.#end)
     this.clear()
@@ -196,8 +199,8 @@ export class ByteWriter {
   }
 
   /**
-   * A copy in pooled memory, which is cheaper, for short use only: keeping it would keep the whole pool. Clears the
-   * writer.
+   * Returns a copy in Node.js's buffer pool, and clears the writer. This is cheaper than {@link finish}, but only for
+   * short-lived results, because keeping one keeps the whole pool alive.
    */
   toPooledBytes(): Uint8Array {
     const out = Buffer.allocUnsafe(this.length)
@@ -207,11 +210,11 @@ export class ByteWriter {
   }
 
   /**
-   * The content without a copy; the writer continues behind it. Consecutive results share blocks of the initial size, so
-   * they should be dropped in their order. Content that would waste much of a block gets its own memory.
+   * Returns the content without copying it; the writer continues after it. Consecutive results share blocks of the
+   * initial size, so they should be released in order. Content that would waste much of a block gets its own memory.
    */
   take(): Uint8Array {
-    if (this.length * MIN_TAKES_A_BLOCK > this.#initialBytes) return this.finish()
+    if (this.length * MIN_TAKES_PER_BLOCK > this.#initialBytes) return this.finish()
     const out = new Uint8Array(this.#buffer, this.#start, this.length)
     this.#start = this.#end
     return out
@@ -220,7 +223,7 @@ export class ByteWriter {
 
 /** The size of a block for {@link ByteWriter.take}. */
 export const BLOCK_BYTES = 32 * 1024
-const MIN_TAKES_A_BLOCK = 8
+const MIN_TAKES_PER_BLOCK = 8
 
 const MAX_INTEGER_BYTES = 10
 
@@ -230,7 +233,7 @@ const FEW_BYTES = 96
 /** The same for a whole byte string, which needs no view. */
 const FEW_WHOLE_BYTES = 16
 
-/** Reads an integer written by {@link ByteWriter.uint} from checked bytes. */
+/** Reads an integer that {@link ByteWriter.uint} wrote. The bytes must be trusted. */
 export const uintAt = (bytes: Uint8Array, at: number): number => {
   let value = 0
   for (let index = at, scale = 1; ; index++, scale *= 0x80) {
@@ -240,7 +243,7 @@ export const uintAt = (bytes: Uint8Array, at: number): number => {
   }
 }
 
-/** The end of such an integer. */
+/** Returns the offset after the integer that starts at `at`. */
 export const afterUint = (bytes: Uint8Array, at: number): number => {
   let end = at
   while (bytes[end++]! >= 0x80);
@@ -285,14 +288,14 @@ export class ByteReader {
     return this.#buffer[this.#at++]!
   }
 
-  /** A byte that must be 0 or 1. */
+  /** Reads a byte that must be 0 or 1. */
   flag(): boolean {
     const flag = this.u8()
     if (flag > 1) this.fail('a flag is neither 0 nor 1')
     return flag === 1
   }
 
-  /** Unsigned LEB128 up to `max`, in its shortest form. */
+  /** Reads an unsigned LEB128 of at most `max`, which must be in its shortest form. */
   uint(max = Number.MAX_SAFE_INTEGER): number {
     let value = 0
     let scale = 1
@@ -309,7 +312,7 @@ export class ByteReader {
     }
   }
 
-  /** Signed LEB128 of a safe integer, in its shortest form. */
+  /** Reads a signed LEB128, which must be a safe integer in its shortest form. */
   int(): number {
     let value = 0
     let scale = 1
@@ -340,7 +343,7 @@ export class ByteReader {
     return value
   }
 
-  /** `count` bytes as a view of the input. */
+  /** Reads `count` bytes as a view of the input. */
   raw(count: number): Uint8Array {
     const at = this.#at
     this.skip(count)
@@ -353,12 +356,12 @@ export class ByteReader {
     this.#at += count
   }
 
-  /** Length-prefixed bytes, at most `max`, as a view of the input. */
+  /** Reads at most `max` length-prefixed bytes as a view of the input. */
   bytes(max: number): Uint8Array {
     return this.raw(this.uint(max))
   }
 
-  /** Length-prefixed valid UTF-8 of at most `max` bytes. */
+  /** Reads length-prefixed, valid UTF-8 of at most `max` bytes. */
   text(max: number): string {
     const size = this.uint(max)
     if (size <= SHORT_TEXT && size <= this.left) {
@@ -373,7 +376,7 @@ export class ByteReader {
     }
   }
 
-  /** The next bytes as text, if they are ASCII. */
+  /** Reads the next bytes as a string if they are all ASCII. */
   #ascii(size: number): string | undefined {
     const end = this.#at + size
     for (let at = this.#at; at < end; at++) if (this.#buffer[at]! >= 0x80) return undefined
@@ -385,7 +388,7 @@ export class ByteReader {
     return text
   }
 
-  /** `count` bytes as lower-case hex. */
+  /** Reads `count` bytes as lower-case hex. */
   hex(count: number): string {
     const at = this.#at
     this.skip(count)

@@ -1,6 +1,6 @@
-/** Converts between lower-case hex digits and numbers. */
+/** Fast conversions between lower-case hex and bytes, for the keys, actors and hashes that every commit handles. */
 
-/** The value of a lower-case hex digit. It has no branch, which the digits of a hash would mispredict. */
+/** Returns the value of a lower-case hex digit. It avoids a branch, which the CPU would mispredict for hashes. */
 export const nibble = (code: number): number => (code & 0x0f) + 9 * (code >> 6)
 
 /** Hex digits of a 32-bit word. */
@@ -13,11 +13,11 @@ export const wordOf = (hex: string, at: number): number => {
   return word
 }
 
-/** The character codes of hex strings, by their number of bytes. */
+/** Reusable arrays for the character codes of hex strings, by their length in bytes. */
 const hexCodes: number[][] = []
 const HEX_DIGITS = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0))
 
-/** A few bytes as lower-case hex, without a `Buffer` around them. */
+/** Formats a few bytes as lower-case hex, without allocating a `Buffer`. */
 export const hexAt = (bytes: Uint8Array, at: number, count: number): string => {
   hexCodes[count] ??= Array.from({ length: 2 * count }, () => 0)
   const codes = hexCodes[count]

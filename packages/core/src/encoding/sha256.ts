@@ -1,4 +1,7 @@
-/** SHA-256 (FIPS 180-4) for runtimes whose only own one is asynchronous. */
+/**
+ * A synchronous SHA-256 (FIPS 180-4) for edge runtimes, whose Web Crypto API hashes only asynchronously. On Node.js,
+ * ports/platform.ts uses the native one.
+ */
 
 const BLOCK_BYTES = 64
 const LENGTH_BYTES = 8
@@ -13,10 +16,10 @@ const primes = (count: number): number[] => {
   return found
 }
 
-/** Computed when first used, because Node.js never needs them. */
+/** The round constants. They are computed on first use, because Node.js never needs them. */
 let constants: readonly number[] | undefined
 
-const turned = (word: number, bits: number): number => (word >>> bits) | (word << (32 - bits))
+const rotateRight = (word: number, bits: number): number => (word >>> bits) | (word << (32 - bits))
 
 /** @example sha256(new TextEncoder().encode('abc')) // 'ba7816bf…' */
 export const sha256 = (message: Uint8Array): string => {
@@ -32,16 +35,17 @@ export const sha256 = (message: Uint8Array): string => {
     for (let at = 0; at < 16; at++) words[at] = padded.getInt32(start + 4 * at)
     for (let at = 16; at < 64; at++) {
       const [near, far] = [words[at - 15]!, words[at - 2]!]
-      const first = turned(near, 7) ^ turned(near, 18) ^ (near >>> 3)
-      const second = turned(far, 17) ^ turned(far, 19) ^ (far >>> 10)
+      const first = rotateRight(near, 7) ^ rotateRight(near, 18) ^ (near >>> 3)
+      const second = rotateRight(far, 17) ^ rotateRight(far, 19) ^ (far >>> 10)
       words[at] = words[at - 16]! + first + words[at - 7]! + second
     }
     let [a, b, c, d, e, f, g, h] = state as [number, number, number, number, number, number, number, number]
     for (let at = 0; at < 64; at++) {
       const chosen = (e & f) ^ (~e & g)
-      const sum = h + (turned(e, 6) ^ turned(e, 11) ^ turned(e, 25)) + chosen + constants[at]! + words[at]!
+      const sum =
+        h + (rotateRight(e, 6) ^ rotateRight(e, 11) ^ rotateRight(e, 25)) + chosen + constants[at]! + words[at]!
       const majority = (a & b) ^ (a & c) ^ (b & c)
-      const next = sum + (turned(a, 2) ^ turned(a, 13) ^ turned(a, 22)) + majority
+      const next = sum + (rotateRight(a, 2) ^ rotateRight(a, 13) ^ rotateRight(a, 22)) + majority
       h = g
       g = f
       f = e

@@ -166,7 +166,7 @@ export const isSojournError = (error: unknown, code?: ErrorCode): error is Sojou
 export const messageOf = ({ code, message }: SojournError): string =>
   message.startsWith(`${code}: `) ? message.slice(code.length + 2) : message
 
-/** The same error for a write that may have been applied, or a part of which was. */
+/** Returns the same error with `mayHaveApplied` set, for a write that may have been applied in whole or in part. */
 export const asUncertain = (error: SojournError): SojournError =>
   error.mayHaveApplied
     ? error

@@ -1,15 +1,15 @@
-/** Formats callers' values and names for errors, and suggests corrections. */
+/** Formats values and names for error messages without revealing secrets, and suggests corrections for typos. */
 
 const MAX_SHOWN_CHARS = 200
 /** Shorter than any secret. Longer strings under an unknown name could be secrets, and are not shown. */
 const MAX_UNKNOWN_CHARS = 15
-/** A name may have one mistake per this many characters. In shorter names, only the case may differ. */
-const CHARS_PER_SLIP = 3
+/** A name may have one typo per this many characters. In shorter names, only the case may differ. */
+const CHARS_PER_TYPO = 3
 
-/** Quotes a name that somebody else chose, so that it cannot be read as part of the sentence. */
+/** Quotes a name from outside, so that it cannot be read as part of the sentence. */
 export const quoted = (name: string): string => JSON.stringify(name)
 
-/** `"eu", "us"` */
+/** Formats names as `"eu", "us"`. */
 export const quotedList = (names: readonly string[]): string => names.map(quoted).join(', ')
 
 /** Formats a value for an error: scalars with at most 200 characters, everything else by its type. */
@@ -23,7 +23,7 @@ export const shownValue = (value: unknown): string => {
 export const maskedValue = (value: unknown): string =>
   typeof value === 'string' ? `a string of ${value.length} characters` : kindOf(value)
 
-/** Formats a value with an unknown name. Long strings are hidden, because they could be secrets. */
+/** Formats the value of an unknown option. Long strings are masked, because they could be secrets. */
 export const strangeValue = (value: unknown): string =>
   typeof value === 'string' && value.length > MAX_UNKNOWN_CHARS ? maskedValue(value) : shownValue(value)
 
@@ -42,33 +42,31 @@ const kindOf = (value: unknown): string => {
 export const isThenable = (value: unknown): value is PromiseLike<unknown> =>
   typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
 
-/** Hides the login in an address, also in a mistyped one, and a parameter with a password. */
+/** Masks the credentials in a URL, even a mistyped one, and any `password=` parameter. */
 export const withoutPassword = (text: string): string => {
-  // Only up to the last `@`, because the search would otherwise begin again at each colon.
+  // Search only up to the last `@`. Otherwise the regular expression would backtrack from every colon.
   const end = text.lastIndexOf('@') + 1
   const hidden = text.slice(0, end).replace(/(:\/\/?|\/\/|:(?![\\/])).*@/s, '$1…@') + text.slice(end)
   return hidden.replace(/(password\s*=\s*).*/is, '$1…')
 }
 
-/**
- * Finds the name that was probably meant, allowing another case and one or two mistakes; undefined if none is similar.
- */
+/** Returns the name that was probably meant, allowing for a different case and a few typos, or undefined. */
 export const nearestName = (name: string, names: Iterable<string>): string | undefined => {
   const wanted = name.toLowerCase()
   let nearest: string | undefined
-  let fewest = Math.floor(wanted.length / CHARS_PER_SLIP) + 1
+  let fewest = Math.floor(wanted.length / CHARS_PER_TYPO) + 1
   for (const each of names) {
     if (Math.abs(each.length - wanted.length) >= fewest) continue
-    const slips = slipsBetween(wanted, each.toLowerCase())
-    if (slips >= fewest) continue
-    fewest = slips
+    const distance = editDistance(wanted, each.toLowerCase())
+    if (distance >= fewest) continue
+    fewest = distance
     nearest = each
   }
   return nearest
 }
 
 /** The number of letters to add, remove, change or swap (optimal string alignment distance). */
-const slipsBetween = (a: string, b: string): number => {
+const editDistance = (a: string, b: string): number => {
   let beforeLast: number[] = []
   let last = Array.from({ length: b.length + 1 }, (_, index) => index)
   for (let i = 1; i <= a.length; i++) {

@@ -1,13 +1,17 @@
-/** The hashed secrets that open a session. Each is valid until it is superseded, and for a grace after that. */
+/**
+ * A session's credentials are the hashes of the secrets that open it. A rotation adds a new secret and supersedes the
+ * presented one, which stays valid for a grace period. Superseded secrets are remembered, so that the reuse of a stolen
+ * id can be detected. Regions can rotate concurrently, and merge the results.
+ */
 
 import { KEY_BYTES, type SecretHash } from '../api/session-id.js'
 import { ByteWriter } from '../encoding/bytes.js'
 import { nibble } from '../encoding/hex.js'
 
 /**
- * For each secret: 16 bytes of hash, the time when it was added, and the time until which it is valid (0: not
- * superseded), as doubles, little endian. Sorted by time, then by hash. Kept as bytes, because most sessions have one
- * secret, which is read far more often than changed.
+ * Each entry has a 16-byte hash, the time when it was added, and the time until which it is valid (0: not superseded).
+ * Times are little-endian doubles. Entries are sorted by the time added, then by hash. They stay encoded, because most
+ * sessions have one secret, which is read far more often than it changes.
  */
 export type Credentials = Uint8Array
 
@@ -17,20 +21,20 @@ const UNTIL_BYTES = 8
 const ENTRY_BYTES = UNTIL + UNTIL_BYTES
 
 /**
- * The number of secrets, including the floor, that a rotation usually keeps. Superseded ones are dropped first, the oldest
- * before the others. A dropped secret is refused like an unknown one, and not reported as reused.
+ * The number of entries, including the floor, that a rotation usually keeps. Superseded secrets are dropped first,
+ * oldest first. A dropped secret is refused like an unknown one, and is not reported as reused.
  */
 const MAX_CREDENTIALS = 32
-/** Tabs that rotate at the same time get a secret each. Up to this number, none is dropped before its caller could use it. */
+/** Tabs that rotate concurrently each get a secret. Up to this many, none is dropped before its tab can use it. */
 export const MAX_FRESH_SECRETS = 128
 const FRESH_MS = 60_000
-/** The limit for secrets merged from separated regions, until the next rotation. */
+/** The maximum number of secrets after a merge of partitioned regions. The next rotation prunes them. */
 const MAX_JOINED = 1_024
 
 /**
- * The floor states that no secrets added before its time are valid, except the listed ones. So a dropped secret cannot
- * return from a region that has not heard of it. It is stored as an entry with a zero hash. Its end decreases as the
- * floor rises, because earlier versions, which do not know floors, keep the entry that ends first.
+ * The floor is a time before which only the listed secrets are valid. It keeps a dropped secret from coming back from a
+ * region that still has it. It is stored as an entry with a zero hash, whose `until` decreases as the floor rises,
+ * because earlier versions, which have no floors, keep the lower `until` in a merge.
  */
 const FLOOR = '0'.repeat(2 * KEY_BYTES)
 const floorEntry = (floor: number): Credential => ({ secret: FLOOR, added: 0, until: Number.MAX_SAFE_INTEGER - floor })
@@ -62,7 +66,7 @@ const decode = (credentials: Credentials): Credential[] => {
   return out
 }
 
-/** Copied into their own memory. */
+/** Sorts and encodes credentials into a new buffer. */
 const encode = (all: readonly Credential[]): Credentials => {
   const kept = [...all].sort(compareCredentials).slice(-MAX_JOINED)
   for (const { secret, added, until } of kept) writer.hex(secret).f64(added).f64(until)
@@ -72,8 +76,8 @@ const encode = (all: readonly Credential[]): Credentials => {
 const writer = new ByteWriter(ENTRY_BYTES)
 
 /**
- * Returns the fault in untrusted credentials. It works on the bytes, because every record from a peer or disk is
- * checked.
+ * Returns the reason why untrusted credentials are invalid, or undefined. It does not decode them, because it runs for
+ * every record from a peer or from disk.
  */
 export const credentialsFault = (bytes: Uint8Array): string | undefined => {
   const count = bytes.length / ENTRY_BYTES
@@ -93,16 +97,13 @@ export const credentialsFault = (bytes: Uint8Array): string | undefined => {
   return undefined
 }
 
-/** -0 compares equal to 0, but has other bytes. */
+/** Rejects -0, which compares equal to 0 but has different bytes. */
 const isTime = (time: number): boolean => Number.isSafeInteger(time) && time >= 0 && !Object.is(time, -0)
 
 const compareHashes = (bytes: Buffer, a: number, b: number): number =>
   bytes.compare(bytes, b, b + KEY_BYTES, a, a + KEY_BYTES)
 
-/**
- * Splits credentials into two parts of a record: the latest, as many as earlier versions accept, and the rest, which
- * only exist after a merge of separated regions.
- */
+/** Splits credentials into two record parts: the latest, as many as earlier versions accept, and the rest, if any. */
 export const partsOfCredentials = (
   credentials: Credentials,
 ): { readonly latest: Credentials; readonly earlier: Credentials | undefined } => {
@@ -153,23 +154,23 @@ export const opening = (
 ): SecretMatch => {
   if (credentials === undefined || secret === undefined) return credentials === secret ? 'open' : 'unknown'
   for (let byte = 0; byte < KEY_BYTES; byte++)
-    SHOWN[byte] = (nibble(secret.charCodeAt(2 * byte)) << 4) | nibble(secret.charCodeAt(2 * byte + 1))
+    PRESENTED[byte] = (nibble(secret.charCodeAt(2 * byte)) << 4) | nibble(secret.charCodeAt(2 * byte + 1))
   let found = -1
   for (let at = 0; at < credentials.length; at += ENTRY_BYTES) if (differenceAt(credentials, at) === 0) found = at
   if (found < 0) return 'unknown'
-  for (let byte = 0; byte < UNTIL_BYTES; byte++) SHOWN[byte] = credentials[found + UNTIL + byte]!
-  const until = SHOWN_UNTIL.getFloat64(0, true)
+  for (let byte = 0; byte < UNTIL_BYTES; byte++) PRESENTED[byte] = credentials[found + UNTIL + byte]!
+  const until = PRESENTED_UNTIL.getFloat64(0, true)
   return until === 0 || now < until ? 'open' : 'reused'
 }
 
 /** Shared, so that reading a session allocates nothing. */
-const SHOWN = new Uint8Array(KEY_BYTES)
-const SHOWN_UNTIL = new DataView(SHOWN.buffer)
+const PRESENTED = new Uint8Array(KEY_BYTES)
+const PRESENTED_UNTIL = new DataView(PRESENTED.buffer)
 
 /** Returns 0 if the hash at this position equals the presented one. Takes constant time. */
 const differenceAt = (credentials: Credentials, at: number): number => {
   let difference = 0
-  for (let byte = 0; byte < KEY_BYTES; byte++) difference |= credentials[at + byte]! ^ SHOWN[byte]!
+  for (let byte = 0; byte < KEY_BYTES; byte++) difference |= credentials[at + byte]! ^ PRESENTED[byte]!
   return difference
 }
 
@@ -196,7 +197,7 @@ const someSuperseded = (credentials: Credentials): boolean => {
 
 const isJustIssued = ({ added, until }: Credential, now: number): boolean => until === 0 && added > now - FRESH_MS
 
-/** True if the session has as many fresh secrets as it may have, so that another rotation must wait. */
+/** True if the session has the maximum number of fresh secrets, so that another rotation must wait. */
 export const isCrowded = (credentials: Credentials, now: number): boolean =>
   credentials.length >= MAX_FRESH_SECRETS * ENTRY_BYTES &&
   decode(credentials).filter((each) => isJustIssued(each, now)).length >= MAX_FRESH_SECRETS
@@ -205,8 +206,9 @@ export const isCrowded = (credentials: Credentials, now: number): boolean =>
 const PARALLEL_MS = 1_000
 
 /**
- * True if the session has two holders, because another secret was issued more than a grace after `shown`. A single
- * client goes on with one of the latest secrets, even after parallel requests and lost answers.
+ * True if two parties hold the session, because another secret was issued more than a grace period after `shown`, the
+ * presented one. A single client continues with one of the latest secrets, even after parallel requests and lost
+ * responses.
  */
 export const isForked = (credentials: Credentials, shown: SecretHash, graceMs: number): boolean => {
   const all = decode(credentials)
@@ -215,7 +217,10 @@ export const isForked = (credentials: Credentials, shown: SecretHash, graceMs: n
   return own?.until === 0 && all.some(({ added }) => added > own.added + Math.max(graceMs, PARALLEL_MS))
 }
 
-/** Supersedes the secret `shown` by `next`. The old one stays valid for `graceMs`, but not longer than before. */
+/**
+ * Supersedes the presented secret `shown` with `next`. The old one stays valid for `graceMs`, but never longer than it
+ * already was.
+ */
 export const supersede = (
   credentials: Credentials,
   shown: SecretHash,
@@ -223,13 +228,13 @@ export const supersede = (
   now: number,
   graceMs: number,
 ): Credentials => {
-  // Without a grace, it is over by every clock, also one that is behind. 0 would mean that it is not superseded.
+  // Without a grace period, use 1, which is in the past even for a slow clock. 0 would mean "not superseded".
   const until = graceMs === 0 ? 1 : now + graceMs
   const before = decode(credentials)
   const latest = before.reduce((time, { added }) => Math.max(time, added), 0)
   const all = [
     ...before.map((each) => (each.secret === shown ? { ...each, until: sooner(each.until, until) } : each)),
-    // Later than the secrets before it, even if the clock is behind, so that older ones are dropped first.
+    // Later than all earlier secrets even if the clock is behind, so that the older ones are dropped first.
     { secret: next, added: Math.max(now, latest + 1), until: 0 },
   ]
   if (all.length <= MAX_CREDENTIALS) return encode(all)
@@ -237,21 +242,21 @@ export const supersede = (
   return encode(pruned(all, now, isFresh))
 }
 
-/** Drops expired secrets first, then those in their grace, then the others, each in order of age. Keeps fresh ones. */
+/** Drops expired secrets first, then those in their grace period, then the rest, oldest first. Fresh ones are kept. */
 const pruned = (
   all: readonly Credential[],
   now: number,
   isFresh: (credential: Credential) => boolean,
 ): Credential[] => {
-  const worth = (each: Credential) => (isFresh(each) ? 3 : each.until === 0 ? 2 : now < each.until ? 1 : 0)
+  const keepPriority = (each: Credential) => (isFresh(each) ? 3 : each.until === 0 ? 2 : now < each.until ? 1 : 0)
   const secrets = all
     .filter(({ secret }) => secret !== FLOOR)
-    .sort((a, b) => worth(b) - worth(a) || compareCredentials(b, a))
+    .sort((a, b) => keepPriority(b) - keepPriority(a) || compareCredentials(b, a))
   const dropped = secrets.splice(Math.max(MAX_CREDENTIALS - 1, secrets.filter(isFresh).length))
   return [...secrets, floorEntry(dropped.reduce((floor, { added }) => Math.max(floor, added), floorOf(all)))]
 }
 
-/** The earlier of two ends; 0 means none. */
+/** The earlier of two expiry times, where 0 means never. */
 const sooner = (a: number, b: number): number => (a === 0 ? b : b === 0 ? a : Math.min(a, b))
 
 /**

@@ -1,4 +1,8 @@
-/** Cutoffs end all sessions of a subject that were authenticated up to a stamp, with exceptions. */
+/**
+ * A cutoff ends all sessions of a subject (a user) that logged in up to a given stamp, apart from listed exceptions.
+ * `endSubject` and `endOthers` write one, so that they also end sessions that this region has not received yet. This
+ * file merges, applies and encodes cutoffs.
+ */
 import { hash } from 'node:crypto'
 import { KEY_BYTES, type SessionKey } from '../api/session-id.js'
 import type { ByteReader, ByteWriter } from '../encoding/bytes.js'
@@ -10,8 +14,8 @@ import type { Identity, SubjectHash } from './identity.js'
 export interface Exception {
   readonly key: SessionKey
   /**
-   * The last authentication that the creator of the cutoff knew. Earlier cutoffs do not apply to it. Undefined if the
-   * session was unknown there.
+   * The session's last login as known to the region that wrote the cutoff, so earlier cutoffs do not apply to it.
+   * Undefined if that region did not have the session.
    */
   readonly since: Stamp | undefined
 }
@@ -21,13 +25,13 @@ export interface CutoffEntry {
   readonly reason: EndReason
   /** Ordered by key. */
   readonly except: readonly Exception[]
-  /** All sessions that it can end have expired by then, milliseconds since the epoch. */
+  /** The time by which all sessions that it can end have expired, in milliseconds since the epoch. */
   readonly horizon: number
 }
 
 /**
- * The cutoffs of a subject, stored in a tombstone with its own key, so that they are replicated, compared and purged
- * like other ends. No entry covers another. Ordered by stamp.
+ * The cutoffs of a subject. They are stored in a tombstone under their own key, so that they are replicated, compared
+ * and purged like other ends. The entries are ordered by stamp, and none covers another.
  */
 export interface Cutoff {
   readonly subject: SubjectHash
@@ -35,11 +39,11 @@ export interface Cutoff {
 }
 
 /**
- * The limit for entries of all regions. There are more than a few only if each has exceptions that the others did not
- * know.
+ * The maximum number of entries from all regions together. More than a few occur only if each has exceptions that the
+ * others did not know about.
  */
 const MAX_CUTOFF_ENTRIES = 1_024
-/** The limit for entries that a region adds. */
+/** The maximum number of entries up to which a region adds its own. */
 export const MAX_OWN_ENTRIES = 64
 /** The limit of exceptions in one cutoff. */
 export const MAX_EXCEPT = 256
@@ -63,7 +67,7 @@ const isSparedBy = ({ stamp, except }: CutoffEntry, { key, since }: Exception): 
   return own !== undefined && (own.since === undefined || (since !== undefined && compareStamps(since, own.since) >= 0))
 }
 
-/** Removes entries that another one covers, and those whose sessions had expired when the latest one was made. */
+/** Removes entries that another one covers, and those whose sessions had expired when the latest one was written. */
 const reduced = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
   const distinct = new Map(entries.map((entry) => [textOf(entry), entry]))
   const all = [...distinct.values()].sort((a, b) => compareStamps(a.stamp, b.stamp) || compareText(a, b))
@@ -71,7 +75,7 @@ const reduced = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
   return all.filter(
     (entry, index) =>
       entry.horizon >= latest &&
-      !all.some((by, place) => by !== entry && isCovered(entry, by) && (!isCovered(by, entry) || place > index)),
+      !all.some((by, byIndex) => by !== entry && isCovered(entry, by) && (!isCovered(by, entry) || byIndex > index)),
   )
 }
 
@@ -94,11 +98,11 @@ export const joinCutoffs = (a: Cutoff | undefined, b: Cutoff | undefined): Cutof
 
 export const sameCutoff = (a: Cutoff | undefined, b: Cutoff | undefined): boolean => cutoffText(a) === cutoffText(b)
 
-/** A part of the name of a state; empty without a cutoff. */
+/** Serializes a cutoff for the record's version hash. Empty if there is none. */
 export const cutoffText = (cutoff: Cutoff | undefined): string =>
   cutoff === undefined ? '' : ` cutoff ${cutoff.subject} ${cutoff.entries.map(textOf).join(' ')}`
 
-/** The first entry that ends a session, if there is one. */
+/** Returns the first entry that ends the session, if any. */
 export const cutBy = (
   cutoff: Cutoff | undefined,
   key: SessionKey,
@@ -110,7 +114,7 @@ export const cutBy = (
     : cutByEntry(cutoff.entries, key, authentication)
 }
 
-/** The same for a login whose subject is known to match. */
+/** Like {@link cutBy}, for a login whose subject is known to match. */
 export const cutByEntry = (
   entries: readonly CutoffEntry[],
   key: SessionKey,
@@ -149,7 +153,7 @@ export const readCutoff = (from: ByteReader, readStamp: (from: ByteReader) => St
       from.fail('exceptions are not in order')
     entries.push({ stamp, reason, except, horizon })
   }
-  // Entries that change when merged with themselves would never be equal between regions.
+  // Refuse entries that are not reduced: they would change when merged with themselves, and never converge.
   if (entries.length === 0 || cutoffText({ subject, entries }) !== cutoffText({ subject, entries: reduced(entries) }))
     from.fail('cutoffs cover each other, or are not in order')
   return { subject, entries }

@@ -1,4 +1,7 @@
-/** Decisions about logins, rotations and cutoffs, as pure functions like those in `decide.ts`. */
+/**
+ * Decides how a login, a rotation or a cutoff changes a record. Like those in record/decide.ts, the functions are pure:
+ * the store commits their result.
+ */
 
 import type { SecretHash, SessionKey } from '../api/session-id.js'
 import type { ActorId } from '../document/automerge/op.js'
@@ -37,7 +40,7 @@ export const elevateSession = (
   return { next, item: undefined, event: { name: 'elevated' } }
 }
 
-/** Gives a session a new secret and renews it. The presented one stays valid for a grace. */
+/** Gives a session a new secret and renews it. The presented secret stays valid for a grace period. */
 export const rotateSecret = (
   current: SessionRecord | undefined,
   now: number,
@@ -83,7 +86,7 @@ export const cutSession = (key: SessionKey, record: LiveRecord, entry: CutoffEnt
 export const cutOff = (current: SessionRecord | undefined, subject: SubjectHash, entry: CutoffEntry): Decided => {
   const before = current?.kind === 'ended' ? current : undefined
   const cutoff = withCutoff(before?.cutoff, subject, entry)
-  // Entries of other regions must be accepted, and so must an entry that replaces others.
+  // The limit blocks only growth: other regions' entries may already exceed it, and a new entry may replace some.
   if (cutoff.entries.length > Math.max(MAX_OWN_ENTRIES, before?.cutoff?.entries.length ?? 0)) {
     const why = `${MAX_OWN_ENTRIES} cutoffs of this subject have exceptions that were not known. End the subject without exceptions`
     return { refusal: new SojournError('OVERLOADED', why, { limit: MAX_OWN_ENTRIES }) }
@@ -95,7 +98,7 @@ export const cutOff = (current: SessionRecord | undefined, subject: SubjectHash,
 
 const endOf = ({ reason, stamp, horizon }: CutoffEntry): End => ({ reason, stamp, horizon })
 
-/** Creates the session that continues another one under a new id. The old one must be ended with it. */
+/** Creates the session that succeeds another one under a new id. The caller must also end the old one. */
 export const succeedSession = (
   current: SessionRecord | undefined,
   now: number,
@@ -105,7 +108,7 @@ export const succeedSession = (
     readonly stamps: ActorId
     /** The secret of the new id. */
     readonly secret: SecretHash
-    /** Set for a login; otherwise the existing one is kept. */
+    /** Set for a login. Otherwise, the existing login is kept. */
     readonly login?: {
       readonly identity: NewIdentity
       readonly lifetimeMs: number

@@ -1,6 +1,6 @@
-/** Names a browser and its system by the User-Agent, as people know them. */
+/** Turns a User-Agent header into a name such as "Firefox on Linux", for lists of a user's devices. */
 
-/** The first that fits counts: most browsers also call themselves Chrome or Safari. */
+/** The first match wins, because most browsers also claim to be Chrome or Safari. */
 const BROWSERS: readonly (readonly [RegExp, string])[] = [
   [/\bEdgA?\/|\bEdgiOS\//, 'Edge'],
   [/\bOPR\/|\bOPT\//, 'Opera'],
@@ -20,14 +20,14 @@ const SYSTEMS: readonly (readonly [RegExp, string])[] = [
   [/\bLinux\b/, 'Linux'],
 ]
 
-const named = (text: string, names: typeof BROWSERS): string | undefined =>
+const firstMatch = (text: string, names: typeof BROWSERS): string | undefined =>
   names.find(([pattern]) => pattern.test(text))?.[1]
 
 /**
- * Returns the label itself if it is no User-Agent of a known browser.
+ * Returns the browser and system, or the label itself if it is not the User-Agent of a known browser.
  * @example deviceName('Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0') // 'Firefox on Linux'
  */
 export const deviceName = (label: string): string => {
-  const [browser, system] = [named(label, BROWSERS), named(label, SYSTEMS)]
+  const [browser, system] = [firstMatch(label, BROWSERS), firstMatch(label, SYSTEMS)]
   return browser && system && label.startsWith('Mozilla/') ? `${browser} on ${system}` : label
 }

@@ -1,4 +1,7 @@
-/** The login and the credentials of a session, as parts of its record. */
+/**
+ * The identity part of a record: who logged in (the authentication), and which secrets open the session (the
+ * credentials). This file encodes, compares and merges it. The subject is stored only hashed and encrypted.
+ */
 
 import { KEY_BYTES, type SecretHash } from '../api/session-id.js'
 import type { ActorId } from '../document/automerge/op.js'
@@ -12,12 +15,12 @@ import { MAX_ACR_BYTES, MAX_AMR, MAX_AMR_BYTES, MAX_DEVICE_BYTES } from './login
 /** The first 16 bytes of an HMAC of the subject under a key of the cluster, as 32 hex digits. */
 export type SubjectHash = string
 
-/** The user, time and method of a login. The later stamp wins as a whole, with its absolute limit and credentials. */
+/** The user, time and method of a login. In a merge, the later login wins whole, with its limit and credentials. */
 export interface Authentication {
   readonly stamp: Stamp
   /** Undefined if nobody logged in, and only the device was named. */
   readonly subject: SubjectHash | undefined
-  /** The encoded {@link Details}, because few callers need them. */
+  /** The {@link Details}, kept encoded because few callers need them. */
   readonly details: Uint8Array
 }
 
@@ -45,7 +48,7 @@ const MAX_SEALED_BYTES = 1_024
 const MAX_REGION_BYTES = 256
 const MAX_DETAILS_BYTES = 4_096
 
-/** Cuts a descriptive text, such as a User-Agent, to whole characters within the limit. Undefined if it is empty. */
+/** Truncates a label, such as a User-Agent, to whole characters within the limit. Returns undefined if it is empty. */
 const labelOf = (text: string | null | undefined, maxBytes: number): string | undefined => {
   // A UTF-16 code unit takes at least one byte, so no more than this can fit.
   const bytes = Buffer.from(text?.slice(0, maxBytes).toWellFormed() ?? '')
@@ -65,7 +68,7 @@ interface KeptLabels {
   readonly auth?: { readonly acr?: string | undefined } | undefined
 }
 
-/** A login with its labels cut to their limits. */
+/** Returns a login with its labels truncated to their limits. */
 export const withLabels = <L extends LoginLabels>(login: L): L & KeptLabels => {
   const { device, auth } = login
   if (device === undefined && auth === undefined) return login as L & KeptLabels
@@ -113,13 +116,13 @@ export const decodeDetails = (bytes: Uint8Array): Details => {
   }
 }
 
-/** The encrypted subject in checked details, without decoding the rest. */
+/** Extracts the encrypted subject from validated details, without decoding the rest. */
 export const encryptedSubjectIn = (details: Uint8Array): Uint8Array => {
   const start = afterUint(details, 0)
   return details.subarray(start, start + uintAt(details, 0))
 }
 
-/** The stamp precedes it, written by the record's codec. */
+/** Writes a login without its stamp, which the record's codec writes first. */
 export const writeAuthentication = (out: ByteWriter, { subject, details }: Authentication): ByteWriter => {
   out.u8(subject === undefined ? 0 : 1)
   if (subject !== undefined) out.hex(subject)
@@ -144,8 +147,8 @@ export const compareAuthentications = (a: Authentication | undefined, b: Authent
 const compareText = (a = '', b = ''): number => (a < b ? -1 : a > b ? 1 : 0)
 
 /**
- * Takes the later login with its credentials, or merges the credentials of the same login. So a secret from before a
- * login never opens the session after it, whatever region created it.
+ * Takes the later login with its credentials, or merges the credentials of the same login. A secret from before a login
+ * therefore never opens the session afterwards, whichever region created it.
  */
 export const joinIdentities = (a: Identity | undefined, b: Identity | undefined): Identity | undefined => {
   if (a === b) return a
@@ -164,7 +167,7 @@ export const sameIdentity = (a: Identity | undefined, b: Identity | undefined): 
 
 const hex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? NOTHING).toString('hex')
 
-/** A part of the name of a state; empty without an identity. */
+/** Serializes an identity for the record's version hash. Empty if there is none. */
 export const identityText = (identity: Identity | undefined): string => {
   if (identity === undefined) return ''
   const { authentication, credentials } = identity
@@ -184,8 +187,9 @@ export interface NewIdentity {
 }
 
 /**
- * @param before the stamp of the last login, to which the next one must be later, even if the last one arrived
- * meanwhile. A stamp from a wrong clock does not count, because no other region accepts it
+ * Builds the identity of a new session or login.
+ * @param before the stamp of the last login. The new one must be later, even if that login arrived in the meantime. A
+ * stamp from a wrong clock is ignored, because no other region accepts it
  */
 export const newIdentity = (
   { secret, authentication }: NewIdentity,

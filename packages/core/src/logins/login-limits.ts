@@ -1,4 +1,4 @@
-/** The limits of what a login says of the user. */
+/** The size limits for the details of a login, which option rules, records and the client protocol share. */
 
 /** The limits of stored texts, in bytes of UTF-8. */
 export const MAX_DEVICE_BYTES = 256
@@ -9,5 +9,5 @@ export const MAX_AMR_BYTES = 64
 export const MAX_SID_CHARS = 512
 export const MAX_SUBJECT_CHARS = 256
 
-/** Begins the subject of a reused Redis or Memcached key (ADR 33). It names no user, so it needs no `subjectKey`. */
+/** The prefix of the subject of a reused Redis or Memcached key (ADR 33). It is no user, so needs no `subjectKey`. */
 export const KEY_SUBJECT = '\0key:'

@@ -1,6 +1,7 @@
 /**
- * Stores the identity provider's session (`sid`) of a login, which back-channel logouts name. Earlier versions keep
- * these parts of a record without knowing them, and take the larger bytes in a merge.
+ * Supports OpenID Connect back-channel logouts, which name the identity provider's session (`sid`). A session's record
+ * stores the `sid` of its login, and a tombstone maps each `sid` to its subject. Earlier versions keep both record
+ * parts without understanding them, and take the larger bytes in a merge.
  */
 
 import { KEY_BYTES } from '../api/session-id.js'
@@ -10,8 +11,8 @@ import type { Stamp } from '../record/stamp.js'
 import type { Identity, SubjectHash } from './identity.js'
 
 /**
- * An option of `endSubject` with `sid`, between the processes of a region. If no session of the provider's session is
- * known, the call fails with SESSION_NOT_FOUND instead of ending all sessions of the subject.
+ * An option of `endSubject` with `sid`, used between the processes of a region. If no session has this `sid`, the call
+ * fails with SESSION_NOT_FOUND instead of ending all sessions of the subject.
  */
 export const IF_KNOWN: unique symbol = Symbol('sojourn.if-known')
 
@@ -20,12 +21,9 @@ export const isIfKnown = (options: object): boolean => (options as { readonly [I
 /** The `sid` of a provider, hashed like a subject, but under its own key. */
 export type ProviderSession = SubjectHash
 
-/** The part of a session: the stamp of the login, which decides merges, followed by the provider's session. */
+/** The tag of the part in a session's record: the login's stamp, which decides merges, and then the hashed `sid`. */
 const LOGIN = 8
-/**
- * The part of a provider session's tombstone: the subject to which it belongs. The index finds the sessions of the
- * subject.
- */
+/** The tag of the part in a `sid`'s tombstone: the subject, by which the index finds the sessions. */
 const HOLDER = 9
 
 const COUNT_AT = 8
@@ -57,7 +55,7 @@ export const fromProvider = (record: LiveRecord, session: ProviderSession | unde
   })
 }
 
-/** The provider's session of the last login. */
+/** Returns the provider's session of the last login, ignoring a part that an earlier login left. */
 export const providerSessionOf = ({
   identity,
   others,

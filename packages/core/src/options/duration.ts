@@ -1,4 +1,6 @@
-/** Parses durations. */
+/**
+ * Parses durations such as `'30m'` for options, and warns about numbers that were probably not meant as milliseconds.
+ */
 import { SojournError } from '../errors/errors.js'
 import { warnOnce } from '../errors/warning.js'
 import { shownValue } from '../errors/wording.js'
@@ -29,7 +31,7 @@ export type Duration = number | `${number}${Unit}` | `${number} ${Unit}`
 /** The longest accepted duration: 100 years. */
 const MAX_MS = 100 * 365 * DAY
 
-/** Completes a sentence that begins with "give". */
+/** The allowed values, as error messages put them after "give". */
 export const DURATION_ALLOWED =
   "milliseconds (1 or more) or a number with a unit, such as '90s', '30m', '1.5h', '7 days'"
 
@@ -51,14 +53,14 @@ const msOf = (text: string): number | undefined => {
   return end === trimmed.length ? ms : undefined
 }
 
-/** The duration in whole milliseconds, at least 1; undefined if it is invalid. */
+/** Returns the duration in whole milliseconds, at least 1, or undefined if it is invalid. */
 export const durationMs = (value: unknown): number | undefined => {
   const ms = typeof value === 'string' ? msOf(value) : value
   return typeof ms === 'number' && ms >= 1 && ms <= MAX_MS ? Math.round(ms) : undefined
 }
 
 /**
- * The duration in whole milliseconds, at least 1.
+ * Returns the duration in whole milliseconds, at least 1.
  * @param option the option's path, for the error
  * @throws INVALID_OPTION
  */
@@ -81,7 +83,7 @@ interface Timeouts {
   readonly maxLifetime?: unknown
 }
 
-/** Warns of a timeout of a few milliseconds, which would log everybody out at once, without an error. */
+/** Returns a warning for a timeout of a few milliseconds, which would silently log everybody out. */
 export const shortTimeout = ({ idleTimeout, maxLifetime }: Timeouts): string | undefined => {
   if (isShort(idleTimeout)) return shortText('idleTimeout', idleTimeout)
   return isShort(maxLifetime) ? shortText('maxLifetime', maxLifetime) : undefined
@@ -92,7 +94,7 @@ interface Periods {
   readonly erasureInterval?: unknown
 }
 
-/** Like {@link shortTimeout}, for the options of a region that would drop events or rewrite files all the time. */
+/** Like {@link shortTimeout}, for options that would make a region constantly drop events or rewrite files. */
 export const shortPeriod = ({ events, erasureInterval }: Periods): string | undefined => {
   const { retainFor, takeoverAfter } = Object(events)
   const periods = { erasureInterval, 'events.retainFor': retainFor, 'events.takeoverAfter': takeoverAfter }

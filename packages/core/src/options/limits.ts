@@ -1,4 +1,4 @@
-/** The limits of a replica, with their defaults. */
+/** Declares the `limits` option: the bound and default of every queue, buffer and cache of a replica. */
 import { MAX_MAP_DEPTH } from '../document/fold.js'
 import { defaultsOf, limit, shared } from './option-table.js'
 import type { Limits } from './options.generated.js'
@@ -62,7 +62,7 @@ const FRAME_OVERHEAD = 1_024
 /** The smallest frame in which regions can compare all their records. */
 const MIN_FRAME_BYTES = 32 * KB
 
-/** A region must be able to store its sessions, and the others must be able to receive them. */
+/** Checks that the limits fit together: merged sessions must fit into a record, and a record into a frame. */
 export const limitsFault = ({
   maxSessionBytes,
   maxRecordBytes,

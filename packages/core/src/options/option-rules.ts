@@ -1,4 +1,7 @@
-/** The rules for kinds of options: the check, the conversion, and the allowed values for errors. */
+/**
+ * Reusable rules for options, such as durations, levels and lists. A rule validates a value, converts it to a setting,
+ * and describes the allowed values for error messages.
+ */
 
 import type { Level } from '../api/quorum.js'
 import { pointerFault } from '../document/pointer.js'
@@ -12,7 +15,7 @@ export const secretOption = <Given, Set>(rule: OptionRule<Given, Set>): OptionRu
   isSecret: true,
 })
 
-/** Gives the type of a rule's values its own name. */
+/** Sets the TypeScript type that generated declarations use for a rule's values. */
 export const typedOption = <Given>(
   type: string,
   rule: Omit<OptionRule, 'type' | 'read'>,
@@ -41,7 +44,7 @@ export const wholeRule = (min: number, max = Number.MAX_SAFE_INTEGER): OptionRul
   takes: (value) => Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max,
 })
 
-/** Converted to milliseconds. */
+/** A duration, which is converted to milliseconds. */
 export const DURATION_RULE: OptionRule<Duration, number> = {
   allowed: DURATION_ALLOWED,
   type: 'Duration',
@@ -50,7 +53,9 @@ export const DURATION_RULE: OptionRule<Duration, number> = {
   read: (given) => durationMs(given)!,
 }
 
-/** Like {@link DURATION_RULE}, but refuses a small number without a unit, which was meant as seconds or days. */
+/**
+ * Like {@link DURATION_RULE}, but refuses a small number without a unit, which was probably meant as seconds or days.
+ */
 export const longDurationRule = (leastMs: number, example: string): OptionRule<Duration, number> => ({
   ...DURATION_RULE,
   allowed: `a number with a unit, such as '${example}', or ${leastMs} milliseconds or more`,
@@ -67,7 +72,7 @@ export const DURATION_OR_ZERO_RULE: OptionRule<Duration, number> = {
 
 const LEVELS: readonly Level[] = ['local', 'majority', 'all']
 
-/** The number of existing regions is checked elsewhere. */
+/** Whether that many regions exist is checked elsewhere. */
 const isLevel = (value: unknown): value is Level =>
   LEVELS.includes(value as Level) || (Number.isSafeInteger(value) && (value as number) >= 1)
 
@@ -101,7 +106,7 @@ export const choiceRule = <C extends string>(choices: readonly C[]): OptionRule<
   words: choices,
 })
 
-/** An object of the application with these methods. */
+/** Accepts an object from the application that has these methods. */
 export const portRule = (...methods: readonly string[]): OptionRule => ({
   allowed: `an object with ${methods.join(', ')}`,
   type: 'object',
@@ -114,7 +119,7 @@ export const portRule = (...methods: readonly string[]): OptionRule => ({
   },
 })
 
-/** An object with the options of a table. */
+/** Accepts an object with the options of a table. */
 export const tableRule = <Given>(inside: OptionTable): OptionRule<Given, Given> => ({
   allowed: `an object with any of ${[...inside.rules.keys()].join(', ')}`,
   type: 'object',
@@ -126,7 +131,7 @@ export const tableRule = <Given>(inside: OptionTable): OptionRule<Given, Given> 
   inside,
 })
 
-/** An array. @param min the minimum number of items */
+/** Accepts an array whose items follow a rule. @param min the minimum number of items */
 export const listRule = <Given>(
   item: OptionRule<Given>,
   {
@@ -149,7 +154,7 @@ export const listRule = <Given>(
 })
 
 /**
- * An array of JSON pointers.
+ * Accepts an array of JSON pointers.
  * @throws INVALID_DATA for an invalid one, like all calls that take a pointer
  * @param takesRoot true if `''`, the whole session, is allowed
  */

@@ -1,12 +1,12 @@
 /**
- * Declares each option once, with its name, rule, default and description. Types, checks, settings, variables, flags,
- * help and documentation follow from it (ADR 17).
+ * Functions for declaring an option once, with its name, rule, default and description. Its type, validation,
+ * environment variable, flag, help and documentation are all derived from that declaration (ADR 17).
  */
 
 import { tableRule, wholeRule } from './option-rules.js'
 import { checkOptions, type OptionRule, type OptionTable, optionTable } from './options.js'
 
-/** Units are part of the name, or of the value (`'30m'`). */
+/** A declared option. Its unit is part of its name, or of its value (`'30m'`). */
 export interface Option<in Given = never, out Set = unknown, out Required extends boolean = boolean>
   extends OptionRule<Given, Set> {
   /** The description for documentation, help and docstrings, without its full stop. */
@@ -18,7 +18,7 @@ export interface Option<in Given = never, out Set = unknown, out Required extend
   readonly isRequired: Required
   /** True if it must be the same in all regions: see {@link shared}. */
   readonly isShared?: boolean
-  /** Set if its type has its own name and all its members are present. */
+  /** The name of a group's generated type, if it has one in which all members are present. */
   readonly named?: string
 }
 

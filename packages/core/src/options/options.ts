@@ -1,4 +1,7 @@
-/** Checks options by tables of rules, and reports unknown names and invalid values. */
+/**
+ * Validates an options object against a table of rules. Errors name the option and the allowed values, and suggest a
+ * correction for a misspelt name. option-table.ts builds the tables from declarations.
+ */
 import { SojournError } from '../errors/errors.js'
 import { maskedValue, nearestName, shownValue, strangeValue } from '../errors/wording.js'
 
@@ -11,7 +14,7 @@ export const refuseOption = (option: string, what: string): never => {
   throw new SojournError('INVALID_OPTION', `${option}: ${what}`, { option })
 }
 
-/** The reason for refusing a valid value. `option` and `what` form a sentence. */
+/** The reason why values that are each valid do not fit together. `option` and `what` form a sentence. */
 export interface OptionFault {
   readonly option: string
   readonly what: string
@@ -28,9 +31,9 @@ export type TextKind = 'text' | 'integer' | 'boolean' | 'duration' | 'level' | '
 
 /** The rule of an option. `Given` is the caller's type, `Set` that of the setting. */
 export interface OptionRule<in Given = never, out Set = unknown> {
-  /** Completes a sentence that begins with "give". */
+  /** The allowed values, as error messages put them after "give". */
   readonly allowed: string
-  /** The same for variables and flags, if it differs. */
+  /** The same for environment variables and flags, if it differs. */
   readonly allowedText?: string
   /** Default: text. */
   readonly kind?: TextKind
@@ -76,7 +79,7 @@ export const optionTable = <T extends object>(
 }
 
 /**
- * Checks options by their table. It is almost free without options, because frequent calls use it.
+ * Validates options against their table. It costs almost nothing for an empty object, because hot calls use it.
  *
  * @example checkOptions({ wirte: 'all' }, table, 'update') // wirte is no option of update: it is "all". Did you mean write? …
  * @param owner the function that receives the options

@@ -1,4 +1,7 @@
-/** The options that every sink has, and those of the archive. Replicas check them, and `@sojourn/events` uses them. */
+/**
+ * Declares the options that all event sinks share, and those of the archive. They are in core because replicas validate
+ * them, and `@sojourn/events` uses them.
+ */
 import { EVENT_KINDS, type EventKind, type EventSink } from '../ports/event-sink.js'
 import {
   choiceRule,

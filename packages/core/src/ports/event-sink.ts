@@ -1,4 +1,7 @@
-/** Durable events as CloudEvents 1.0, and the port that delivers them. */
+/**
+ * The port through which session events, such as logins and ends, reach a broker or a database. Events are CloudEvents
+ * 1.0. `@sojourn/events` has the implementations.
+ */
 
 import type { SessionKey } from '../api/session-id.js'
 import type { Data } from '../document/value.js'
@@ -28,7 +31,7 @@ export type EventKind = (typeof EVENT_KINDS)[number]
 
 export const EVENT_TYPE_PREFIX = 'sojourn.session.'
 
-/** Ends the id of an `ended` event without details. The event of a region that had the session has the id without it. */
+/** The id suffix of an `ended` event that lacks details. A region that had the session sends the id without it. */
 export const PARTIAL_SUFFIX = '-partial'
 
 /** The payload of an event. Times are in RFC 3339. Fields that do not apply are missing. */
@@ -67,7 +70,7 @@ export interface CloudEvent {
   readonly time: string
   /** The region that delivered the event. */
   readonly region: string
-  /** The place in that region's journal, from which a replay can start. */
+  /** The position in that region's journal, from which a replay can start. */
   readonly position?: string
   readonly data: EventData
 }
@@ -91,7 +94,7 @@ export interface SinkContext {
  * failure or a timeout it calls `close`, waits, opens the sink again and repeats the batch, so a sink needs no retries.
  */
 export interface EventSink {
-  /** Names the sink in metrics, and its position in the journal. A renamed sink starts at the present. */
+  /** Identifies the sink in metrics, and its position in the journal. A renamed sink receives only new events. */
   readonly name: string
   /** Default: all transitions. `gap` events, and the `state` events after them, are always delivered. */
   readonly types?: readonly EventKind[] | undefined

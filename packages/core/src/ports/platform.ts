@@ -1,7 +1,10 @@
-/** The parts of Node.js that clients use, with replacements for edge runtimes, whose bundles cannot import `node:` modules. */
+/**
+ * Wraps the Node.js functions that clients need, with fallbacks for edge runtimes, whose bundles cannot import `node:`
+ * modules.
+ */
 import { sha256 } from '../encoding/sha256.js'
 
-/** The `process` of Node.js. That of edge functions in Next.js has functions, too, but they throw. */
+/** The `process` object, if this is Node.js. Next.js gives edge functions one too, but its functions throw. */
 export const node: NodeJS.Process | undefined =
   globalThis.process?.versions?.node === undefined ? undefined : globalThis.process
 

@@ -1,4 +1,4 @@
-/** The four ports: clock, randomness, storage and transport. */
+/** The interfaces (ports) through which Sojourn reaches the outside world: clock, randomness, storage and transport. */
 import type { ErrorCode } from '../errors/errors.js'
 
 /**
@@ -30,9 +30,9 @@ export interface Clock {
   uptime?(): number | undefined
   /** Calls once after `delayMs`. The process may exit before, unless {@link Timer.hold} is called. */
   after(delayMs: number, callback: () => void): Timer
-  /** Calls once on a later turn of the event loop, after pending I/O. */
+  /** Calls once on a later tick of the event loop, after pending I/O. */
   soon(callback: () => void): void
-  /** Calls once after the current code, before I/O. Used to combine the messages of one turn. */
+  /** Calls once after the current code, before I/O. Used to batch the messages of one tick. */
   endOfTurn(callback: () => void): void
 }
 
@@ -87,8 +87,8 @@ export interface Rows {
   /** The latest written value, directly or as a promise. @throws STORE_FAILED */
   get(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined>
   /**
-   * The values of several keys, in order. Implement it if each read needs the network: the store then combines the
-   * reads of one turn, and never calls {@link get}.
+   * Returns the values of several keys, in order. Implement it if each read needs the network: the store then batches
+   * the reads of one tick, and never calls {@link get}.
    */
   getMany?(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]>
   /**
@@ -106,7 +106,7 @@ export interface Rows {
    * @throws STORE_FAILED
    */
   compact?(): Promise<void>
-  /** Tells an engine that collects writes in memory how many bytes it may collect: `limits.maxWriteBufferBytes`. */
+  /** Sets how many bytes of writes an engine may buffer in memory: `limits.maxWriteBufferBytes`. */
   limitBuffer?(maxBytes: number): void
 }
 
@@ -118,7 +118,7 @@ export interface Rows {
 export interface Storage {
   readonly journal: Journal
   readonly rows: Rows
-  /** Identifies the files; a copy has another value. Undefined if the engine does not know. */
+  /** Identifies the files, so that a copy of them has a different value. Undefined if the engine cannot tell. */
   readonly place?: string | undefined
   /** True if the location contained a store whose files are gone. Undefined if the engine does not know. */
   readonly isEmptied?: boolean | undefined
@@ -133,7 +133,7 @@ export interface StorageEngine {
   open(location: string, region?: string): Promise<Storage>
 }
 
-/** The reason of a failed connection without an error code. */
+/** Classifies why a connection failed, for failures that have no error code. */
 export type ConnectionFault =
   | 'refused'
   | 'unknown-host'
@@ -153,7 +153,7 @@ export interface ConnectionHandler {
   /** Some buffered data was sent. */
   drained(): void
   /**
-   * @param why a text for people, from the other side or the system
+   * @param why a human-readable reason, from the other side or the operating system
    * @param code the fault that this side found in the connection
    * @param fault the reason if the connection was not closed regularly
    */
@@ -176,20 +176,20 @@ export interface Connection {
   pause?(): void
   resume?(): void
   /**
-   * Called when the other side is authenticated. Before that, a transport may limit its data, and close it to make room
-   * for others. Transports without unauthenticated connections omit it.
+   * Called once the other side is authenticated. Until then, a transport may limit its data, or evict it in favor of
+   * newer connections. Transports without unauthenticated connections omit it.
    */
   authenticated?(): void
   /**
-   * The reason why the other side must not speak for this region, for example because of its certificate. It may begin
-   * with an error code. Undefined if the other side may speak for it. Transports without such information omit it.
+   * Returns the reason why the other side may not act as this region, for example because of its certificate, or
+   * undefined if it may. The reason may begin with an error code. Transports without such information omit it.
    */
   refusalOf?(region: string): string | undefined
 }
 
 export interface Listener {
   readonly address: { readonly host: string; readonly port: number }
-  /** Unauthenticated connections, and those closed to make room for newer ones. */
+  /** The number of unauthenticated connections, and of those evicted in favor of newer ones. */
   readonly unauthenticated?: { readonly connections: number; readonly evicted: number }
   close(): Promise<void>
 }

@@ -1,4 +1,7 @@
-/** The port for storage that several processes of a region share. */
+/**
+ * The port for storage that several processes of a region share, such as a directory or a database. Besides the data of
+ * each shard, it tracks the live processes and decides by leases which process runs which shard.
+ */
 import type { Clock, Random, Storage } from './ports.js'
 
 /** A running process of a region. */
@@ -19,41 +22,44 @@ export interface Roster {
 
 /** A shard that this process has opened. */
 export interface OpenedStorage extends Storage {
-  /** For storage without leases: true if the former owner has closed the shard, instead of losing it. Default: false. */
+  /** For storage without leases: true if the previous owner closed the shard cleanly. Default: false. */
   readonly isReleased?: boolean
   /** For storage with `marks`: the id of the process that has lost the shard. */
   readonly formerOwner?: string | undefined
 }
 
-/** An array of 32-bit numbers in a file. Every process sees a write as soon as it has returned. No method throws. */
+/** An array of 32-bit version stamps in a file. All processes see a write as soon as it returns. No method throws. */
 export interface MarkFile {
   /** Undefined if the file is shorter, or cannot be read. */
   read(index: number): number | undefined
-  /** Writes a range of the array to the same place in the file. Returns false if that fails. */
+  /** Writes a range of the array to the same indexes in the file. Returns false if that fails. */
   write(marks: Uint32Array, index: number, count: number): boolean
   /** Returns false if that fails. */
   truncate(count: number): boolean
   close(): void
 }
 
-/** The files in which the processes of one machine mark changed sessions, by the id of the process (ADR 26). */
+/**
+ * One file for each process on a machine, by its id. A process changes a version stamp there when it changes a session,
+ * which invalidates the copies that other processes have cached (ADR 26).
+ */
 export interface MarkFiles {
-  /** Undefined if it cannot be written. */
+  /** Returns undefined if the file cannot be written. */
   create(member: string, marks: Uint32Array): MarkFile | undefined
-  /** Undefined if there is none. */
+  /** Returns undefined if the file does not exist. */
   open(member: string): MarkFile | undefined
-  /** Returns false if it is still there. Those who have opened it can still use it. */
+  /** Returns false if the file could not be removed. Processes that have it open can still use it. */
   remove(member: string): boolean
 }
 
-/** Short texts about a whole region, by their name, which every process sees. @throws STORE_FAILED */
+/** A small key-value store for the whole region, which every process sees. @throws STORE_FAILED */
 interface RegionNotes {
   readonly read: (name: string) => Promise<string | undefined>
   /** @param text undefined to remove the note */
   readonly write: (name: string, text: string | undefined) => Promise<void>
   /**
-   * Writes a note unless it exists, and returns the stored text: all callers get the same one. Without it, the region
-   * cannot move.
+   * Writes a note unless it exists, and returns the stored text, which is the same for all callers. Without this
+   * method, the region cannot move to another location.
    */
   readonly claim?: (name: string, text: string) => Promise<string>
 }
@@ -68,8 +74,8 @@ export interface SharedStorage {
   /** How long a lease lasts after it was renewed. Undefined if it lasts as long as its process. */
   readonly leaseMs: number | undefined
   /**
-   * Renews the membership and all leases of this process, and lists everybody, in one round trip. A lease that was
-   * lost stays lost: it appears under its new owner, or as free.
+   * Renews the membership and all leases of this process, and lists all processes, in one round trip. A lost lease is
+   * not regained: its shard appears under the new owner, or as free.
    * @throws STORE_FAILED
    */
   renew(): Promise<Roster>
@@ -84,7 +90,7 @@ export interface SharedStorage {
   readonly notes?: RegionNotes | undefined
   /** For storage without leases. Without it, a write waits until other processes have dropped their copies. */
   readonly marks?: MarkFiles | undefined
-  /** The space that is left, if the storage can tell. */
+  /** Returns the free space, if the storage can measure it. */
   freeBytes?(): Promise<number | undefined>
   /** Removes this process from the roster. Call it when all shards are closed. */
   close(): Promise<void>

@@ -1,8 +1,8 @@
-/** The machine's clock and randomness. No other file may use them directly. */
+/** The real clock and random source. Only this file may use them directly, so that a simulator can replace them. */
 import { node } from './platform.js'
 import type { Clock, Random } from './ports.js'
 
-/** Edge runtimes lack modules of Node.js, and their timers are numbers. */
+/** Edge runtimes have no Node.js modules, and their timers are plain numbers, so all of these are optional. */
 const uptime = node?.getBuiltinModule?.('node:os')?.uptime
 const randomBytes =
   node?.getBuiltinModule?.('node:crypto')?.randomBytes ??
@@ -34,10 +34,10 @@ export const systemClock: Clock = {
   endOfTurn: (callback) => nextTick(callback),
 }
 
-/** A pause that keeps the process alive, unlike timers of the clock, for commands. */
+/** Sleeps and keeps the process alive meanwhile, unlike the clock's timers. Meant for CLI commands. */
 export const systemPause = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms))
 
-/** Each request to the system takes microseconds, whatever its size, so the bytes of several ids are read at once. */
+/** Each system call takes microseconds regardless of its size, so the bytes for many ids are fetched at once. */
 const POOL_BYTES = 4_096
 let pool = new Uint8Array()
 let taken = 0

@@ -1,4 +1,7 @@
-/** Encodes records, in the same format for disk and wire (SPEC.md). */
+/**
+ * Encodes and decodes records, which hold everything that a region stores about one session. Disk and network use the
+ * same format (SPEC.md).
+ */
 
 import type { ActorId } from '../document/automerge/op.js'
 import { readDocument, writeDocument } from '../document/encoded/codec.js'
@@ -14,9 +17,9 @@ import type { OtherParts, SessionRecord } from './record.js'
 import { MAX_STAMP_COUNT, type Stamp } from './stamp.js'
 
 const KIND = { ended: 0, live: 1 } as const
-/** A record consists of parts with tag and length, ordered by tag. Unknown parts of newer versions are kept. */
+/** A record is a kind byte and then parts, each with a tag and a length, ordered by tag. Unknown parts are kept. */
 const PART = { lease: 1, limit: 2, document: 3, end: 4, authentication: 5, credentials: 6, cutoff: 7 } as const
-/** Older credentials in their own part. Versions that do not know it keep it in `others`. */
+/** The tag for the credentials beyond those that earlier versions accept. Those versions keep it in `others`. */
 const EARLIER_CREDENTIALS = 10
 
 export type RecordLimits = Pick<Limits, 'maxRecordBytes' | 'maxKeyBytes'>
@@ -30,21 +33,21 @@ export const OWN_LIMITS: RecordLimits = {
 const writer = new ByteWriter(4096)
 
 /**
- * Encodes a record into its own memory.
- * @param document the encoded document, if it is known, because most uses change only the lease
+ * Encodes a record into a new buffer.
+ * @param document the encoded document, if it is known. Most writes change only the idle deadline, and reuse it
  */
 export const encodeRecord = (record: SessionRecord, document?: Uint8Array): Uint8Array =>
-  written(record, document).finish()
+  encodeIntoWriter(record, document).finish()
 
-/** Writes a record after its length, and returns the length. */
+/** Writes a record with a length prefix, and returns the length. */
 export const writeRecord = (out: ByteWriter, record: SessionRecord, document?: Uint8Array): number => {
-  const { length } = written(record, document)
+  const { length } = encodeIntoWriter(record, document)
   out.nested(writer)
   return length
 }
 
-const written = (record: SessionRecord, document: Uint8Array | undefined): ByteWriter => {
-  // A failed encoding may have left a part of its output.
+const encodeIntoWriter = (record: SessionRecord, document: Uint8Array | undefined): ByteWriter => {
+  // A failed call may have left partial output.
   writer.clear()
   part.clear()
   if (record.kind === 'ended') {
@@ -71,7 +74,7 @@ const written = (record: SessionRecord, document: Uint8Array | undefined): ByteW
   return writer
 }
 
-/** Views of the document, and of the credentials if there are any, in an encoded live record. */
+/** Returns views of the document and of the credentials, if any, inside an encoded live record. */
 export const restIn = (
   encoded: Uint8Array,
 ): { readonly document: Uint8Array; readonly credentials: Credentials | undefined } => {
@@ -218,7 +221,7 @@ const readStamp = (from: ByteReader): Stamp => ({
   actor: sharedActor(from.hex(16)),
 })
 
-/** The last actor that was read. Most leases have one of a few actors, so the string is shared. */
+/** The last actor that was read. Most records have one of a few actors, so they can share the string. */
 let lastActor: ActorId = ''
 
 const sharedActor = (actor: ActorId): ActorId => {
@@ -238,7 +241,7 @@ export const readLease = (from: ByteReader): IdleDeadline => {
   const horizon = deadline + from.uint(MAX_TIME)
   // Checked here, because a merge with a later deadline must still give a valid record.
   if (horizon > MAX_TIME) from.fail('a lease is remembered for too long')
-  // Created field by field, because a spread gives each lease its own hidden class, which is larger than the lease.
+  // Created field by field, because a spread would give each object its own hidden class, which is larger than it.
   return { stamp, idleTimeoutMs, deadline, horizon }
 }
 

@@ -1,4 +1,7 @@
-/** Decides how calls and received items change a record. Pure functions; the store commits the result. */
+/**
+ * Decides how a call, or an item from a peer, changes a session's record. The functions are pure: they take the current
+ * record and the time, and return a `Decision`, which the store commits and the replica sends to its peers.
+ */
 
 import type { SessionKey } from '../api/session-id.js'
 import type { ActorId } from '../document/automerge/op.js'
@@ -21,7 +24,7 @@ import { type DocumentFormat, frontierOf, isVisible, type LiveRecord, type Sessi
 import { RestingRecord, sharesDocument, withLease } from './resting-record.js'
 import { nextStamp } from './stamp.js'
 
-/** The change of a session, for listeners. */
+/** What happened to a session, as reported to event listeners. */
 export type Transition =
   | { readonly name: 'created' }
   | { readonly name: 'elevated' }
@@ -37,7 +40,7 @@ export interface Decision {
   readonly event: Transition | undefined
   /** The bytes of `next`, if they are known. */
   readonly encoded?: Uint8Array | undefined
-  /** The only visible changes, if the next view can be derived from them. */
+  /** The fields that were set, if the next view can be derived from them alone. */
   readonly sets?: readonly FieldSet[] | undefined
   /** For `end`: true if the session was live. */
   readonly wasVisible?: boolean
@@ -58,19 +61,19 @@ export interface Refusal {
 
 export type Decided = Decision | Refusal
 
-/** The actors of the writing region. */
+/** The writer ids (actors) of this region. */
 export interface Writer {
-  /** The latest format that it may write. Default: 1. */
+  /** The newest document format that it may write. Default: 1. */
   readonly format?: DocumentFormat
-  /** The actor for stamps of leases and ends. */
+  /** The actor for the stamps of renewals and ends. */
   readonly stamps: ActorId
-  /** Returns the actor for the next change of a document that names these. */
+  /** Returns the actor for the next change, given the actors that the document already has. */
   readonly actorFor: (actors: Iterable<ActorId>) => ActorId
 }
 
 export const UNCHANGED: Decision = { next: undefined, item: undefined, event: undefined }
 
-/** The session does not exist, which is an answer and not an error. */
+/** The session does not exist, and the call returns that as a result instead of failing. */
 export const GONE: Decision = { ...UNCHANGED, wasVisible: false }
 
 export const notFound = (): Refusal => ({
@@ -85,7 +88,7 @@ export const createSession = (
     readonly document: Uint8Array
     readonly idleTimeoutMs: number
     readonly lifetimeMs: number
-    /** The longest extension by a login that may not be known here. */
+    /** How far a login in another region could extend the lifetime, in milliseconds. */
     readonly prolongedMs?: number
     readonly identity?: NewIdentity
     readonly stamps: ActorId
@@ -109,9 +112,7 @@ export const createSession = (
   return { next: fromProvider(next, identity?.providerSession), item: undefined, event: { name: 'created' } }
 }
 
-/**
- * Changes the data of a session, for updates, replacements and increments. Renews the lease unless `touch` is false.
- */
+/** Changes a session's data, for `update`, `replace` and `increment`. Also renews it, unless `touch` is false. */
 export const changeSession = (
   current: SessionRecord | undefined,
   now: number,
@@ -163,10 +164,10 @@ interface Edited {
   readonly sets?: readonly FieldSet[]
 }
 
-/** Smaller changes make no list of a size that matters. */
+/** A smaller change cannot create a list that is large enough to matter. */
 const LARGE_CHANGE_BYTES = 1_024
 
-/** Merged edits need room below the limit of peers. */
+/** True if new lists take the record beyond half of the peers' limit. Merged edits need the other half. */
 const isCrowded = ({ record, changes, sets }: Edited, maxRecordBytes: number): boolean =>
   sets === undefined &&
   changes.some(({ bytes }) => bytes.length > LARGE_CHANGE_BYTES) &&
@@ -229,18 +230,18 @@ export const endSession = (
 }
 
 /**
- * Applies an item from a peer or from the journal. @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID for an invalid
- * item
+ * Applies an item from a peer or from the journal.
+ * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID for an invalid item
  */
 export const takeItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): Decision => {
   const merge = mergeItem(current, item, context)
   if (merge.kind === 'missing') return { ...UNCHANGED, isMissing: true }
   if (merge.kind === 'refused') return { ...UNCHANGED, isRefused: true }
   if (merge.kind === 'known') return UNCHANGED
-  return taken(current, merge, context.now, item)
+  return decisionAfterMerge(current, merge, context.now, item)
 }
 
-/** Applies a peer's record that was sent outside its feed. @throws FRAME_INVALID */
+/** Applies a whole record that a peer sent outside its feed, such as in a repair. @throws FRAME_INVALID */
 export const takeRecord = (
   current: SessionRecord | undefined,
   theirs: SessionRecord,
@@ -248,10 +249,10 @@ export const takeRecord = (
 ): Decision => {
   const merge = mergeRecord(current, theirs, context)
   if (merge.kind === 'refused') return { ...UNCHANGED, isRefused: true }
-  return merge.kind === 'merged' ? taken(current, merge, context.now, undefined) : UNCHANGED
+  return merge.kind === 'merged' ? decisionAfterMerge(current, merge, context.now, undefined) : UNCHANGED
 }
 
-const taken = (
+const decisionAfterMerge = (
   current: SessionRecord | undefined,
   { record: next, encoded, sets, conflicts }: Merge & { readonly kind: 'merged' },
   now: number,

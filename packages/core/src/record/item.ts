@@ -1,4 +1,7 @@
-/** Encodes commits for links and the journal, as a delta or as a whole record. */
+/**
+ * An item is one commit as it is written to the journal and sent to other regions: either a whole record, or a delta
+ * with changes, a renewal or an end. This file encodes and decodes items.
+ */
 
 import type { SessionKey } from '../api/session-id.js'
 import { KEY_BYTES } from '../api/session-id.js'
@@ -8,7 +11,7 @@ import { readEnd, readLease, writeEnd, writeLease, writeRecord } from './codec.j
 import type { End, IdleDeadline } from './lifetime.js'
 import type { SessionRecord } from './record.js'
 
-/** Each change has its context, so that a receiver can detect missing changes. */
+/** Each change comes with its context, so that a receiver can detect that it is missing earlier changes. */
 export type Item =
   | { readonly type: 'record'; readonly key: SessionKey; readonly record: Uint8Array }
   | {
@@ -29,24 +32,24 @@ const MAX_CONTEXT = 1_024
 const FEW_CHANGE_BYTES = 16_384
 
 /**
- * True if receivers accept the item. Otherwise, the whole record is sent.
- * @param isTaken returns true if a receiver accepts the encoded change
+ * True if the item is within the limits of receivers. Otherwise, the caller sends the whole record.
+ * @param isAccepted returns true if a receiver accepts the encoded change
  */
-export const fitsReceiver = (item: Item, isTaken: (change: Uint8Array) => boolean): boolean =>
+export const fitsReceiver = (item: Item, isAccepted: (change: Uint8Array) => boolean): boolean =>
   item.type !== 'changes' ||
   (item.changes.length <= MAX_CHANGES &&
     item.changes.every(
-      ({ bytes, context }) => context.length <= MAX_CONTEXT && (bytes.length < FEW_CHANGE_BYTES || isTaken(bytes)),
+      ({ bytes, context }) => context.length <= MAX_CONTEXT && (bytes.length < FEW_CHANGE_BYTES || isAccepted(bytes)),
     ))
 
 const writer = new ByteWriter(1024)
 
-/** Encodes an item into its own memory. */
+/** Encodes an item into a new buffer. */
 export const encodeItem = (item: Item): Uint8Array => writeItem(writer, item).finish()
 
 /** Replaces the content of a writer with an item. */
 export const writeItem = (out: ByteWriter, item: Item): ByteWriter => {
-  // A failed encoding may have left a part of its output.
+  // A failed call may have left partial output.
   out.clear()
   out.u8(TYPES.indexOf(item.type)).hex(item.key)
   if (item.type === 'record') return out.bytes(item.record)
@@ -61,7 +64,7 @@ export const writeItem = (out: ByteWriter, item: Item): ByteWriter => {
 }
 
 /**
- * Encodes a whole record as an item. The result also has the record's own bytes, which are a part of the item.
+ * Encodes a whole record as an item. Also returns the record's own bytes, as a view into the item.
  * @param document see `encodeRecord`
  */
 export const encodeRecordItem = (
@@ -79,7 +82,7 @@ export const encodeRecordItem = (
 export const keyOfItem = (bytes: Uint8Array): SessionKey =>
   Buffer.from(bytes.buffer, bytes.byteOffset + 1, KEY_BYTES).toString('hex')
 
-/** Byte strings in the item are views of `bytes`. @throws FRAME_INVALID */
+/** Decodes an item. Its byte strings are views of `bytes`. @throws FRAME_INVALID */
 export const decodeItem = (bytes: Uint8Array): Item => {
   const from = new ByteReader(bytes, 'FRAME_INVALID')
   const type = TYPES[from.u8()] ?? from.fail('an unknown type')

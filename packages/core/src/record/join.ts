@@ -1,4 +1,7 @@
-/** Merges two states of a session. */
+/**
+ * Joins two copies of a session's record into one. The join is associative, commutative and idempotent, so regions
+ * converge in whatever order they exchange records.
+ */
 
 import { covers, joinFolds } from '../document/fold.js'
 import { joinCutoffs } from '../logins/cutoff.js'
@@ -8,7 +11,7 @@ import { frontierOf, type LiveRecord, type OtherParts, type SessionRecord, sameL
 import { liveRecord, type RecordParts, withParts } from './resting-record.js'
 import { compareStamps } from './stamp.js'
 
-/** The merge is associative, commutative and idempotent. An end wins over everything, with the latest horizon. */
+/** An end always wins. It keeps the latest horizon, so that the tombstone outlives every live copy. */
 export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord => {
   if (a.kind === 'ended' && b.kind === 'ended') {
     const cutoff = joinCutoffs(a.cutoff, b.cutoff)
@@ -25,13 +28,13 @@ export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord =
   }
   // If one document includes the other, it is kept as it is, without decoding or encoding it again.
   const [ours, theirs] = [frontierOf(a), frontierOf(b)]
-  if (covers(theirs, ours)) return holding(b, parts)
-  if (covers(ours, theirs)) return holding(a, parts)
+  if (covers(theirs, ours)) return withPartsIfChanged(b, parts)
+  if (covers(ours, theirs)) return withPartsIfChanged(a, parts)
   return liveRecord(joinFolds(a.document, b.document), parts)
 }
 
-/** Returns the record itself if its parts are unchanged. */
-const holding = (record: LiveRecord, parts: RecordParts): LiveRecord =>
+/** Returns the record with these parts, or the same object if they are unchanged. */
+const withPartsIfChanged = (record: LiveRecord, parts: RecordParts): LiveRecord =>
   sameLease(record.lease, parts.lease) &&
   sameLimit(record.limit, parts.limit) &&
   sameIdentity(record.identity, parts.identity) &&
@@ -39,11 +42,11 @@ const holding = (record: LiveRecord, parts: RecordParts): LiveRecord =>
     ? record
     : withParts(record, parts)
 
-/** Leases with equal stamps can still differ in their horizon. */
+/** Renewals with equal stamps can still differ in their horizon. */
 const sameLease = (a: IdleDeadline, b: IdleDeadline): boolean =>
   a === b || (a.horizon === b.horizon && compareStamps(a.stamp, b.stamp) === 0)
 
-/** A login starts a new limit, so that of the later login counts. */
+/** A login starts a new lifetime, so the deadline of the later login wins. */
 const joinedLimit = (a: LiveRecord, b: LiveRecord): Limit => {
   const limit = joinLimits(a.limit, b.limit)
   const order = compareAuthentications(a.identity?.authentication, b.identity?.authentication)

@@ -1,26 +1,30 @@
-/** Leases, limits and ends of sessions, and the rules for merging them. */
+/**
+ * The parts of a record that decide how long a session lives, and how each part merges: the idle deadline (`IdleDeadline`),
+ * the absolute lifetime (`Limit`), and the end. Each has a horizon, which is the time until which the record must be
+ * kept so that a stale copy in another region cannot revive the session.
+ */
 import type { ActorId } from '../document/automerge/op.js'
 import type { Stamp } from './stamp.js'
 import { compareStamps, MAX_STAMP_COUNT, nextStamp } from './stamp.js'
 
 /** The idle timeout and its deadline. Each use renews it; in a merge, the later stamp wins. */
 export interface IdleDeadline {
-  /** The time of the last use. Its count tells when the idle timeout was chosen: see {@link chosenAt}. */
+  /** The time of the last use. Its count encodes when the idle timeout was chosen: see {@link chosenAt}. */
   readonly stamp: Stamp
   /** The time from a use to the deadline, in milliseconds. */
   readonly idleTimeoutMs: number
   /** The session is expired from this millisecond on, unless it is renewed. */
   readonly deadline: number
   /**
-   * The latest deadline of this lease and all earlier ones. If the idle timeout was shortened, a region that does not
-   * know it yet shows the session until then, so the record must be kept. In a merge, the larger value wins.
+   * The latest of this deadline and all earlier ones. If the idle timeout was shortened, a region that has not received
+   * that yet shows the session until then, so the record must be kept. In a merge, the larger value wins.
    */
   readonly horizon: number
 }
 
 /**
  * The absolute lifetime, set at creation and at each login. If two regions created the same id, the stricter values
- * count.
+ * win.
  */
 export interface Limit {
   /** Milliseconds since the epoch. In a merge, the smaller value wins. */
@@ -52,8 +56,7 @@ export interface End {
 export const TOUCH_GRANULARITY = 1 / 20
 
 /**
- * Stamps that are further ahead of a region's clock are refused, because they would override every renewal. One day,
- * milliseconds.
+ * One day. Stamps that are further ahead of a region's clock are refused, because they would override every renewal.
  */
 const MAX_STAMP_AHEAD_MS = 86_400_000
 
@@ -64,13 +67,13 @@ const MAX_STAMP_AHEAD_MS = 86_400_000
 export const longestLifeMs = (maxLifetimeMs: number): number => 2 * maxLifetimeMs
 
 /**
- * The time of a change by the hybrid clock: not before the changes that its author has seen, unless their clock was
- * wrong.
+ * Returns the hybrid-clock time of a new change: no earlier than the changes that its author has seen, unless those
+ * came from a wrong clock.
  */
 export const changeTime = (latest: number, now: number): number =>
   Math.floor(latest > now + MAX_STAMP_AHEAD_MS ? now : Math.max(now, latest))
 
-/** True if the stamp is from a wrong clock. */
+/** True if the stamp is so far in the future that it must come from a wrong clock. */
 export const isFarAhead = ({ stamp }: { readonly stamp: Stamp }, now: number): boolean =>
   stamp.time > now + MAX_STAMP_AHEAD_MS
 
@@ -81,7 +84,7 @@ export const openLease = (idleTimeoutMs: number, now: number, actor: ActorId): I
   horizon: now + idleTimeoutMs,
 })
 
-/** The options for renewing a lease. */
+/** The options for renewing the idle deadline. */
 export interface Renewal {
   /** A new idle timeout in milliseconds. Default: the current one. */
   readonly idleTimeoutMs?: number | undefined
@@ -97,33 +100,34 @@ export interface Renewal {
   readonly isClockVerified?: boolean | undefined
 }
 
-/** The time of a use. If the clock may be behind, it is at least the time of the current lease. */
+/** Returns the time of a use. If the clock may be behind, it is no earlier than the last recorded use. */
 export const timeOfUse = (lease: IdleDeadline, now: number, { isClockVerified = true }: Renewal): number =>
   isClockVerified ? now : Math.max(now, lease.stamp.time)
 
-/** Older choices count as this old: 12 days, in milliseconds. */
+/** About 12 days. An idle timeout that was chosen earlier counts as this old. */
 const MAX_CHOICE_AGE_MS = MAX_STAMP_COUNT / 2
 
 /**
- * When the idle timeout was chosen. A stamp with a new time is free to have any count, so a renewal that keeps the timeout
- * has the highest one less the age of the choice. Low counts belong to choices, and to all renewals of earlier versions.
+ * Returns when the idle timeout was chosen. The first stamp of a millisecond may have any count, so a renewal that
+ * keeps the timeout stores the maximum count minus the age of the choice. A low count means that the timeout was chosen
+ * at the stamp's time, or that an earlier version wrote the renewal.
  */
 const chosenAt = ({ stamp: { time, count } }: IdleDeadline): number =>
   count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_STAMP_COUNT - count)
 
-/** The stamp of a later use that keeps the idle timeout of `lease`. */
-const keeping = (lease: IdleDeadline, time: number, actor: ActorId): Stamp => ({
+/** Returns the stamp of a later use that keeps the idle timeout of `lease`. */
+const stampKeepingTimeout = (lease: IdleDeadline, time: number, actor: ActorId): Stamp => ({
   time,
   count: MAX_STAMP_COUNT - Math.min(time - chosenAt(lease), MAX_CHOICE_AGE_MS),
   actor,
 })
 
 /**
- * Renews a lease at `now`. Returns the same lease if the renewal is too small. A new lease is longer by the
- * granularity, so that a session lives for its whole idle timeout even if later renewals are skipped.
+ * Renews the idle deadline at `now`. Returns the same object if it already lasts long enough. A new deadline is
+ * extended by the granularity, so that a session lives for its whole idle timeout even if later renewals are skipped.
  *
- * A lease from a wrong clock, which other regions refuse, is replaced by a valid one, unless this clock may be the
- * wrong one.
+ * A deadline from a wrong clock, which other regions refuse, is replaced by a valid one, unless this region's clock may
+ * be the wrong one.
  */
 export const renewLease = (lease: IdleDeadline, now: number, actor: ActorId, renewal: Renewal = {}): IdleDeadline => {
   const { idleTimeoutMs = lease.idleTimeoutMs, granularityMs = Math.floor(idleTimeoutMs * TOUCH_GRANULARITY) } = renewal
@@ -133,7 +137,7 @@ export const renewLease = (lease: IdleDeadline, now: number, actor: ActorId, ren
   const deadline = usedAt + idleTimeoutMs + Math.min(granularityMs, idleTimeoutMs)
   const isKept = idleTimeoutMs === lease.idleTimeoutMs && now > lease.stamp.time
   return {
-    stamp: isKept ? keeping(lease, now, actor) : nextStamp(lease.stamp, now, actor),
+    stamp: isKept ? stampKeepingTimeout(lease, now, actor) : nextStamp(lease.stamp, now, actor),
     idleTimeoutMs,
     deadline,
     horizon: Math.max(lease.horizon, deadline),
@@ -150,16 +154,16 @@ export const joinLeases = (a: IdleDeadline, b: IdleDeadline): IdleDeadline => {
 }
 
 /**
- * The lease that restores a chosen idle timeout, after a merge has replaced it by a renewal that did not know of the choice.
- * Undefined otherwise. It is a write of its own, so that the merge stays the same for every version (ADR 5).
+ * Returns the renewal that restores a chosen idle timeout, if a merge has replaced it with a renewal that predates the
+ * choice in its own region. This is a separate write, so that the merge stays the same in every version (ADR 5).
  */
 export const restoreChoice = (before: IdleDeadline, merged: IdleDeadline, actor: ActorId): IdleDeadline | undefined => {
   const { idleTimeoutMs } = before
   if (idleTimeoutMs === merged.idleTimeoutMs || chosenAt(before) <= chosenAt(merged)) return undefined
   const { time } = merged.stamp
-  // Not beyond both deadlines, which would revive a session.
+  // Never later than both deadlines, because that could revive the session.
   const deadline = Math.max(before.deadline, Math.min(merged.deadline, time + idleTimeoutMs))
-  return { stamp: keeping(before, time + 1, actor), idleTimeoutMs, deadline, horizon: merged.horizon }
+  return { stamp: stampKeepingTimeout(before, time + 1, actor), idleTimeoutMs, deadline, horizon: merged.horizon }
 }
 
 export const joinLimits = (a: Limit, b: Limit): Limit => ({

@@ -1,4 +1,7 @@
-/** Merges items and records from peers or the journal into existing records. */
+/**
+ * Validates items and records from peers or from the journal, and merges them into the local record. join.ts has the
+ * merge rules; this file adds the checks for limits, wrong clocks and missing changes.
+ */
 import { decodeChange } from '../document/automerge/change.js'
 import type { Change, ChangeLimits, Op } from '../document/automerge/op.js'
 import { type Conflict, ConflictSet } from '../document/conflict.js'
@@ -18,8 +21,8 @@ import { RestingRecord, withLease } from './resting-record.js'
 import type { Stamp } from './stamp.js'
 
 /**
- * `known`: nothing new. `merged`: a new record. `missing`: it builds on changes that are not here. `refused`: it is
- * invalid.
+ * `known`: nothing changes. `merged`: there is a new record. `missing`: the item depends on changes that have not
+ * arrived. `refused`: the item is invalid.
  */
 export type Merge =
   | { readonly kind: 'known' }
@@ -80,8 +83,8 @@ export const mergeRecord = (
   { now }: MergeContext,
 ): Merge => {
   if (stampsOf(theirs).some((stamped) => isFarAhead(stamped, now))) return REFUSED
-  // Expired records are accepted, too: if this region claimed the feed without them, peers would never send them again.
-  // The reaper purges them soon.
+  // Expired records are accepted too. If this region acknowledged the feed without them, peers would never send them
+  // again. The reaper purges them soon.
   if (current === undefined) return { kind: 'merged', record: theirs }
   const record = joinRecords(current, theirs)
   return sameRecord(record, current) ? KNOWN : { kind: 'merged', record, conflicts: lostIn(current, theirs, record) }
@@ -97,8 +100,8 @@ const lostIn = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecor
 }
 
 /**
- * All stamps of a record. One far ahead in a lease would override every renewal, in a login every cutoff, and in a
- * cutoff every login.
+ * Returns the stamps that must not be far ahead. Such a stamp in a renewal would override all later renewals; in a
+ * login, all cutoffs; and in a cutoff, all logins.
  */
 const stampsOf = (record: SessionRecord): readonly { readonly stamp: Stamp }[] => {
   if (record.kind === 'ended') return record.cutoff?.entries ?? []
@@ -112,7 +115,7 @@ interface Changed {
   readonly conflicts?: readonly Conflict[] | undefined
 }
 
-/** The record after the changes: the same one if all are known, or undefined if one builds on missing changes. */
+/** Applies changes. Returns the same record if all are known, and undefined if one depends on missing changes. */
 const mergeChanges = (
   current: LiveRecord,
   changes: readonly ChangeDelta[],
@@ -158,7 +161,7 @@ const changeLimits = ({ maxRecordBytes, maxKeyBytes }: RecordLimits): ChangeLimi
   maxKeyBytes,
 })
 
-/** The fault in the keys and values of a change, if there is one. */
+/** Returns the reason why a key or value of a change is invalid, or undefined. */
 const faultIn = ({ ops }: Change): string | undefined => {
   for (const op of ops) {
     const fault = opFault(op)

@@ -1,4 +1,7 @@
-/** Records of sessions: their types, visibility and comparison. */
+/**
+ * A record is everything that a region stores about one session: its data, deadlines and login, or a tombstone once it
+ * has ended. This file has the types, and says when a record is live and when two records are equal.
+ */
 import { hash } from 'node:crypto'
 import type { Fold } from '../document/fold.js'
 import { isMap, type Registers } from '../document/live.js'
@@ -8,17 +11,17 @@ import { type Identity, identityText, sameIdentity } from '../logins/identity.js
 import type { End, IdleDeadline, Limit } from './lifetime.js'
 import { compareStamps, stampText } from './stamp.js'
 
-/** Parts that a newer version wrote, by tag, in order. They are kept; in a merge, the larger bytes win. */
+/** Parts that a newer version wrote, ordered by tag. They are kept unread; in a merge, the larger bytes win. */
 export type OtherParts = ReadonlyMap<number, Uint8Array>
 
-/** The changes that a document has seen. */
+/** Summarizes which changes a document includes. */
 export type Frontier = Pick<Fold, 'seen' | 'heads'>
 
 /** A session that was not ended. It may be expired. */
 export interface LiveRecord {
   readonly kind: 'live'
   readonly others?: OtherParts
-  /** In a {@link RestingRecord}, decoded on access and not copied by a spread: see `withParts`. */
+  /** In a {@link RestingRecord}, this is a getter that a spread does not copy: use `withParts`. */
   readonly document: Fold
   /** Set if it is cheaper to read than the document. */
   readonly frontier?: Frontier
@@ -44,7 +47,7 @@ export const sameOthers = (a: OtherParts | undefined, b: OtherParts | undefined)
 
 const equals = (a: Uint8Array, b: Uint8Array | undefined): boolean => b !== undefined && Buffer.compare(a, b) === 0
 
-/** A part of the name of a state; empty without such parts. */
+/** Serializes unknown parts for the record's version hash. Empty if there are none. */
 export const othersText = (others: OtherParts | undefined): string =>
   [...(others ?? [])].map(([tag, bytes]) => ` ${tag}:${Buffer.from(bytes).toString('hex')}`).join('')
 
@@ -60,8 +63,8 @@ export const isVisible = (record: SessionRecord, now: number): record is LiveRec
   record.kind === 'live' && now < expiresAt(record)
 
 /**
- * The time from which no region can show the session, even without the latest changes. Its store then purges the record
- * after a grace. For most sessions, this is when they expire.
+ * The time from which no region can show the session, even one that lacks the latest changes. The store purges the
+ * record a grace period later. For most sessions, this is when they expire.
  */
 export const dueAt = (record: SessionRecord): number =>
   record.kind === 'live'

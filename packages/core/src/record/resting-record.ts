@@ -1,4 +1,7 @@
-/** Live records that keep their document encoded until it is needed. In a cache, this takes an eighth of the memory. */
+/**
+ * A resting record is a live record whose document stays encoded until it is needed. In a cache, it takes an eighth of
+ * the memory of a decoded one.
+ */
 
 import { decodeDocument, eachHeadWord, frontierIn } from '../document/encoded/codec.js'
 import type { Fold } from '../document/fold.js'
@@ -7,7 +10,7 @@ import { restIn } from './codec.js'
 import type { IdleDeadline, Limit } from './lifetime.js'
 import type { Frontier, LiveRecord, OtherParts, SessionRecord } from './record.js'
 
-/** The last decoded document, because a transaction reads it several times. */
+/** Caches the last decoded document, because a transaction reads it several times. */
 let last: { readonly bytes: Uint8Array; readonly document: Fold } | undefined
 
 /** The parts of a record besides its document. */
@@ -24,7 +27,7 @@ export class RestingRecord implements LiveRecord {
   readonly limit: Limit
   declare readonly identity?: Identity
   declare readonly others?: OtherParts
-  /** The encoded document, which was checked before. */
+  /** The encoded document, which was validated before. */
   readonly bytes: Uint8Array
 
   constructor(bytes: Uint8Array, { lease, limit, identity, others }: RecordParts) {
@@ -35,26 +38,26 @@ export class RestingRecord implements LiveRecord {
     if (others) this.others = others
   }
 
-  /** Read anew at each access. */
+  /** Decoded at each access. */
   get frontier(): Frontier {
     return frontierIn(this.bytes)
   }
 
-  /** Decoded at each access, except for the last one. */
+  /** Decoded at each access, unless it is the most recently decoded document. */
   get document(): Fold {
     if (last?.bytes !== this.bytes) last = { bytes: this.bytes, document: decodeDocument(this.bytes) }
     return last.document
   }
 }
 
-/** The compact form of a record for caches. @param encoded the record's bytes, which it keeps */
+/** Converts a record to its compact form for caches. @param encoded the record's bytes, which the result retains */
 export const resting = (record: SessionRecord, encoded: Uint8Array): SessionRecord => {
   if (record.kind === 'ended') return record
   const { document: bytes, credentials } = restIn(encoded)
   if (!(record instanceof RestingRecord)) last = { bytes, document: record.document }
   else if (last?.bytes === record.bytes) last = { bytes, document: last.document }
   const { lease, limit, others } = record
-  // A view of the record's bytes, because separate memory would take more than the credentials themselves.
+  // Use a view of the record's bytes, because a separate buffer's overhead exceeds the size of the credentials.
   const isWhole = credentials !== undefined && credentials.length === record.identity?.credentials?.length
   const identity = isWhole ? { authentication: record.identity?.authentication, credentials } : record.identity
   return new RestingRecord(bytes, { lease, limit, identity, others })
@@ -69,24 +72,24 @@ export const liveRecord = (document: Fold, { lease, limit, identity, others }: R
   ...(others && { others }),
 })
 
-/** The same document with other parts. */
+/** Returns a record with the same document and different parts. */
 export const withParts = (record: LiveRecord, parts: RecordParts): LiveRecord =>
   record instanceof RestingRecord ? new RestingRecord(record.bytes, parts) : liveRecord(record.document, parts)
 
-/** The same record with another lease. */
+/** Returns the same record with a different idle deadline. */
 export const withLease = (record: LiveRecord, lease: IdleDeadline): LiveRecord =>
   record.lease === lease
     ? record
     : withParts(record, { lease, limit: record.limit, identity: record.identity, others: record.others })
 
-/** True if two records have the same document object, which needs no comparison of content. */
+/** True if two records share one document object, so that their content need not be compared. */
 export const sharesDocument = (a: LiveRecord, b: LiveRecord): boolean =>
   a instanceof RestingRecord && b instanceof RestingRecord ? a.bytes === b.bytes : a.document === b.document
 
 const HEAD_DIGITS = 16
 const headBytes = Buffer.alloc(HEAD_DIGITS / 2)
 
-/** Two words of 32 bits for each head of a document. */
+/** Returns the first two 32-bit words of each head's hash. */
 const headWords = (record: LiveRecord): number[] => {
   if (!(record instanceof RestingRecord))
     return record.document.heads.flatMap(({ hash }) =>
@@ -97,7 +100,7 @@ const headWords = (record: LiveRecord): number[] => {
   return words
 }
 
-/** The latest changes of a document that are not the latest of an earlier state, each as 16 digits of its hash. */
+/** Returns the heads of `after` that `before` does not have, each as the first 16 hex digits of its hash. */
 export const newHeads = (after: LiveRecord, before: LiveRecord): string[] => {
   const [words, known] = [headWords(after), headWords(before)]
   const heads: string[] = []

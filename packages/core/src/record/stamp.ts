@@ -1,4 +1,4 @@
-/** Stamps of a hybrid logical clock, which order leases and ends. */
+/** Stamps are the timestamps that order renewals, logins and ends across regions whose clocks differ. */
 import type { ActorId } from '../document/automerge/op.js'
 
 /**
@@ -17,7 +17,7 @@ export interface Stamp {
 export const compareStamps = (a: Stamp, b: Stamp): number =>
   a.time - b.time || a.count - b.count || (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0)
 
-/** A part of the name of a state. */
+/** Serializes a stamp for the record's version hash. */
 export const stampText = ({ time, count, actor }: Stamp): string => `${time}.${count}.${actor}`
 
 /** The highest valid count. */

@@ -1,7 +1,11 @@
-/** The id of a feed: the actor of one incarnation of a store (32 hex digits). */
+/**
+ * Version vectors, which track replication progress. A feed is the numbered sequence of commits from one run
+ * (incarnation) of one store. A vector says how much of each feed a region has.
+ */
+/** The id of a feed: the actor of that run of the store, as 32 hex digits. */
 export type FeedId = string
 
-/** The sequence of each feed through which somebody holds all commits. A missing feed counts as 0. */
+/** For each feed, the sequence number up to which a region has all commits. A missing feed counts as 0. */
 export type Vector = ReadonlyMap<FeedId, number>
 
 /** One entry of a vector. */
@@ -13,8 +17,8 @@ export interface VectorEntry {
 export const heldThrough = (vector: Vector, feed: FeedId): number => vector.get(feed) ?? 0
 
 /**
- * Raises an entry, and never lowers it. Moves it to the end, so that the first entry is the one that has not changed
- * for longest.
+ * Raises an entry, and returns true if it changed. It moves the entry to the end, so that the first entry is the least
+ * recently raised one.
  */
 export const raise = (vector: Map<FeedId, number>, feed: FeedId, through: number): boolean => {
   if (through <= heldThrough(vector, feed)) return false
@@ -33,7 +37,7 @@ export interface Ancestor {
   readonly through: number
 }
 
-/** The sequence after which a holder of `vector` needs the feed with this lineage. */
+/** Returns the sequence number after which a peer with `vector` must resume the feed that has these ancestors. */
 export const resumeFrom = (vector: Vector, feed: FeedId, lineage: readonly Ancestor[]): number =>
   lineage.reduce(
     (from, ancestor) => Math.max(from, Math.min(heldThrough(vector, ancestor.feed), ancestor.through)),

@@ -1,4 +1,4 @@
-/** The hash of a record's version, whose sums regions compare. */
+/** A cheap hash of a record's version. Regions compare sums of these hashes to find records that differ. */
 import { hash } from 'node:crypto'
 import type { SessionKey } from '../api/session-id.js'
 import { eachHeadWord } from '../document/encoded/codec.js'
@@ -10,8 +10,8 @@ import { othersText, type SessionRecord } from './record.js'
 import { RestingRecord } from './resting-record.js'
 
 /**
- * Hashes a key and the version of its record, in two halves of 32 bits. It is fast, because it runs at every commit. It
- * detects accidental differences, not attacks, because peers are authenticated.
+ * Hashes a key and the version of its record into two 32-bit halves. It must be fast, because it runs at every commit.
+ * It detects only accidental differences, which is enough because peers are authenticated.
  */
 export const versionHash = (
   key: SessionKey,
@@ -29,7 +29,7 @@ export const versionHash = (
   if (record.kind === 'ended') mix(END_REASONS.indexOf(record.end.reason))
   else {
     const { lease, limit } = record
-    // Reads the encoded document without decoding it, because most uses change only the lease.
+    // Read the heads from the encoded document without decoding it, because most writes are only renewals.
     if (record instanceof RestingRecord) eachHeadWord(record.bytes, mix)
     else
       for (const { hash: head } of record.document.heads) {
@@ -61,8 +61,8 @@ const mixIdentity = ({ authentication, credentials }: Identity): void => {
       mix((credentials[at]! << 24) | (credentials[at + 1]! << 16) | (credentials[at + 2]! << 8) | credentials[at + 3]!)
 }
 
-// MurmurHash3 for 32 bits (Appleby, 2011), twice with different seeds. The state is global, so that a hash allocates
-// nothing.
+// Two 32-bit MurmurHash3 states (Appleby, 2011) with different seeds. They are module variables, so that hashing
+// allocates nothing.
 let high = 0
 let low = 0
 

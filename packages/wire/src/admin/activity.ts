@@ -1,4 +1,7 @@
-/** Figures over time in the admin API. Times are milliseconds since the epoch. */
+/**
+ * The JSON shapes of the admin API's time series: calls, replication lag and session counts, which the console charts.
+ * Times are milliseconds since the epoch.
+ */
 
 import { figure, type JsonOf, list, maybe, record, struct, text, whole } from '../json.js'
 import { adminStatus } from './status.js'
@@ -11,11 +14,11 @@ const turnover = { created: count, ended: count, expired: count }
 const callFigures = struct({
   count,
   errors: count,
-  /** Calls by duration. A name is the upper bound of a bucket in seconds; empty buckets are left out. */
+  /** A histogram of durations, keyed by each bucket's upper bound in seconds. Empty buckets are omitted. */
   seconds: record(count),
 })
 
-/** One second of a region. */
+/** The figures of one region for one second. */
 const sample = struct({
   /** The end of the second. */
   at: count,
@@ -27,9 +30,9 @@ const sample = struct({
 })
 
 const resources = struct({
-  /** The name of the machine, and the number of the process. */
+  /** The host name and the process id. */
   host: text(),
-  /** Resident memory, and the memory of the container or machine. */
+  /** Resident memory, and the memory limit of the container or machine. */
   memory: struct({ bytes: count, limitBytes: count }),
   /** The store, and its file system. Undefined without a data directory. */
   disk: maybe(struct({ bytes: count, freeBytes: figure, totalBytes: figure })),

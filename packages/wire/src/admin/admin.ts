@@ -1,4 +1,7 @@
-/** The routes of the admin API, each with its scope, request and answer. */
+/**
+ * Declares the routes of the admin API, each with its required scope, request and response. The server validates
+ * requests by this table, and the command line and the console get their types from it.
+ */
 import {
   END_REASONS,
   type EndReason,
@@ -87,13 +90,13 @@ const listed = {
   region: maybe(text()),
 }
 
-/** The sessions in a page of `recent`. */
+/** The default and the maximum page size of `recent`. */
 export const RECENT_SESSIONS = { usual: 20, max: 200 } as const
 
 /** The longest time that a request may ask the server to wait: an hour. */
 export const MAX_ADMIN_WAIT_MS = 3_600_000
 
-/** A region with `pending` receives the end when it is linked. */
+/** Whether each region has stored an end. A `pending` region receives it when it is reachable again. */
 const holders = record(word('held', 'pending'))
 
 const receipt = struct({
@@ -183,7 +186,7 @@ export const ADMIN_ROUTES = {
     request: exactly({ subject: ruled(SUBJECT_RULE) }),
     answer: lines(struct(listed)),
   },
-  /** Lists a page of this region's live sessions, those that were written last first. `before` takes a page's `next`. */
+  /** Lists a page of this region's live sessions, most recently written first. `before` takes a page's `next`. */
   recent: {
     method: 'POST',
     path: '/recent',
@@ -218,7 +221,7 @@ export const ADMIN_ROUTES = {
     request: exactly(ending),
     answer: lines(either(receipt, struct({ left: whole() }), 'a receipt, or how many sessions are left')),
   },
-  /** Reports which regions hold all that this one has committed so far, until all do or `waitMs` have passed. */
+  /** Reports which regions have stored all of this one's commits so far, until all have or `waitMs` has passed. */
   receipt: {
     method: 'GET',
     path: '/receipt',
@@ -287,7 +290,7 @@ export const ADMIN_ROUTES = {
   /** Compares all keys with the peers, and repairs differences. */
   repair: { method: 'POST', path: '/repair', scope: 'admin', isLogged: true, request: NONE, answer: struct({}) },
   /**
-   * Reloads the key ring and seals the store anew under its active key, in the background. The status shows the
+   * Reloads the key ring and re-encrypts the store under its active key, in the background. The status shows the
    * progress.
    */
   rekey: { method: 'POST', path: '/rekey', scope: 'admin', isLogged: true, request: NONE, answer: struct({}) },
@@ -299,11 +302,11 @@ export const ADMIN_ROUTES = {
     isLogged: true,
     request: struct({
       /**
-       * `ring`: sealed if the store is encrypted. `none`: not sealed, for callers that encrypt the backup themselves.
+       * `ring`: encrypted if the store is. `none`: in plain text, for callers that encrypt the backup themselves.
        * Default: `ring`.
        */
       seal: maybe(word('ring', 'none')),
-      /** `fail`: the answer breaks off if a record is corrupt. `skip`: such records are left out. Default: `fail`. */
+      /** `fail`: the stream is aborted at a corrupt record. `skip`: such records are left out. Default: `fail`. */
       corrupt: maybe(word('fail', 'skip')),
     }),
     answer: 'bytes',

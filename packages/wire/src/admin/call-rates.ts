@@ -4,7 +4,7 @@ import type { ActivitySample, CallFigures } from './activity.js'
 export interface CallRate {
   readonly perSecond: number
   readonly errorsPerSecond: number
-  /** Upper bounds: this share of the calls took at most so long. Undefined without calls. */
+  /** The median and the 99th percentile, as the upper bounds of their histogram buckets. Undefined without calls. */
   readonly p50Ms: number | undefined
   readonly p99Ms: number | undefined
 }
@@ -20,7 +20,7 @@ const quantileMs = (all: readonly CallFigures[], share: number): number | undefi
 }
 
 /**
- * The rate of one call, or of all calls together.
+ * Returns the rate of one call, or of all calls together.
  * @example callRate(samples.slice(-60), 'get').p99Ms
  */
 export const callRate = (samples: readonly ActivitySample[], call?: string): CallRate => {
@@ -37,7 +37,7 @@ export const callRate = (samples: readonly ActivitySample[], call?: string): Cal
 }
 
 /**
- * The rate of each call that was made, ordered by name.
+ * Returns the rate of each call that occurred, ordered by name.
  * @example callRates(samples).map(({ call, perSecond }) => `${call}: ${perSecond}`)
  */
 export const callRates = (samples: readonly ActivitySample[]): (CallRate & { readonly call: string })[] =>

@@ -1,7 +1,7 @@
-/** The part of the admin API that a browser reaches below `/console/api` after signing in. */
+/** Lists the admin routes that the web console may call, below `/console/api`, after an operator has signed in. */
 import type { AdminCall } from './admin.js'
 
-/** `session` is missing on purpose: it takes ids and shows all data. */
+/** `session` is left out on purpose, because it takes secret ids and returns all session data. */
 export const CONSOLE_CALLS = [
   'live',
   'events',

@@ -1,4 +1,7 @@
-/** Presents the ends of sessions in the same way in the console and on the command line. */
+/**
+ * Explains why a session has ended, and tracks which regions have stored an end. The console and the command line share
+ * this, so that they say the same.
+ */
 import type { AdminLine, AdminReceipt, Inspection } from './admin.js'
 
 const EXPLANATIONS: { readonly [cause: string]: string } = {
@@ -15,13 +18,14 @@ const EXPLANATIONS: { readonly [cause: string]: string } = {
 }
 
 /**
- * Undefined for a live session.
+ * Returns a sentence that explains why a session is not live, or undefined if it is.
  * @example explainEnd({ state: 'expired', cause: 'idle' }) // 'Nobody used the session within its idle timeout.'
  */
 export const explainEnd = ({ state, cause }: Inspection): string | undefined => EXPLANATIONS[cause ?? state]
 
 /**
- * Adds a line of `/receipt`. Lines also cover later commits, so a region that held the end already keeps that state.
+ * Updates a receipt with a line from `/receipt`. Such lines also cover later commits, so a region that has already
+ * stored the end stays `held`.
  * @example fillReceipt({ ended: 1, regions: { us: 'pending' } }, { regions: { us: 'held' } }).regions.us // 'held'
  */
 export const fillReceipt = ({ ended, regions }: AdminReceipt, line: AdminLine<'receipt'>): AdminReceipt => ({

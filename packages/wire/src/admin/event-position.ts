@@ -1,4 +1,7 @@
-/** Positions in the events of a region, as text: `region:time:shard.entry.index:…`. */
+/**
+ * Formats and parses positions in a region's event stream, from which a reader or a replay can resume. The text form is
+ * `region:time:shard.entry.index:…`. Operators may also give a time or a duration instead.
+ */
 import { durationMs, refuseOption, shownValue } from '@sojourn/core/internal'
 
 /** An event by its journal entry, and its index in that entry. */
@@ -7,17 +10,17 @@ export interface EventOffset {
   readonly index: number
 }
 
-/** Reading starts at the place of a shard, or at the time if the shard has none. */
+/** Reading starts at each shard's offset in `places`, or at `time` for a shard that has none. */
 export interface EventPosition {
   /** Milliseconds since the epoch. 0: the oldest event. Undefined: the present. */
   readonly time?: number | undefined
   readonly places: { readonly [shard: number]: EventOffset }
 }
 
-/** Many entries share a millisecond, and printing a time is slow. */
+/** Caches the last prefix, because many entries share a millisecond and formatting is slow. */
 let last = { region: '', time: 0, text: '' }
 
-/** The position of an event, without the index at its end. */
+/** Returns the prefix that the positions of one journal entry's events share. The caller appends the index. */
 export const positionsIn = (region: string, time: number, shard: number, entry: number): string => {
   if (time !== last.time || region !== last.region)
     last = { region, time, text: `${positionText(region, { time, places: {} })}:` }
@@ -34,15 +37,15 @@ export const positionText = (region: string, { time, places }: EventPosition): s
 const POSITION = /^([^:]+):(\d{1,15})((?::\d{1,3}\.[1-9]\d{0,14}\.\d{1,9})*)$/
 const DATE = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(?: ?(?:Z|UTC)| ?([-+ ])(\d\d):?(\d\d))?)?$/i
 
-/** A time without an offset is in UTC. In a query, an unescaped plus arrives as a space. */
+/** Parses an ISO date, in UTC if it has no offset. A space may stand for "+", as it does in an unescaped query. */
 const dateIn = (text: string): number | undefined => {
   const [, day, timeOfDay = '00:00', sign, hours, minutes] = DATE.exec(text) ?? []
   const time = Date.parse(`${day}T${timeOfDay}${sign ? `${sign === '-' ? '-' : '+'}${hours}:${minutes}` : 'Z'}`)
-  // `Date.parse` takes February 30 for a day in March.
+  // `Date.parse` accepts February 30 as a day in March.
   return Number.isNaN(time) || !new Date(day!).toISOString().startsWith(day!) ? undefined : time
 }
 
-/** Reads a date, a time, or a duration before `now`. Undefined if it is none. */
+/** Parses a date, a Unix time, or a duration before `now`. Returns undefined for anything else. */
 export const timeIn = (text: string, now: number): number | undefined => {
   if (/^(start|earliest|beginning|0)$/i.test(text)) return 0
   if (/^\d{10}$/.test(text)) return 1_000 * Number(text)
@@ -52,7 +55,7 @@ export const timeIn = (text: string, now: number): number | undefined => {
 }
 
 /**
- * Reads a position, a time, or a duration before `now`. Of another region's position, only the time counts.
+ * Parses a position, a time, or a duration before `now`. From another region's position, only the time is used.
  * @example parsePosition('15m', 'eu', clock.now())
  * @throws INVALID_OPTION
  */

@@ -1,9 +1,12 @@
-/** Regions that were added or removed with `sojourn region`, as servers send them to each other. */
+/**
+ * The JSON shape of membership changes: the regions that were added or removed with `sojourn region`. Servers gossip
+ * these entries to each other, and keep the highest version of each.
+ */
 import { isAddress, textRule, wholeRule } from '@sojourn/core/internal'
 import { exactly, flag, type JsonOf, list, maybe, ruled } from '../json.js'
 import { isRegionName, REGION_NAMES } from '../region-name.js'
 
-/** The number of regions that may ever have been added or removed. */
+/** The maximum number of entries, including those of removed regions. */
 export const MAX_MEMBERS = 64
 export const MAX_URL_CHARS = 256
 
@@ -14,7 +17,7 @@ export const isAdminUrl = (text: unknown): text is string =>
 
 const entry = exactly({
   region: ruled(textRule(REGION_NAMES, isRegionName)),
-  /** Rises with each change. The entry with the higher version wins. */
+  /** Increases with each change. The entry with the higher version wins. */
   version: ruled(wholeRule(1, Number.MAX_SAFE_INTEGER - 1)),
   /** False if the region was removed. */
   present: flag,

@@ -1,4 +1,4 @@
-/** Describes the progress of a move for people. */
+/** Describes in one sentence how far a region's move to another location, or its split into more shards, has come. */
 import type { MoveStatus } from './status.js'
 
 const stateText = ({ state, to, copied, total, keptUntil }: MoveStatus): string => {

@@ -1,16 +1,16 @@
 /** Recognizes session ids in text that an operator has pasted, so that only their handles leave the page. */
 import { sessionKey } from '@sojourn/core/edge'
 
-/** A Cookie header has few cookies, and each reading costs a request. */
-const MAX_READINGS = 16
-/** Browsers keep cookies of 4,096 bytes, and servers take headers of twice or four times that. */
+/** Limits the candidate ids in one text. A Cookie header has few cookies, and each candidate costs a request. */
+const MAX_CANDIDATES = 16
+/** Browsers keep cookies of up to 4,096 bytes, and servers accept headers of two to four times that. */
 const MAX_CHARS = 16_384
 
-/** Cookie values that have an id as their first group. */
+/** Patterns for cookie values, with the id as their first group. */
 const WRAPPED = [
-  // An id that Sojourn made: alone, or at the start of its cookie.
+  // An id that Sojourn generated, alone or at the start of its cookie.
   /^([\w-]{22}\.[\w-]{22})(?:$|[!:])/,
-  // Sojourn's cookie with another id.
+  // Sojourn's cookie with an id that middleware chose.
   /^(\*?[\w.-]+)![\da-z.]*![\da-z]+(?:![\w-]{43})?$/,
   // The signed cookies of express-session and @fastify/session.
   /^(?:s:)?(.+)\.[\w+/]{43}$/,
@@ -20,13 +20,13 @@ const WRAPPED = [
 const RANDOM_TEXT = /^[\w+/=,%.:-]{20,}$/
 
 export interface PastedId {
-  /** The handle of each reading of the text, the most likely first. */
+  /** The handle of each candidate id in the text, the most likely first. */
   readonly handles: readonly string[]
-  /** `id`: only ids and cookies have this form. `token`: an id or a subject. `text`: hardly an id. */
+  /** `id`: certainly an id or a cookie. `token`: an id or a subject. `text`: unlikely to be an id. */
   readonly form: 'id' | 'token' | 'text'
 }
 
-const orItself = (decode: (text: string) => string, text: string): string => {
+const decodeOrKeep = (decode: (text: string) => string, text: string): string => {
   try {
     return decode(text)
   } catch {
@@ -34,8 +34,8 @@ const orItself = (decode: (text: string) => string, text: string): string => {
   }
 }
 
-/** Sojourn's cookie has an id with unusual characters in Base64, after an asterisk. */
-const unmarked = (id: string): string => {
+/** Decodes an id with unusual characters, which Sojourn's cookie stores as an asterisk followed by Base64. */
+const decodeStarredId = (id: string): string => {
   if (!id.startsWith('*')) return id
   const bytes = atob(id.slice(1).replaceAll('-', '+').replaceAll('_', '/'))
   return new TextDecoder().decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)))
@@ -44,13 +44,13 @@ const unmarked = (id: string): string => {
 const unquoted = (text: string): string => text.trim().replace(/^(["'`])(.*)\1$/, '$2')
 
 const idIn = (value: string): string | undefined => {
-  const decoded = orItself(decodeURIComponent, value)
+  const decoded = decodeOrKeep(decodeURIComponent, value)
   const id = WRAPPED.map((form) => form.exec(decoded)?.[1]).find(Boolean)
-  return id && orItself(unmarked, id)
+  return id && decodeOrKeep(decodeStarredId, id)
 }
 
 /**
- * Reads an id, a cookie's value, `name=value`, or a whole Cookie header. Checks no signature.
+ * Parses an id, a cookie's value, `name=value`, or a whole Cookie header. It does not verify signatures.
  * @example readPasted('connect.sid=s%3Aabc.…').handles[0] === sessionKey('abc')
  */
 export const readPasted = (pasted: string): PastedId => {
@@ -59,9 +59,9 @@ export const readPasted = (pasted: string): PastedId => {
   const values = cookies.length > 0 ? [...cookies.map(unquoted), text] : [text]
   const ids = values.flatMap((value) => idIn(value) ?? [])
   const tokens = values.filter((value) => RANDOM_TEXT.test(value))
-  const readings = new Set([...ids, ...tokens, text])
+  const candidates = new Set([...ids, ...tokens, text])
   return {
-    handles: [...readings].slice(0, MAX_READINGS).map(sessionKey),
+    handles: [...candidates].slice(0, MAX_CANDIDATES).map(sessionKey),
     form: ids.length > 0 ? 'id' : tokens.length > 0 ? 'token' : 'text',
   }
 }

@@ -1,4 +1,7 @@
-/** The server status of the admin API, field by field. */
+/**
+ * The JSON shape of the admin API's `/status`, with the meaning of each field. The same declarations give the types of
+ * `status()` in replicas and regions.
+ */
 import type { ConnectionFault, ErrorCode } from '@sojourn/core/internal'
 import { either, figure, flag, type JsonOf, list, maybe, nothing, record, struct, text, whole, word } from '../json.js'
 
@@ -9,7 +12,7 @@ const address = struct({ host: text(), port: count })
 const unauthenticated = struct({
   /** Open now. */
   connections: count,
-  /** Closed to make room for newer ones, since the listener started. */
+  /** Evicted in favor of newer ones, since the listener started. */
   evicted: count,
 })
 
@@ -19,7 +22,7 @@ export type LinkReason = ConnectionFault | ErrorCode
 const linkFailure = struct({
   code: text<ErrorCode>(),
   reason: text<LinkReason>(),
-  /** A description for people, from the system or from one of the sides. */
+  /** A human-readable description, from the operating system or from either side. */
   why: text(),
   /** Milliseconds since the epoch. */
   at: figure,
@@ -60,20 +63,20 @@ const link = struct({
   failures: record(count),
 })
 
-/** The counters start at 0 when the store is opened. */
+/** The status of one event sink. Its counters start at 0 when the store is opened. */
 const sink = struct({
   delivered: count,
   /** Attempts that failed. */
   failures: count,
   /** Events that the sink has rejected. */
   deadLetters: count,
-  /** Times that the sink has missed events. */
+  /** How often the sink has missed events. */
   gaps: count,
   /** Events that this region has delivered for another. */
   takenOver: count,
   /** Commits whose events the sink has not confirmed. */
   behind: count,
-  /** How long ago the sink had all events, milliseconds; 0 if nothing waits. */
+  /** How long ago the sink was last up to date, in milliseconds; 0 if nothing is waiting. */
   lagMs: figure,
   /** Set while attempts fail. */
   lastError: maybe(text()),
@@ -81,7 +84,9 @@ const sink = struct({
 
 const events = struct({
   sinks: record(sink),
-  /** The longest current wait of a purge for the archive, its bound, and the records that were purged at the bound. */
+  /**
+   * How long a purge has waited for the archive at most, the limit for that wait, and the records purged at the limit.
+   */
   archive: maybe(struct({ purgeDelayMs: figure, maxPurgeDelayMs: figure, purgedUnarchived: count })),
 })
 
@@ -90,7 +95,7 @@ const replica = struct({
   /** The feed of this incarnation, which is also the actor of its changes. */
   replica: text(),
   isolated: flag,
-  /** False from the opening until it holds the sessions of every peer that it can reach. Undefined for earlier versions. */
+  /** False until it has received the sessions of every reachable peer. Undefined for earlier versions. */
   isCaughtUp: maybe(flag),
   /** Peers that refuse this replica because another process runs as the same region. */
   takenAt: list(text()),
@@ -121,14 +126,14 @@ const replica = struct({
     uncheckpointed: struct({ records: count, bytes: count }),
     checkpoints: struct({ checkpoints: count, rows: count, failed: count }),
   }),
-  /** Data that was lost before the store was opened and that no other region has, described for people. */
+  /** Human-readable descriptions of data that was lost before the store was opened, and that no other region has. */
   losses: maybe(list(text())),
   /** Undefined for earlier versions, and for a process that runs no shard. */
   format: maybe(
     struct({
       /** The format of the store. From 5 on, arrays merge and the later write wins. */
       current: count,
-      /** The reasons why it is not the newest, for people. */
+      /** Human-readable reasons why the format is not the newest. */
       reasons: list(text()),
     }),
   ),
@@ -144,7 +149,7 @@ const replica = struct({
       /** The keys that are needed to open the store. */
       ringKeys: list(text()),
       dataKeys: count,
-      /** Records that may still be sealed with older data keys, until a rekey. */
+      /** Records that may still be encrypted with older data keys, until a rekey. */
       waiting: count,
       isRekeying: flag,
       /** The reason why the last rekey failed, if it did, since the store was opened. */
@@ -160,7 +165,7 @@ const replica = struct({
   certificateExpiresAt: maybe(figure),
   /** Commits that wait for the disk, and writes and reads that wait for other regions. */
   pending: struct({ commits: count, writes: count, reads: count }),
-  /** Requests that have a turn (`lock`) or wait for one; since opening, those refused by a limit, and those that fell silent. */
+  /** Requests that hold or await a session `lock`, and the totals of those refused by a limit or timed out. */
   turns: maybe(struct({ held: count, waiting: count, refused: count, expired: count })),
   /** Since the replica was opened. */
   totals: struct({
@@ -209,7 +214,7 @@ const clients = struct({
   watched: count,
   /** Memory kept for clients, in bytes; `quorums` counts requests that may wait for other regions. */
   kept,
-  /** How often a limit of these was reached, so that something was refused, forgotten or not watched. */
+  /** How often each of these limits was reached, so that something was refused, evicted or not watched. */
   exceeded: kept,
   /** Since the listener started. */
   totals: struct({
@@ -247,13 +252,13 @@ const protocols = struct({
   lateWrites: count,
 })
 
-/** A process that is no server: an app, or a command that runs the shards while no app does. */
+/** Set for a process that is not a server: an app, or a command that runs the shards while no app does. */
 const role = maybe(word('app', 'command'))
 
 const server = struct({
   /** Random, and new at each start. */
   id: text(),
-  /** The name of its machine, and the number of its process. */
+  /** Its host name and process id. */
   host: text(),
   role,
   version: text(),
@@ -261,7 +266,7 @@ const server = struct({
   reasons: list(text()),
   uptimeSeconds: count,
   calls,
-  /** Connected clients; undefined if it takes none, or not yet. */
+  /** Connected clients; undefined if it has no client listener, or has not started it yet. */
   clients: maybe(count),
   /** Live sessions of its shards. */
   sessions: count,
@@ -270,18 +275,20 @@ const server = struct({
 })
 
 const move = struct({
-  /** `waiting`: see `reasons`. `erasing`: the region has arrived, and deletes its sessions in the old place. */
+  /**
+   * `waiting`: see `reasons`. `erasing`: the move is complete, and the sessions at the old location are being deleted.
+   */
   state: word('waiting', 'copying', 'switching', 'erasing', 'done'),
   /** The number of shards afterwards. */
   shards: count,
   /** The new location, without passwords. Undefined for a split, and if this process does not know it. */
   to: maybe(text()),
-  /** Records, which include logouts. */
+  /** Copied and total records, including tombstones. */
   copied: count,
   total: count,
-  /** While `erasing`: the time until which the old place keeps its sessions, in milliseconds since 1970. */
+  /** While `erasing`: the time until which the old location keeps its sessions, in milliseconds since the epoch. */
   keptUntil: maybe(count),
-  /** The reasons why it does not go on. */
+  /** The reasons why the move is waiting. */
   reasons: list(text()),
 })
 
@@ -307,7 +314,7 @@ export const adminStatus = struct({
   servers: maybe(list(server)),
   /** Undefined if there is no client listener, or not yet. */
   clients: maybe(clients),
-  /** Undefined if the server speaks neither Redis's nor Memcached's protocol, or not yet. */
+  /** Undefined if the server has no Redis or Memcached listener, or has not started it yet. */
   protocols: maybe(protocols),
   /** Unauthenticated connections by listener. */
   unauthenticated: record(unauthenticated),
@@ -326,6 +333,6 @@ export type LinkFailure = JsonOf<typeof linkFailure>
 export type ClientsStatus = JsonOf<typeof clients>
 export type MemberStatus = JsonOf<typeof member>
 
-/** The clients of a server in all protocols; undefined if it takes none, or not yet. */
+/** Counts the clients of a server in all protocols. Undefined if it has no listener for clients. */
 export const connectionsOf = ({ clients, protocols }: AdminStatus): number | undefined =>
   Object.values(protocols?.listeners ?? {}).reduce((sum, each) => (sum ?? 0) + each.connections, clients?.connections)

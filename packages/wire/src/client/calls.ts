@@ -1,4 +1,7 @@
-/** Turns calls of the session API into requests of the client protocol, and requests into calls. */
+/**
+ * Converts between calls of the session API and requests of the binary client protocol. Clients build requests, and
+ * servers turn them back into calls. On the wire, a call's options are in the field `choices`.
+ */
 import {
   CALL_NAMES,
   CALLER,
@@ -56,10 +59,10 @@ const BY_TYPE: { readonly [type: string]: CallDeclaration } = Object.fromEntries
 /** The declaration of the call that a request makes. */
 export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaration => BY_TYPE[type]!
 
-/** The number of a request that has none yet. */
+/** The placeholder number of a request that has not been sent yet. */
 export const UNNUMBERED = 0
 
-/** The choices of all requests. */
+/** The wire options of all request types. */
 export type WireOptions = WireReadOptions &
   WireCreateOptions &
   WireReplaceOptions &
@@ -68,13 +71,13 @@ export type WireOptions = WireReadOptions &
   WireLockOptions &
   WireEndReadOptions
 
-/** The choices of a request, if its type has any. */
+/** Returns the wire options of a request, if its type has any. */
 export const wireOptionsIn = (request: ClientRequest): WireOptions => ('choices' in request ? request.choices : NOTHING)
 
-/** The form of an option in a request, if it differs from the option itself. */
+/** The wire name and encoding of an option, if they differ from the API's. */
 interface Encoding {
   readonly choice: string
-  /** Returns undefined for what is left out. */
+  /** Returns undefined to omit the option. */
   readonly encode: (given: never) => unknown
 }
 
@@ -120,14 +123,14 @@ const ENCODINGS: { readonly [option: string]: Encoding } = {
     choice: 'within',
     encode: (within: NonNullable<WireReplaceOptions['within']>) => within.slice(0, MAX_ASSIGNED),
   },
-  // These have fields of their own.
+  // These are sent as fields of the request itself.
   base: { choice: 'base', encode: () => undefined },
   counters: { choice: 'counters', encode: () => undefined },
   device: { choice: 'device', encode: (device: string) => withLabels({ device }).device },
   auth: { choice: 'auth', encode: authOf },
 }
 
-/** The choices of the options that apps cannot give. */
+/** The wire names of internal options, which apps cannot set. */
 const INTERNAL: readonly (readonly [choice: string, option: symbol])[] = [
   ['ifKnown', IF_KNOWN],
   ['unlessAfter', READ_AT],
@@ -137,7 +140,7 @@ const INTERNAL: readonly (readonly [choice: string, option: symbol])[] = [
 
 /**
  * Encodes the options of a call.
- * @param options have passed {@link checkCall}
+ * @param options must have passed {@link checkCall}
  * @throws INVALID_OPTION for more than a request can hold
  */
 export const wireOptionsOf = (options: object | undefined): WireOptions => {
@@ -160,7 +163,7 @@ type Fields = { [field: string | symbol]: unknown }
 const isData = (parameter: string): boolean => parameter === 'data' || parameter === 'patch' || parameter === 'next'
 
 /**
- * Makes the request of a call. Its arguments, and a few options, are fields of the same names.
+ * Builds the request for a call. Its arguments, and a few options, become fields of the same names.
  * @param args checked, without the options
  * @param given the options, checked
  * @throws INVALID_OPTION for more than a request can hold
@@ -185,7 +188,7 @@ export const requestOf = (
 }
 
 /**
- * Makes the request of a `replace` that changes a few scalars.
+ * Builds the compact request for a `replace` that changes only a few scalars.
  * @param at the position of `base`, if the client has that whole state
  * @throws INVALID_OPTION for more than a request can hold
  */
@@ -205,16 +208,16 @@ export const editRequestOf = (
   return { type: 'edit', number: UNNUMBERED, id, at, edits, counters, choices }
 }
 
-/** Options by the names of their choices. */
+/** The names of options, by their wire names. */
 const OPTIONS: { readonly [choice: string]: string | symbol } = Object.fromEntries([
   ...Object.entries(ENCODINGS).map(([option, { choice }]) => [choice, option]),
   ...INTERNAL,
 ])
 
 /**
- * Builds the call that a request makes.
- * @param caller marks a call that may wait for other regions
- * @throws FRAME_INVALID for data that is none
+ * Builds the call that a request stands for.
+ * @param caller identifies the client, for a call that may wait for other regions
+ * @throws FRAME_INVALID for malformed data
  */
 export const callIn = (request: ClientRequest, caller: object | undefined): Call => {
   const { name, takes } = callOf(request)
@@ -237,7 +240,7 @@ export const callIn = (request: ClientRequest, caller: object | undefined): Call
     else if (request.base !== undefined) options.base = decodeData(request.base)
     Object.assign(options, takeRead(options.base, choices))
   }
-  // Only its `sid` says whose sessions end.
+  // An empty subject means that the `sid` alone selects the sessions.
   else if (request.type === 'endSubject' && request.subject === '' && choices.sid !== undefined) args[0] = undefined
   args.push(options)
   return new Call(name, args)

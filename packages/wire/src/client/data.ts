@@ -1,54 +1,56 @@
-/** Encodes session data with msgpackr. */
+/** Encodes session data as MessagePack for the client protocol, so that every valid value arrives unchanged. */
 import { type Data, isBytes, isDate, isPlainObject, SojournError, type Value } from '@sojourn/core/internal'
 import { pack, unpack } from '../frame.js'
 import { DATA } from '../plain.js'
 
 /**
- * Most data is packed as it is. Data that msgpackr would not return unchanged (minus zero, texts that begin with a byte
- * order mark, objects of another realm) is packed escaped: as the only item of an array, with `.` in front of each text
- * and key, and `-` for minus zero.
+ * Most data is packed as it is. Data that msgpackr would alter (minus zero, strings that begin with a byte order mark,
+ * objects of another realm) is escaped: it becomes the only item of an array, each string and key gets a leading `.`,
+ * and minus zero becomes `-`.
  */
 const ESCAPE = '.'
 const MINUS_ZERO = '-'
-const MARK = '\ufeff'
+const BYTE_ORDER_MARK = '\ufeff'
 
 export interface PackedData {
   readonly bytes: Uint8Array
-  /** True without dates and bytes, which can be changed even in a frozen object. */
+  /** True if the data has no dates or bytes, which stay mutable even in a frozen object. */
   readonly isPlain: boolean
 }
 
-/** @param data valid session data, already checked */
+/** Encodes session data, which must have been validated. */
 export const packData = (data: object): PackedData => {
-  const nature = natureOf(data)
-  const packed = pack(nature === ODD ? [escapeValue(data)] : data)
-  return { bytes: new Uint8Array(packed), isPlain: nature === PLAIN }
+  const kind = classify(data)
+  const packed = pack(kind === NEEDS_ESCAPING ? [escapeValue(data)] : data)
+  return { bytes: new Uint8Array(packed), isPlain: kind === PLAIN }
 }
 
 /** Like {@link packData}, but returns the bytes only. */
 export const encodeData = (data: object): Uint8Array => packData(data).bytes
 
-/** Data that JSON can represent. */
+/**
+ * The kinds of data, in ascending order: a container has the highest kind of its values. JSON can represent `PLAIN`.
+ */
 const PLAIN = 0
 const WITH_DATES_OR_BYTES = 1
-const ODD = 2
+const NEEDS_ESCAPING = 2
 
-const natureOf = (value: unknown): number => {
-  if (typeof value === 'string') return value.startsWith(MARK) ? ODD : PLAIN
-  if (typeof value === 'number') return Object.is(value, -0) ? ODD : PLAIN
+const classify = (value: unknown): number => {
+  if (typeof value === 'string') return value.startsWith(BYTE_ORDER_MARK) ? NEEDS_ESCAPING : PLAIN
+  if (typeof value === 'number') return Object.is(value, -0) ? NEEDS_ESCAPING : PLAIN
   if (typeof value !== 'object' || value === null) return PLAIN
-  let nature = PLAIN
+  let kind = PLAIN
   if (Array.isArray(value)) {
-    for (const item of value) nature = Math.max(nature, natureOf(item))
-    return nature
+    for (const item of value) kind = Math.max(kind, classify(item))
+    return kind
   }
-  if (isDate(value)) return value instanceof Date ? WITH_DATES_OR_BYTES : ODD
-  if (isBytes(value)) return value instanceof Uint8Array ? WITH_DATES_OR_BYTES : ODD
+  if (isDate(value)) return value instanceof Date ? WITH_DATES_OR_BYTES : NEEDS_ESCAPING
+  if (isBytes(value)) return value instanceof Uint8Array ? WITH_DATES_OR_BYTES : NEEDS_ESCAPING
   for (const key in value) {
-    if (key.startsWith(MARK)) return ODD
-    nature = Math.max(nature, natureOf((value as Record<string, unknown>)[key]))
+    if (key.startsWith(BYTE_ORDER_MARK)) return NEEDS_ESCAPING
+    kind = Math.max(kind, classify((value as Record<string, unknown>)[key]))
   }
-  return nature
+  return kind
 }
 
 const escapeValue = (value: unknown): unknown => {

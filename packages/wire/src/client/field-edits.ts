@@ -1,12 +1,15 @@
-/** The usual change of a session, a few scalars that are set or deleted, as a list that is cheap to send and to apply. */
+/**
+ * The compact form of the most common write, which sets or deletes a few scalars. The client sends a list of the
+ * changed fields instead of the data, and the server answers with such a list too.
+ */
 import { childOf, type Data, identifyAs, isPlainObject, type Pointer } from '@sojourn/core/internal'
 import { list, refuse, type Shape, single, struct } from '../shape.js'
 
-/** Other changes are sent as data. */
+/** Larger or deeper changes are sent as data. */
 const MAX_EDITS = 32
 const MAX_DEPTH = 8
 
-/** Undefined for a field that is not there. */
+/** The value of a scalar field; undefined if the field does not exist. */
 export type Field = string | number | boolean | null | undefined
 
 export interface FieldValue {
@@ -30,7 +33,7 @@ const isScalar = (value: unknown): value is Exclude<Field, undefined> => {
 
 const isKey = (key: unknown): boolean => typeof key === 'string' && key !== '__proto__' && isScalar(key)
 
-/** An empty array stands for a field that is not there. */
+/** On the wire, an empty array stands for a missing field. */
 const ABSENT: readonly never[] = []
 
 const field = single<Field>(
@@ -54,13 +57,13 @@ type Plain = Record<string, unknown>
 
 /** Compares the objects and arrays of two states. */
 export interface Comparison {
-  /** True if an object is the previous one, perhaps with other fields. */
+  /** True if `is` is the object `was` after edits in place, and not a replacement for it. */
   continues(is: object, was: object, pointer: Pointer): boolean
   /** True if any other value is unchanged. */
   isSame(is: unknown, was: unknown): boolean
 }
 
-/** Undefined if the states differ in more than a few scalars. */
+/** Lists the changed scalars. Returns undefined if anything else differs, or if there are too many. */
 export const editsBetween = (base: object, next: object, comparison: Comparison): FieldEdit[] | undefined => {
   const edits: FieldEdit[] = []
   return compare(base as Plain, next as Plain, [], '', comparison, edits) ? edits : undefined
@@ -105,7 +108,7 @@ const addEdit = (edits: FieldEdit[], keys: readonly string[], key: string, was: 
   edits.push({ path: [...keys, key], was: was as Field, is: is as Field }) <= MAX_EDITS
 
 /**
- * The part of the data that edits concern, before or after them.
+ * Builds the part of the data that the edits touch, as it was before them or is after them.
  * @throws FRAME_INVALID if a path leads through a scalar
  */
 export const editedPart = (edits: readonly FieldEdit[], side: 'was' | 'is'): Plain => {
@@ -130,28 +133,28 @@ const objectAt = (object: Plain, key: string): Plain => {
 }
 
 /**
- * Returns frozen data with sorted keys, as a replica shows it. Objects keep their identities.
+ * Applies field values, and returns frozen data with sorted keys, like a replica's. Objects keep their identities.
  * @throws FRAME_INVALID if a path does not fit the data
  */
 export const withValues = (data: Data, values: readonly FieldValue[]): Data => {
-  let made = data as Plain
-  for (const { path, is } of values) made = withValue(made, path, 0, is)
-  return made as Data
+  let result = data as Plain
+  for (const { path, is } of values) result = withValue(result, path, 0, is)
+  return result as Data
 }
 
 const withValue = (object: Plain, path: readonly string[], depth: number, is: Field): Plain => {
   const key = path[depth]!
   const value = depth === path.length - 1 ? is : withValue(objectAt(object, key), path, depth + 1, is)
   const names = Object.hasOwn(object, key) ? Object.keys(object) : [...Object.keys(object), key].sort()
-  const made: Plain = {}
+  const result: Plain = {}
   for (const name of names)
-    if (name !== key) made[name] = object[name]
-    else if (value !== undefined) made[name] = value
-  if (depth > 0) identifyAs(made, object)
-  return Object.freeze(made)
+    if (name !== key) result[name] = object[name]
+    else if (value !== undefined) result[name] = value
+  if (depth > 0) identifyAs(result, object)
+  return Object.freeze(result)
 }
 
-/** The size of the texts of edits. */
+/** Estimates the size of edits in bytes. */
 export const editBytes = (edits: readonly FieldEdit[]): number => {
   let bytes = 0
   for (const { path, was, is } of edits) {
@@ -161,7 +164,7 @@ export const editBytes = (edits: readonly FieldEdit[]): number => {
   return bytes
 }
 
-/** That of a number. */
+/** The packed size of a number, which is the largest scalar other than a string. */
 const SCALAR_BYTES = 9
 
 export const fieldBytes = (value: unknown): number =>

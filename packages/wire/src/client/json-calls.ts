@@ -1,4 +1,7 @@
-/** The calls of the session API as JSON, for clients without a lasting connection. Edge functions bundle this file. */
+/**
+ * The JSON form of session calls, for clients that use HTTP instead of a WebSocket. This is the client's half;
+ * json-requests.ts has the server's. Edge functions bundle this file, so it must not need Node.js.
+ */
 
 import { dataToJson } from '@sojourn/core/edge'
 import type { CallDeclaration, ErrorCode, Lifetimes, Parameter, Session } from '@sojourn/core/internal'
@@ -6,10 +9,10 @@ import type { CallDeclaration, ErrorCode, Lifetimes, Parameter, Session } from '
 /** The longest token of a client, in bytes of UTF-8. */
 export const MAX_TOKEN_BYTES = 1_024
 
-/** The path on the port of clients. */
+/** The URL path for these calls, on the client port. */
 export const CALLS_PATH = '/calls'
 
-/** The first line of an answer. */
+/** The first line of a response, which describes the server. */
 export interface JsonServer extends Lifetimes {
   /** A random id for each start of a listener. */
   readonly server: string
@@ -22,7 +25,7 @@ export interface JsonServer extends Lifetimes {
   readonly hasLists?: boolean
 }
 
-/** Each other line of an answer, which belongs to the call at this place of the request. */
+/** Every further line of a response. `call` is the index of its call in the request. */
 export interface JsonAnswer {
   readonly call: number
   /** The result, after which the call has no further lines. `null` for none. */
@@ -33,7 +36,7 @@ export interface JsonAnswer {
 }
 
 export interface JsonSession extends Omit<Session, 'id' | 'handle' | 'livesForMs'> {
-  /** Only of a new session. */
+  /** Set only for a new session. */
   readonly id?: string
   /** The identities of the objects in the data. */
   readonly objects?: readonly string[]
@@ -54,7 +57,7 @@ export const holdsData = (parameter: Parameter): boolean =>
   parameter === 'data' || parameter === 'patch' || parameter === 'next'
 
 /**
- * Makes the JSON of a call: its parameters and options by name.
+ * Converts a call to JSON, with its parameters and options by name.
  * @example callToJson(CALLS.get, [id], { read: 'majority' }) // { call: 'get', id, options: { read: 'majority' } }
  * @param args checked, without the options
  * @throws INVALID_DATA

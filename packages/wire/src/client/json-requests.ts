@@ -1,4 +1,7 @@
-/** Reads the calls that clients send as JSON, and makes the JSON of their results. */
+/**
+ * The server's half of the JSON protocol (see json-calls.ts): parses calls from HTTP requests, and converts their
+ * results and errors to JSON.
+ */
 import {
   CALLS,
   Call,
@@ -18,32 +21,32 @@ import { anything, checkJson, exactly, list, maybe, struct, text, whole } from '
 import { holdsData, type JsonError, type JsonSession } from './json-calls.js'
 import { takeRead } from './reads.js'
 
-/** The body of a request, whose calls are still unchecked. */
+/** The body of a request. Its calls are validated later, one by one. */
 export const CALLS_BODY = exactly({
   calls: list(anything),
   /**
-   * A name by which the server keeps the answers to writes, for a repetition of the request. Unpredictable, because with
-   * the token it opens these answers.
+   * The name under which the server stores the answers to writes, in case the request is retried. It must be
+   * unpredictable, because together with the token it gives access to those answers.
    */
   name: maybe(text(22, 64)),
-  /** The only server that may answer, from an earlier answer. */
+  /** The id of the only server that may answer, taken from an earlier response. */
   server: maybe(text(1, 64)),
-  /** Set for a repeated request: milliseconds since it was first sent. */
+  /** Set for a retry: the milliseconds since the request was first sent. */
   ageMs: maybe(whole()),
 })
 
 type Fields = { readonly [name: string]: unknown }
 
-/** The objects that a caller of `replace` had read, by pointer. */
+/** The identities of the objects that a caller of `replace` has read, by pointer. */
 const WITHIN = list(struct({ path: text(), object: text() }))
-/** Its arrays, and the origins of their elements. */
+/** The identities of the arrays that it has read, and the origins of their elements. */
 const LISTS = struct({ tokens: list(text()), origins: list(struct({ path: text(), from: list(whole()) })) })
 
 const isObject = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /**
- * Reads a call, and leaves its arguments for the session API to check.
+ * Parses a call. Its arguments are validated later, by the session API.
  * @throws FRAME_INVALID, INVALID_DATA; LINK_VERSION for a call that this version does not have
  */
 export const callFromJson = (json: unknown): Call => {
@@ -81,17 +84,17 @@ const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession =>
   } as JsonSession
 }
 
-/** Makes the JSON of a call's result. */
+/** Converts a call's result to JSON. */
 export const resultToJson = ({ gives }: CallDeclaration, result: unknown): unknown => {
   if (gives !== 'session' && gives !== 'session?' && gives !== 'new session') return result
   return result === undefined ? null : sessionToJson(result as Session<object>, gives === 'new session')
 }
 
-/** Makes the JSON of an entry of a list. */
+/** Converts an entry of a list to JSON. */
 export const itemToJson = (item: object): object =>
   'data' in item ? { ...item, data: dataToJson(item.data as object) } : item
 
-/** Makes the JSON of an error, without its cause. */
+/** Converts an error to JSON, without its cause. */
 export const errorToJson = (error: SojournError): JsonError => {
   const { code, session } = error
   return {

@@ -1,4 +1,7 @@
-/** The messages between clients and servers. Their types follow from their shapes. */
+/**
+ * The binary protocol between clients and servers, which the processes of a region also use among themselves. Each
+ * message is declared once as a shape (shape.ts), which gives its encoding, validation and type.
+ */
 import type { ByteWriter } from '@sojourn/core/internal'
 import { MAX_URL_CHARS } from '../admin/member-entry.js'
 import { messagesIn, writeMessage } from '../frame.js'
@@ -46,8 +49,8 @@ import {
 /**
  * A frame contains one or more messages.
  *
- * Requests are numbered for the whole life of the client, across connections, and each answer has the number of its
- * request. So the server can tell a repeated write from a new one: see `resumes`.
+ * Requests are numbered over the whole life of the client, across connections, and each answer carries the number of
+ * its request. The server can therefore distinguish a retried write from a new one: see `resumes`.
  */
 
 /** The client protocol. Version 1 has no capabilities. */
@@ -55,7 +58,7 @@ export const CLIENT_DIALECT = {
   oldest: 1,
   newest: 9,
   capabilities: {
-    /** Writes can name subtrees that are one register, and new objects (`atomic`, `assigned`). */
+    /** Writes can name atomic objects and assigned objects (`atomic`, `assigned`). */
     objects: 2,
     /** Subjects, logins, handles, and superseded ids. */
     identity: 3,
@@ -65,31 +68,34 @@ export const CLIENT_DIALECT = {
     loginTimes: 5,
     /** Sessions show their idle timeout, so that a renewal that would write nothing needs no call. */
     timeouts: 5,
-    /** New sessions can have an earlier login (`loggedInAt`). */
+    /** A new session can have an earlier login time (`loggedInAt`). */
     formerLogins: 5,
-    /** The server tells the client which server runs each shard. */
+    /** The server announces which server runs each shard. */
     shards: 6,
-    /** The client uses another server, too, and opened this connection because that one told it the address. */
+    /** This is an extra connection to a shard's owner, whose address the client got from its main server. */
     direct: 6,
-    /** Requests of a session can take turns. */
+    /** Requests can take a session's lock. */
     turns: 7,
     /** Writes can change arrays by element (`lists`, `merge`). */
     lists: 7,
     /** A write of a few scalars and its answer contain only those (`edit`, `revised`). */
     edits: 8,
-    /** The server lists the sessions that have ended since the client's last question. */
+    /** The server lists the sessions that have ended since the client's last poll. */
     recentEnds: 9,
   },
 } as const satisfies Dialect<string>
 
 /**
- * A capability between the processes of one region, which ordinary clients and servers do not name. The client confirms
- * changes, the server delays answers until then, and a write can require that the session is as it was read.
+ * A capability that only the processes of one region offer each other. The client confirms each invalidation, the
+ * server delays its answers until then, and a write can require that the session is still as it was read.
  */
 export const GRANTS = 'grants'
-/** Another one: a write has an id that survives a takeover, and an end of many sessions names its shard. */
+/** Also within a region: a write has an id that survives a takeover, and an end of many sessions names its shard. */
 export const ROUTING = 'routing'
-/** Another one, on a directory: the client checks its copies in the server's file of marks, and confirms no changes. */
+/**
+ * Also within a region, on a directory: the client checks its copies against the server's file of version stamps,
+ * instead of confirming invalidations.
+ */
 export const VERSION_STAMPS = 'marks'
 export type ClientCapability =
   | keyof typeof CLIENT_DIALECT.capabilities
@@ -103,16 +109,16 @@ export type ClientCapability =
  */
 export const GRANT_MS = 500
 
-/** Adds the capabilities of processes to what a build speaks. */
-export const spokenInRegion = (protocolOffer: ProtocolOffer, hasMarks: boolean): ProtocolOffer => ({
+/** Adds the capabilities that the processes of a region offer each other. */
+export const spokenInRegion = (protocolOffer: ProtocolOffer, hasVersionStamps: boolean): ProtocolOffer => ({
   ...protocolOffer,
-  capabilities: [...protocolOffer.capabilities, GRANTS, ROUTING, ...(hasMarks ? [VERSION_STAMPS] : [])],
+  capabilities: [...protocolOffer.capabilities, GRANTS, ROUTING, ...(hasVersionStamps ? [VERSION_STAMPS] : [])],
 })
 
 /** The WebSocket subprotocol of clients. */
 export const CLIENT_PROTOCOL = 'sojourn-client'
 
-/** "sojc": the first bytes of a connection, which tell clients of another version from other callers. */
+/** "sojc": the first bytes of a connection, which distinguish a client of any version from unrelated traffic. */
 export const CLIENT_MAGIC = 0x736f6a63
 
 /** The limit for frames of unauthenticated clients. */
@@ -200,10 +206,10 @@ const fromClient = union({
   /** Returns the next page of such a scan. */
   stepOf: [23, { number, scan: uint }],
 
-  /** The client has dropped the sessions of so many `changed` messages of this connection. */
+  /** Confirms that the client has evicted the sessions of this many `changed` messages on this connection. */
   dropped: [24, { changes: uint }],
 
-  /** See `TurnCalls` of @sojourn/core. */
+  /** See `LockCalls` of @sojourn/core. */
   turn: [25, { number, handle: key, choices: turns }],
 
   /** A `replace` of a few scalars. `at`: the position of a state that the client has, for the answer `revised`. */
@@ -248,7 +254,7 @@ const fromServer = union({
    */
   pong: [2, { number, clock: uint }],
 
-  /** These sessions have changed, and leave the client's cache. */
+  /** These sessions have changed, so the client must evict them from its cache. */
   changed: [3, { keys: list(key) }],
 
   /** A session under the requested id. `watched`: the server will report changes. */
@@ -285,8 +291,8 @@ const fromServer = union({
   receipt: [14, { number, ended: uint, regions: holders }],
 
   /**
-   * The servers that run the shards, after `welcome` and after each change. `owners`: for each shard, the place of its
-   * server in `urls`, counted from 1; 0 if calls should go to the server that sends this.
+   * The servers that run the shards, sent after `welcome` and after each change. `owners` has, for each shard, the
+   * index of its server in `urls`, counted from 1, or 0 if calls should go to the sender.
    */
   shards: [15, { urls: list(text(MAX_URL_CHARS), MAX_SHARDS), owners: list(uint, MAX_SHARDS) }],
 
@@ -302,29 +308,29 @@ const fromServer = union({
 
 export type FromClient = MessageOf<typeof fromClient>
 export type FromServer = MessageOf<typeof fromServer>
-type Asked<T extends FromClient['type']> = Extract<FromClient, { type: T }>
-type Said<T extends FromServer['type']> = Extract<FromServer, { type: T }>
-export type Join = Asked<'join'>
-export type GetRequest = Asked<'get'>
-export type EditRequest = Asked<'edit'>
+type ClientMessage<T extends FromClient['type']> = Extract<FromClient, { type: T }>
+type ServerMessage<T extends FromServer['type']> = Extract<FromServer, { type: T }>
+export type Join = ClientMessage<'join'>
+export type GetRequest = ClientMessage<'get'>
+export type EditRequest = ClientMessage<'edit'>
 export type ClientRequest = Exclude<FromClient, { type: 'join' | 'ping' | 'settled' | 'leave' | 'dropped' }>
-export type Welcome = Said<'welcome'>
-export type ShardOwners = Omit<Said<'shards'>, 'type'>
-export type Found = Said<'found' | 'foundWho'>
-export type Pushed = Said<'pushed'>
-export type MadeAnswer = Said<'made' | 'madeWho'>
-export type PageAnswer = Said<'page'>
-export type SubjectPageAnswer = Said<'pageOf'>
-export type ReceiptAnswer = Said<'receipt'>
-export type FailedAnswer = Said<'failed'>
+export type Welcome = ServerMessage<'welcome'>
+export type ShardOwners = Omit<ServerMessage<'shards'>, 'type'>
+export type Found = ServerMessage<'found' | 'foundWho'>
+export type Pushed = ServerMessage<'pushed'>
+export type MadeAnswer = ServerMessage<'made' | 'madeWho'>
+export type PageAnswer = ServerMessage<'page'>
+export type SubjectPageAnswer = ServerMessage<'pageOf'>
+export type ReceiptAnswer = ServerMessage<'receipt'>
+export type FailedAnswer = ServerMessage<'failed'>
 export type Answer = Exclude<FromServer, { type: 'welcome' | 'pong' | 'changed' | 'pushed' | 'drain' | 'shards' }>
 
 /** Appends a message to a frame. */
-export const writeFromClient = (out: ByteWriter, said: FromClient): void => writeMessage(out, fromClient, said)
-export const writeFromServer = (out: ByteWriter, said: FromServer): void => writeMessage(out, fromServer, said)
+export const writeFromClient = (out: ByteWriter, outgoing: FromClient): void => writeMessage(out, fromClient, outgoing)
+export const writeFromServer = (out: ByteWriter, outgoing: FromServer): void => writeMessage(out, fromServer, outgoing)
 
 /**
- * Reads the messages of a frame, and checks each when it is its turn.
+ * Yields the messages of a frame, validating each just before it is yielded.
  * @throws FRAME_TOO_LARGE or FRAME_INVALID only
  */
 export const readFromClient = (frame: Uint8Array, maxFrameBytes: number): Generator<FromClient, undefined> =>

@@ -1,4 +1,7 @@
-/** Says what a request needs of its server: capabilities, and room. */
+/**
+ * Determines what a request needs from its server: which capabilities, and how many bytes. A client uses this to adapt
+ * requests to an older server, or to refuse them before they are sent.
+ */
 import { boundedId, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
 import { NOTHING } from '../shape.js'
 import type { WireOptions } from './calls.js'
@@ -17,8 +20,8 @@ const IDENTITY_REQUESTS: ReadonlySet<string> = new Set<ClientRequest['type']>([
 ])
 const IDENTITY_REASONS: ReadonlySet<unknown> = new Set(['displaced', 'reused'])
 
-/** The capability that a server must have to know a choice. */
-const CHOICES: { readonly [choice in keyof WireOptions]: ClientCapability } = {
+/** The capability that a server needs to understand each wire option. */
+const CAPABILITY_BY_OPTION: { readonly [choice in keyof WireOptions]: ClientCapability } = {
   atomic: 'objects',
   assigned: 'objects',
   within: 'objects',
@@ -38,55 +41,60 @@ const CHOICES: { readonly [choice in keyof WireOptions]: ClientCapability } = {
 }
 
 /** True if a server needs the capability for this message. */
-export const needs = (said: FromClient, capability: ClientCapability): boolean => {
-  if (capability === 'identity' && IDENTITY_REQUESTS.has(said.type)) return true
-  if (said.type === 'turn') return capability === 'turns'
-  if (said.type === 'recentEnds') return capability === 'recentEnds'
-  if (said.type === 'edit' && capability === 'edits') return true
-  if (!('choices' in said) || said.choices === NOTHING) return false
-  const choices: WireOptions = said.choices
+export const needs = (message: FromClient, capability: ClientCapability): boolean => {
+  if (capability === 'identity' && IDENTITY_REQUESTS.has(message.type)) return true
+  if (message.type === 'turn') return capability === 'turns'
+  if (message.type === 'recentEnds') return capability === 'recentEnds'
+  if (message.type === 'edit' && capability === 'edits') return true
+  if (!('choices' in message) || message.choices === NOTHING) return false
+  const choices: WireOptions = message.choices
   if (capability === 'identity' && IDENTITY_REASONS.has(choices.reason)) return true
   if (capability === 'providerSessions' && choices.auth?.sid !== undefined) return true
   for (const name in choices)
-    if (CHOICES[name as keyof WireOptions] === capability && choices[name as keyof WireOptions] !== undefined)
+    if (
+      CAPABILITY_BY_OPTION[name as keyof WireOptions] === capability &&
+      choices[name as keyof WireOptions] !== undefined
+    )
       return true
   return false
 }
 
-/** Removes the choices that need a capability, for a server without it. */
-export const without = (said: FromClient, capability: ClientCapability): FromClient => {
-  const { auth, ...others } = (said as { readonly choices: WireOptions }).choices
-  const choices = Object.entries(others).filter(([name]) => CHOICES[name as keyof WireOptions] !== capability)
+/** Removes the options that need a capability, for a server without it. */
+export const without = (message: FromClient, capability: ClientCapability): FromClient => {
+  const { auth, ...others } = (message as { readonly choices: WireOptions }).choices
+  const choices = Object.entries(others).filter(
+    ([name]) => CAPABILITY_BY_OPTION[name as keyof WireOptions] !== capability,
+  )
   const { sid, ...proof } = auth ?? {}
   const known = capability === 'providerSessions' ? proof : { ...proof, sid }
-  return { ...said, choices: { ...Object.fromEntries(choices), ...(auth && { auth: known }) } } as FromClient
+  return { ...message, choices: { ...Object.fromEntries(choices), ...(auth && { auth: known }) } } as FromClient
 }
 
-/** The same write for a server without `edits`. */
+/** Rewrites an `edit` as the equivalent `replace`, for a server without the capability `edits`. */
 const asReplace = ({ number, id, edits, counters, choices }: EditRequest): FromClient => {
   const [base, next] = [encodeData(editedPart(edits, 'was')), encodeData(editedPart(edits, 'is'))]
   return { type: 'replace', number, id, base, next, counters, choices }
 }
 
+/** Capabilities whose options are simply dropped for a server that lacks them. */
 const DISPENSABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerSessions', 'formerLogins', 'routing']
 
 /**
  * Adapts a message to the server's limits and capabilities. Overlong ids are shortened, because the server would refuse
  * the whole frame.
- * @param can returns true for the server's capabilities. Without `objects`, the server tells objects apart by itself; without
- * `lists`, it writes arrays whole; without
- * `providerSessions`, all sessions of the subject end; without `formerLogins`, the login counts as new; without `routing`, a
- * write is not repeated
+ * @param can returns true for the server's capabilities. Without `objects`, the server decides itself which objects
+ * were assigned. Without `lists`, it writes arrays whole. Without `providerSessions`, all sessions of the subject end.
+ * Without `formerLogins`, the login counts as new. Without `routing`, a write is not retried
  */
-export const withinBounds = (said: FromClient, can: (capability: ClientCapability) => boolean): FromClient => {
-  if (!('choices' in said)) return said
-  let known: FromClient = said.type === 'edit' && !can('edits') ? asReplace(said) : said
+export const withinBounds = (message: FromClient, can: (capability: ClientCapability) => boolean): FromClient => {
+  if (!('choices' in message)) return message
+  let known: FromClient = message.type === 'edit' && !can('edits') ? asReplace(message) : message
   for (const capability of DISPENSABLE)
     if (!can(capability) && needs(known, capability)) known = without(known, capability)
   return 'id' in known && boundedId(known.id) !== known.id ? { ...known, id: boundedId(known.id) } : known
 }
 
-/** The size of the parts of a request that may be long: data and pointers. */
+/** Returns the size of a request's variable parts: data and pointers. */
 export const dataBytes = (request: ClientRequest): number => {
   switch (request.type) {
     case 'create':
@@ -111,7 +119,7 @@ export const dataBytes = (request: ClientRequest): number => {
   }
 }
 
-/** A token with its header, and the longest index. */
+/** The packed sizes of a token with its header, and of the largest index. */
 const LISTED_TOKEN_BYTES = TOKEN_BYTES + 2
 const INDEX_BYTES = 3
 

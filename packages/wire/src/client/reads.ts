@@ -1,11 +1,14 @@
-/** Passes on what a caller of `replace` says about the data that it had read. */
+/**
+ * Restores, on the server, what a client knew about the data that it read before a `replace`: the identities of its
+ * objects and arrays, and the origins of array elements.
+ */
 import { identifyArrays, identifyAt, isPlainObject, ORIGINS } from '@sojourn/core/internal'
 import type { WireReplaceOptions } from './shapes.js'
 
 /**
- * Gives the objects and arrays of a received base their identities, which they keep if the call goes on to another
+ * Attaches identities to the objects and arrays of a received base. They keep them if the call is forwarded to another
  * process.
- * @returns further options of the call
+ * @returns additional options for the call
  */
 export const takeRead = (
   base: unknown,
@@ -15,5 +18,5 @@ export const takeRead = (
   for (const { path, object } of within) identifyAt(base, path, object)
   if (lists === undefined) return {}
   identifyArrays(base, lists.tokens)
-  return { [ORIGINS]: new Map(lists.origins.map(({ path, from }) => [path, from.map((place) => place - 1)])) }
+  return { [ORIGINS]: new Map(lists.origins.map(({ path, from }) => [path, from.map((position) => position - 1)])) }
 }

@@ -1,4 +1,4 @@
-/** The shapes that messages of the client protocol share. */
+/** The field shapes and option groups from which message.ts builds the messages of the client protocol. */
 import {
   CALLER_BYTES,
   END_REASONS,
@@ -44,13 +44,13 @@ const MAX_ID_BYTES = 4 * MAX_ID_CHARS
 const MAX_SUBJECT_BYTES = 4 * MAX_SUBJECT_CHARS
 /** A position: a feed in hex, a dot, and a sequence. */
 const MAX_WRITTEN_BYTES = 64
-/** Senders cut longer error messages. */
+/** Senders truncate longer error messages. */
 export const MAX_MESSAGE_BYTES = 64 * 1_024
 const MAX_PATH_BYTES = MAX_POINTER_BYTES
-/** Regions in one answer. */
+/** The maximum number of regions in one answer. */
 const MAX_REGIONS = 1_024
 
-/** Pointers in one `replace` (counters, assigned) and in one write (atomic, merge). */
+/** The maximum number of pointers in the options `counters`, `assigned`, and `atomic` or `merge`. */
 export const MAX_COUNTERS = 1_024
 export const MAX_ASSIGNED = 1_024
 export const MAX_ATOMIC = 64
@@ -83,7 +83,7 @@ export const number = uint
 
 const write = { write: level, timeoutMs: uint }
 const update = { ...write, touch: flag, idleTimeoutMs: uint }
-/** Subtrees that are one register each. */
+/** Objects and arrays that are stored as one value. */
 const atomic = list(path, MAX_ATOMIC)
 /** Subtrees in which everything merges. */
 const merge = list(path, MAX_ATOMIC)
@@ -92,7 +92,7 @@ export const subject = text(MAX_SUBJECT_BYTES)
 const device = text(MAX_DEVICE_BYTES)
 const acr = text(MAX_ACR_BYTES)
 const amr = list(text(MAX_AMR_BYTES), MAX_AMR)
-/** The login that a caller reports. */
+/** An identity provider's session id. */
 const sid = text(4 * MAX_SID_CHARS)
 const login = { device, auth: sparse({ time: uint, acr, amr, sid }) }
 
@@ -124,8 +124,8 @@ export const replacements = sparse({
   writeId,
   merge,
   /**
-   * `tokens`: the arrays of the base, as the client read them. `origins`: the arrays that were changed by element, with
-   * the place in the base of each element, counted from 1; 0 if the client does not know it.
+   * `tokens`: the identities of the base's arrays. `origins`: for each array that was changed by element, each
+   * element's index in the base, counted from 1, or 0 if the client does not know it.
    */
   lists: struct({ tokens: list(object), origins: list(struct({ path, from: list(uint) })) }),
 })
@@ -195,12 +195,12 @@ export const who = sparse({
   idleTimeoutMs: uint,
   /** The server's time, milliseconds since the epoch. */
   now: uint,
-  /** With the capability `marks`: the copy is valid while the session has this mark. */
+  /** With the capability `marks`: the copy is valid as long as the session has this version stamp. */
   mark: uint,
 })
 export type Who = Of<typeof who>
 
-/** A state of a session, as its difference from one that the client has. The login and the ids are the same. */
+/** A session's new state, as the difference from one that the client has. The login and the ids are unchanged. */
 export const revision = struct({
   written,
   expiresAt: uint,
@@ -221,7 +221,7 @@ export const subjectSession = struct({
   more: sparse({ device, auth, region: text(MAX_REGION_BYTES), loggedInAt: uint }),
 })
 
-/** The regions that hold an end. */
+/** Whether each region has stored an end. */
 export const holders = list(struct({ region: text(MAX_REGION_BYTES), isHeld: flag }), MAX_REGIONS)
 
 export const details = sparse({

@@ -1,13 +1,17 @@
 /**
- * The file in which a process marks changed sessions (ADR 26): an array of 32-bit numbers. It begins with flags for the
- * next owners of its shards, and then has one mark for all sessions whose keys begin with the same 16 bits.
+ * The layout of the file of version stamps, by which a process invalidates the sessions that other processes on its
+ * machine have cached (ADR 26). The file is an array of 32-bit numbers. It begins with flags for the next owners of the
+ * process's shards. Then it has one stamp for each 16-bit prefix of session keys.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { MAX_SHARDS } from '../shard-of.js'
 
-/** The index of the flag that says that the process has granted copies, which do not check the file. */
+/** The index of the flag that is set once the process has granted copies to clients that do not check the file. */
 export const GRANTED_FLAG = MAX_SHARDS
-/** The flags before it say for each shard that the process runs it, and that no copy of an earlier owner is left. */
+/**
+ * The index of the first stamp. Below `GRANTED_FLAG`, each shard has a flag that says that the process runs it and that
+ * no copy from an earlier owner is left.
+ */
 export const FIRST_STAMP = GRANTED_FLAG + 1
 export const STAMP_FILE_LENGTH = FIRST_STAMP + 16 ** 4
 

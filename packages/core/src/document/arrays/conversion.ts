@@ -1,20 +1,23 @@
 /**
- * An array is one value until its first edit. Then a change that is the same in every region puts a list beside it:
- * its conversion. The array's operation stays, without its content, and decides if the list is visible. So whatever
- * overwrites or deletes the array takes the list along, even if it has not seen it.
+ * Converts a stored array into a list, whose elements merge one by one (ADR 46).
+ *
+ * An array is stored as one value until its first edit. A conversion is the change that then adds a list under the same
+ * key. It is identical in every region, so concurrent conversions are the same change. The array's operation remains,
+ * without its content, and decides whether the list is visible. A write that overwrites or deletes the array therefore
+ * also removes the list, even if its author has not seen the list.
  */
 import { sha256Of } from '../../ports/platform.js'
 import type { ActorId, OpId } from '../automerge/op.js'
 import { isList, type LiveMap, type LiveOp, liveOp, nameOf, type Register, scalarHash } from '../live.js'
 import { convertedScalar, isArrayScalar, isConverted } from '../value.js'
 
-/** Other actors begin with 8 random bytes, or are hashes. */
+/** Identifies the actors of conversions. Other actors begin with 8 random bytes, or are hashes. */
 const PREFIX = '6c6973740000'
 
-/** The last result, because a write asks for it at each look at its array. */
+/** Caches the last result, because one write looks up the same array many times. */
 let last = { counter: 0, actor: '', converter: '' }
 
-/** The author of an array's conversion. */
+/** Derives the actor of an array's conversion from the array's operation. */
 export const converterOf = ({ counter, actor }: OpId): ActorId => {
   if (counter !== last.counter || actor !== last.actor) {
     const hash = sha256Of(`sojourn list\0${nameOf({ counter, actor })}`)
@@ -26,7 +29,7 @@ export const converterOf = ({ counter, actor }: OpId): ActorId => {
 /** True for the operations of conversions. */
 export const isConversion = ({ actor }: { readonly actor: ActorId }): boolean => actor.startsWith(PREFIX)
 
-/** True for the list that a conversion made. It does not compete with the other operations of its key. */
+/** True for a list that a conversion created. It does not compete with the other operations of its key. */
 export const isConvertedList = (op: LiveOp): op is LiveMap => isConversion(op) && isList(op)
 
 const converts = (list: OpId, array: LiveOp): boolean =>
@@ -43,7 +46,7 @@ const emptied = (array: LiveOp): LiveOp =>
 
 const isArray = ({ value }: LiveOp): boolean => isArrayScalar(value) || isConverted(value)
 
-/** The register with the content of a list's array removed. Undefined if the array is gone. */
+/** Returns the register with the content of the list's array removed, or undefined if that array no longer exists. */
 export const withConverted = (register: Register, list: OpId): Register | undefined => {
   const at = register.findIndex((op) => isArray(op) && converts(list, op))
   return at < 0 ? undefined : register.with(at, emptied(register[at]!))
@@ -58,8 +61,8 @@ export const settled = (register: Register): Register => {
 }
 
 /**
- * A document names the author of each conversion for ever. After this many, it gets new arrays as lists, so that it
- * stops growing.
+ * A document keeps the actor of each conversion forever. After this many, new arrays are written as lists from the
+ * start, so that the document stops growing.
  */
 export const MAX_CONVERSIONS = 8
 

@@ -1,4 +1,7 @@
-/** Fits the edit of an array into its list, which others may have changed since the array was read. */
+/**
+ * Applies the edit of an array to its list, which other writers may have changed since the array was read: finds the
+ * elements that were read, and decides the new order.
+ */
 import type { ElementEdit, ListEdit } from '../edit.js'
 import { wasRead } from '../field-slot.js'
 import { isContainer, itemIdOf, matchElements, NEW } from '../lineage.js'
@@ -11,8 +14,8 @@ import { type Element, idsOf, registersOf, searchIn, VALUE } from './list.js'
 export const valueOfElement = ({ maps }: Element): unknown => valueIn(registersOf(maps), VALUE)
 
 /**
- * For each element that was read, the one in the list; undefined if it has been removed. In an array that has replaced
- * the one that was read, they are found by value.
+ * Finds each element that was read in the current list; an entry is undefined if its element has been removed. If
+ * another array has replaced the one that was read, elements are matched by value.
  */
 export const elementsRead = (edit: ListEdit, shown: Shown, current: readonly Element[]): (Element | undefined)[] => {
   const { was, isDeclared } = edit
@@ -23,20 +26,20 @@ export const elementsRead = (edit: ListEdit, shown: Shown, current: readonly Ele
   return idsOf(was).map((id) => current[indexOf(id)])
 }
 
-/** The elements that were not read. */
+/** Returns the elements that other writers have added since the read. */
 export const othersIn = (current: readonly Element[], read: readonly (Element | undefined)[]): Element[] => {
   const others: (Element | undefined)[] = current.slice()
   for (const element of read) if (element) others[element.index] = undefined
   return others.filter((element) => element !== undefined)
 }
 
-/** False if ids or types show that none of the elements is a changed form of one of the values. */
+/** True if one of the elements may be a changed version of one of the values, judging by their ids and types. */
 export const mayBeAmong = (values: readonly unknown[], elements: readonly Element[]): boolean => {
   const ids = new Set(values.filter(isContainer).map(itemIdOf))
   return elements.map(valueOfElement).some((value) => isContainer(value) && ids.has(itemIdOf(value)))
 }
 
-/** Leaves out the new elements that others have added, too. */
+/** Drops the new elements that another writer has already added, so that a double click adds once. */
 export const withoutTwins = (edits: readonly ElementEdit[], others: readonly Element[]): readonly ElementEdit[] => {
   if (others.length === 0) return edits
   const added = edits.map((one) => (one.from === undefined ? contentToValue(one.value) : undefined))
@@ -44,11 +47,11 @@ export const withoutTwins = (edits: readonly ElementEdit[], others: readonly Ele
   return edits.filter((_, index) => twins[index] === NEW)
 }
 
-/** Returns ids that follow from the values, so that equal ones which two regions add become one element. */
+/** Returns a function that derives ids from values, so that equal values added in two regions become one element. */
 export const idsByValue = (lists: readonly Registers[]): ((value: Content) => string) => {
   const last = new Map<string, number>()
   return (value) => {
-    // Reading a scalar sorts its keys.
+    // The round trip through a scalar sorts the keys, so their order does not affect the hash.
     const hash = scalarHash(asScalar(fromScalar(asScalar(contentToValue(value)))))
     let id = (last.get(hash) ?? Number.parseInt(hash.slice(0, 11), 16)) + 1
     while (lists.some((list) => list.has(id.toString(16)))) id++
@@ -63,8 +66,8 @@ export type OrderedElement =
   | { readonly element: undefined; readonly value: Content }
 
 /**
- * The list after an edit. New and moved elements follow the nearest element before them that kept its place. Those at
- * the end of the array go to the end of the list.
+ * Returns the list after an edit. New and moved elements follow the nearest preceding element that has not moved. Those
+ * at the end of the array go to the end of the list.
  * @param read the result of {@link elementsRead}
  * @param others the result of {@link othersIn}
  */
@@ -73,11 +76,11 @@ export const arrange = (
   read: readonly (Element | undefined)[],
   others: readonly Element[],
 ): OrderedElement[] => {
-  const isStaying = longestRise(edits)
+  const isStaying = longestIncreasingRun(edits)
   const lastStaying = isStaying.lastIndexOf(true)
   const slots: OrderedElement[] = []
   const last: OrderedElement[] = []
-  /** By the index of the element with which they begin. */
+  /** Runs of consecutive slots, by the current index of their first element. */
   const runs: (OrderedElement[] | undefined)[] = new Array(read.length + others.length)
   for (const element of others) runs[element.index] = [{ element, isMoved: false }]
   let run = slots
@@ -95,8 +98,8 @@ export const arrange = (
   return slots.concat(last)
 }
 
-/** Marks the most elements that are still in their order (patience sorting). The others have moved. */
-const longestRise = (edits: readonly ElementEdit[]): boolean[] => {
+/** Flags the longest subsequence of elements that kept their order (patience sorting). The others have moved. */
+const longestIncreasingRun = (edits: readonly ElementEdit[]): boolean[] => {
   const ends: number[] = []
   const previous = new Array<number | undefined>(edits.length)
   edits.forEach(({ from }, index) => {

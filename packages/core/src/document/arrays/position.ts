@@ -1,6 +1,7 @@
 /**
- * Positions, by which the elements of a list are sorted: texts that leave room between them. Elements that one write
- * places side by side share a prefix with a tag of that write, so no concurrent element sorts between them.
+ * Positions are the strings by which the elements of a list are sorted. There is always space for another position
+ * between two of them (fractional indexing). Elements that one write inserts side by side share a prefix that includes
+ * a tag of that write, so concurrent insertions never interleave.
  */
 
 /** In the order of their code points. */
@@ -12,7 +13,7 @@ const HEAD_DIGITS = 4
 const HEADS = BASE ** HEAD_DIGITS
 const TAG_DIGITS = 4
 
-/** A gap that needs a longer prefix is full. Neighbours then get new positions, until a short prefix fits. */
+/** A gap that needs a longer prefix counts as full. The neighbours are then repositioned until a short prefix fits. */
 const MAX_PREFIX = 32
 const SHORT_PREFIX = 12
 
@@ -33,7 +34,7 @@ const headOf = (position: string): number => {
 /** The position of an element of an array that becomes a list. */
 export const firstPosition = (index: number): string => digitsOf(HEADS / 2 + index, HEAD_DIGITS)
 
-/** A text that sorts between two positions, whatever follows it. Undefined if the gap is full. */
+/** Returns a prefix that sorts between two positions with any suffix, or undefined if the gap is full. */
 const prefixBetween = (left: string | undefined, right: string | undefined): string | undefined => {
   if (left === undefined || right === undefined) {
     const head = left !== undefined ? headOf(left) + 1 : right !== undefined ? headOf(right) - 1 : HEADS / 2
@@ -52,7 +53,7 @@ const prefixBetween = (left: string | undefined, right: string | undefined): str
 }
 
 /**
- * Gives a position to each element that has none, and new ones to their neighbours where there is no room.
+ * Assigns a position to each element that has none, and repositions its neighbours if the gap is full.
  * @param given the positions of all elements, in their new order
  * @param seed a random number that is not negative, different for each write
  */

@@ -1,24 +1,27 @@
-/** Recognises the edits of an array that merge without a declaration: adding at one end, removing, changing one item. */
+/**
+ * Recognizes the array edits that merge without the `merge` option: adding at one end, removing items, and changing one
+ * item. After any other edit, diff.ts writes the array as one value (ADR 46).
+ */
 
 import { isInteger } from '../automerge/op.js'
 import { isContainer, NEW, type Origins } from '../lineage.js'
 import { childOf, type Pointer, type PointerSet } from '../pointer.js'
 import { sameValue } from '../value.js'
 
-/** The fields that merge by themselves, so that changing them is no change of their item. */
+/** The fields that options declare as merging. A change to one of them does not count as a change of its item. */
 interface Declared {
   readonly counters?: PointerSet | undefined
   readonly merge?: PointerSet | undefined
 }
 
-/** True if a value is declared, or has a declared field. */
+/** True if a value, or any field inside it, is declared as a counter or in `merge`. */
 export const holdsDeclared = (value: unknown, path: Pointer, declared: Declared): boolean =>
   isContainer(value)
     ? declared.merge?.has(path) === true ||
       Object.entries(value).some(([key, inner]) => holdsDeclared(inner, childOf(path, key), declared))
     : isInteger(value) && declared.counters?.has(path) === true
 
-/** True if two objects or arrays differ in declared fields at most. Other values must be equal. */
+/** True if two values are equal, apart from their declared fields. */
 export const isUnchanged = (was: unknown, is: unknown, path: Pointer, declared: Declared): boolean => {
   if (sameValue(was, is)) return true
   const { counters, merge } = declared
@@ -33,7 +36,7 @@ export const isUnchanged = (was: unknown, is: unknown, path: Pointer, declared: 
 }
 
 /**
- * The origins of an array's items after a simple edit. Undefined after any other.
+ * Returns each item's index in the array that was read, or undefined if the edit is not a simple one.
  * @param known the origins that are known by reference
  * @param isEqual compares two items by their indexes
  */

@@ -1,4 +1,4 @@
-/** Encodes changes as Automerge's change chunks. */
+/** Encodes and decodes changes as Automerge's change chunks, the form in which regions exchange writes. */
 import { hash as digest } from 'node:crypto'
 import { BLOCK_BYTES, ByteReader, ByteWriter } from '../../encoding/bytes.js'
 import { wordOf } from '../../encoding/hex.js'
@@ -8,8 +8,8 @@ import { readOps } from './read-operations.js'
 
 /**
  * The format (https://automerge.org/automerge-binary-format-spec/#change-chunks) is used uncompressed, for the subset
- * in op.ts. The result is identical to Automerge's, byte for byte: Automerge computes hashes anew when it loads a
- * document, so an equivalent encoding would be another change.
+ * in op.ts. The output must match Automerge's byte for byte: Automerge recomputes hashes when it loads a document, so
+ * an equivalent encoding would count as a different change.
  */
 
 export interface EncodedChange {
@@ -20,7 +20,7 @@ export interface EncodedChange {
 const MAGIC = [0x85, 0x6f, 0x4a, 0x83] as const
 const CHUNK_CHANGE = 1
 const CHUNK_DEFLATED = 2
-/** The hash does not include the magic bytes and the checksum. */
+/** The length of the magic bytes and the checksum, which the hash does not cover. */
 export const UNHASHED = 8
 const ACTOR_BYTES = 16
 /** The start of a change chunk. The checksum replaces the zeros. */
@@ -37,16 +37,16 @@ const columns = new ByteWriter()
 const chunk = new ByteWriter(BLOCK_BYTES)
 
 /**
- * Encodes a change as an uncompressed chunk (without a message), and computes its hash. Predecessors may be in any
- * order; `deps` must be sorted. The caller must respect op.ts and the limits, which only {@link decodeChange} checks. A
- * lone surrogate is written as U+FFFD.
+ * Encodes a change as an uncompressed chunk without a message, and computes its hash. Predecessors may be in any order;
+ * `deps` must be sorted. The caller must keep to the subset in op.ts and to the limits, which only {@link decodeChange}
+ * checks. A lone surrogate is written as U+FFFD.
  *
  * @throws SojournError CHANGE_INVALID if an increment is not a safe integer or a date is invalid
  */
 export const encodeChange = (change: Change): EncodedChange => {
   const { actor, seq, startOp, deps, time = NO_TIME } = change
   const others = otherActors(change)
-  // A failed encoding may have left a part of its output.
+  // A failed call may have left partial output.
   content.clear()
   columns.clear()
   content.uint(deps.length)

@@ -1,4 +1,4 @@
-/** Encodes the columns of a change chunk: runs of integers and texts. */
+/** Encodes and decodes the columns of a change chunk, which hold run-length encoded integers and strings. */
 import type { ByteReader, ByteWriter } from '../../encoding/bytes.js'
 
 /**
@@ -7,8 +7,8 @@ import type { ByteReader, ByteWriter } from '../../encoding/bytes.js'
  * values; `-n` and n values, no two neighbours equal; or `0` and a length, for nulls. Only the columns of objects have
  * nulls, because the root has no id.
  *
- * Each list of values has one valid encoding, Automerge's, with the longest possible runs. So a decoded change can be
- * encoded again without changing its hash.
+ * Each list of values has exactly one valid encoding: Automerge's, with the longest possible runs. A decoded change can
+ * therefore be encoded again without changing its hash.
  */
 
 type Write<T> = (out: ByteWriter, value: T) => void
@@ -29,7 +29,7 @@ const writeRuns = <T extends number | string>(
       out.int(end - at)
       write(out, first)
     } else {
-      // Different values, up to the next repetition or null.
+      // A literal run: distinct values, up to the next repetition or null.
       while (end < count && values[end] !== null && values[end] !== values[end + 1]) end++
       out.int(at - end)
       for (let index = at; index < end; index++) write(out, values[index]!)
@@ -43,16 +43,16 @@ const writeInt: Write<number> = (out, value) => void out.int(value)
 const writeText: Write<string> = (out, value) => void out.text(value)
 
 /**
- * A column of non-negative safe integers and nulls. At least one must not be null, because a column with only nulls is
- * left out.
+ * Writes a column of non-negative safe integers and nulls. At least one value must not be null, because a column of
+ * only nulls is omitted.
  */
 export const writeNullableUints = (out: ByteWriter, values: readonly (number | null)[]): void =>
   writeRuns(out, values, writeUint)
 
-/** A column of non-negative safe integers. */
+/** Writes a column of non-negative safe integers. */
 export const writeUints = (out: ByteWriter, values: readonly number[]): void => writeRuns(out, values, writeUint)
 
-/** A column of safe integers, encoded as differences, the first from 0. */
+/** Writes a column of safe integers as the differences between them, starting from 0. */
 export const writeDeltas = (out: ByteWriter, values: readonly number[]): void => {
   let previous = 0
   const deltas = values.map((value) => {
@@ -63,7 +63,7 @@ export const writeDeltas = (out: ByteWriter, values: readonly number[]): void =>
   writeRuns(out, deltas, writeInt)
 }
 
-/** A column of texts. */
+/** Writes a column of strings. */
 export const writeTexts = (out: ByteWriter, values: readonly string[]): void => writeRuns(out, values, writeText)
 
 type Read<T> = (reader: ByteReader, bound: number) => T
@@ -120,11 +120,11 @@ const readUint: Read<number> = (reader, bound) => reader.uint(bound)
 const readInt: Read<number> = (reader) => reader.int()
 const readText: Read<string> = (reader, bound) => reader.text(bound)
 
-/** A column of at most `max` integers from 0 to `bound`. */
+/** Reads a column of at most `max` integers from 0 to `bound`. */
 export const readUints = (reader: ByteReader, size: number, max: number, bound = Number.MAX_SAFE_INTEGER): number[] =>
   readRuns(reader, size, max, readUint, bound)
 
-/** A column of at most `max` integers from 0 to `bound`, and nulls. */
+/** Reads a column of at most `max` values, each null or an integer from 0 to `bound`. */
 export const readNullableUints = (
   reader: ByteReader,
   size: number,
@@ -132,7 +132,7 @@ export const readNullableUints = (
   bound = Number.MAX_SAFE_INTEGER,
 ): (number | null)[] => readRuns(reader, size, max, readUint, bound, true)
 
-/** A column of at most `max` differences. Returns their running sums, integers from 1 to 2^53 - 1. */
+/** Reads a column of at most `max` differences, and returns their running sums, which must be from 1 to 2^53 - 1. */
 export const readDeltas = (reader: ByteReader, size: number, max: number): number[] => {
   const values = readRuns(reader, size, max, readInt, 0)
   let sum = 0
@@ -144,6 +144,6 @@ export const readDeltas = (reader: ByteReader, size: number, max: number): numbe
   return values
 }
 
-/** A column of at most `max` texts of at most `maxBytes` bytes each. */
+/** Reads a column of at most `max` strings of at most `maxBytes` bytes each. */
 export const readTexts = (reader: ByteReader, size: number, max: number, maxBytes: number): string[] =>
   readRuns(reader, size, max, readText, maxBytes)

@@ -1,9 +1,10 @@
 /**
- * The operations of a change, in the terms of Automerge's format (https://automerge.org/automerge-binary-format-spec/),
- * restricted to nested maps and scalars, without sequences and tables.
+ * The types of changes and operations. A change holds the operations of one write, and each operation creates a map, or
+ * sets, deletes or increments one of its keys. This is the subset of Automerge's format
+ * (https://automerge.org/automerge-binary-format-spec/) that has nested maps and scalars, without sequences and tables.
  */
 
-/** 16 random bytes as 32 hex digits. They identify a writer in one incarnation of one store. */
+/** 16 random bytes as 32 hex digits, which identify a writer in one run of one store. */
 export type ActorId = string
 
 /** SHA-256 of a change chunk from its type byte on, as 64 hex digits. */
@@ -22,9 +23,9 @@ export interface OpId {
  */
 export type Scalar = null | boolean | string | number | Date | Uint8Array
 
-/** The position of an operation, and the operations that it overwrites. */
+/** The field that an operation applies to, and the operations that it overwrites. */
 interface Placed {
-  /** The operation that made the map; undefined for the root. */
+  /** The operation that created the map; undefined for the root. */
   readonly obj: OpId | undefined
   readonly key: string
   readonly pred: readonly OpId[]
@@ -44,7 +45,7 @@ export interface Change {
   readonly startOp: number
   /** The heads on which the change builds, sorted. */
   readonly deps: readonly ChangeHash[]
-  /** By the writer's hybrid clock, in milliseconds since the epoch. Changes of format 1 have none. */
+  /** The writer's hybrid clock, in milliseconds since the epoch. Changes of format 1 have no time. */
   readonly time?: number | undefined
   readonly ops: readonly Op[]
 }

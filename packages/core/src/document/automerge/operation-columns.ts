@@ -1,6 +1,6 @@
 /**
- * The columns of operations in a change chunk, and their codes
- * (https://automerge.org/automerge-binary-format-spec/#operation-columns).
+ * The ids of the operation columns in an Automerge change chunk, and the codes for actions and value types
+ * (https://automerge.org/automerge-binary-format-spec/#operation-columns). The encoders and the decoder share them.
  */
 
 // In the order of their specifications (column id * 16 + type), which is also their order in the chunk. Columns for
@@ -34,7 +34,7 @@ export const SET = 1
 export const DEL = 3
 export const INC = 5
 
-// The type of a value, in the low four bits of its metadata. Its length in bytes is above them.
+// The type of a value is in the low four bits of its metadata. The higher bits hold its length in bytes.
 export const NULL = 0
 export const FALSE = 1
 export const TRUE = 2
@@ -45,7 +45,7 @@ export const BYTES = 7
 export const COUNTER = 8
 export const TIMESTAMP = 9
 
-/** The largest absolute time of a Date, milliseconds. */
+/** The largest absolute time of a Date, in milliseconds. */
 export const MAX_TIMESTAMP = 8.64e15
 /** The limit for operation counters, far above those of real sessions. (Automerge stores them in 32 bits.) */
 export const MAX_COUNTER = 2 ** 31

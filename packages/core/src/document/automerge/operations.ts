@@ -1,4 +1,7 @@
-/** Encodes the operations of a change chunk, column by column. */
+/**
+ * Encodes the operations of a change as the columns of an Automerge chunk. change.ts writes the header around them, and
+ * read-operations.ts decodes them.
+ */
 import { ByteWriter } from '../../encoding/bytes.js'
 import { SojournError } from '../../errors/errors.js'
 import { writeDeltas, writeNullableUints, writeTexts, writeUints } from './columns.js'
@@ -33,7 +36,7 @@ import {
 // Shared by all calls, because encoding is synchronous.
 const values = new ByteWriter()
 
-/** Writes an integer. It checks for NaN, the time of an invalid date, on which the LEB128 loop would never end. */
+/** Writes an integer. It rejects NaN, the time of an invalid date, on which the LEB128 loop would never end. */
 const writeInteger = (value: number): void => {
   if (!Number.isSafeInteger(value)) throw new SojournError('CHANGE_INVALID', `${value} is not a safe integer`)
   values.int(value)
@@ -74,7 +77,7 @@ const writeValue = (op: Op): number => {
 
 const NO_ACTORS: readonly ActorId[] = Object.freeze([])
 
-/** The actors that operations name, except the author, sorted. The author has index 0, and these follow. */
+/** Returns the sorted actors that the operations refer to, without the author. In the chunk, the author has index 0. */
 export const otherActors = (change: Change): readonly ActorId[] => {
   let others: ActorId[] | undefined
   for (const { obj, pred } of change.ops) {
@@ -93,7 +96,7 @@ const withOther = (others: ActorId[] | undefined, named: OpId | undefined, autho
 
 const ACTIONS: { readonly [action in Op['action']]: number } = { make: MAKE_MAP, set: SET, del: DEL, inc: INC }
 
-/** Each column as a list; undefined if it is empty. The values go to `values`. */
+/** Splits operations into one array for each column (undefined if it is empty), and writes their values to `values`. */
 const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
   const count = ops.length
   const keys = new Array<string>(count)
@@ -144,7 +147,7 @@ export const writeOps = (
     header.u8(0)
     return
   }
-  // A failed encoding may have left a part of its output.
+  // A failed call may have left partial output.
   values.clear()
   const { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters } = columnsOf(
     ops,

@@ -1,4 +1,7 @@
-/** Decodes the operations of a change chunk, column by column, from untrusted bytes. */
+/**
+ * Decodes the operation columns of an Automerge change chunk. The bytes come from a peer, so every count and reference
+ * is checked, and only the canonical encoding that operations.ts writes is accepted.
+ */
 import type { ByteReader } from '../../encoding/bytes.js'
 import { readDeltas, readNullableUints, readTexts, readUints } from './columns.js'
 import { type ActorId, type ChangeLimits, compareOpIds, isInteger, type Op, type OpId, type Scalar } from './op.js'
@@ -105,7 +108,7 @@ const takeObject = (
   return { counter, actor: actors[actor]! }
 }
 
-/** The length of each column in bytes, in the order of {@link COLUMNS}; 0 for missing ones. */
+/** Reads the length of each column in bytes, in the order of {@link COLUMNS}. A missing column has length 0. */
 const readColumnSizes = (reader: ByteReader): number[] => {
   const sizes = COLUMNS.map(() => 0)
   let previous = -1
@@ -122,7 +125,7 @@ const readColumnSizes = (reader: ByteReader): number[] => {
   return sizes
 }
 
-/** The values of sets and increments; null for other operations. */
+/** Reads the values of sets and increments. Other operations get null. */
 const readOperands = (
   reader: ByteReader,
   sizes: readonly number[],

@@ -1,4 +1,7 @@
-/** Encodes the document of a new session, and the hash of its only change, directly from the data. */
+/**
+ * The fast path for new sessions: encodes a document directly from the caller's data, without computing edits or
+ * building registers. The change is encoded only to get its hash.
+ */
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
 import { Allowance } from '../allowance.js'
 import { encodeChange } from '../automerge/change.js'
@@ -17,7 +20,7 @@ const out = new ByteWriter(BLOCK_BYTES)
 
 /**
  * Returns a document with a single change by `actor` that sets the data, identical to the result of `mutate`.
- * @param time makes it a document of format 2, for a session that another region may create at the same time
+ * @param time selects format 2, for a session that another region may create at the same time
  * @throws INVALID_DATA, SESSION_TOO_LARGE
  */
 export const createDocument = (data: unknown, actor: ActorId, options: CreationOptions, time?: number): Uint8Array => {
@@ -30,7 +33,7 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
     atomic: notRoot(atomic),
     allowance,
   }) as ContentMap
-  // A failed encoding may have left a part of its output.
+  // A failed call may have left partial output.
   out.clear()
   // Without a change, there are no actors and heads.
   if (content.size === 0) return out.u8(0).u8(0).u8(0).take()
@@ -42,13 +45,13 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
   return out.take()
 }
 
-/** A new session is written by field, even if it is atomic as a whole. */
+/** Removes the root from `atomic`, because a new session is always written field by field. */
 const notRoot = (atomic: PointerSet | undefined): PointerSet | undefined =>
   atomic?.has('') ? { has: (path) => path !== '' && atomic.has(path) } : atomic
 
 const NO_PREDS: readonly OpId[] = []
 
-/** Each map comes before its fields. */
+/** Appends the operations that create the content, each map before its fields. */
 const opsFor = (map: ContentMap, obj: OpId | undefined, actor: ActorId, ops: Op[]): Op[] => {
   for (const [key, value] of map) {
     if (!isContentMap(value)) ops.push({ action: 'set', obj, key, value, pred: NO_PREDS })
@@ -57,7 +60,7 @@ const opsFor = (map: ContentMap, obj: OpId | undefined, actor: ActorId, ops: Op[
   return ops
 }
 
-/** Writes the arrays in `merge` as lists, which join those of a concurrent creation. */
+/** Takes the general path, which writes the arrays in `merge` as lists that merge with a concurrent creation's. */
 const withLists = (data: unknown, actor: ActorId, options: CreationOptions, time: number): Uint8Array => {
   const writing = { timeAfter: () => time, maxKeyBytes: options.maxKeyBytes }
   const fold = mutate(EMPTY_FOLD, actor, editsFor(data, options), writing)?.fold ?? EMPTY_FOLD
@@ -77,7 +80,7 @@ const writeFields = (map: ContentMap, after: number, end: number, time?: number)
     out.text(key).u8(1).u8(0).uint(++counter)
     if (time) out.u8(TIMED).uint(time)
     if (isContentMap(value)) {
-      // A fresh map, of which nothing is overwritten.
+      // The flags say that the map is fresh and has no overwritten values.
       out
         .u8(SCALAR.map)
         .u8(1)
@@ -86,7 +89,7 @@ const writeFields = (map: ContentMap, after: number, end: number, time?: number)
       counter = writeFields(value, counter, end)
     } else {
       writeScalar(out, value)
-      // No additions.
+      // The counter has no increments yet.
       if (isInteger(value)) out.u8(0)
     }
   }

@@ -1,4 +1,7 @@
-/** Applies common changes directly to an encoded document: setting a scalar, and adding to a counter. */
+/**
+ * The fast path for common changes: sets a scalar or increments a counter directly in an encoded document, without
+ * decoding it. The functions return undefined for any other change, and the caller then takes the general path.
+ */
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
 import { hasConvertedEnough, isConversion } from '../arrays/conversion.js'
 import { encodeChange } from '../automerge/change.js'
@@ -28,8 +31,8 @@ import {
 } from './targets.js'
 
 /**
- * The document after a change, in shared memory, so copy it to keep it. It is identical, byte for byte, to the result
- * of mutate.ts and fold.ts.
+ * The document after a change, identical byte for byte to the result of mutate.ts and fold.ts. It is a view of a shared
+ * buffer, so copy it to keep it.
  */
 export interface Spliced {
   readonly document: Uint8Array
@@ -55,7 +58,7 @@ interface ActorRow {
 interface Preamble {
   readonly cursor: DocumentCursor
   readonly actors: readonly ActorRow[]
-  /** The positions of the first actor and of the end of the last one. */
+  /** The offsets of the first actor and of the end of the last one. */
   readonly actorsAt: number
   readonly actorsEnd: number
   readonly heads: readonly Head[]
@@ -64,7 +67,7 @@ interface Preamble {
 
 const preambleOf = (document: Uint8Array): Preamble => {
   const cursor = new DocumentCursor(document)
-  // Created with its final length, because a growing array reserves 17 places at its first item.
+  // Allocated with its final length, because V8 reserves 17 slots for a growing array at the first push.
   const actors = new Array<ActorRow>(cursor.uint())
   const actorsAt = cursor.at
   for (let index = 0; index < actors.length; index++) {
@@ -84,7 +87,7 @@ const maxOpOf = (actors: readonly ActorRow[]): number => {
   return maxOp
 }
 
-/** The new visible value of each field; undefined if the change needs the general path. */
+/** Returns the new visible value of each field, or undefined if the change needs the general path. */
 const setsOf = (
   { cursor }: Preamble,
   targets: readonly FieldTarget[],
@@ -102,7 +105,7 @@ const setsOf = (
   return sets
 }
 
-/** Adds the identities of arrays. */
+/** Adds the operation id to each set of an array, because that id is the array's identity. */
 const identified = (sets: FieldSet[], { actor, startOp }: Change): FieldSet[] => {
   for (let index = 0; index < sets.length; index++)
     if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
@@ -158,7 +161,7 @@ export const spliceEdits = (
   }
 }
 
-/** Undefined if the edit was made on an object that has been replaced since. */
+/** Builds the operation for an edit. Returns undefined if the edit's object has been replaced since it was read. */
 const opOf = (
   { action, key, found, fields }: FieldTarget,
   edit: Edit,
@@ -216,7 +219,7 @@ const isNext = ({ actors, heads }: Preamble, change: Change, context: Context): 
 const out = new ByteWriter(BLOCK_BYTES)
 const patch = new ByteWriter(256)
 
-/** The replacement of a range by another one in `patch`. */
+/** Replaces the document's bytes `from`..`to` with the bytes `start`..`end` of `patch`. */
 interface Patch {
   readonly from: number
   readonly to: number
@@ -226,23 +229,23 @@ interface Patch {
 
 /** Builds the document after a change that sets the targets in order and has seen all heads. */
 const splice = (preamble: Preamble, targets: readonly FieldTarget[], change: Change, hash: ChangeHash): Uint8Array => {
-  // A failed encoding may have left a part of its output.
+  // A failed call may have left partial output.
   out.clear()
   patch.clear()
   const { cursor, actors, actorsAt, actorsEnd } = preamble
   const { bytes } = cursor
   const maxOp = change.startOp + change.ops.length - 1
   const known = actors.findIndex(({ id }) => id === change.actor)
-  const place = known < 0 ? actors.length : known
+  const actorIndex = known < 0 ? actors.length : known
   out.uint(known < 0 ? actors.length + 1 : actors.length)
   out
-    .copy(bytes, actorsAt, actors[place]?.at ?? actorsEnd)
+    .copy(bytes, actorsAt, actors[actorIndex]?.at ?? actorsEnd)
     .hex(change.actor)
     .uint(change.seq)
     .uint(maxOp)
-  if (known >= 0) out.copy(bytes, actors[place + 1]?.at ?? actorsEnd, actorsEnd)
-  out.uint(1).uint(place).uint(change.seq).hex(hash)
-  const patches = patchesOf(cursor, targets, change, place)
+  if (known >= 0) out.copy(bytes, actors[actorIndex + 1]?.at ?? actorsEnd, actorsEnd)
+  out.uint(1).uint(actorIndex).uint(change.seq).hex(hash)
+  const patches = patchesOf(cursor, targets, change, actorIndex)
   let from = preamble.fieldsAt
   for (const { from: until, to, start, end } of patches) {
     out.copy(bytes, from, until).part(patch, start, end)
@@ -251,12 +254,12 @@ const splice = (preamble: Preamble, targets: readonly FieldTarget[], change: Cha
   return out.copy(bytes, from, bytes.length).take()
 }
 
-/** In order of position. @param place the author's index in the table of actors */
+/** Returns the patches, sorted by offset. @param actorIndex the author's index in the table of actors */
 const patchesOf = (
   cursor: DocumentCursor,
   targets: readonly FieldTarget[],
   { startOp, time, ops }: Change,
-  place: number,
+  actorIndex: number,
 ): Patch[] => {
   const patches: Patch[] = []
   for (let index = 0; index < targets.length; index++) {
@@ -265,7 +268,7 @@ const patchesOf = (
     const { countAt, firstAt, count, endAt } = fields!
     let start = patch.length
     let from = found?.opsAt ?? endAt
-    if (action === 'inc') from = patchAdded(counterAt(cursor, found!), place, value)
+    if (action === 'inc') from = patchAdded(counterAt(cursor, found!), actorIndex, value)
     else {
       if (!found) {
         patch.uint(count + 1)
@@ -273,7 +276,7 @@ const patchesOf = (
         start = patch.length
         patch.text(key).uint(1)
       }
-      patch.uint(place).uint(startOp + index)
+      patch.uint(actorIndex).uint(startOp + index)
       if (time) patch.u8(TIMED).uint(time)
       writeScalar(patch, value)
       if (isInteger(value)) patch.uint(0)
@@ -283,9 +286,9 @@ const patchesOf = (
   return patches.length < 2 ? patches : patches.sort((a, b) => a.from - b.from)
 }
 
-/** Writes a counter's additions including a new one. Returns the position from which they replace the old ones. */
-const patchAdded = ({ added, addedAt }: EncodedCounter, place: number, by: number): number => {
-  added.set(place, (added.get(place) ?? 0) + by)
+/** Writes a counter's increments, including a new one. Returns the offset at which they replace the old ones. */
+const patchAdded = ({ added, addedAt }: EncodedCounter, actorIndex: number, by: number): number => {
+  added.set(actorIndex, (added.get(actorIndex) ?? 0) + by)
   patch.uint(added.size)
   for (const [actor, sum] of added) patch.uint(actor).int(sum)
   return addedAt

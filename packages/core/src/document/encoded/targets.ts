@@ -1,4 +1,7 @@
-/** Finds the fields that a change sets or increments in an encoded document. */
+/**
+ * Locates the fields that a change sets or increments in an encoded document, and decides whether they can be changed
+ * in place. It serves the fast paths in splice.ts and text.ts.
+ */
 import type { Op } from '../automerge/op.js'
 import type { DocumentCursor, FieldPosition, FieldsPosition, FieldVisitor, MapPosition } from './cursor.js'
 import { SCALAR } from './layout.js'
@@ -6,7 +9,7 @@ import { SCALAR } from './layout.js'
 /** The operations that can be applied to an encoded document. */
 export type UsualOp = Op & { action: 'set' | 'inc' }
 
-/** A field to change. `found` has its position if it has a value; `fields` has the position of the map's fields. */
+/** A field to change. The search fills in `fields` for its map, and `found` if the field has a value. */
 export interface FieldTarget {
   readonly action: UsualOp['action']
   readonly key: string
@@ -62,8 +65,8 @@ export const isAscii = (text: string): boolean => {
 }
 
 /**
- * True if the field can be changed in place: it has at most one value, which is not a map, and setting it does not
- * affect the content that its map was created with. For an increment, it must be an integer.
+ * True if the field can be changed in place: it has at most one value, which is not a map and not part of its own map's
+ * initial content. For an increment, the value must be an integer.
  */
 const isUsual = (target: FieldTarget): boolean => {
   const { action, found, fields } = target
@@ -74,11 +77,11 @@ const isUsual = (target: FieldTarget): boolean => {
   if (found === undefined) return action === 'set'
   if (found.count !== 1 || found.type === SCALAR.map) return false
   if (action === 'inc') return found.type === SCALAR.integer
-  const isOfMaking = map && map.actor === found.actor && found.counter > map.counter && found.counter <= map.end
-  return !isOfMaking
+  const isInitialOp = map && map.actor === found.actor && found.counter > map.counter && found.counter <= map.end
+  return !isInitialOp
 }
 
-/** At most one new field, so that the field count changes once. */
+/** True if all fields can be changed in place. At most one may be new, so that a field count is patched only once. */
 const areUsual = (targets: readonly FieldTarget[]): boolean =>
   targets.every(isUsual) &&
   (targets.length === 1 || (targets.filter(({ found }) => !found).length <= 1 && areDistinct(targets)))
@@ -93,9 +96,9 @@ const areDistinct = (targets: readonly FieldTarget[]): boolean =>
 export interface EncodedCounter {
   /** The value that was set. */
   readonly value: number
-  /** The position of the additions. */
+  /** The offset of the increments. */
   readonly addedAt: number
-  /** By the actor's index in the table. */
+  /** The sum of each actor's increments, by its index in the table. */
   readonly added: Map<number, number>
 }
 
@@ -112,7 +115,7 @@ export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): Enc
   return { value, addedAt, added }
 }
 
-/** The value of a counter after an addition; undefined if an intermediate sum may not be exact. */
+/** Returns the value of a counter after an increment, or undefined if an intermediate sum may be inexact. */
 export const countAfter = ({ value, added }: EncodedCounter, by: number): number | undefined => {
   let [count, reach] = [value + by, Math.abs(value) + Math.abs(by)]
   for (const sum of added.values()) {

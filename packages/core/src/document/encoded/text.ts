@@ -1,6 +1,7 @@
 /**
- * Replaces the text of a top-level field in an encoded document, as every `SET` of the Redis port does. The change and
- * the document are written side by side in one pass, and are identical to those of encoded/splice.ts.
+ * The fastest write path: replaces the string in a top-level field of an encoded document, as every Redis `SET` does.
+ * It writes the change and the new document into one buffer in a single pass. Both are byte for byte what splice.ts
+ * would produce.
  */
 import { hash } from 'node:crypto'
 import { BLOCK_BYTES } from '../../encoding/bytes.js'
@@ -30,9 +31,9 @@ import { ACTOR_BYTES, HASH_BYTES, SCALAR, TIMED } from './layout.js'
 import type { SplicedEdits } from './splice.js'
 import { findTargets, isAscii, targetOf } from './targets.js'
 
-/** The most that a change and a document need besides the key, the text and the previous document. */
+/** An upper bound on the bytes that a change and a document need besides the key, the text and the old document. */
 const FRAME_BYTES = 384
-/** More would waste much of a block. */
+/** Larger writes take the next slower path, because they would waste much of a block. */
 const MAX_BYTES = BLOCK_BYTES / 2
 /** Up to this length, a loop is faster than a native call. */
 const FEW_BYTES = 48
@@ -51,9 +52,9 @@ const reserve = (count: number): void => {
   used = 0
 }
 
-// Each of these writes at a position, and returns the next one.
+// Each `put` function writes at an offset, and returns the offset after its output.
 
-/** LEB128 of a safe integer that is not negative. @param bound 0x40 for the signed form */
+/** Writes a non-negative safe integer as LEB128. @param bound 0x40 for the signed form */
 const putInteger = (out: Uint8Array, start: number, value: number, bound = 0x80): number => {
   let at = start
   let rest = value
@@ -80,7 +81,7 @@ const putHex = (out: Uint8Array, at: number, hex: string): number => {
   return at + (hex.length >> 1)
 }
 
-/** @param size its bytes in UTF-8 */
+/** @param size the length of the text in UTF-8 bytes */
 const putText = (out: Uint8Array, at: number, text: string, size: number): number => {
   if (size !== text.length || size > FEW_BYTES) texts.write(text, at, size, size === text.length ? 'latin1' : 'utf8')
   else for (let index = 0; index < size; index++) out[at + index] = text.charCodeAt(index)
@@ -93,16 +94,16 @@ const sizeOf = (value: number, bound = 0x80): number => {
   return size
 }
 
-/** The operation, and the positions in the document that it needs. */
+/** The operation to write, and the offsets in the document that it needs. */
 interface Assignment {
   readonly document: Uint8Array
   readonly found: FieldPosition
   readonly text: string
   readonly size: number
   readonly actors: readonly ActorId[]
-  /** The position of each actor in the table, and of the table's end. */
+  /** The offset of each row in the table of actors, and of the table's end. */
   readonly rows: readonly number[]
-  /** The end of the only head. */
+  /** The offset of the fields, which is where the only head ends. */
   readonly fieldsAt: number
   readonly actor: ActorId
   /** The author's index in the table; its length for a new actor. */
@@ -114,7 +115,7 @@ interface Assignment {
 
 const isTop = (map: MapPosition | undefined): boolean => map === undefined
 
-/** Like `spliceEdits`. Undefined unless the edit overwrites a top-level scalar with a text, after a single head. */
+/** Like `spliceEdits`, but only for a text that overwrites a top-level scalar in a document with a single head. */
 export const spliceText = (
   document: Uint8Array,
   actorFor: (actors: readonly ActorId[]) => ActorId,
@@ -154,7 +155,7 @@ export const spliceText = (
   const { found } = target
   const assignment = { document, found, text, size, actors, rows, fieldsAt, actor, actorIndex, seq, counter, time }
   reserve(needed)
-  const { bytes, digest } = sealed(writeChange(assignment))
+  const { bytes, digest } = finishChunk(writeChange(assignment))
   return {
     document: writeDocument(assignment, digest),
     sets: [{ path, value: text }],
@@ -162,7 +163,7 @@ export const spliceText = (
   }
 }
 
-/** The room before the content of a chunk: its head, and a length of up to three bytes. */
+/** The space reserved before a chunk's content: its header, and a length of up to three bytes. */
 const CONTENT_AT = HEAD.length + 3
 
 /** Writes the content of the chunk as change.ts and operations.ts do, and returns its end. */
@@ -198,8 +199,8 @@ const writeChange = (assignment: Assignment): number => {
   return putInteger(out, putInteger(out, at, ONE_VALUE), found.counter, 0x40)
 }
 
-/** Puts the head and the checksum before the content of the chunk. */
-const sealed = (end: number): { readonly bytes: Uint8Array; readonly digest: string } => {
+/** Writes the header and the checksum in front of the chunk's content. */
+const finishChunk = (end: number): { readonly bytes: Uint8Array; readonly digest: string } => {
   const out = block
   const length = end - used - CONTENT_AT
   const start = used + CONTENT_AT - sizeOf(length) - HEAD.length
